@@ -3,6 +3,8 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
+import type { Model } from "./timing/terms.ts";
+
 const read = (file: string) => readFileSync(new URL(`../${file}`, import.meta.url), "utf8");
 
 /** A range names every rule in it. */
@@ -34,12 +36,12 @@ test("the table has each rule of the specification once", () => {
 
 test.each(ROWS.filter(({ how }) => how === "Proved"))(
   "$rules have claims in $models",
-  ({ rules, models }) => {
-    const titles = models.flatMap((model) =>
-      [...read(`spec/timing/${model}.ts`).matchAll(/title:\s+["`]([^:"`]*):/g)].map(
-        ([, title = ""]) => title,
-      ),
+  async ({ rules, models }) => {
+    const modules = await Promise.all(
+      models.map((model) => import(`./timing/${model}.ts`) as Promise<Record<string, Partial<Model>>>),
     );
+    const claims = modules.flatMap((module) => Object.values(module)).flatMap((each) => each.claims ?? []);
+    const titles = claims.map(({ title }) => title.replace(/:.*/s, ""));
     expect(titles.flatMap(rulesIn)).toEqual(expect.arrayContaining(rules));
   },
 );

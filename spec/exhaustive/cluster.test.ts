@@ -137,12 +137,17 @@ const UNSAFE: readonly Setup[] = [
 ];
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["a majority for a mandate", "quorumOf(this.#primariesKnownTo(id).length) - 1", "0"],
-  ["all primaries for an admission", "length === this.#primariesKnownTo(id).length", "length >= 2"],
-  ["witnesses that name the server", " || ownerIn(map.ranges, slot) !== id", ""],
-  ["the primaries of the server's own map", "new Set(this.#mapOf(id)?", 'new Set(this.#mapOf("P0")?'],
-  ["maps from after the reading", "date >= readAt - SETTLE_MS", "true"],
-  ["the earlier date", "map.askedAt - SETTLE_MS", "map.askedAt - SETTLE_MS + 1"],
+  ["a majority for a mandate", "ClusterMandate.confirm", "quorumOf() - 1", "0"],
+  [
+    "all primaries for an admission",
+    "ClusterMandate.confirmAdmission",
+    "_count === this.#primariesKnownTo().length",
+    "_count >= 2",
+  ],
+  ["witnesses that name the server", "ClusterMandate.#datesOfWitnesses", "ownerIn() !== _", "false"],
+  ["the primaries of the server's own map", "ClusterMandate.#primariesKnownTo", "this.#mapOf(it)", '"P0"'],
+  ["maps from after the reading", "ClusterMandate.confirmAdmission", "_ >= _ - SETTLE_MS", "true"],
+  ["the earlier date", "ClusterMandate.#datesOfWitnesses", "_.askedAt - it", "it + 1"],
 ];
 
 describe("D1: after its successor's admission, a primary of a cluster", () => {
@@ -157,8 +162,8 @@ describe("D1: after its successor's admission, a primary of a cluster", () => {
     expect(lateMandate(production, setup)).toBeDefined();
   });
 
-  test.each(WEAKENINGS)("can get one without %s", async (_, text, weaker) => {
-    const rule = await weakened<typeof production>("mandate/cluster.ts", text, weaker);
+  test.each(WEAKENINGS)("can get one without %s", async (_, ...change) => {
+    const rule = await weakened<typeof production>(change);
     const small = SAFE.filter(({ shards }) => shards <= 3);
     expect(small.some((setup) => lateMandate(rule, setup) !== undefined)).toBe(true);
   });

@@ -244,34 +244,43 @@ const UNSAFE: readonly Setup[] = [
 ];
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["a refusal that the server has counted", "after.refusals[kind] <= before.refusals[kind]", "false"],
-  ["a count of knocks alone", "errorstat_NOPROTO", "errorstat_(?:NOPROTO|WRONGPASS)"],
+  ["a refusal that the server has counted", "RefusedProbes.#doubt", "_.refusals[_] <= _", "false"],
+  [
+    "a count of knocks alone",
+    "sampleIn",
+    "{ knock: sumIn(_, it) }",
+    '"errorstat_(?:NOPROTO|WRONGPASS):count="',
+  ],
   [
     "a count of connections alone",
-    "rejected_connections:",
-    "(?:rejected_connections:|errorstat_WRONGPASS:count=)",
+    "sampleIn",
+    "{ connection: sumIn(_, it) }",
+    '"(?:rejected_connections:|errorstat_WRONGPASS:count=)"',
   ],
-  ["the count of departures", "departed === (this.#departed ?? sinceStart)", "true"],
-  ["a reading from addressMoveMs before the accepted probe", "since <= this.#unmovedAt", "since <= askedAt"],
-  ["a process that is old enough", "isDeclared || startedBy <= this.#unmovedAt", "true"],
-  ["as many replicas as before", "acknowledged.length >= this.#online", "true"],
+  ["the count of departures", "RefusedProbes.#hasAllReplicas", "_ === (this.#departed ?? _)", "true"],
   [
-    "the largest count",
-    "Math.max(0, ...this.#counts.map(({ online }) => online))",
-    "this.#counts[0]?.online ?? 0",
+    "a reading from addressMoveMs before the accepted probe",
+    "RefusedProbes.#noteAccepted(askedAt)",
+    "_.since <= it",
+    "askedAt",
   ],
-  ["five minutes of memory", "DEPARTED_MS = 300_000", "DEPARTED_MS = 0"],
   [
-    "acknowledgements from every replica",
-    "Math.min(...sample.acknowledged)",
-    "Math.max(...sample.acknowledged)",
+    "a process that is old enough",
+    "RefusedProbes.#hasAllReplicas",
+    "_ || _.startedBy <= this.#unmovedAt",
+    "true",
   ],
-  ["the acknowledgement of a later write", "passed > each.offset", "passed >= each.offset"],
+  ["as many replicas as before", "RefusedProbes.#hasAllReplicas", "_ >= this.#online", "true"],
+  ["the largest count", "RefusedProbes.#noteAccepted", "this.#online = it", "this.#counts[0]?.online ?? 0"],
+  ["five minutes of memory", "DEPARTED_MS", "it", "0"],
+  ["acknowledgements from every replica", "RefusedProbes.#sample", "Math.min", "Math.max"],
   [
-    "the allowance for a slow clock",
-    "addressMoveMs * (1 - driftFactor) < askedAt",
-    "addressMoveMs < askedAt",
+    "the acknowledgement of a later write",
+    "RefusedProbes.#sample",
+    "_passed > _each.offset",
+    "_passed >= _each.offset",
   ],
+  ["the allowance for a slow clock", "RefusedProbes.#doubt", "_.addressMoveMs * it", "1"],
 ];
 
 describe("P6: after the address has moved, a refused probe", () => {
@@ -286,8 +295,8 @@ describe("P6: after the address has moved, a refused probe", () => {
     expect(await lateConfirmation(production, setup, 5)).toBeDefined();
   });
 
-  test.each(WEAKENINGS)("can confirm the old primary without %s", async (_, text, weaker) => {
-    const rule = await weakened<typeof production>("mandate/address.ts", text, weaker);
+  test.each(WEAKENINGS)("can confirm the old primary without %s", async (_, ...change) => {
+    const rule = await weakened<typeof production>(change);
     let found: string | undefined;
     for (const setup of SAFE) found ??= await lateConfirmation(rule, setup, eventsMaxOf(setup));
     expect(found).toBeDefined();

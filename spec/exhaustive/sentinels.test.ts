@@ -79,11 +79,11 @@ const UNSAFE: Record<string, Setup> = {
 };
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["the majority", "count >= quorumOf(setSize)", "count >= quorumOf(setSize) - 1"],
-  ["the upper median", "sizes[Math.floor(count / 2)]", "sizes[Math.floor((count - 1) / 2)]"],
-  ["the user's list", "Math.max(listed, ", "Math.max("],
-  ["the count for a single witness", "count < 2 ? largest : 0", "0"],
-  ["counting by ID", "sizes = distinctSentinels(views)", "sizes = views"],
+  ["the majority", "tally", "_ >= it", "it - 1"],
+  ["the upper median", "tally", "Math.floor(it / 2)", "(it - 1)"],
+  ["the user's list", "tally", "Math.max(it)", "0"],
+  ["the count for a single witness", "tally", "_ < 2 ? it : 0", "0"],
+  ["counting by ID", "tally", "distinctSentinels(_views)", "_views"],
 ];
 
 describe("P2: two majorities of Sentinels", () => {
@@ -95,8 +95,8 @@ describe("P2: two majorities of Sentinels", () => {
     expect(twoMajorities(production, setup)).toBeDefined();
   });
 
-  test.each(WEAKENINGS)("can be disjoint without %s", async (_, text, weaker) => {
-    const rule = await weakened<typeof production>("mandate/sentinel.ts", text, weaker);
+  test.each(WEAKENINGS)("can be disjoint without %s", async (_, ...change) => {
+    const rule = await weakened<typeof production>(change);
     expect(Object.values(SAFE).some((setup) => twoMajorities(rule, setup) !== undefined)).toBe(true);
   });
 });

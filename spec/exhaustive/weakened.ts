@@ -1,25 +1,27 @@
 /** Loads a module of src/ with one condition weakened. A model that then finds no counterexample proves nothing about that condition. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
+import { type Change, changedFile } from "../solver/source.ts";
+
 const SOURCES = fileURLToPath(new URL("../../src", import.meta.url));
 
-export type Weakening = readonly [condition: string, text: string, weaker: string];
+export type Weakening = readonly [condition: string, ...Change];
 
-/** Throws unless the file has `text` exactly once, so a weakening cannot outlive its condition. */
-export async function weakened<Module>(file: string, text: string, weaker: string): Promise<Module> {
-  const path = join(SOURCES, file);
-  const parts = readFileSync(path, "utf8").split(text);
-  if (parts.length !== 2) throw new Error(`${file} has ${parts.length - 1} times the text: ${text}`);
-  const source = parts
-    .join(weaker)
-    .replaceAll(/from "(\.[^"]+)"/g, (_, to: string) => `from ${JSON.stringify(resolve(dirname(path), to))}`);
+/** The module that declares the changed function. */
+export async function weakened<Module>(change: Change): Promise<Module> {
+  const { path, text } = changedFile(change);
+  const home = dirname(join(SOURCES, path));
+  const source = text.replaceAll(
+    /from "(\.[^"]+)"/g,
+    (_, to: string) => `from ${JSON.stringify(resolve(home, to))}`,
+  );
   const folder = mkdtempSync(join(tmpdir(), "holdfast-weakened-"));
   try {
-    writeFileSync(join(folder, basename(file)), source);
-    return (await import(join(folder, basename(file)))) as Module;
+    writeFileSync(join(folder, basename(path)), source);
+    return (await import(join(folder, basename(path)))) as Module;
   } finally {
     rmSync(folder, { recursive: true });
   }

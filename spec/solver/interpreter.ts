@@ -13,7 +13,15 @@ import {
   type Value,
 } from "./formula.ts";
 import { builtIn, callOf, COMPARISONS, isTrue, memberOfList, numberOf, operate } from "./operators.ts";
-import { type Expression, expressionsIn, type SourceFile, type Statement, statementsIn } from "./syntax.ts";
+import {
+  type Expression,
+  expressionsIn,
+  isLua,
+  type SourceFile,
+  type Statement,
+  statementsIn,
+  Untranslatable,
+} from "./syntax.ts";
 
 export interface Scope {
   /** Undefined in a model. */
@@ -21,7 +29,7 @@ export interface Scope {
   /** By their text, such as `now` or `this.#won`. */
   readonly variables: ReadonlyMap<string, Lazy>;
   /** What a model says an expression of this file stands for. */
-  readonly given: (text: string, awaits: number) => Value | undefined;
+  readonly given: (expression: Expression, awaits: number) => Value | undefined;
   /** How many `await`s the function has passed. */
   readonly awaits: number;
 }
@@ -42,9 +50,6 @@ export interface Surroundings {
   compared(place: string, result: string): Term;
 }
 
-/** The source has something that a proof depends on, and that can't be translated. */
-export class Untranslatable extends Error {}
-
 export class Interpreter {
   readonly #formula: Formula;
   readonly #around: Surroundings;
@@ -58,7 +63,9 @@ export class Interpreter {
     const { text, line } = expression;
     try {
       return (
-        scope.variables.get(text)?.() ?? scope.given(text, scope.awaits) ?? this.#compute(expression, scope)
+        scope.variables.get(text)?.() ??
+        scope.given(expression, scope.awaits) ??
+        this.#compute(expression, scope)
       );
     } catch (error) {
       if (error instanceof Untranslatable || !(error instanceof Error)) throw error;
@@ -259,10 +266,6 @@ export class Interpreter {
     const breaks = statementsIn(body).some(({ kind }) => kind === "break");
     return breaks ? { ...after, isReached: () => fail("what follows a break") } : after;
   }
-}
-
-function isLua(file: SourceFile | undefined): boolean {
-  return file?.path.endsWith(".lua") === true;
 }
 
 function isExit(statement: Statement | undefined): boolean {

@@ -105,10 +105,8 @@ export function builtIn(formula: Formula, name: string): Value | undefined {
         formula.either("Real", formula.compare("<", term, 0), formula.arithmetic("-", term), term),
       ),
     ],
-    ...["tonumber", "integer_text", "store.integer_text", "string.format"].map(
-      (each) => [each, same] as const,
-    ),
-  ]).get(name.replace(/^math\./, "Math."));
+    ...["tonumber", "integer_text", "string.format"].map((each) => [each, same] as const),
+  ]).get(name.replace(/^math\./, "Math.").replace(/^\w+\.(?=integer_text$)/, ""));
   return call && { isSet: true, call };
 }
 

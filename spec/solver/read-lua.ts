@@ -1,7 +1,16 @@
-/** Reads a file of src/node/lua, without its includes. */
+/** Reads a Lua file without its includes, and the patterns for it. */
 import luaparse, { type Node } from "luaparse";
 
-import { type Expression, implied, itemOf, oneLine, type SourceFile, type Statement } from "./syntax.ts";
+import { localsOf } from "./locals.ts";
+import {
+  type Expression,
+  implied,
+  itemOf,
+  oneLine,
+  ownExpressionsOf,
+  type SourceFile,
+  type Statement,
+} from "./syntax.ts";
 
 const OPERATORS: Readonly<Record<string, string>> = { "~=": "!=" };
 /** `ARGV[CALL.tauUs]` reads as `ARGV.tauUs`. */
@@ -9,8 +18,18 @@ const POSITION = /^(?:CALL|ADMIT|MARKER)\.(\w+)$/;
 /** These only need to differ from each other. */
 const LETTER = /^(?:STATUS\.\w+|OP\.\w+|READERS)$/;
 
+/** An expression or an assignment. A call at its top stands for all its results. */
+export function readLuaPattern(pattern: string): Expression {
+  const isAssignment = /^[^'(]* = /.test(pattern);
+  const [statement] = readLua("pattern.lua", isAssignment ? pattern : `return ${pattern}`).statements;
+  const [expression] = statement === undefined ? [] : ownExpressionsOf(statement);
+  if (expression === undefined) throw new SyntaxError(`not a pattern: ${pattern}`);
+  return expression;
+}
+
 export function readLua(path: string, source: string): SourceFile {
-  const textOf = (node: Node) => oneLine(source.slice(...(Reflect.get(node, "range") as [number, number])));
+  const spanOf = (node: Node) => Reflect.get(node, "range") as [number, number];
+  const textOf = (node: Node) => oneLine(source.slice(...spanOf(node)));
   const nodeOf = (
     node: Node,
     kind: Expression["kind"],
@@ -20,6 +39,7 @@ export function readLua(path: string, source: string): SourceFile {
     kind,
     text: textOf(node),
     line: node.loc?.start.line ?? 0,
+    span: spanOf(node),
     value,
     parts: parts.map(expressionOf),
   });
@@ -47,10 +67,12 @@ export function readLua(path: string, source: string): SourceFile {
         return nodeOf(node, "member", [node.base], node.identifier.name);
       case "IndexExpression": {
         const [, name] = POSITION.exec(textOf(node.index)) ?? [];
-        return name === undefined ? nodeOf(node, "other") : nodeOf(node, "member", [node.base], name);
+        return name === undefined
+          ? nodeOf(node, "other", [node.base, node.index], "[]")
+          : nodeOf(node, "member", [node.base], name);
       }
       case "CallExpression":
-        return itemOf(resultsOf(node), 0);
+        return { ...itemOf(resultsOf(node), 0), span: spanOf(node) };
       case "UnaryExpression":
         return nodeOf(node, "operator", [node.argument], node.operator);
       case "BinaryExpression":
@@ -84,18 +106,19 @@ export function readLua(path: string, source: string): SourceFile {
     const nil = implied(nodeOf(node, "other"), "boolean", "false");
     switch (node.type) {
       case "LocalStatement":
-      case "AssignmentStatement":
+      case "AssignmentStatement": {
+        const values = node.init.map(expressionOf);
+        const [call] = node.init.at(-1)?.type === "CallExpression" ? (values.at(-1)?.parts ?? []) : [];
         return node.variables.map((variable, index) => {
-          const [own, last] = [node.init[index], node.init.at(-1)];
-          const result =
-            last?.type === "CallExpression" ? itemOf(resultsOf(last), index - node.init.length + 1) : nil;
+          const result = call === undefined ? nil : itemOf(call, index - values.length + 1);
           const kind = node.type === "LocalStatement" ? "declare" : "assign";
           return {
             kind,
             target: expressionOf(variable),
-            value: own === undefined ? result : expressionOf(own),
+            value: values[index] ?? result,
           };
         });
+      }
       case "FunctionDeclaration":
         return [
           { kind: "declare", target: expressionOf(node.identifier ?? node), value: expressionOf(node) },
@@ -119,13 +142,20 @@ export function readLua(path: string, source: string): SourceFile {
             : [{ kind: "if", value: expressionOf(clause.condition), yes, no }];
         }, []);
       case "ForNumericStatement":
-      case "ForGenericStatement":
-        return [{ kind: "loop", value: nil, body: node.body.flatMap(statementsOf) }];
+      case "ForGenericStatement": {
+        const head = ("variable" in node ? [node.variable] : node.variables).map((variable): Statement => ({
+          kind: "declare",
+          target: expressionOf(variable),
+          value: nodeOf(variable, "other"),
+        }));
+        return [{ kind: "loop", value: nil, body: [...head, ...node.body.flatMap(statementsOf)] }];
+      }
       default:
         return [{ kind: node.type === "BreakStatement" ? "break" : "other", value: nodeOf(node, "other") }];
     }
   }
 
   const { body } = luaparse.parse(source, { luaVersion: "5.1", ranges: true, locations: true });
-  return { path, statements: body.flatMap(statementsOf), methods: new Map(), imports: new Map() };
+  const file = { path, statements: body.flatMap(statementsOf), methods: new Map(), imports: new Map() };
+  return { ...file, locals: localsOf(file) };
 }

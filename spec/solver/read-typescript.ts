@@ -3,6 +3,7 @@ import { posix } from "node:path";
 
 import ts from "typescript";
 
+import { localsOf } from "./locals.ts";
 import { type Expression, implied, itemOf, oneLine, type SourceFile, type Statement } from "./syntax.ts";
 
 const UNSET = new Set(["false", "undefined", "NaN"]);
@@ -16,16 +17,21 @@ export function readTypeScript(path: string, text: string): SourceFile {
       (member) =>
         [
           `this.${member.name.getText()}`,
-          { value: functionOf(member), isGetter: ts.isGetAccessor(member) },
+          {
+            value: functionOf(member),
+            owner: ts.getNameOfDeclaration(member.parent)?.getText() ?? "",
+            isGetter: ts.isGetAccessor(member),
+          },
         ] as const,
     );
   const imports = statements.filter(ts.isImportDeclaration).flatMap((each) => importsOf(path, each));
-  return {
+  const file = {
     path,
     statements: statements.flatMap(statementsOf).filter(({ kind }) => kind === "declare"),
     methods: new Map(methods),
     imports: new Map(imports),
   };
+  return { ...file, locals: localsOf(file) };
 }
 
 export function readExpression(text: string): Expression {
@@ -58,7 +64,8 @@ function nodeOf(
   value = "",
 ): Expression {
   const { line } = node.getSourceFile().getLineAndCharacterOfPosition(node.getStart());
-  return { kind, text: oneLine(node.getText()), line: line + 1, value, parts: parts.map(expressionOf) };
+  const span = [node.getStart(), node.end] as const;
+  return { kind, text: oneLine(node.getText()), line: line + 1, span, value, parts: parts.map(expressionOf) };
 }
 
 function expressionOf(node: ts.Node): Expression {
@@ -90,7 +97,14 @@ function expressionOf(node: ts.Node): Expression {
       ...nodeOf(node, "record", node.properties),
       names: node.properties.map(({ name }) => name?.getText() ?? ""),
     };
-  return ts.isArrowFunction(node) ? functionOf(node) : nodeOf(node, "other");
+  return ts.isArrowFunction(node) ? functionOf(node) : otherOf(node);
+}
+
+/** Only patterns look into it. */
+function otherOf(node: ts.Node): Expression {
+  const parts: ts.Node[] = [];
+  node.forEachChild((child) => void (ts.isExpression(child) && parts.push(child)));
+  return nodeOf(node, "other", parts, parts.length > 0 ? ts.SyntaxKind[node.kind] : node.getText());
 }
 
 function functionOf(node: ts.FunctionLikeDeclaration): Expression {
@@ -154,7 +168,7 @@ function statementsOf(node: ts.Node | undefined): Statement[] {
       },
     ];
   if (ts.isForStatement(node))
-    return [{ kind: "loop", value: orUnset(), body: statementsOf(node.statement) }];
+    return [{ kind: "loop", value: orUnset(node.condition), body: statementsOf(node.statement) }];
   if (ts.isForOfStatement(node)) {
     const item = node.initializer.getText().replace("const ", "");
     return [{ kind: "loop", item, value: expressionOf(node.expression), body: statementsOf(node.statement) }];

@@ -1,4 +1,5 @@
 /** One syntax tree for TypeScript, Lua and the models. Anything that it lacks becomes `other`, which throws if a proof depends on it. */
+import type { Locals } from "./locals.ts";
 
 export interface Expression {
   readonly kind:
@@ -18,7 +19,9 @@ export interface Expression {
   /** The source text, on one line and without `?.`. */
   readonly text: string;
   readonly line: number;
-  /** The literal, member or operator. */
+  /** Its offsets in the file, unless the source only implies it. */
+  readonly span?: readonly [from: number, to: number];
+  /** The literal, member or operator, or which `other` syntax it is. */
   readonly value?: string;
   readonly parts: readonly Expression[];
   /** A record's keys, or a function's parameters. */
@@ -34,14 +37,29 @@ export type Statement = { readonly value: Expression } & (
   | { readonly kind: "return" | "break" | "effect" | "other" }
 );
 
+export interface Method {
+  readonly value: Expression;
+  /** The class. */
+  readonly owner: string;
+  readonly isGetter: boolean;
+}
+
 export interface SourceFile {
   /** Inside src/. */
   readonly path: string;
   readonly statements: readonly Statement[];
   /** By `this.name`. */
-  readonly methods: ReadonlyMap<string, { readonly value: Expression; readonly isGetter: boolean }>;
+  readonly methods: ReadonlyMap<string, Method>;
   /** By local name. A namespace has no `name`. */
   readonly imports: ReadonlyMap<string, { readonly path: string; readonly name?: string }>;
+  readonly locals: Locals;
+}
+
+/** The source has something that a proof depends on, and that can't be translated. */
+export class Untranslatable extends Error {}
+
+export function isLua(file: SourceFile | undefined): boolean {
+  return file?.path.endsWith(".lua") === true;
 }
 
 export function oneLine(text: string): string {
@@ -59,7 +77,10 @@ export function implied(
 }
 
 export function itemOf(list: Expression, index: number): Expression {
-  return implied(list, "index", `${list.text}[${index}]`, list, implied(list, "number", String(index)));
+  return {
+    ...implied(list, "index", `${list.text}[${index}]`, list, implied(list, "number", String(index))),
+    value: "",
+  };
 }
 
 export function expressionsIn(expression: Expression): Expression[] {
@@ -68,9 +89,41 @@ export function expressionsIn(expression: Expression): Expression[] {
 
 /** Includes those of nested functions. */
 export function statementsIn(statements: readonly Statement[]): Statement[] {
+  return statements.flatMap((statement) => [
+    statement,
+    ...[...blocksOf(statement), statement.value.body ?? []].flatMap(statementsIn),
+  ]);
+}
+
+/** The statement's own expressions, without those of its blocks and functions. An assignment is the operator `=`. */
+export function ownExpressionsOf(statement: Statement): Expression[] {
+  const { value } = statement;
+  if (statement.kind !== "assign") return expressionsIn(value);
+  return expressionsIn(
+    remembered(assignments, statement, () => implied(value, "operator", "=", statement.target, value)),
+  );
+}
+
+const assignments = new Map<Statement, Expression>();
+
+/** All of them, at any depth. */
+export function expressionsOf(statements: readonly Statement[]): Expression[] {
   return statements.flatMap((statement) => {
-    const blocks =
-      statement.kind === "if" ? [statement.yes, statement.no] : "body" in statement ? [statement.body] : [];
-    return [statement, ...[...blocks, statement.value.body ?? []].flatMap(statementsIn)];
+    const own = ownExpressionsOf(statement);
+    return [...own, ...[...own.map(({ body = [] }) => body), ...blocksOf(statement)].flatMap(expressionsOf)];
   });
+}
+
+function blocksOf(statement: Statement): (readonly Statement[])[] {
+  return statement.kind === "if"
+    ? [statement.yes, statement.no]
+    : "body" in statement
+      ? [statement.body]
+      : [];
+}
+
+export function remembered<Key, T>(known: Map<Key, T>, key: Key, make: () => T): T {
+  const value = known.get(key) ?? make();
+  known.set(key, value);
+  return value;
 }

@@ -1,35 +1,30 @@
 /** Turns the statements of a model into a formula, with the source code that they name inlined. spec/README.md describes the notation. */
-import { readFileSync } from "node:fs";
-
-import { Formula, type Lazy, lazy, numberValue, UNSET, type Value } from "./formula.ts";
-import { Interpreter, type Scope, type Step, Untranslatable } from "./interpreter.ts";
+import { Formula, type Lazy, numberValue, UNSET, type Value } from "./formula.ts";
+import { Interpreter, type Scope, type Step } from "./interpreter.ts";
 import { isTrue } from "./operators.ts";
-import { readLua } from "./read-lua.ts";
-import { readExpression, readTypeScript } from "./read-typescript.ts";
+import { IT, match } from "./pattern.ts";
+import { readExpression } from "./read-typescript.ts";
+import { type ChangedFile, placeOf, type Site, siteOf, sourceFile } from "./source.ts";
 import {
   type Expression,
-  expressionsIn,
-  implied,
-  type SourceFile,
+  expressionsOf,
+  ownExpressionsOf,
+  remembered,
   type Statement,
-  statementsIn,
+  Untranslatable,
 } from "./syntax.ts";
 
-/** A piece of the source. With neither `reaches`, `argument` nor `assigns`, it is the function's result. */
+/** A piece of the source. With neither `reaches` nor `value`, it is the function's result. */
 interface Excerpt {
-  /** Inside src/. */
-  readonly file: string;
-  /** A function, a method, or the callee of a callback. Without it, the top level of a script. */
-  readonly in?: string;
-  /** The condition under which it reaches the statement that contains this text. */
+  /** The signature of a function, a method, a constant or a script. */
+  readonly in: string;
+  /** Signatures of functions that it calls, if a pattern names their parameters. */
+  readonly helpers?: readonly string[];
+  /** The condition under which it reaches the statement with this pattern. */
   readonly reaches?: string;
-  /** With `reaches`: not that condition, but the value that this variable has there. */
-  readonly variable?: string;
-  /** An argument, counted from 0, of the call whose callee has this text. */
-  readonly argument?: readonly [string, number];
-  /** The value that it gives to this variable or field. */
-  readonly assigns?: string;
-  /** What expressions of that file stand for. A list gives the value before the first `await`, after it, and so on. */
+  /** The value of `it` in this pattern. */
+  readonly value?: string;
+  /** By pattern: what expressions of that file stand for. A list gives the value before the first `await`, after it, and so on. */
   readonly where?: Readonly<Record<string, string | readonly string[]>>;
 }
 
@@ -41,8 +36,8 @@ export interface Variation {
   readonly weakened?: string;
   /** Values for unknowns. */
   readonly fixed?: Readonly<Record<string, number>>;
-  /** A change of the source text. */
-  readonly change?: { readonly file: string; readonly find: string; readonly replace: string };
+  /** Read instead of the file with its path. */
+  readonly changed?: ChangedFile;
 }
 
 export interface Translation {
@@ -53,13 +48,12 @@ export interface Translation {
 }
 
 const MODEL: Scope = { file: undefined, variables: new Map(), given: () => undefined, awaits: 0 };
-const parsedFiles = new Map<string, SourceFile>();
 const parsedExpressions = new Map<string, Expression>();
 
 export function translate(
   statements: readonly string[],
   definitions: Definitions,
-  { weakened, fixed = {}, change }: Variation = {},
+  { weakened, fixed = {}, changed }: Variation = {},
 ): Translation {
   const formula = new Formula();
   const [conditions, files] = [new Set<string>(), new Set<string>()];
@@ -67,10 +61,7 @@ export function translate(
     Object.keys(definitions).map((signature) => [signature.replace(/\(.*/, ""), signature]),
   );
 
-  const read = (path: string) => (
-    files.add(path),
-    sourceFile(path, change?.file === path ? change : undefined)
-  );
+  const read = (path: string) => (files.add(path), sourceFile(path, changed));
   const compared = (place: string, result: string) => {
     conditions.add(place);
     return place === weakened ? formula.unknown(`weakened ${result.replaceAll("|", "")}`, "Bool") : result;
@@ -101,25 +92,25 @@ export function translate(
     return signature === name ? call([]) : { isSet: true, call };
   }
 
-  function excerpt({ where = {}, ...site }: Excerpt, parameters: Scope): Value {
-    const file = read(site.file);
+  function excerpt({ where = {}, reaches, value, ...named }: Excerpt, parameters: Scope): Value {
+    const site = siteOf(named.in, named.helpers, changed);
+    files.add(site.file.path);
     const known = new Map<string, Value>();
-    const given = (text: string, awaits: number) => {
-      const meanings = Object.hasOwn(where, text) ? [where[text] ?? []].flat() : [];
+    const meaningsOf = meaningsIn(site, where);
+    const given = (expression: Expression, awaits: number) => {
+      const meanings = meaningsOf(expression);
       const meaning = meanings[awaits] ?? meanings.at(-1);
       return meaning === undefined
         ? undefined
         : remembered(known, meaning, () => valueOf(meaning, parameters));
     };
-    const body = without(Object.keys(where), bodyOf(file, site.in));
-    const steps = interpreter.stepsOf(body, { file, variables: new Map(), given, awaits: 0 });
-    const found = steps.flatMap((step) => partsOf(step, site).map((part) => lazy(() => part(interpreter))));
-    if ((site.reaches ?? site.argument ?? site.assigns) === undefined) return interpreter.resultOf(steps);
-    if (found[0] === undefined || found.length > 1)
-      throw new Untranslatable(
-        `src/${site.file} has ${found.length} places, not one, for ${JSON.stringify(site)}`,
-      );
-    return found[0]();
+    const [body, scope] = [site.declaration.body ?? [], { ...MODEL, file: site.file, given }];
+    const pattern = reaches ?? value;
+    if (pattern === undefined) return interpreter.resultOf(interpreter.stepsOf(body, scope));
+    const { expression, found } = placeOf(pattern, site);
+    const step = stepOf(expression, body, scope, interpreter);
+    if (reaches !== undefined) return { isSet: step.isReached() };
+    return interpreter.valueOf(found.get(IT) ?? expression, step.scope);
   }
 
   for (const statement of statements) formula.assert(isTrue(formula, valueOf(statement, MODEL), false));
@@ -127,72 +118,34 @@ export function translate(
   return { formula, conditions, files };
 }
 
-function partsOf(
-  { statement, scope, isReached }: Step,
-  { reaches, variable, argument, assigns }: Excerpt,
-): ((interpreter: Interpreter) => Value)[] {
-  const target = "target" in statement ? statement.target.text : undefined;
-  const valueOf = (part: Expression | undefined) => (interpreter: Interpreter) =>
-    part === undefined ? UNSET : interpreter.valueOf(part, scope);
-  if (statement.value.kind === "function") return [];
-  if (reaches !== undefined) {
-    const text = target === undefined ? statement.value.text : `${target} = ${statement.value.text}`;
-    if (!text.includes(reaches)) return [];
-    return [
-      variable === undefined
-        ? () => ({ isSet: isReached() })
-        : valueOf(implied(statement.value, "name", variable)),
-    ];
+/** Throws if a pattern matches different expressions, which a proof would otherwise take for equal. */
+function meaningsIn(
+  site: Site,
+  where: NonNullable<Excerpt["where"]>,
+): (expression: Expression) => readonly string[] {
+  const texts = new Map<string, string>();
+  return (expression) => {
+    const pattern = Object.keys(where).find((each) => match(each, expression, site) !== undefined);
+    if (pattern === undefined) return [];
+    const first = remembered(texts, pattern, () => expression.text);
+    if (first !== expression.text)
+      throw new Untranslatable(`in ${site.name}, ${pattern} matches both ${first} and ${expression.text}`);
+    return [where[pattern] ?? []].flat();
+  };
+}
+
+/** The step whose statement has the expression. In a callback, it's reached from the start of that callback. */
+function stepOf(
+  expression: Expression,
+  body: readonly Statement[],
+  scope: Scope,
+  interpreter: Interpreter,
+): Step {
+  for (const step of interpreter.stepsOf(body, scope)) {
+    const own = ownExpressionsOf(step.statement);
+    if (own.includes(expression)) return step;
+    const callback = own.find((each) => expressionsOf(each.body ?? []).includes(expression));
+    if (callback !== undefined) return stepOf(expression, callback.body ?? [], step.scope, interpreter);
   }
-  if (argument === undefined)
-    return assigns !== undefined && target === assigns && statement.value.kind !== "boolean"
-      ? [valueOf(statement.value)]
-      : [];
-  return expressionsIn(statement.value)
-    .filter(({ kind, parts }) => kind === "call" && parts[0]?.text === argument[0])
-    .map(({ parts }) => valueOf(parts[argument[1] + 1]));
-}
-
-function bodyOf(file: SourceFile, name: string | undefined): readonly Statement[] {
-  if (name === undefined) return file.statements;
-  const statements = statementsIn([
-    ...file.statements,
-    ...[...file.methods.values()].flatMap(({ value }) => value.body ?? []),
-  ]);
-  const declared = () => statements.find((each) => each.kind === "declare" && each.target.text === name);
-  const callback = () =>
-    statements
-      .find(({ value }) => value.kind === "call" && value.parts[0]?.text === name)
-      ?.value.parts.at(-1);
-  const { body } = (file.methods.get(`this.${name}`) ?? declared())?.value ?? callback() ?? {};
-  if (body === undefined) throw new Untranslatable(`src/${file.path} has no function ${name}`);
-  return body;
-}
-
-/** Leaves out the declarations of the variables that a model gives. */
-function without(names: readonly string[], statements: readonly Statement[]): Statement[] {
-  return statements.flatMap((each): Statement[] => {
-    if (each.kind === "if") return [{ ...each, yes: without(names, each.yes), no: without(names, each.no) }];
-    if (each.kind === "loop") return [{ ...each, body: without(names, each.body) }];
-    return each.kind === "declare" && names.includes(each.target.text)
-      ? [{ kind: "effect", value: each.value }]
-      : [each];
-  });
-}
-
-function sourceFile(path: string, change: Variation["change"]): SourceFile {
-  return remembered(parsedFiles, JSON.stringify([path, change]), () => {
-    const parts = readFileSync(new URL(`../../src/${path}`, import.meta.url), "utf8").split(
-      change?.find ?? "\0",
-    );
-    if (change !== undefined && parts.length !== 2)
-      throw new Untranslatable(`src/${path} must have this exactly once: ${change.find}`);
-    return (path.endsWith(".lua") ? readLua : readTypeScript)(path, parts.join(change?.replace));
-  });
-}
-
-function remembered<T>(known: Map<string, T>, key: string, make: () => T): T {
-  const value = known.get(key) ?? make();
-  known.set(key, value);
-  return value;
+  throw new Untranslatable(`src/${scope.file?.path}:${expression.line}: no step has ${expression.text}`);
 }

@@ -1,123 +1,91 @@
-/** The models follow the source: each of these changes to its text gives a counterexample, and one that they can't follow is an error. */
+/** The models follow the source: each of these changes to it gives a counterexample, and one that they can't follow is an error. */
 import { expect, test } from "vitest";
 
+import { type Change, changedFile } from "../solver/source.ts";
 import { CLAIMS, isRefuted, negationOf } from "./models.ts";
 
 const UNCHANGED = CLAIMS.map((claim) => ({ claim, ...negationOf(claim) }));
 
-async function isNoticed(file: string, find: string, replace: string): Promise<boolean> {
-  const change = { file, find, replace };
+async function isNoticed(...change: Change): Promise<boolean> {
+  const changed = changedFile(change);
   for (const { claim, formula, files } of UNCHANGED) {
-    const isAffected = files.has(file) && negationOf(claim, { change }).formula.text !== formula.text;
-    if (isAffected && (await isRefuted(claim, { change }))) return true;
+    const isAffected =
+      files.has(changed.path) && negationOf(claim, { changed }).formula.text !== formula.text;
+    if (isAffected && (await isRefuted(claim, { changed }))) return true;
   }
   return false;
 }
 
 test.each([
-  ["clock/validity.ts", "MARGIN_WINDOWS = 3", "MARGIN_WINDOWS = 2.99"],
-  ["clock/validity.ts", "EXPIRY_GRID_MS = 2", "EXPIRY_GRID_MS = 0"],
-  ["clock/validity.ts", "UNSLEWED = 0.01", "UNSLEWED = 0.009"],
-  ["clock/validity.ts", "Math.max(slew, steps)", "Math.min(slew, steps)"],
-  ["clock/validity.ts", "+ 2 * rules.clockWindowMs", "+ rules.clockWindowMs"],
-  [
-    "clock/validity.ts",
-    "clockWindowMs > 0 ? clockWindowMs : 1_000",
-    "clockWindowMs > 0 ? 2 * clockWindowMs : 1_000",
-  ],
-  ["clock/validity.ts", "us <= first + windowUs", "us <= first + 2 * windowUs"],
-  ["clock/node-time.ts", "WITNESS_WINDOWS = 2", "WITNESS_WINDOWS = 3"],
-  ["clock/node-time.ts", "WITNESS_MS = 1_000", "WITNESS_MS = 2_000"],
-  ["clock/node-time.ts", "node.askedAt = askedAt", "node.askedAt = answeredAt"],
-  ["clock/node-time.ts", "(now - heardAt)", "(now - askedAt)"],
-  [
-    "fleet/guard/incarnation-watch.ts",
-    "Math.max(this.#longestWantedMs, provisionalMs)",
-    "this.#longestWantedMs",
-  ],
-  ["node/quorum.ts", "Math.floor(size / 2) + 1", "Math.ceil(size / 2)"],
-  ["protocol/tally.ts", "agreeing(timesUs, clockWindowMs)", "agreeing(timesUs, 0)"],
-  ["protocol/tally.ts", "agreeing(ofVotersUs, clockWindowMs)", "agreeing(ofVotersUs, 0)"],
-  ["protocol/tally.ts", "all === this.votes.length", "all >= this.votes.length - 1"],
-  ["fleet/guard/admission-rules.ts", "nodes % 2 === 1 && ", ""],
-  ["fleet/guard/admission-rules.ts", " && !hasFailedOver", ""],
-  ["fleet/guard/node-guard.ts", "{ ...vote, quarantine: refusal }", "{ ...vote, quarantine: undefined }"],
-  ["fleet/guard/node-guard.ts", " && request.isTopUp === true", ""],
-  ["protocol/attempt.ts", "t0 + validityMs(", "clock.now() + validityMs("],
-  ["protocol/extend.ts", "if (!tally.won || now >= lock.validUntil)", "if (!tally.won)"],
-  [
-    "protocol/extend.ts",
-    "standings.countsFromUs());\n  await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));\n  lock.follow(tally, ttlMs);\n  const",
-    "undefined);\n  await voters.poll(tally);\n  const",
-  ],
-  ["protocol/extend-together.ts", "validUntil: Math.min(...ends)", "validUntil: Math.max(...ends)"],
-  ["protocol/adopt.ts", "lock.largestProposal > lock.fence", "lock.largestProposal < lock.fence"],
-  [
-    "fleet/guard/admission.ts",
-    "nodeTime.confirming(index, clockWindowMs,",
-    "nodeTime.confirming(index, 2 * clockWindowMs,",
-  ],
-  ["fleet/guard/admission.ts", "provisionalMs) + extraMs", "provisionalMs)"],
-  ["fleet/guard/admission.ts", "watch.oldEnoughAt(extraMs)", "watch.oldEnoughAt(0)"],
-  ["fleet/guard/admission-rules.ts", "Math.max(quarantineTtlMs, forgotTtlMs)", "quarantineTtlMs"],
-  ["fleet/guard/incarnation-watch.ts", "isSame && known.extraMs === extraMs", "isSame"],
-  ["fleet/guard/node-guard.ts", "validUntil >= status.extendsFrom", "validUntil + 500 >= status.extendsFrom"],
-  ["fleet/guard/node-guard.ts", "covers(runId, session, now)", "covers(runId, session, now - 100)"],
-  ["fleet/guard/node-guard.ts", "nowUs < fromUs", "nowUs < 0"],
-  ["mandate/authority.ts", "MANDATE_MS * (1 - driftFactor)", "MANDATE_MS"],
-  ["mandate/authority.ts", "MANDATE_MS = 2_000", "MANDATE_MS = 3_000"],
-  ["mandate/mandate.ts", "askedAt = calledAt", "askedAt = this.#clock.now()"],
-  ["mandate/mandate.ts", "terms.addressMoveMs / (1 - terms.driftFactor)", "terms.addressMoveMs"],
-  ["mandate/mandate.ts", "return namedAfterMs + handOverMs", "return handOverMs"],
-  ["node/wire/script-codec.ts", "silenceUs: terms.silenceMs * 1_000", "silenceUs: terms.silenceMs"],
-  [
-    "node/lua/vote.lua",
-    "call.now_us < call.admission.votes_from_us",
-    "call.now_ms > call.admission.votes_from_us",
-  ],
-  ["node/lua/vote.lua", "now_us + ARGV[CALL.leadUs]", "now_us + 2 * ARGV[CALL.leadUs]"],
-  ["node/lua/store.lua", "end_ms >= call.now_ms and", "end_ms > call.now_ms and"],
-  ["node/lua/acquire.lua", "math.max(fence, end_ms * 1000)", "math.max(fence, end_ms)"],
-  ["node/lua/acquire.lua", "proposal <= largest_fence", "proposal < largest_fence"],
-  ["node/lua/acquire.lua", " or proposal > call.proposal_max", ""],
-  ["node/lua/fast-acquire.lua", "not is_plain or values[index]", "not is_plain"],
-  ["node/lua/fast-extend.lua", " or old_end_text > end_text", ""],
-  [
-    "node/lua/admit.lua",
-    "math.abs(ARGV[ADMIT.tauUs] - now_us) > window_us",
-    "now_us - ARGV[ADMIT.tauUs] > window_us",
-  ],
-  ["node/lua/mandate.lua", " or incarnation == present", ""],
-  ["node/lua/mandate.lua", "old_incarnation ~= present", "incarnation ~= present"],
-  ["node/lua/mandate.lua", "window_us > 0 and", "window_us < 0 and"],
-])("in %s, a claim fails if `%s` becomes `%s`", async (file, find, replace) => {
-  expect(await isNoticed(file, find, replace)).toBe(true);
+  ["MARGIN_WINDOWS", "2.99"],
+  ["EXPIRY_GRID_MS", "0"],
+  ["UNSLEWED", "0.009"],
+  ["WITNESS_WINDOWS", "3"],
+  ["WITNESS_MS", "2_000"],
+  ["MANDATE_MS", "3_000"],
+])("a claim fails if %s becomes %s", async (constant, value) => {
+  expect(await isNoticed(constant, "it", value)).toBe(true);
+});
+
+test.each<Change>([
+  ["validityMs", "Math.max", "Math.min"],
+  ["quarantineMs", "2 * _window", "_window"],
+  ["leadMs", "_ ? it : _", "2 * it"],
+  ["agreeing", "_ <= _ + it", "2 * it"],
+  ["NodeTime.observe(index, nodeUs, askedAt, answeredAt)", "_.askedAt = it", "answeredAt"],
+  ["confirmsTau", "_nodeUs + _sinceAsked / _ - _ <= _ && _ - it <= _", "(_nodeUs + _sinceAsked)"],
+  ["IncarnationWatch.quarantineMs(wantedMs, provisionalMs)", "Math.max(_longest, provisionalMs)", "_longest"],
+  ["quorumOf", "Math.floor(_half) + 1", "Math.ceil(_half)"],
+  ["Tally.grants", "agreeing(this.votes.map(), it)", "0"],
+  ["Tally.grants", "agreeing(this.votes.map().map(), it)", "0"],
+  ["Tally.grants", "_all === this.votes.length", "_all >= this.votes.length - 1"],
+  ["extendsInQuarantine", "_ % 2 === 1", "true"],
+  ["extendsInQuarantine(nodes, terms, hasFailedOver)", "!hasFailedOver", "true"],
+  ["NodeGuard.extendInQuarantine", "{ quarantine: it }", "undefined"],
+  ["continuesLease", "_.isTopUp === true", "true"],
+  ["attempt(context)", "it + validityMs()", "context.clock.now()"],
+  ["renew(lock, tally, ttlMs, now)", "now >= lock.validUntil", "false"],
+  ["extend", "_.countsFromUs()", "undefined"],
+  ["extendTogether", "{ validUntil: it() }", "Math.max"],
+  ["adopt", "_a.largestProposal > _b.fence", "_a.largestProposal < _b.fence"],
+  ["Admission.#clockAgrees", "_.confirming(_, it)", "2 * it"],
+  ["Admission.#accept", "_.quarantineMs() + it", "0"],
+  ["Admission.#accept", "_.extendsInQuarantine() ? _.oldEnoughAt(it) : _", "0"],
+  ["quarantineOf", "Math.max(_own, _forgotten)", "_own"],
+  ["IncarnationWatch.accept", "_.extraMs === _", "true"],
+  ["NodeGuard.#outlastsOtherMandates", "it >= _.extendsFrom", "it + 500"],
+  ["NodeGuard.#mandateFault", "_.covers(_, _, it)", "it - 100"],
+  ["NodeGuard.#call(requests, head, fromUs)", "_nowUs < fromUs", "_nowUs < 0"],
+  ["mandateEnd", "MANDATE_MS * it", "1"],
+  ["Mandate.renew", "_.askedAt ?? it", "this.#clock.now()"],
+  ["handOverMs", "_move / (1 - _.driftFactor)", "_move"],
+  ["Mandate.extraQuarantineMs", "it + handOverMs()", "0"],
+  ["callHead", "{ silenceUs: _ * it }", "1"],
+  ["lua:check_admission", "_call.now_us < _end", "_call.now_ms > _end"],
+  ["lua:VOTE", "ARGV[CALL.leadUs]", "2 * ARGV[CALL.leadUs]"],
+  ["lua:holder_of", "_end >= _call.now_ms", "_end > _call.now_ms"],
+  ["lua:examine_keys", "math.max(_, _ * it)", "1"],
+  ["lua:acquire", "_proposal <= _fence", "_proposal < _fence"],
+  ["lua:acquire", "_ > _.proposal_max", "false"],
+  ["lua:fast_acquire", "not _ or it", "false"],
+  ["lua:fast_extend", "_ > string.format()", "false"],
+  ["lua:ADMIT", "math.abs(_tau - _now)", "_now - _tau"],
+  ["lua:MANDATE", "ARGV[1] == _", "false"],
+  ["lua:MANDATE", "not _ or it ~= _ or _", "ARGV[1]"],
+  ["lua:MANDATE", "_window > 0", "_window < 0"],
+])("in %s, a claim fails if `%s` becomes `%s`", async (...change) => {
+  expect(await isNoticed(...change)).toBe(true);
 });
 
 test("a stricter formula gives no counterexample", async () => {
-  expect(await isNoticed("clock/node-time.ts", "WITNESS_WINDOWS = 2", "WITNESS_WINDOWS = 1")).toBe(false);
+  expect(await isNoticed("WITNESS_WINDOWS", "it", "1")).toBe(false);
 });
 
-test.each([
-  [
-    "clock/validity.ts",
-    "ttlMs - EXPIRY_GRID_MS",
-    "ttlMs ** 1 - EXPIRY_GRID_MS",
-    /validity.ts:\d+: .*the operator \*\* is unknown/,
-  ],
-  [
-    "protocol/attempt.ts",
-    "const t0 = clock.now()",
-    "const t0 = clock.coarseNow()",
-    /attempt.ts:\d+: can't translate/,
-  ],
-  ["protocol/extend.ts", "standings.noteTopUp(index, topUp.proposal);", "", /extend.ts has 0 places/],
-  [
-    "node/lua/acquire.lua",
-    "-- N7: fences only grow.",
-    "while true do end",
-    /acquire.lua:\d+: can't translate this statement/,
-  ],
-])("in %s, it is an error if `%s` becomes `%s`", async (file, find, replace, message) => {
-  await expect(isNoticed(file, find, replace)).rejects.toThrow(message);
+test.each<readonly [...Change, RegExp]>([
+  ["validityMs", "it - EXPIRY_GRID_MS", "it ** 1", /\.ts:\d+: .*the operator \*\* is unknown/],
+  ["attempt(context)", "it + validityMs()", "context.clock.coarseNow()", /\.ts:\d+: can't translate/],
+  ["withTopUps", "_.noteTopUp()", "", /withTopUps has 0 places/],
+  ["lua:acquire", "_.put_back()", "while true do end", /\.lua:\d+: can't translate this statement/],
+])("in %s, it is an error if `%s` becomes `%s`", async (signature, pattern, replacement, message) => {
+  await expect(isNoticed(signature, pattern, replacement)).rejects.toThrow(message);
 });

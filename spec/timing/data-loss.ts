@@ -4,14 +4,13 @@ import type { Model } from "./terms.ts";
 
 /** `Admission.#accept` for a strict client. `extra` is the addition of P4. */
 export const ACCEPT = {
-  file: "fleet/guard/admission.ts",
-  in: "#accept",
+  in: "Admission.#accept(node, server, marker)",
   where: {
     "this.#context": "{ terms: { ...options, restartGuard: 'strict', quarantineTtlMs: quarantineTtl } }",
     marker: "{ ...marker, forgotTtlMs: forgottenTtl }",
     "node.mandate.extraQuarantineMs(marker)": "extra",
-    "watch.quarantineMs": "runningQuarantine",
-    provisionalMs: "anyProvisional",
+    "node.watch.quarantineMs": "runningQuarantine",
+    "_.provisionalQuarantineMs()": "anyProvisional",
   },
 };
 
@@ -28,8 +27,7 @@ export const KNOWN_TTL = {
 };
 
 const QUARANTINE = {
-  file: "fleet/guard/incarnation-watch.ts",
-  in: "quarantineMs",
+  in: "IncarnationWatch.quarantineMs(wantedMs, provisionalMs)",
   where: {
     "this.hasLeftQuarantine": "false",
     "this.#longestWantedMs": "anyEarlierQuarantine",
@@ -42,7 +40,7 @@ export const DATA_LOSS: Model = {
   title: "A data loss",
   definitions: {
     "runningQuarantine(wantedMs, provisionalMs)": QUARANTINE,
-    "keptQuarantine(wantedMs, provisionalMs)": { ...QUARANTINE, assigns: "this.#quarantineMs" },
+    "keptQuarantine(wantedMs, provisionalMs)": { ...QUARANTINE, value: "this.#quarantineMs = it" },
     /** What a later reading gives, once the client believes that the quarantine has ended. Wrong clocks can make it believe that early. */
     "endedQuarantine(wantedMs, provisionalMs)": {
       ...QUARANTINE,
@@ -52,7 +50,7 @@ export const DATA_LOSS: Model = {
       },
     },
     /** Z, and the addition of P4. */
-    "quarantineWith(extra)": { ...ACCEPT, assigns: "silenceMs" },
+    "quarantineWith(extra)": { ...ACCEPT, value: "{ silenceMs: it }" },
   },
   claims: [
     {

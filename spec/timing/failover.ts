@@ -6,9 +6,6 @@ import { ACCEPT, checkedStart, KNOWN_TTL } from "./data-loss.ts";
 import { ALICES_CLOCK, BOB, ONE_HOLDER } from "./margin.ts";
 import type { Model } from "./terms.ts";
 
-const MANDATE = "mandate/mandate.ts";
-const GUARD = "fleet/guard/node-guard.ts";
-
 /** What P2, P3 and D1 promise. `move` is the time by R that an address takes to move, and otherwise 0. */
 export const AUTHORITY = { "nobody names the old primary later": "askedAt <= namedAt + move" };
 
@@ -17,20 +14,18 @@ export const FAILOVER: Model = {
   definitions: {
     /** The authority answers after an `await`. */
     "heldMandate(askedClock)": {
-      file: MANDATE,
-      in: "renew",
-      assigns: "this.#held",
+      in: "Mandate.renew(runId)",
+      value: "this.#held = it",
       where: {
         "this.#clock.now()": ["askedClock", "anyAnsweredClock"],
-        reply: "{ epoch: 1, askedAt: undefined }",
-        session: "1",
+        "this.#ask()": "{ epoch: 1, askedAt: undefined }",
+        "this.#connection.session": "1",
         runId: "1",
         "this.#terms": "options",
       },
     },
     "covers(askedClock, clock)": {
-      file: MANDATE,
-      in: "covers",
+      in: "Mandate.covers(runId, session, repliedAt)",
       where: {
         "this.#held": "heldMandate(askedClock)",
         session: "1",
@@ -42,20 +37,18 @@ export const FAILOVER: Model = {
     },
     /** Both are called with the reply, from a server that needs a mandate. */
     skipsMandate: {
-      file: GUARD,
-      in: "#answer",
+      in: "NodeGuard.#answer(requests, votes, sent, answer)",
       reaches: "answer(votes)",
       where: {
         sent: "{ mandated: true }",
         "this.#terms.waitReplicas": "0",
-        "requests.some(codec.acquiresOrExtends)": "true",
+        "requests.some(_.acquiresOrExtends)": "true",
       },
     },
     "keepsVotes(askedClock, repliedClock)": {
-      file: GUARD,
-      in: "#confirmed",
+      in: "NodeGuard.#confirmed(requests, votes, sent)",
       where: {
-        mandated: "{ runId: 1 }",
+        "sent.mandated": "{ runId: 1 }",
         votes: "true",
         withoutLocks: "() => false",
         "this.#terms.waitReplicas": "0",
@@ -66,8 +59,7 @@ export const FAILOVER: Model = {
     },
     "hasMandate(askedClock, repliedClock)": "skipsMandate || keepsVotes(askedClock, repliedClock)",
     "extraQuarantine(source, recordedNow)": {
-      file: MANDATE,
-      in: "extraQuarantineMs",
+      in: "Mandate.extraQuarantineMs(marker)",
       where: {
         "this.#source": "source",
         "this.#terms": "{ ...options, restartGuard: 'strict' }",
@@ -78,22 +70,24 @@ export const FAILOVER: Model = {
     "admittedStatus(extra)": `{ kind: 'admitted', marker, silenceMs: quarantineWith(extra), votesFrom: votesFrom(extra) }`,
     "votesFrom(extra)": {
       ...ACCEPT,
-      assigns: "votesFrom",
-      where: { ...ACCEPT.where, "silenceMs === 0": "false", "watch.oldEnoughAt": "() => anyClock" },
+      value: "{ votesFrom: it }",
+      where: {
+        ...ACCEPT.where,
+        "node.watch.quarantineMs() + _extraMs === 0": "false",
+        "node.watch.oldEnoughAt": "() => anyClock",
+      },
     },
     "countsFromUsOf(status)": {
-      file: GUARD,
-      in: "vote",
-      argument: ["this.#call", 2],
+      in: "NodeGuard.vote",
+      value: "this.#call(_, _, it)",
       where: { "this.status": "status" },
     },
     "keepsGrant(status, now)": {
-      file: GUARD,
-      in: "decode",
-      assigns: "votes",
+      in: "NodeGuard.#call(requests, head, fromUs)",
+      value: "this.#answer(_, it)",
       where: {
         fromUs: "countsFromUsOf(status)",
-        found: "{ nowUs: 1000 * now, votes: true }",
+        "decodeVotes()": "{ nowUs: 1000 * now, votes: true }",
         withoutLocks: "() => false",
       },
     },

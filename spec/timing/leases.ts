@@ -1,19 +1,19 @@
 /** When a client has a lease, and until when (C1, C4, K1, K3, H1). The other models use `isValid` for all kinds of round. */
 import type { Model } from "./terms.ts";
 
-const ATTEMPT = { file: "protocol/attempt.ts", in: "attempt" };
-const ADOPTION = { file: "protocol/adopt.ts", in: "adopt" };
-const EXTENSION = { file: "protocol/extend.ts", in: "extend" };
-const BATCH = { file: "protocol/extend-together.ts", in: "extendTogether" };
+const ATTEMPT = { in: "attempt(context, call)" };
+const ADOPTION = { in: "adopt(context, detached, ttlMs, minValidityMs)" };
+const EXTENSION = { in: "extend" };
+const BATCH = { in: "extendTogether" };
 /** The code reads its clock before it awaits the votes, and afterwards. */
-const CLOCK = { "clock.now()": ["sentClock", "repliedClock"] };
+const CLOCK = { "_.clock.now()": ["sentClock", "repliedClock"] };
+const CAPPED_TTL = { "Math.min(_wanted, _.maxTtlMs)": "roundTtl" };
 
 export const LEASES: Model = {
   title: "Leases",
   definitions: {
     "isHeld(clock, validUntil)": {
-      file: "lease/lease-state.ts",
-      in: "isHeld",
+      in: "LeaseState.isHeld",
       where: {
         "this.clock.now()": "clock",
         "this.lock.validUntil": "validUntil",
@@ -25,42 +25,39 @@ export const LEASES: Model = {
     },
     "acquiredUntil(sentClock, repliedClock, ttl)": {
       ...ATTEMPT,
-      argument: ["Grant", 3],
-      where: { ...CLOCK, "call.ttlMs": "ttl", rules: "options" },
+      value: "new Grant(_, _, _, it)",
+      where: { ...CLOCK, "call.ttlMs": "ttl", "context.rules": "options" },
     },
     "adoptedUntil(sentClock, repliedClock, ttl)": {
       ...ADOPTION,
-      argument: ["Grant", 3],
+      value: "new Grant(_, _, _, it)",
       where: {
-        "clock.now()": ["anyFirstClock", "anyEarlierClock", "sentClock", "repliedClock"],
+        "_.clock.now()": ["anyFirstClock", "anyEarlierClock", "sentClock", "repliedClock"],
         ttlMs: "ttl",
-        rules: "options",
+        "context.rules": "options",
       },
     },
-    "extensionT0(sentClock, repliedClock)": { ...EXTENSION, argument: ["Tally", 1], where: CLOCK },
+    "extensionT0(sentClock, repliedClock)": { ...EXTENSION, value: "new Tally(_, it)", where: CLOCK },
     "batchT0(sentClock, repliedClock)": {
       ...BATCH,
-      argument: ["Tally", 1],
-      where: { ...CLOCK, "voters.nodes": "[]" },
+      value: "new Tally(_, it)",
+      where: { ...CLOCK, "_.voters.nodes": "[]" },
     },
     "prolongedFrom(t0)": {
-      file: "protocol/extend.ts",
-      in: "renew",
-      argument: ["prolong", 1],
+      in: "renew(lock, tally, ttlMs, now)",
+      value: "prolong(_, it)",
       where: { "tally.votes": "[]", "tally.t0": "t0" },
     },
     "prolongedLateFrom(t0)": {
-      file: "protocol/extend.ts",
-      in: "renewLate",
-      argument: ["prolong", 1],
+      in: "renewLate(lock, tally)",
+      value: "prolong(_, it)",
       where: { "tally.t0": "t0" },
     },
     "countedFrom(t0)": "isLate ? prolongedLateFrom(t0) : prolongedFrom(t0)",
     /** Only what the extension adds: the old validity is that of an earlier round. */
     "prolongedUntil(t0, ttl)": {
-      file: "protocol/extend.ts",
-      in: "prolong",
-      argument: ["lock.setValidity", 2],
+      in: "prolong(lock, t0, ttlMs)",
+      value: "lock.setValidity(_, _, it)",
       where: { t0: "t0", ttlMs: "ttl", "lock.validUntil": "-Infinity", "lock.context.rules": "options" },
     },
     /** The validity from an acquire, a handover, an adoption or an extension, alone or in a batch, whose votes come in time or late. */
@@ -71,19 +68,25 @@ export const LEASES: Model = {
 
     "acquireCounts(hasWon)": {
       ...ATTEMPT,
-      reaches: "new Grant(",
-      where: { tally: "{ won: hasWon }", "validUntil - clock.now() >= call.minValidityMs": "isLongEnough" },
+      reaches: "new Grant()",
+      where: {
+        "new Tally()": "{ won: hasWon }",
+        "_validUntil - _.clock.now() >= call.minValidityMs": "isLongEnough",
+      },
     },
     "adoptionCounts(hasWon)": {
       ...ADOPTION,
-      reaches: "new Grant(",
-      where: { tally: "{ won: hasWon }", "leftMs > 0": "true", "leftMs >= minValidityMs": "isLongEnough" },
+      reaches: "new Grant()",
+      where: {
+        "new Tally()": "{ won: hasWon }",
+        "_validUntil - _.clock.now() > 0": "true",
+        "_leftMs >= minValidityMs": "isLongEnough",
+      },
     },
-    "extensionEnd(sentClock, repliedClock)": { ...EXTENSION, argument: ["renew", 3], where: CLOCK },
+    "extensionEnd(sentClock, repliedClock)": { ...EXTENSION, value: "renew(_, _, _, it)", where: CLOCK },
     "extensionCounts(hasWon, oldUntil, sentClock, repliedClock)": {
-      file: "protocol/extend.ts",
-      in: "renew",
-      reaches: "prolong(",
+      in: "renew(lock, tally, ttlMs, now)",
+      reaches: "prolong()",
       where: {
         "tally.votes": "[]",
         "tally.won": "hasWon",
@@ -92,9 +95,8 @@ export const LEASES: Model = {
       },
     },
     "lateExtensionCounts(grants, oldUntil, repliedClock)": {
-      file: "protocol/extend.ts",
-      in: "renewLate",
-      reaches: "prolong(",
+      in: "renewLate(lock, tally)",
+      reaches: "prolong()",
       where: {
         "tally.t0 <= lock.extendedAt": "false",
         "isGone(lock)": "false",
@@ -102,14 +104,14 @@ export const LEASES: Model = {
         "tally.votes.length": "N",
         "lock.context.clock.now()": "repliedClock",
         "lock.validUntil": "oldUntil",
-        "lock.lease.isOpenAt(now) === false": "false",
+        "lock.lease.isOpenAt(_now) === false": "false",
       },
     },
-    acquireTtl: { ...ATTEMPT, argument: ["Acquire", 2], where: { "call.ttlMs": "roundTtl" } },
-    adoptionTtl: { ...ADOPTION, argument: ["extendRequest", 1], where: { ttlMs: "roundTtl" } },
-    extensionTtl: { ...EXTENSION, argument: ["extendRequest", 1], where: { ttlMs: "roundTtl" } },
-    renewedTtl: { ...EXTENSION, argument: ["renew", 2], where: { ttlMs: "roundTtl" } },
-    defaultDrift: { file: "clock/validity.ts", assigns: "DRIFT_FACTOR" },
+    acquireTtl: { ...ATTEMPT, value: "new Acquire(_, _, it)", where: { "call.ttlMs": "roundTtl" } },
+    adoptionTtl: { ...ADOPTION, value: "extendRequest(_, it)", where: { ttlMs: "roundTtl" } },
+    extensionTtl: { ...EXTENSION, value: "extendRequest(_, it)", where: CAPPED_TTL },
+    renewedTtl: { ...EXTENSION, value: "renew(_, _, it)", where: CAPPED_TTL },
+    defaultDrift: { in: "DRIFT_FACTOR" },
   },
   claims: [
     {

@@ -28,70 +28,66 @@ export const ALICES_CLOCK = {
 /** T may be the moment of any grant to Bob by a right clock, and unanimous.ts relies on that. */
 export const ONE_HOLDER = "aSentAt <= T && !isHeld(TClock, aUntil)";
 
-const STANDINGS = "protocol/node-standings.ts";
+const ADOPTION = {
+  in: "adopt(context, detached)",
+  where: {
+    "new VotedLock()": "{ fence: 1000 * fence }",
+    "detached.largestProposal": "1000 * largestProposal",
+  },
+};
 
 export const MARGIN: Model = {
   title: "The margin",
   definitions: {
     /** The node may have had other top-ups before and after. */
     "noted(earlierUs, proposalUs)": {
-      file: STANDINGS,
-      in: "noteTopUp",
-      assigns: "this.#topUps[index]",
+      in: "NodeStandings.noteTopUp(index, proposal)",
+      value: "this.#topUps[index] = it",
       where: { "this.#topUps": "[earlierUs]", index: "0", proposal: "proposalUs" },
     },
     "countsFromUs(isHolding, topUpUs)": {
-      file: STANDINGS,
-      in: "countsFromUs",
+      in: "NodeStandings.countsFromUs",
       where: { "this.#nodes": "[isHolding ? 'holds' : 'unsure']", "this.#topUps": "[topUpUs]" },
     },
     sentTopUpUs: {
-      file: "protocol/extend.ts",
-      in: "requestFor",
-      argument: ["standings.noteTopUp", 1],
-      where: { topUp: "{ proposal: 1000 * proposal }" },
+      in: "withTopUps",
+      value: "_.noteTopUp(_, it)",
+      where: { "topUpRequest()": "{ proposal: 1000 * proposal }" },
     },
     ownBounds: "countsFromUs(true, noted(noted(anyEarlierUs, sentTopUpUs), anyLaterUs))",
     extensionBounds: {
-      file: "protocol/extend.ts",
       in: "extend",
-      argument: ["Tally", 4],
-      where: { "standings.countsFromUs()": "ownBounds" },
+      value: "new Tally(_, _, _, _, it)",
+      where: { "_.standings.countsFromUs()": "ownBounds" },
     },
     batchBounds: {
-      file: "protocol/extend-together.ts",
-      in: "extendTogether",
-      argument: ["Tally", 4],
+      in: "extendTogether(due)",
+      value: "new Tally(_, _, _, _, it)",
       where: {
-        locks: "[[anyOtherUs], ownBounds].map((bounds) => ({ standings: { countsFromUs: () => bounds } }))",
-        "voters.nodes": "[0]",
+        "due.filter()":
+          "[[anyOtherUs], ownBounds].map((bounds) => ({ standings: { countsFromUs: () => bounds } }))",
+        "_.voters.nodes": "[0]",
       },
     },
     /** The token has the lease's fence, and the largest of its proposals. */
     adoptionNotes: {
-      file: "protocol/adopt.ts",
-      in: "voters.nodes.forEach",
-      reaches: "noteTopUp(",
-      where: { lock: "{ fence: 1000 * fence, largestProposal: 1000 * largestProposal }" },
+      ...ADOPTION,
+      reaches: "_.noteTopUp()",
     },
     adoptionNotedUs: {
-      file: "protocol/adopt.ts",
-      in: "voters.nodes.forEach",
-      argument: ["lock.standings.noteTopUp", 1],
-      where: { lock: "{ fence: 1000 * fence, largestProposal: 1000 * largestProposal }" },
+      ...ADOPTION,
+      value: "_.noteTopUp(_, it)",
     },
     adoptionBounds: {
-      file: "protocol/adopt.ts",
       in: "adopt",
-      argument: ["Tally", 4],
+      value: "new Tally(_, _, _, _, it)",
       where: {
-        "lock.standings.countsFromUs()":
+        "new VotedLock().standings.countsFromUs()":
           "countsFromUs(true, adoptionNotes ? noted(0, adoptionNotedUs) : undefined)",
       },
     },
     "grantsWith(bounds, now)": {
-      file: "protocol/tally.ts",
-      in: "grants",
+      in: "Tally.grants",
       where: {
         "this.votes": "[voteOf(true, now)]",
         "this.#countsFromUs": "bounds",
@@ -99,10 +95,9 @@ export const MARGIN: Model = {
       },
     },
     largestAfterTopUpUs: {
-      file: "protocol/extend.ts",
-      in: "topUpRequest",
-      assigns: "lock.largestProposal",
-      where: { "lock.largestProposal": "anyEarlierUs", proposal: "1000 * proposal" },
+      in: "topUpRequest(lock)",
+      value: "lock.largestProposal = it",
+      where: { "lock.largestProposal": "anyEarlierUs", "lock.context.proposals.next()": "1000 * proposal" },
     },
   },
   claims: [

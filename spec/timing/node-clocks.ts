@@ -4,14 +4,11 @@
  */
 import type { Model } from "./terms.ts";
 
-const FILE = "clock/node-time.ts";
 const OBSERVE = {
-  file: FILE,
-  in: "observe",
+  in: "NodeTime.observe(index, nodeUs, askedAt, answeredAt)",
   where: { nodeUs: "1000 * readNow", askedAt: "askedClock", answeredAt: "answeredClock" },
 };
 const ADMISSION = {
-  file: "fleet/guard/admission.ts",
   where: {
     node: "{ index: 0 }",
     "this.#context": "{ terms: options, quorum: f + 1, clock: { now: () => checkClock }, nodeTime }",
@@ -29,21 +26,20 @@ const WITNESS = {
 export const NODE_CLOCKS: Model = {
   title: "The nodes' clocks",
   definitions: {
-    offset: { ...OBSERVE, assigns: "offset" },
-    lastNodeUs: { ...OBSERVE, assigns: "node.nodeUs" },
-    lastAskedAt: { ...OBSERVE, assigns: "node.askedAt" },
-    lastHeardAt: { ...OBSERVE, assigns: "node.heardAt" },
+    offset: { ...OBSERVE, value: "_.sample = it" },
+    lastNodeUs: { ...OBSERVE, value: "_.nodeUs = it" },
+    lastAskedAt: { ...OBSERVE, value: "_.askedAt = it" },
+    lastHeardAt: { ...OBSERVE, value: "_.heardAt = it" },
     /** The client may have kept an older sample, from when that clock was wrong. */
     witness: `{
       nodeUs: lastNodeUs, askedAt: lastAskedAt, heardAt: lastHeardAt,
       sample: hasOlderSample ? { low: olderLowUs, high: olderHighUs } : offset
     }`,
     "confirming(windowMs, now)": {
-      file: FILE,
-      in: "confirming",
+      in: "NodeTime.confirming(index, windowMs, now)",
       where: {
         "this.#nodes": "[witness]",
-        own: "{ low: 1000 * (estimate - now), high: 1000 * (estimate - now) }",
+        "this.#nodes[index].sample": "{ low: 1000 * (estimate - now), high: 1000 * (estimate - now) }",
         "this.estimateUs": "() => 1000 * tau",
         windowMs: "windowMs",
         now: "now",
@@ -56,18 +52,18 @@ export const NODE_CLOCKS: Model = {
     }`,
     sendsAdmit: {
       ...ADMISSION,
-      in: "admit",
-      reaches: "this.#writeMarker(",
+      in: "Admission.admit(node, init)",
+      reaches: "this.#writeMarker()",
       where: {
         ...ADMISSION.where,
-        status: "{ kind: 'unadmitted' }",
+        "node.status": "{ kind: 'unadmitted' }",
         "this.#mayWrite": "() => true",
         "node.isAdmitting": "false",
-        declares: "true",
-        asked: "undefined",
+        "init !== undefined || this.#wasUnused": "true",
+        "init ? undefined : askForAdmission()": "undefined",
       },
     },
-    recordTauUs: { ...ADMISSION, in: "#confirmedTauUs" },
+    recordTauUs: { ...ADMISSION, in: "Admission.#confirmedTauUs(node)" },
   },
   claims: [
     {

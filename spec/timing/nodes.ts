@@ -4,14 +4,20 @@
  */
 import type { Model } from "./terms.ts";
 
-const lua = (name: string) => `node/lua/${name}.lua`;
-const VOTE = { ARGV: "voteArguments", "read_time_us()": "1000 * now", is_marker_known: "isMarkerKnown" };
+const VOTE = {
+  in: "lua:VOTE",
+  where: {
+    ARGV: "voteArguments",
+    "read_time_us()": "1000 * now",
+    "string.find(_, LOCKING_OPS) and is_current_marker()": "isMarkerKnown",
+  },
+};
 /** Every module of VOTE has these. */
 const CALL = { ARGV: "voteArguments", call: "voteCall" };
 const STORE = {
   ...CALL,
-  "store.holder_of": "() => holderOf(key)",
-  "store.fence_of": "() => 1000 * key.fence",
+  "load_module('store').holder_of": "() => holderOf(key)",
+  "load_module('store').fence_of": "() => 1000 * key.fence",
 };
 
 export const NODES: Model = {
@@ -22,15 +28,13 @@ export const NODES: Model = {
     // What the client sends, and what VOTE makes of it.
     marker: "{ sinceUs: 1000 * since, declared: isDeclared && 'init', floor: 1000 * floor }",
     knownNode: {
-      file: "node/marker-text.ts",
-      in: "knownNode",
+      in: "knownNode(marker, terms)",
       where: { marker: "marker", terms: "{ silenceMs: quarantine }" },
     },
-    leadMs: { file: "clock/validity.ts", in: "leadMs", where: { clockWindowMs: "W" } },
+    leadMs: { in: "leadMs(clockWindowMs)", where: { clockWindowMs: "W" } },
     callHead: {
-      file: "node/wire/script-codec.ts",
-      in: "callHead",
-      argument: ["wireOfFields", 1],
+      in: "callHead(known, terms, usualTtlMs)",
+      value: "wireOfFields(_, it)",
       where: {
         known: "knownNode",
         terms: "{ ...options, leadMs, silenceMs: quarantine }",
@@ -38,36 +42,26 @@ export const NODES: Model = {
       },
     },
     voteArguments: "{ ...callHead, tauUs: 1000 * tau }",
-    voteCall: {
-      file: lua("vote"),
-      assigns: "call",
-      where: VOTE,
-    },
-    takesFastPath: {
-      file: lua("vote"),
-      assigns: "may_grant",
-      where: VOTE,
-    },
+    voteCall: { ...VOTE, value: "run_request(it)" },
+    takesFastPath: { ...VOTE, value: "_ == OP.acquire and it" },
 
     // N2
     readAdmission: {
-      file: lua("marker"),
-      in: "read_admission",
+      in: "lua:read_admission(call)",
       where: {
         ...CALL,
-        marker: "{ since_us: marker.sinceUs, declared: marker.declared, floor: marker.floor }",
-        "marker.incarnation ~= known_incarnation": "false",
+        "parse_marker()": "{ since_us: marker.sinceUs, declared: marker.declared, floor: marker.floor }",
+        "_marker.incarnation ~= _known": "false",
         "call.now_us > ARGV[CALL.provenUntilUs] + 0": "false",
-        "marker.declared ~= 'init'": "!isDeclared",
+        "_marker.declared ~= 'init'": "!isDeclared",
       },
     },
     "runs(operation)": {
-      file: lua("vote"),
-      in: "run_request",
+      in: "lua:run_request(call, operation)",
       where: {
         ...CALL,
         operation: "operation",
-        "load_module('marker').read_admission(call)": "readAdmission",
+        "load_module('marker').read_admission()": "readAdmission",
         "load_module('acquire')": "() => 'done'",
         "load_module('extend')": "() => 'done'",
       },
@@ -75,55 +69,52 @@ export const NODES: Model = {
 
     // N4 to N8
     "holderOf(key)": {
-      file: lua("store"),
-      in: "holder_of",
+      in: "lua:holder_of(call, key)",
       where: {
         ...CALL,
         key: "key",
         "string.match(key.record or '', '^(%d+) (%d+) ()')": "[1000 * key.fence, key.end, 1]",
-        "string.sub(key.record, holder_position) ~= key.lock": "false",
+        "string.sub(key.record, _position) ~= key.lock": "false",
       },
     },
     /** The key's last holder was a writer. */
     readersView: {
-      file: lua("readers"),
-      in: "view",
+      in: "lua:view(call, key, holder)",
       where: {
         ...STORE,
-        score: "undefined",
-        "type(score) == 'table'": "false",
-        "stored_bound_of(key)": "undefined",
+        "score_of(key, holder)": "undefined",
+        "type(_score) == 'table'": "false",
+        "stored_bound_of()": "undefined",
       },
     },
     acquireGrants: {
-      file: lua("acquire"),
-      in: "acquire",
-      reaches: "take_keys(",
+      in: "lua:acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_ms, leaves_others, from)",
+      helpers: ["lua:examine_keys(call, keys, holder, proposal)"],
+      reaches: "take_keys()",
       where: {
         ...STORE,
         "call.admission.floor": "marker.floor",
         keys: "[key]",
-        "keys[position]": "{ is_shared: isReader }",
+        "keys[_position]": "{ is_shared: isReader }",
         "load_module('readers')": "{ view: () => readersView }",
         holder: "'bob'",
         proposal_text: "1000 * proposal",
         waiter: "isWaiting && 'the waiter'",
-        "load_module('queue').yields(call, key, waiter, since_us)": "isYielding",
+        "load_module('queue').yields()": "isYielding",
         from: "'an earlier holder in this process'",
-        "fence == proposal": "false",
+        "_fence == proposal": "false",
       },
     },
     fastAcquireGrants: {
-      file: lua("fast-acquire"),
-      in: "fast_acquire",
-      reaches: "redis.pcall('SET', KEYS[index], holder",
+      in: "lua:fast_acquire(opcodes, values, now_ms, proposal_max)",
+      reaches: "redis.pcall('SET', KEYS[_], _, 'PX', ARGV[CALL.lockTtlMs])",
       where: {
         ...CALL,
-        is_plain: "true",
-        "values[index]": "key.lock",
-        old_record: "true",
-        "tonumber(string.sub(old_record, 1, FENCE_DIGITS))": "1000 * key.fence",
-        proposal_text: "1000 * proposal",
+        "_letter == OP.acquire and _digit == ZERO + BID_FIELDS and _next ~= ZERO": "true",
+        "values[_position + 2]": "key.lock",
+        "values[_position + 2 + 1]": "true",
+        "tonumber(string.sub(_record, 1, FENCE_DIGITS))": "1000 * key.fence",
+        "ARGV[CALL.count + _position + 1]": "1000 * proposal",
         proposal_max: "voteCall.proposal_max",
       },
     },
@@ -131,142 +122,130 @@ export const NODES: Model = {
 
     // J7
     reservationRaisesFence: {
-      file: lua("release"),
-      in: "release_key",
-      reaches: "raise_fence(",
+      in: "lua:release_key(call, key, holder, is_quiet)",
+      reaches: "raise_fence()",
       where: reservation(),
     },
     reservationFence: {
-      file: lua("release"),
-      in: "release_key",
-      argument: ["raise_fence", 2],
+      in: "lua:release_key(call, key, holder, is_quiet)",
+      value: "raise_fence(_, _, it)",
       where: reservation(),
     },
     reserves: {
-      file: lua("release"),
-      in: "release_key",
-      reaches: "store.set(key, 'lock', reservation",
+      in: "lua:release_key(call, key, holder, is_quiet)",
+      reaches: "_.set(key, 'lock')",
       where: reservation(),
     },
 
     // E1, E3, N10
     extensionGrants: {
-      file: lua("extend"),
-      in: "extend",
-      reaches: "extend_key(",
-      where: { ...STORE, "keys[position]": "{ is_shared: false }", holder: "'alice'" },
+      in: "lua:extend.extend(call, keys, holder)",
+      reaches: "extend_key()",
+      where: { ...STORE, "keys[_position]": "{ is_shared: false }", holder: "'alice'" },
     },
     fastExtensionGrants: {
-      file: lua("fast-extend"),
-      in: "fast_extend",
-      reaches: "redis.pcall('PEXPIRE'",
+      in: "lua:fast_extend(opcodes, values, now_ms)",
+      reaches: "redis.pcall('PEXPIRE')",
       where: fastExtension(),
     },
     fastExtensionEnd: {
-      file: lua("fast-extend"),
-      in: "fast_extend",
-      assigns: "end_text",
+      in: "lua:fast_extend(opcodes, values, now_ms)",
+      value: "string.sub() .. it .. _holder",
       where: fastExtension(),
     },
     ttl: "hasOwnTtl ? requestTtl : usualTtl",
     timesFor: {
-      file: lua("store"),
-      in: "times_for",
+      in: "lua:times_for(call, ttl_ms)",
       where: { ...CALL, ttl_ms: "hasOwnTtl ? requestTtl : undefined" },
     },
     fastAcquireEnd: {
-      file: lua("fast-acquire"),
-      in: "fast_acquire",
-      assigns: "end_text",
+      in: "lua:fast_acquire(opcodes, values, now_ms, proposal_max)",
+      value: "_proposal .. it .. _holder",
       where: { ...CALL, now_ms: "voteCall.now_ms" },
     },
     readerEnd: {
-      file: lua("readers"),
-      in: "add_to_all",
-      assigns: "end_text",
+      in: "lua:add_to_all(call, keys, holder, proposal, ttl_ms)",
+      value: "redis.pcall('ZADD', _, it)",
       where: { ...CALL, ttl_ms: "hasOwnTtl ? requestTtl : undefined" },
     },
     extendedEnd: {
-      file: lua("extend"),
-      in: "extend_key",
-      reaches: "store.set(key, 'record'",
-      variable: "end_text",
+      in: "lua:extend_key(call, key, holder, own_ttl_ms, old_end_ms)",
+      value: "_.set(key, 'record', _fence .. ' ' .. it .. ' ' .. holder)",
       where: {
         ...CALL,
         own_ttl_ms: "hasOwnTtl ? requestTtl : undefined",
         old_end_ms: "key.end",
-        "store.times_for(call, own_ttl_ms)": "timesFor",
-        longer_ttl_ms: "hasLongerExpiry",
+        "_.times_for(call, own_ttl_ms)": "timesFor",
+        "prolong_expiry()": "hasLongerExpiry",
       },
     },
     extendedReaderEnd: {
-      file: lua("readers"),
-      in: "extend",
-      argument: ["integer_text", 0],
-      where: { ...STORE, was_writer: "isWriter", "score_of(key, holder)": "key.end", ttl_ms: "ttl" },
+      in: "lua:readers.extend(call, key, holder, ttl_ms)",
+      value: "redis.call('ZADD', _, it)",
+      where: {
+        ...STORE,
+        "key.lock == holder": "isWriter",
+        "score_of(key, holder)": "key.end",
+        ttl_ms: "ttl",
+      },
     },
     readerHolds: {
-      file: lua("readers"),
-      in: "has",
-      where: { ...CALL, "store.holder_of(call, key) == READERS": "true", "score_of(key, holder)": "key.end" },
+      in: "lua:has(call, key, holder)",
+      where: { ...CALL, "_.holder_of(call, key) == READERS": "true", "score_of(key, holder)": "key.end" },
     },
 
     // A1, A2, P5
     admitArguments: {
-      file: "node/wire/script-codec.ts",
-      in: "admissionWire",
-      argument: ["wireOfFields", 1],
+      in: "admissionWire(request, terms)",
+      value: "wireOfFields(_, it)",
       where: {
         request: "{ tauUs: 1000 * tau, youngSinceUs: 1000 * youngSince }",
         terms: "{ ...options, leadMs }",
       },
     },
     admitWrites: {
-      file: lua("admit"),
-      reaches: "redis.call('SET', KEYS[1]",
+      in: "lua:ADMIT",
+      reaches: "redis.call('SET', KEYS[1])",
       where: {
         ARGV: "admitArguments",
         "read_time_us()": "1000 * now",
-        "reported_ids ~= server_ids or not string.find(replication_info, 'role:master', 1, true)": "false",
-        is_marker: "false",
+        "_reported ~= ARGV[ADMIT.incarnation] or not string.find(_info, 'role:master', 1, true)": "false",
+        "_old and string.find(_old, '^%d+|' .. REPLICATION_ID_PREFIX)": "false",
         // G4 only refuses more.
-        "only_for ~= '' and not (continues and marker[MARKER.incarnation] == only_for)": "false",
+        "ARGV[ADMIT.onlyFor] ~= '' and not (is_continuing() and _[MARKER.incarnation] == ARGV[ADMIT.onlyFor])":
+          "false",
       },
     },
     newMarker: {
-      file: lua("admit"),
-      in: "new_marker",
+      in: "lua:new_marker(old_marker, server, now_us)",
       where: {
         ARGV: "admitArguments",
         now_us: "1000 * now",
-        resets_floor: "false",
+        "ARGV[ADMIT.resetsFloor] == '1'": "false",
         "number_at(old_marker, MARKER.floor)": "marker.floor",
       },
     },
     renewedSinceUs: {
-      file: lua("admit"),
-      in: "renew_marker",
-      assigns: "marker[MARKER.sinceUs]",
+      in: "lua:renew_marker(marker, server, now_us)",
+      value: "marker[MARKER.sinceUs] = it",
       where: {
         ARGV: "admitArguments",
         now_us: "1000 * now",
-        declared: "''",
+        "ARGV[ADMIT.declared]": "''",
         "number_at(marker, MARKER.sinceUs)": "marker.sinceUs",
       },
     },
     mandateCall: {
-      file: "mandate/record.ts",
-      in: "mandateCall",
-      argument: ["wireOf", 0],
+      in: "mandateCall(name, request)",
+      value: "wireOf(it)",
       where: { request: "{ ...options, tauUs: 1000 * tau }" },
     },
-    recordStarts: { file: lua("mandate"), reaches: "table.concat(", where: record() },
-    recordWrites: { file: lua("mandate"), reaches: "redis.call('SET', KEYS[1]", where: record() },
-    recordSinceUs: { file: lua("mandate"), argument: ["integer_text", 0], where: record() },
+    recordStarts: { in: "lua:MANDATE", reaches: "table.concat()", where: record() },
+    recordWrites: { in: "lua:MANDATE", reaches: "redis.call('SET', KEYS[1])", where: record() },
+    recordSinceUs: { in: "lua:MANDATE", value: "integer_text(it)", where: record() },
     /** The same check in TypeScript, which memory mode and the simulation run. */
     isOutside: {
-      file: "node/memory/node-admission.ts",
-      in: "isOutside",
+      in: "isOutside(tauUs, nowUs, windowMs)",
       where: { tauUs: "1000 * tau", nowUs: "1000 * now", windowMs: "W" },
     },
   },
@@ -355,13 +334,12 @@ export const NODES: Model = {
 function reservation() {
   return {
     ...STORE,
-    was_writer: "false",
+    "key.lock == holder": "false",
     "key.is_shared and load_module('readers').remove(call, key, holder)": "true",
     is_quiet: "false",
     "call.has_waiters": "true",
-    writer: "true",
-    reservation: "true",
-    "string.sub(writer, -1) == KEEPABLE": "true",
+    "load_module('queue').wake()": "[true, true, true, true]",
+    "string.sub(_writer, -1) == KEEPABLE": "true",
   };
 }
 
@@ -369,12 +347,12 @@ function fastExtension() {
   return {
     ...CALL,
     now_ms: "voteCall.now_ms",
-    "letter ~= OP.extend or digit ~= ZERO + 1 or next_digit == ZERO": "false",
-    holder: "'alice'",
-    "values[index]": "key.lock",
-    "string.sub(old_record, RECORD_END_TO + 1)": "'alice'",
-    old_end_text: "key.end",
-    has_waiters: "false",
+    "_letter ~= OP.extend or _digit ~= ZERO + 1 or _next == ZERO": "false",
+    "ARGV[CALL.count + 1 + _granted]": "'alice'",
+    "values[_position + 2]": "key.lock",
+    "string.sub(_record, RECORD_END_TO + 1)": "'alice'",
+    "string.sub(_record, FENCE_DIGITS + 1, RECORD_END_TO)": "key.end",
+    "values[2]": "false",
   };
 }
 
@@ -387,8 +365,8 @@ function record() {
     "tonumber(ARGV[3])": "undefined",
     "ARGV[4]": "mandateCall[6]",
     "ARGV[5]": "mandateCall[7]",
-    "string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')":
+    "string.match(_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')":
       "hasRecord ? [oldIncarnation, oldEpoch, 1000 * oldSince] : undefined",
-    "string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')": "presentIncarnation",
+    "string.match(_marker or '', '^[^|]*|[^|]*|([^|]*)')": "presentIncarnation",
   };
 }

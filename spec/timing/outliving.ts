@@ -9,19 +9,17 @@ import { ACCEPT } from "./data-loss.ts";
 import { AUTHORITY } from "./failover.ts";
 import type { Model } from "./terms.ts";
 
-const WATCH = "fleet/guard/incarnation-watch.ts";
 const READING = {
   ...ACCEPT.where,
   server: "{ nodeUs: 1000 * readNow, askedAt: anyAskedClock, answeredAt: readClock }",
 };
 /** The client may have read this incarnation days ago, before a failover there and back. */
 const ACCEPTING = {
-  file: WATCH,
-  in: "accept",
+  in: "IncarnationWatch.accept(marker, nowUs, askedAt, readAt, extraMs)",
   where: {
     "this.#accepted": "earlierReading",
-    incarnation: "1",
-    sinceUs: "marker.sinceUs",
+    "marker.incarnation": "1",
+    "marker.sinceUs": "marker.sinceUs",
     nowUs: "acceptedNowUs",
     readAt: "acceptedReadAt",
     extraMs: "acceptedExtra(extra)",
@@ -36,44 +34,40 @@ export const OUTLIVING: Model = {
     earlierReading: `{
       incarnation: earlierIncarnation, sinceUs: 1000 * earlierSince, extraMs: earlierExtra, readAt: anyEarlierClock, ageMs: anyEarlierAge
     }`,
-    acceptedNowUs: { ...ACCEPT, argument: ["watch.accept", 1], where: READING },
-    acceptedReadAt: { ...ACCEPT, argument: ["watch.accept", 3], where: READING },
-    "acceptedExtra(extra)": { ...ACCEPT, argument: ["watch.accept", 4] },
-    takesNewReading: { ...ACCEPTING, reaches: "this.#accepted =" },
-    newReading: { ...ACCEPTING, assigns: "this.#accepted" },
+    acceptedNowUs: { ...ACCEPT, value: "node.watch.accept(_, it)", where: READING },
+    acceptedReadAt: { ...ACCEPT, value: "node.watch.accept(_, _, _, it)", where: READING },
+    "acceptedExtra(extra)": { ...ACCEPT, value: "node.watch.accept(_, _, _, _, it)" },
+    takesNewReading: { ...ACCEPTING, reaches: "this.#accepted = _" },
+    newReading: { ...ACCEPTING, value: "this.#accepted = it" },
     "oldEnoughAt(ageMs)": {
-      file: WATCH,
-      in: "oldEnoughAt",
+      in: "IncarnationWatch.oldEnoughAt(ageMs)",
       where: { "this.#accepted": "takesNewReading ? newReading : earlierReading", ageMs: "ageMs" },
     },
     "extendsFrom(extra, nodes, serverMode, staleAfterMs)": {
       ...ACCEPT,
-      assigns: "extendsFrom",
+      value: "{ extendsFrom: it }",
       where: {
         ...ACCEPT.where,
         "this.#context": "{ nodes: { length: nodes }, terms: { serverMode, staleAfterMs } }",
-        "watch.oldEnoughAt": "oldEnoughAt",
+        "node.watch.oldEnoughAt": "oldEnoughAt",
       },
     },
     "extendRequest(validUntil)": {
-      file: "protocol/extend.ts",
-      in: "extendRequest",
+      in: "extendRequest(lock)",
       where: { lock: "{ validUntil }" },
     },
     "batchRequest(validUntil)": {
-      file: "protocol/extend-together.ts",
-      in: "extendTogether",
-      assigns: "request",
+      in: "extendTogether(due)",
+      value: "new Tally(_, _, _, it)",
       where: {
-        "voters.nodes": "[]",
-        locks: "[{ validUntil: anyOtherUntil }, { validUntil }]",
-        "extendRequest(first, ttlMs, t0)": "{ op: 'extend' }",
+        "_.voters.nodes": "[]",
+        "due.filter()": "[{ validUntil: anyOtherUntil }, { validUntil }]",
+        "extendRequest()": "{ op: 'extend' }",
       },
     },
     "isSentInQuarantine(request, extendsFrom)": {
-      file: "fleet/guard/node-guard.ts",
-      in: "extendInQuarantine",
-      reaches: "this.#call(",
+      in: "NodeGuard.extendInQuarantine(request)",
+      reaches: "this.#call()",
       where: {
         request: "request",
         "this.status": "{ kind: 'admitted', marker: { incarnation: 1 }, extendsFrom }",

@@ -30,9 +30,8 @@ export const QUORUMS: Model = {
       "{ kind: isGrant ? 'granted' : 'refused', nowUs: 1000 * now, quarantine: undefined }",
     "grantOf(isGrant, now, isYoung)": "{ ...voteOf(isGrant, now), quarantine: isYoung ? 1 : undefined }",
     "wins(votes)": {
-      file: "protocol/tally.ts",
-      in: "#count",
-      assigns: "this.#won",
+      in: "Tally.#count",
+      value: "this.#won = it",
       where: {
         "this.#lateListeners": "[]",
         "this.votes": "votes",
@@ -41,21 +40,18 @@ export const QUORUMS: Model = {
       },
     },
     "isWonWith(grants)": {
-      file: "protocol/tally.ts",
-      in: "#count",
-      assigns: "this.#won",
+      in: "Tally.#count",
+      value: "this.#won = it",
       where: { "this.#lateListeners": "[]", "this.grants()": "grants", "this.votes.length": "N" },
     },
     /** K3: one lock of a batch. */
     "isPartWonWith(grants)": {
-      file: "protocol/tally.ts",
-      in: "part",
-      assigns: "part.#won",
-      where: { "part.grants()": "grants", "this.votes.length": "N" },
+      in: "Tally.part",
+      value: "_part.#won = it",
+      where: { "new Tally().grants()": "grants", "this.votes.length": "N" },
     },
     "timesThatAgree(one, other)": {
-      file: "clock/validity.ts",
-      in: "agreeing",
+      in: "agreeing(timesUs, clockWindowMs)",
       where: { timesUs: "[1000 * one, 1000 * other]", clockWindowMs: "W" },
     },
   },

@@ -33,10 +33,11 @@ export const UNANIMOUS: Model = {
   title: "A lease that outlives restarts",
   definitions: {
     /** What the client makes of a grant that a node gave in its quarantine. */
-    quarantinedGrant: {
-      file: "fleet/guard/node-guard.ts",
-      in: "counted",
-      where: { vote: "voteOf(true, now)", refusal: "1", "counts()": "isStillAllowed" },
+    quarantinedGrant: "countedInQuarantine(voteOf(true, now))",
+    countedInQuarantine: {
+      in: "NodeGuard.extendInQuarantine(request, refusal)",
+      value: "withEach(_, it)",
+      where: { refusal: "1", "this.#outlastsOtherMandates()": "isStillAllowed" },
     },
   },
   claims: [

@@ -75,7 +75,7 @@ export class NodeTime {
   confirming(index: number, windowMs: number, now: Instant): number {
     const [own, tauUs, windowUs] = [this.#nodes[index]?.sample, this.estimateUs(now), windowMs * 1_000];
     return this.#nodes.filter(
-      (other) => agrees(other, own, windowUs, now) && confirms(other, tauUs, windowUs, now),
+      (other) => agrees(other, own, windowUs, now) && confirmsTau(other, tauUs, windowUs, now),
     ).length;
   }
 
@@ -121,7 +121,7 @@ function agrees(node: HeardNode, other: Offset | undefined, windowUs: number, no
  * G3: whether the node's clock is near τ at both ends of what is known of it. The middle won't do: a slow reply moves it by half the delay.
  * Both ends come from the last reply, which fits any older sample if it is slow enough.
  */
-function confirms(
+function confirmsTau(
   { nodeUs, askedAt, heardAt }: HeardNode,
   tauUs: number,
   windowUs: number,
