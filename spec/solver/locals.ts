@@ -1,7 +1,7 @@
 /** Finds out which parameter or local variable each name of a file stands for, so that patterns needn't spell the name. */
 import type { Expression, SourceFile, Statement } from "./syntax.ts";
 
-export type Local =
+type Local =
   | { readonly kind: "parameter"; readonly of: Expression; readonly index: number }
   /** Without a `value` if it's assigned again. */
   | { readonly kind: "variable"; value: Expression | undefined };

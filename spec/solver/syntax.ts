@@ -37,7 +37,7 @@ export type Statement = { readonly value: Expression } & (
   | { readonly kind: "return" | "break" | "effect" | "other" }
 );
 
-export interface Method {
+interface Method {
   readonly value: Expression;
   /** The class. */
   readonly owner: string;
