@@ -107,7 +107,8 @@ function install(extent) {
     env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_PASSED_ON.test(name))),
     stdio: ["ignore", "ignore", "pipe"],
   });
-  if (status === 0) return;
+  // npm 10 can exit with 0 after its downloads have failed.
+  if (status === 0 && existsSync(join(root, RECORD))) return;
   if (error !== undefined) throw new Stop(`npm cannot be started: ${error.message}`);
   if (signal !== null) throw new Stop(`ended by ${signal}; run it again when you are ready.`);
   const [code] = NO_ANSWER.exec(stderr) ?? [];

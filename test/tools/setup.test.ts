@@ -11,6 +11,9 @@ import { onWindows, skipFor } from "../harness/system.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
+/** What npm writes last. */
+const INSTALL = `mkdir -p node_modules && echo '{ "packages": {} }' >node_modules/.package-lock.json`;
+
 let folder: string;
 const at = (...path: string[]): string => join(folder, ...path);
 
@@ -21,7 +24,7 @@ beforeEach(() => {
   for (const part of ["scripts", "package.json", "package-lock.json"])
     cpSync(join(root, part), at("my clone", part), { recursive: true });
   mkdirSync(at("bin"));
-  standIn("npm", "");
+  standIn("npm", INSTALL);
   return scratch.remove;
 });
 
@@ -86,6 +89,12 @@ test("stops at a wrong HOLDFAST_REDIS_SERVER even with --optional", () => {
   expect([status, said]).toEqual([1, expect.stringContaining("is not an executable file")]);
 });
 
+test("stops if npm exits with 0 but has installed nothing", () => {
+  standIn("npm", "echo 'npm error Exit handler never called!' >&2");
+  const { status, said } = setup(["--optional"]);
+  expect([status, said]).toEqual([1, expect.stringContaining("npm could not install the packages")]);
+});
+
 test("downloads nothing if a server is on the PATH", () => {
   standInApt();
   standIn("valkey-server", "");
@@ -131,7 +140,7 @@ test("keeps no server that doesn't start", () => {
 
 test("on Windows, starts npm through the shell and tries no download", () => {
   standInApt();
-  standIn("cmd.exe", "");
+  standIn("cmd.exe", INSTALL);
   writeFileSync(at("windows.cjs"), 'Object.defineProperty(process, "platform", { value: "win32" });');
   const { status, said, calls } = setup(["--optional"], {}, ["--require", at("windows.cjs")]);
   expect([status, calls]).toEqual([0, [expect.stringMatching(/^cmd\.exe .*npm "install"/)]]);
