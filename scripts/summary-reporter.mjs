@@ -59,6 +59,8 @@ export default class SummaryReporter {
     }
     const broken = modules.filter((module) => module.errors().length > 0).length;
     if (flaky.length > 0) process.exitCode = 1;
+    // vitest passes a run in which a filter or a missing tool has skipped every test.
+    if (counts.skipped > 0 && counts.passed === 0) process.exitCode = 1;
 
     const parts = [`${counts.passed} passed`, `${counts.failed} failed`, `${counts.skipped} skipped`];
     if (ofOtherTiers > 0) parts.push(`${ofOtherTiers} in another tier`);
