@@ -20,7 +20,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, posix } from "node:path";
+import { dirname, isAbsolute, join, posix } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
@@ -139,8 +139,9 @@ async function writeTypes() {
   const input = Object.fromEntries(
     Object.entries(ENTRIES).map(([entry, source]) => [entry, join(TYPES, `${source}.d.ts`)]),
   );
+  const isPackage = (/** @type {string} */ id) => !id.startsWith(".") && !isAbsolute(id);
   // Ignores warnings about types that an entry uses without exporting: they are private on purpose.
-  const bundle = await rollup({ input, external: /^[^./]/, plugins: [dts()], logLevel: "silent" });
+  const bundle = await rollup({ input, external: isPackage, plugins: [dts()], logLevel: "silent" });
   const { output } = await bundle.write({
     dir: BUILT,
     format: "es",

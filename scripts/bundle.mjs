@@ -2,7 +2,7 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, isAbsolute, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { rolldown } from "rolldown";
@@ -39,9 +39,8 @@ export async function bundle({
     platform: "node",
     external: (id, importer = "") => {
       // The compiler's runtime helpers are bundled.
-      if (/^(?:\.|\/|@oxc-project\/runtime)/.test(id) || id === OUTPUT_URL || id.startsWith(root))
-        return false;
-      return isBuiltin(id) || !(packages.includes(id) || importer.includes("/node_modules/"));
+      if (/^(?:\.|@oxc-project\/runtime)/.test(id) || id === OUTPUT_URL || isAbsolute(id)) return false;
+      return isBuiltin(id) || !(packages.includes(id) || /[/\\]node_modules[/\\]/.test(importer));
     },
     transform: { target: "node20" },
     plugins: [
