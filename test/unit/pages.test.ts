@@ -1,6 +1,7 @@
 /** The commands that pages mention exist, and their links resolve. `npm run lint` checks the paths that they name. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+// Pages name their paths with forward slashes, which Windows accepts too.
+import { dirname, join } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
