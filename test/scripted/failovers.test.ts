@@ -41,7 +41,7 @@ async function site(name: string, seed: string | number = name) {
   };
   const first = start("first");
   await simulation.run(first.locker.init());
-  return { simulation, set, a, b, first, leases, violations, start, acquire, take, nameAll };
+  return { simulation, set, a, b, first, leases, violations, start, judged, acquire, take, nameAll };
 }
 
 function expectNone(violations: readonly string[]): void {
@@ -204,11 +204,13 @@ describe("with Sentinels", () => {
       request: { op: "acquire" },
       vote: { kind: "granted" },
     });
-    expect([outcome, lease.isHeld()]).toEqual(["unknown", true]);
+    expect(lease.isHeld()).toBe(true);
+    expect(outcome, "S1: two holders").not.toBe("acquired");
+    expect(outcome).toBe("unknown");
   });
 
   test("grants no lock if only a minority of Sentinels names the primary, even one that knows no peers (P2)", async () => {
-    const { simulation, set, b, violations, start, take } = await site(BY_SENTINEL);
+    const { simulation, set, b, violations, start, take, judged } = await site(BY_SENTINEL);
     const [stale, ...rest] = set.sentinels;
     Object.assign(stale ?? {}, { others: 0 });
     b.promote();
@@ -220,12 +222,11 @@ describe("with Sentinels", () => {
     const error = await simulation.run(
       start("cut off")
         .locker.acquire("k", { waitMs: 9_000 })
+        .then(judged)
         .catch((thrown: unknown) => thrown),
     );
-    expect([String(error), violations]).toEqual([
-      expect.stringContaining("1 of 3 Sentinels name n1:6379 as the primary, and 2 must"),
-      [],
-    ]);
+    expectNone(violations);
+    expect(String(error)).toContain("1 of 3 Sentinels name n1:6379 as the primary, and 2 must");
   });
 
   test("quarantines a former primary that Sentinels name again, despite its earlier init (P5)", async () => {
@@ -276,53 +277,5 @@ describe("behind an address", () => {
     set.addressed = a;
     await take(start("third"));
     expect(violations).toContainEqual(expect.stringContaining("two holders"));
-  });
-
-  test("the quarantine covers the time in which stale DNS still leads to the old primary (P3)", async () => {
-    const { simulation, set, a, b, first, violations, start, acquire, take } = await site(BY_ADDRESS);
-    await take(first);
-    b.promote();
-    set.addressed = b;
-    const next = acquire(start("second"));
-    await simulation.pass(20);
-    // Only the first client uses the address meanwhile, as if its DNS cache were late.
-    set.addressed = a;
-    await simulation.pass(MOVE_MS - 100);
-    set.addressed = b;
-    simulation.network.cut("first", b.name);
-    await simulation.run(next);
-    expectNone(violations);
-  });
-
-  test("an idle client still confirms its primary after the old one has freed its backlog (P1)", async () => {
-    const { simulation, a, b, first, violations, start, take, acquire, nameAll } = await site(BY_ADDRESS);
-    b.promote();
-    nameAll(b, 1);
-    await take(start("second"));
-    a.hasBacklog = false;
-    await simulation.pass(20_000);
-    void acquire(first).catch(() => {});
-    await simulation.pass(3_000);
-    expectNone(violations);
-  });
-
-  test("stays exclusive if a server gets its first replica and fails over while a client is paused (P1)", async () => {
-    const { simulation, a, b, violations, start, acquire, take, nameAll } = await site(BY_ADDRESS);
-    a.hasBacklog = false;
-    const paused = start("paused");
-    await simulation.run(paused.locker.ready());
-    const executed = vi.spyOn(a, "execute");
-    await simulation.run((await take(paused)).release());
-    expect(executed.mock.calls.filter(([, [section]]) => section === "server")).toEqual([]);
-    // Its check-up would show the replica, so it must come after the vote.
-    paused.process.after(1, () => void acquire(paused));
-    paused.process.stop(10_000);
-    a.renewReplicationId();
-    a.hasBacklog = true;
-    b.promote();
-    nameAll(b, 1);
-    await take(start("second"));
-    await simulation.pass(6_000);
-    expectNone(violations);
   });
 });

@@ -5,87 +5,23 @@
 import { describe, expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
-import { type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import type { Client } from "../../src/lab/sim/index.ts";
 import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
 import type { SimServer } from "../../src/lab/sim/server.ts";
+import { KEY, Site } from "./support/site.ts";
 
 const DAY_MS = 86_400_000;
 
-class Site {
-  readonly simulation: Simulation;
-  readonly leases: Lease[] = [];
-  /** How long two of `leases` were held at once. */
-  overlapMs = 0;
-  readonly #options: SimLockerOptions;
-
-  constructor(nodes: number, options: SimLockerOptions) {
-    this.simulation = new Simulation({ seed: 1, nodes });
-    this.#options = { restartGuard: "strict", ...options };
-  }
-
-  get servers(): [SimServer, SimServer, SimServer, SimServer] {
-    return this.simulation.servers as [SimServer, SimServer, SimServer, SimServer];
-  }
-
-  start(name: string, options?: SimLockerOptions): Client {
-    return this.simulation.start(name, { ...this.#options, ...options });
-  }
-
-  /** Starts a client, and declares the servers new. */
-  async open(name: string, options?: SimLockerOptions): Promise<Client> {
-    const client = this.start(name, options);
-    await this.simulation.run(client.locker.init());
-    return client;
-  }
-
-  async ask({ locker }: Client, options?: { shared?: boolean; ttlMs?: number }): Promise<Lease> {
-    const lease = await locker.acquire("k", { waitMs: 200_000, ...options });
-    this.leases.push(lease);
-    return lease;
-  }
-
-  take(client: Client, options?: { shared?: boolean }): Promise<Lease> {
-    return this.simulation.run(this.ask(client, options));
-  }
-
-  cut(process: string, ...hosts: readonly { readonly name: string }[]): void {
-    for (const { name } of hosts) this.simulation.network.cut(process, name);
-  }
-
-  heal(process: string, ...hosts: readonly { readonly name: string }[]): void {
-    for (const { name } of hosts) this.simulation.network.heal(process, name);
-  }
-
-  /** Lets time pass, and tries to extend `lease` every 50 ms. */
-  async watch(ms: number, lease?: Lease): Promise<void> {
-    for (let at = 0; at < ms; at += 10) {
-      if (at % 50 === 0) lease?.extend().catch(() => {});
-      await this.simulation.pass(10);
-      if (this.leases.filter((each) => each.isHeld()).length > 1) this.overlapMs += 10;
-    }
-  }
-
-  until(ms: number): Promise<void> {
-    return this.simulation.pass(ms - this.simulation.clock.now());
-  }
-
-  /** The server's next reply to TIME takes `ms` to reach the process. */
-  delayTime(server: SimServer, process: string, ms: number): void {
-    const { clock, network } = this.simulation;
-    const path = network.path(server.name, process);
-    around(
-      server,
-      /^TIME/,
-      () => path.cut(),
-      () => clock.at(clock.now() + ms, () => path.heal()),
-    );
-  }
-
-  /** The rival must have had his lease too, or the replay has missed its moment. */
-  expectOneHolderAtATime(): void {
-    expect(this.overlapMs, "S1: two holders").toBe(0);
-    expect(this.leases).toHaveLength(2);
-  }
+/** The server's next reply to TIME takes `ms` to reach the process. */
+function delayTime({ simulation }: Site, server: SimServer, process: string, ms: number): void {
+  const { clock, network } = simulation;
+  const path = network.path(server.name, process);
+  around(
+    server,
+    /^TIME/,
+    () => path.cut(),
+    () => clock.at(clock.now() + ms, () => path.heal()),
+  );
 }
 
 /** Runs `before` and `after` around the first command that matches and succeeds. */
@@ -233,7 +169,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
 
   test("G3: a right clock whose reply takes 1.8 s doesn't confirm it", async () => {
     const [site, alice] = await withoutN3();
-    site.delayTime(site.servers[1], "carol", 1_800);
+    delayTime(site, site.servers[1], "carol", 1_800);
     const carol = site.start("carol");
     await site.simulation.pass(1_700);
     await restart(site, alice, carol);
@@ -364,7 +300,7 @@ test("G3, K4: with round trips of 1, 150 and 180 ms, restarted nodes are admitte
   for (const [name, tripMs] of Object.entries({ n1: 1, n2: 150, n3: 180 }))
     simulation.network.distanceMs.set(name, tripMs / 2);
   const { locker } = await site.open("alice");
-  const lease = await simulation.run(locker.acquire("k", { autoExtend: true }));
+  const lease = await simulation.run(locker.acquire(KEY, { autoExtend: true }));
   for (const server of site.servers) {
     server.resetConnections();
     server.start("nothing");
@@ -448,7 +384,7 @@ describe("a node whose clock jumps ahead", () => {
     n1.resetConnections();
     n1.start("old-snapshot");
     await site.until(1_520);
-    expect([alice.locker.nodes()[0]?.state, n1.holderOf("k")]).toEqual(["quarantined", lease.holder]);
+    expect([alice.locker.nodes()[0]?.state, n1.holderOf(KEY)]).toEqual(["quarantined", lease.holder]);
     await extendTwice(site, lease);
     await letBobWin(site);
     site.expectOneHolderAtATime();
@@ -476,7 +412,7 @@ describe("a node whose clock jumps ahead", () => {
     const carol = await site.open("carol");
     site.cut("alice", n3);
     await site.take(site.start("alice"), { shared: true });
-    const reading = await site.simulation.run(carol.locker.acquire("k", { shared: true }));
+    const reading = await site.simulation.run(carol.locker.acquire(KEY, { shared: true }));
     site.cut("bob", n2);
     void site.ask(site.start("bob"));
     await site.watch(500);

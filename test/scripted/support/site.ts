@@ -1,7 +1,7 @@
 /** Simulated servers, and processes that compete for one key. Every message takes the same time, so a script alone decides the order. */
 import { expect } from "vitest";
 
-import type { Lease } from "../../../src/index.ts";
+import type { AcquireOptions, Lease } from "../../../src/index.ts";
 import { type Client, Simulation, type SimLockerOptions } from "../../../src/lab/sim/index.ts";
 import type { SimServer } from "../../../src/lab/sim/server.ts";
 import type { HostOptions } from "../../../src/lab/sim/simulation.ts";
@@ -15,9 +15,9 @@ type Named = { readonly name: string };
 
 export class Site {
   readonly simulation: Simulation;
-  readonly #leases: Lease[] = [];
+  readonly leases: Lease[] = [];
   /** How long two leases were held at once. */
-  #overlapMs = 0;
+  overlapMs = 0;
   readonly #options: Options;
 
   constructor(nodes: number, options: Options) {
@@ -50,18 +50,26 @@ export class Site {
   }
 
   /** Waits for the key while the script goes on. */
-  async ask({ locker }: Client): Promise<Lease> {
-    const lease = await locker.acquire(KEY, { waitMs: 200_000 });
-    this.#leases.push(lease);
+  async ask({ locker }: Client, options?: AcquireOptions): Promise<Lease> {
+    const lease = await locker.acquire(KEY, { waitMs: 200_000, ...options });
+    this.leases.push(lease);
     return lease;
   }
 
-  take(client: Client): Promise<Lease> {
-    return this.simulation.run(this.ask(client));
+  take(client: Client, options?: AcquireOptions): Promise<Lease> {
+    return this.simulation.run(this.ask(client, options));
   }
 
   cut(name: string, ...hosts: readonly Named[]): void {
     for (const host of hosts) this.simulation.network.cut(name, host.name);
+  }
+
+  heal(name: string, ...hosts: readonly Named[]): void {
+    for (const host of hosts) this.simulation.network.heal(name, host.name);
+  }
+
+  until(ms: number): Promise<void> {
+    return this.simulation.pass(ms - this.simulation.clock.now());
   }
 
   /** Lets time pass, and tries to extend `lease` every 50 ms. */
@@ -69,12 +77,12 @@ export class Site {
     for (let at = 0; at < ms; at += 10) {
       if (at % 50 === 0) lease?.extend().catch(() => {});
       await this.simulation.pass(10);
-      if (this.#leases.filter((each) => each.isHeld()).length > 1) this.#overlapMs += 10;
+      if (this.leases.filter((each) => each.isHeld()).length > 1) this.overlapMs += 10;
     }
   }
 
   expectOneHolderAtATime(): void {
-    expect(this.#overlapMs, "S1: two holders").toBe(0);
-    expect(this.#leases.length, "the rival must have had a lease too").toBe(2);
+    expect(this.overlapMs, "S1: two holders").toBe(0);
+    expect(this.leases.length, "the rival must have had a lease too").toBe(2);
   }
 }
