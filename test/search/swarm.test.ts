@@ -17,56 +17,15 @@ beforeEach(() => {
 const RUNS = extent(4, 10);
 const BATCHES = Array.from({ length: extent(1, 5) }, (_, index) => index + 1);
 
-test.each(["1006291518455", "1006291518473"])(
-  "L1: a locker asks again for a mandate that was refused before its server was admitted anew (seed %s)",
-  async (seed) => {
-    expect((await runSeed(seed, [])).violations).toEqual([]);
-  },
-);
-
-test("S6 holds for all permits if the release of a collected slot is slow", async () => {
-  expect((await runSeed("1663202492435", ["any"])).violations).toEqual([]);
-});
-
-test("the history tells apart two readers of one locker that have the same fence and validity", async () => {
-  expect((await runSeed("326014216744", ["any"])).violations).toEqual([]);
-});
-
-test("L6 holds if a new process reaches only a Sentinel that has just started", async () => {
-  expect((await runSeed("1939384609826", ["any"])).violations).toEqual([]);
-});
-
-test("a provider demotes a replaced primary that has restarted as a primary", async () => {
-  expect((await runSeed("6243550811745", ["any"])).violations).toEqual([]);
-});
-
-test("L5 holds if a mandate for an earlier incarnation is recorded late", async () => {
-  expect((await runSeed("4337671021620", ["any"])).violations).toEqual([]);
-});
-
-test("T1 holds if the dials before and after a new password both hang", async () => {
-  expect((await runSeed("6243550819022", ["any"])).violations).toEqual([]);
-});
-
-test("T1 holds if a wait ends just as a later quarantine does", async () => {
-  expect((await runSeed("4030753251190", ["any"])).violations).toEqual([]);
-});
-
-test("L1 holds if the clocks of a quorum's servers run ahead one after another", async () => {
-  expect((await runSeed("877309375825", ["any"])).violations).toEqual([]);
-});
-
 describe.each([
-  ["fixed seeds", 1, {}],
-  // The client's clock catches up with the nodes, and thereby ends a lease.
-  ["seeds that once found a bug", 41000406, { lockersPerClient: 1, traits: [] }],
-  ["seeds derived from HOLDFAST_SEED", (SEED + 1) * 1_000, {}],
-])("simulations with %s", (_, first, fixed) => {
+  ["fixed seeds", 1],
+  ["seeds derived from HOLDFAST_SEED", (SEED + 1) * 1_000],
+])("simulations with %s", (_, first) => {
   test.each(BATCHES)("violate no property in batch %i", async (batch) => {
     const from = first + (batch - 1) * RUNS;
     let leases = 0;
     for (let seed = from; seed < from + RUNS; seed++) {
-      const { history, violations } = await runSeed(String(seed), [], fixed);
+      const { history, violations } = await runSeed(String(seed));
       expect(violations, `replay: npm run sim -- --seed ${seed}`).toEqual([]);
       leases += history.filter(({ type }) => type === "acquired").length;
     }

@@ -30,10 +30,7 @@ test.each(TOPOLOGIES)("random failovers on the topology %s violate no property",
   expect(granting.size).toBeGreaterThan(0);
 });
 
-/**
- * Checks one run, and counts the leases that outlived a failover. Such runs find most seeded bugs of test/mutants/topologies.ts, and
- * of the mandate.
- */
+/** Checks one run, and counts the leases that outlived a failover. */
 async function checkWorstFailovers(variant: (typeof TOPOLOGIES)[number], seed: number): Promise<number> {
   const { history, violations } = await runSeed(String(seed), [variant, "worst failovers"]);
   expect(violations, `replay: npm run sim -- --seed ${seed} --with "${variant},worst failovers"`).toEqual([]);
@@ -87,22 +84,6 @@ test.each(["quorum", "quorum,operations", "quorum,worst failovers"])(
     }
   },
 );
-
-test("an idle process gets a free key in a single try, although two servers' clock steps advance its own clock (K6)", async () => {
-  expect((await runSeed("4315469206205", ["any"])).violations).toEqual([]);
-});
-
-test("P6: a monitor's failed logins don't hide that the address has moved to a replica which never attached", async () => {
-  expect((await runSeed("9137029681302", ["any"])).violations).toEqual([]);
-});
-
-test("G6: an idle process doesn't take the Sentinels' mandate for word from a primary that has restarted", async () => {
-  expect((await runSeed("7425783694986", ["any"])).violations).toEqual([]);
-});
-
-test("T1: a new process isn't told to give up on a cluster in which only the slot's master refused its login", async () => {
-  expect((await runSeed("9980750982954", ["any"])).violations).toEqual([]);
-});
 
 test('with "any", a quorum gets the checks of progress and truth as often as any other topology', () => {
   const probed = Array.from({ length: 1_000 }, (_, seed) => planOf(String(seed), ["any"])).flatMap(

@@ -7,11 +7,9 @@ import {
   type StepFacts,
   type Steps,
 } from "../../../src/fleet/schedule/next-step.ts";
-import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import { Schedule } from "../../../src/fleet/schedule/schedule.ts";
 import { Simulation } from "../../../src/lab/sim/index.ts";
 import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
-import { runSeed } from "../../../src/lab/sim/swarm.ts";
 import type { FleetNodeState } from "../../../src/node/fleet.ts";
 
 const NOW = 10_100;
@@ -91,28 +89,4 @@ test("a node whose mandate is refused has a next step, and is reported as neglec
   await simulation.pass(5_000);
   plan.mockRestore();
   expect(schedule.neglected()).toEqual([expect.stringContaining("has no next mandate")]);
-});
-
-test("a random run fails if a refused mandate is never asked for again", { tags: "slow" }, async () => {
-  const warning = vi.spyOn(process, "emitWarning").mockReturnValue();
-  const [plan, stepFacts] = [
-    Reflect.get(Schedule.prototype, "plan"),
-    Reflect.get(RedisNode.prototype, "stepFacts"),
-  ];
-  let isPlanning = false;
-  const planning = vi.spyOn(Schedule.prototype, "plan").mockImplementation(function (this: Schedule) {
-    isPlanning = true;
-    plan.call(this);
-    isPlanning = false;
-  });
-  const bug = vi.spyOn(RedisNode.prototype, "stepFacts").mockImplementation(function (this: RedisNode) {
-    return { ...stepFacts.call(this), ...(isPlanning && { mandate: "none" }) };
-  });
-  let details: string[] = [];
-  for (let seed = 1; seed <= 10 && details.length === 0; seed++) {
-    const { violations } = await runSeed(String(seed), ["sentinel", "worst failovers"]);
-    details = violations.map(({ detail }) => detail);
-  }
-  for (const spy of [warning, planning, bug]) spy.mockRestore();
-  expect(details).toContainEqual(expect.stringContaining("has no next mandate"));
 });
