@@ -8,7 +8,7 @@ import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
 import { Prng } from "../../src/lab/sim/prng.ts";
 import { SEED } from "../harness/seed.ts";
 import { EQUIVALENT } from "./equivalent.ts";
-import { type Site, sitesIn } from "./sites.ts";
+import { type Site, sitesIn, slips, weakenings } from "./sites.ts";
 import { described, type Failure, Suite } from "./suite.ts";
 import { exceedsLimit, share, TestProcess } from "./test-process.ts";
 import { UNSAFE } from "./unsafe.ts";
@@ -37,15 +37,19 @@ const flags = flagsOf(HELP, {
 
 /** How a script reports two holders, or a fence that is smaller or repeated. */
 const VIOLATION = /\bS[123]: /;
+/** A surviving mutant has to pass every test that reaches it, so longer ones are left out. */
+const QUICK_STEPS = 300_000;
+/** Enough for any script about safety. */
+const LONG_STEPS = 20_000_000;
 /** An endless test costs as much as ten others, so a mutant's search ends after this many. */
 const ENDLESS_TESTS_MAX = 2;
 /** The simulator and the command line, and the folder whose virtual clock the simulator runs on. */
 const NOT_THE_LOCK = /^src\/(?:lab|cli|clock)\//;
 
 const isWholeRun = flags.only.includes("");
-const kernelSites = kernelFiles()
+const kernelSources = kernelFiles()
   .filter((file) => file.endsWith(".ts"))
-  .flatMap((file) => sitesIn(`src/${file}`));
+  .map((file) => `src/${file}`);
 const runners = Array.from({ length: wholeNumber("jobs", flags.jobs) }, () => new TestProcess());
 let judged = 0;
 
@@ -57,8 +61,9 @@ if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${fla
 
 /** A mutant that changes nothing always survives. So a function is guarded if no more survive than equivalent.ts explains. */
 async function kernel(): Promise<void> {
+  const kernelSites = kernelSources.flatMap((file) => sitesIn(file, slips));
   const sites = kernelSites.filter(isChosen);
-  const suite = new Suite(testFiles("test/unit", "test/scripted"), kernelSites);
+  const suite = new Suite(testFiles("test/unit", "test/scripted"), kernelSites, { stepsMax: QUICK_STEPS });
   const survivors: Site[] = [];
   await share(sites, runners, async (site, runner) => {
     const { done, value } = await suite.failuresWith(site, runner).next();
@@ -77,19 +82,23 @@ async function kernel(): Promise<void> {
 }
 
 async function unsafe(): Promise<void> {
-  const suite = new Suite(testFiles("test/scripted"), kernelSites);
-  const kinds = Object.entries(UNSAFE)
-    .map(([owner, kind]) => ({ owner, kind, sites: kernelSites.filter((site) => site.owner === owner) }))
-    .filter(({ sites }) => isWholeRun || sites.some(isChosen));
+  const guarding = kernelSources
+    .flatMap((file) => sitesIn(file, weakenings, slips))
+    .filter(({ owner }) => Object.hasOwn(UNSAFE, owner));
+  const sitesOf = (owner: string) => guarding.filter((site) => site.owner === owner);
+  const kinds = Object.entries(UNSAFE).filter(([owner]) => isWholeRun || sitesOf(owner).some(isChosen));
+  const titles = kinds.map(([, [, script]]) => script);
+  const suite = new Suite(testFiles("test/scripted"), guarding, { stepsMax: LONG_STEPS, titles });
   let shown = 0;
-  await share(kinds, runners, async ({ owner, kind, sites }, runner) => {
+  await share(kinds, runners, async ([owner, [kind, script]], runner) => {
+    const sites = sitesOf(owner);
     for (const site of sites) {
-      const violation = await violationWith(site, suite, runner);
+      const violation = await violationIn(suite.failuresWith(site, runner, script));
       if (violation === undefined) continue;
       shown++;
       return note(`shown that ${kind}, by ${site.name}: ${described(violation)}`);
     }
-    fail(`no script shows that ${kind}, with any of the ${sites.length} mutants of the kernel's ${owner}`);
+    fail(`"${script}" doesn't show that ${kind}, with any of the ${sites.length} mutants of ${owner}`);
   });
   summarize(suite, kinds, `unsafe: the scripts show ${shown} of ${kinds.length} kinds of bug`);
 }
@@ -98,9 +107,9 @@ async function outside(): Promise<void> {
   const audited = new Set([...kernelFiles(), ...trustedFiles()].map((file) => `src/${file}`));
   const sites = filesIn("src")
     .filter((file) => file.endsWith(".ts") && !audited.has(file) && !NOT_THE_LOCK.test(file))
-    .flatMap(sitesIn)
+    .flatMap((file) => sitesIn(file, slips))
     .filter(isChosen);
-  const suite = new Suite(testFiles("test/scripted/safety"), sites);
+  const suite = new Suite(testFiles("test/scripted/safety"), sites, { stepsMax: LONG_STEPS });
   const shuffled = sites
     .map((site) => ({ site, order: new Prng(`${SEED} ${site.name}`).next() }))
     .sort((a, b) => a.order - b.order);
@@ -111,16 +120,16 @@ async function outside(): Promise<void> {
   });
   let safe = 0;
   await share(sample, runners, async (site, runner) => {
-    const violation = await violationWith(site, suite, runner);
+    const violation = await violationIn(suite.failuresWith(site, runner));
     if (violation === undefined) safe++;
     else fail(`unsafe outside the kernel, with HOLDFAST_SEED=${SEED}: ${site.name}: ${described(violation)}`);
   });
   summarize(suite, sample, `outside: ${safe} of ${sample.length} mutants keep S1 to S3`);
 }
 
-async function violationWith(site: Site, suite: Suite, runner: TestProcess): Promise<Failure | undefined> {
+async function violationIn(failures: AsyncIterable<Failure>): Promise<Failure | undefined> {
   let endless = 0;
-  for await (const failure of suite.failuresWith(site, runner)) {
+  for await (const failure of failures) {
     if (VIOLATION.test(failure.failure)) return failure;
     if (exceedsLimit(failure) && ++endless === ENDLESS_TESTS_MAX) break;
   }

@@ -1,4 +1,4 @@
-/** Finds every place in a source file where a statement can be removed, a condition negated or a constant changed. */
+/** Finds every place in a source file where it can be mutated. */
 import { readFileSync } from "node:fs";
 
 import { parseAst } from "rolldown/parseAst";
@@ -29,26 +29,65 @@ const DECLARATION = /^(FunctionDeclaration|ClassDeclaration|VariableDeclarator)$
 const MEMBER = /^(Method|Property)Definition$/;
 const TYPE = /^TS(?!(As|Satisfies|NonNull)Expression)/;
 
+type Change = readonly [name: string, wrap: Site["wrap"]];
+/** Where a node stands: in a field of its parent, and perhaps as a condition. */
+interface Place {
+  readonly parent: Syntax;
+  readonly field: string;
+  readonly isCondition: boolean;
+}
+type Changes = (node: Syntax, text: string, place: Place) => Change[];
+
+const DOUBLED: Change = ["doubled", (on) => [`((term) => (${on} ? term + term : term))(`, ")"]];
+
+/** A statement is removed, a condition negated or a constant changed. */
+export const slips: Changes = ({ type, value, operator }, text, { isCondition }) => {
+  if (STATEMENT.test(type))
+    return text.startsWith("super(") ? [] : [["removed", (on) => [`{if (!${on}) `, "}"]]];
+  if (type === "Literal" && typeof value === "number")
+    return (value === 0 ? [1, 1_000] : [0, 10 * value]).map(replacedBy);
+  const isBoolean = typeof value === "boolean" || (typeof operator === "string" && COMPARISON.test(operator));
+  return isCondition || isBoolean ? [["negated", (on) => [`(${on} === !(`, "))"]]] : [];
+};
+
+/** A check or a term has no effect, or a term counts twice. Unlike most slips, that leaves a lock which works on a calm day. */
+export const weakenings: Changes = ({ type }, _text, { parent, field, isCondition }) => {
+  if (type === "SpreadElement") return [];
+  const { operator, callee } = parent as { operator?: string; callee?: { property?: { name: string } } };
+  if (isCondition || operator === "&&" || operator === "||") return [true, false].map(replacedBy);
+  if (operator === "+" || operator === "-") return [replacedBy(0), DOUBLED];
+  if (field === "arguments" && /^(max|min)$/.test(callee?.property?.name ?? ""))
+    return [replacedBy(callee?.property?.name === "max" ? -Infinity : Infinity)];
+  return parent.type === "ReturnStatement" ? [true, 0].map(replacedBy) : [];
+};
+
+function replacedBy(other: number | boolean): Change {
+  return [`to ${other}`, (on) => [`(${on} ? ${other} : `, ")"]];
+}
+
 /** Outer sites come before the sites within them. */
-export function sitesIn(file: string): Site[] {
+export function sitesIn(file: string, ...kinds: readonly Changes[]): Site[] {
   const source = readFileSync(file, "utf8");
   const sites: Site[] = [];
-  const visit = (node: Syntax, isCondition: boolean, outer: string): void => {
+  const visit = (node: Syntax, place: Place, outer: string): void => {
     if (TYPE.test(node.type)) return;
     const owner = ownerOf(node, outer);
     const { start, end } = node;
     const text = source.slice(start, end);
-    for (const [change, wrap] of changesOf(node, text, isCondition)) {
+    for (const [change, wrap] of kinds.flatMap((changesOf) => changesOf(node, text, place))) {
       const lines = source.slice(0, start).split("\n");
       const name = `${file}:${lines.length}:${(lines.at(-1)?.length ?? 0) + 1}+${text.length} ${change}`;
       sites.push({ name, file, owner, start, end, text, wrap });
     }
-    const hasConditions = isCondition && node.type === "LogicalExpression" && node["operator"] !== "??";
-    for (const [field, value] of Object.entries(node))
+    const hasConditions = place.isCondition && node.type === "LogicalExpression" && node["operator"] !== "??";
+    for (const [field, value] of Object.entries(node)) {
+      const isCondition = hasConditions || (field === "test" && node.type !== "SwitchCase");
       for (const child of field === "key" ? [] : [value].flat().filter(isSyntax))
-        visit(child, hasConditions || (field === "test" && node.type !== "SwitchCase"), owner);
+        visit(child, { parent: node, field, isCondition }, owner);
+    }
   };
-  visit({ ...parseAst(source, { lang: "ts" }) }, false, "");
+  const program = { ...parseAst(source, { lang: "ts" }) };
+  visit(program, { parent: program, field: "", isCondition: false }, "");
   return sites;
 }
 
@@ -60,21 +99,6 @@ function ownerOf({ type, id, key }: Syntax, outer: string): string {
 
 function isSyntax(value: unknown): value is Syntax {
   return typeof value === "object" && value !== null && "type" in value;
-}
-
-function changesOf(
-  { type, value, operator }: Syntax,
-  text: string,
-  isCondition: boolean,
-): [string, Site["wrap"]][] {
-  if (STATEMENT.test(type))
-    return text.startsWith("super(") ? [] : [["removed", (on) => [`{if (!${on}) `, "}"]]];
-  if (type === "Literal" && typeof value === "number") {
-    const others = value === 0 ? [1, 1_000] : [0, 10 * value];
-    return others.map((other) => [`to ${other}`, (on) => [`(${on} ? ${other} : `, ")"]]);
-  }
-  const isBoolean = typeof value === "boolean" || (typeof operator === "string" && COMPARISON.test(operator));
-  return isCondition || isBoolean ? [["negated", (on) => [`(${on} === !(`, "))"]]] : [];
 }
 
 /** A file's source with a switch at each of its `sites`, which must be in the order of `sitesIn`. A switch has its site's index. */

@@ -6,20 +6,28 @@ import { rolldown } from "rolldown";
 import { type Site, withSwitches } from "./sites.ts";
 import type { Bundle, TestProcess, TestRun } from "./test-process.ts";
 
-/** A test that needs more is left out: a surviving mutant has to pass all the others. */
-const USABLE = { stepsMax: 300_000, cpuMsMax: 5_000 };
-/** With a mutant, a test that needs more counts as endless. */
-const ENDLESS = { stepsMax: 10 * USABLE.stepsMax, cpuMsMax: 10 * USABLE.cpuMsMax };
+/** With a mutant, a test counts as endless after three times its usual steps, and this many more. */
+const SPARE_STEPS = 2_000_000;
+/** Only for a loop that takes no steps. */
+const CPU_MS_MAX = 50_000;
 /** Longer tests are tried last, which halves the CPU time of a whole run. */
 const SHORT_STEPS_MAX = 20_000;
 
 export type Failure = TestRun & { readonly failure: string };
+
+interface Choice {
+  /** A test that takes more steps is left out. */
+  readonly stepsMax: number;
+  /** Only the tests whose title contains one of these. */
+  readonly titles?: readonly string[];
+}
 
 export class Suite {
   /** The tests that need files, sockets or more of vitest, or take too long. */
   readonly leftOut: Failure[] = [];
   readonly #files: readonly string[];
   readonly #sites: readonly Site[];
+  readonly #choice: Choice;
   #bundle: Promise<Bundle> | undefined;
   /** By test file, once a mutant has needed it: the tests that pass without a mutant. */
   readonly #usable = new Map<string, Promise<TestRun[]>>();
@@ -27,17 +35,18 @@ export class Suite {
   readonly #finders = new Map<string, TestRun[]>();
   readonly #intact = new Set<string>();
 
-  constructor(files: readonly string[], sites: readonly Site[]) {
+  constructor(files: readonly string[], sites: readonly Site[], choice: Choice) {
+    this.#choice = choice;
     this.#files = files;
     this.#sites = sites;
   }
 
   /** Each test that fails with the mutant, the likeliest first. Tests run only while the caller asks for more. */
-  async *failuresWith(site: Site, runner: TestProcess): AsyncGenerator<Failure> {
+  async *failuresWith(site: Site, runner: TestProcess, title = ""): AsyncGenerator<Failure> {
     const mutant = this.#sites.indexOf(site);
     const tried = new Set<TestRun>();
     for await (const group of this.#groupsFor(site, runner)) {
-      const untried = () => group.filter((test) => !tried.has(test));
+      const untried = () => group.filter((test) => test.name.includes(title) && !tried.has(test));
       for (let tests = untried(); tests.length > 0; tests = untried()) {
         const last = await this.#lastRun(tests, runner, mutant);
         // The index is -1 if the mutant fails while the file loads.
@@ -75,7 +84,12 @@ export class Suite {
   async #usableTestsIn(file: string, runner: TestProcess): Promise<TestRun[]> {
     const usable: TestRun[] = [];
     for (let from = 0; ;) {
-      const runs = await runner.run(await this.#bundled(), { file, from, ...USABLE });
+      const runs = await runner.run(await this.#bundled(), {
+        file,
+        from,
+        cpuMsMax: CPU_MS_MAX,
+        ...this.#choice,
+      });
       usable.push(...runs.filter((run) => run.index >= 0 && !hasFailed(run)));
       const last = runs.at(-1);
       if (last === undefined || !hasFailed(last)) return usable;
@@ -87,7 +101,9 @@ export class Suite {
 
   /** Runs tests of one file until one fails. */
   async #lastRun(tests: readonly TestRun[], runner: TestProcess, mutant = -1): Promise<TestRun> {
-    const job = { file: tests[0]?.file ?? "", only: tests.map(({ index }) => index), mutant, ...ENDLESS };
+    const stepsMax = 3 * Math.max(...tests.map(({ steps }) => steps)) + SPARE_STEPS;
+    const only = tests.map(({ index }) => index);
+    const job = { file: tests[0]?.file ?? "", only, mutant, stepsMax, cpuMsMax: CPU_MS_MAX };
     const last = (await runner.run(await this.#bundled(), job)).at(-1);
     if (last === undefined) throw new Error(`no test of ${job.file} ran`);
     return last;

@@ -11,8 +11,9 @@ export interface Job {
   readonly file: string;
   /** The index of the site to switch on. */
   readonly mutant?: number;
-  /** These two choose tests: by index, and from an index on. */
+  /** These three choose tests: by index, by a part of their title, and from an index on. */
   readonly only?: readonly number[];
+  readonly titles?: readonly string[];
   readonly from?: number;
   /** For each test. A step is a switch, or a part of a simulated event. */
   readonly stepsMax: number;

@@ -1,93 +1,198 @@
 /**
- * The unsafe kinds of bug, each by the function of the kernel that prevents it. For each, a mutant of that function must make a script
- * in test/scripted end with two holders, or with a fence that is smaller or repeated. The list is model-labelled, by reading the rules.
+ * The unsafe kinds of bug, by the function of the kernel that prevents each. A mutant of that function must make a test in test/scripted
+ * end with two holders, or with a fence that is smaller or repeated. `script` is a part of its title. The list is model-labelled.
  */
-export const UNSAFE: Readonly<Record<string, string>> = {
+export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: string]>> = {
   // A node's locks
-  "NodeState.#acquire": "a node grants a held lock",
-  "NodeState.#extend": "a node extends another holder's lock",
-  "NodeState.#decide": "a node grants a late request, or a fence too far ahead",
-  "NodeState.#viewOf": "a reader joins a writer",
-  "StoredKey.belongsTo": "a release deletes another holder's lock",
-  "StoredKey.extend": "an extended lock ends too early",
-  "StoredKey.extendReader": "a downgraded lock ends too early",
-  "StoredKey.#writeReaders": "readers leave the key free",
-  "StoredKey.#readersWith": "readers come back behind a writer",
-  "StoredKey.release": "the first reader that leaves frees the key",
-  "StoredKey.reserve": "a reservation forgets the readers that it replaces",
-  safetyValuesOf: "Redis deletes a lock while its clock is ahead",
+  "NodeState.#acquire": ["a node grants a held lock", "clocks are at the limit"],
+  "NodeState.#extend": [
+    "a node extends another holder's lock",
+    "the holder returns to a node on which its lock has expired",
+  ],
+  "NodeState.#decide": [
+    "a node grants a late request, or a fence too far ahead",
+    "a vote is long in transit at a restart",
+  ],
+  "NodeState.#viewOf": ["a reader joins a writer", "readers and writers take turns"],
+  "StoredKey.belongsTo": [
+    "a release deletes another holder's lock",
+    "an expired lease is released under its successor",
+  ],
+  "StoredKey.extend": ["an extended lock ends too early", "a short extension follows a long one"],
+  "StoredKey.extendReader": ["a downgraded lock ends too early", "a downgrade follows a long extension"],
+  "StoredKey.#writeReaders": ["readers leave the key free", "readers and writers take turns"],
+  "StoredKey.#readersWith": [
+    "readers come back behind a writer",
+    "a reader's token is adopted after a writer",
+  ],
+  "StoredKey.release": ["the first reader that leaves frees the key", "readers and writers take turns"],
+  "StoredKey.reserve": [
+    "a reservation forgets the readers that it replaces",
+    "it reserves a key for a writer",
+  ],
+  safetyValuesOf: [
+    "Redis deletes a lock while its clock is ahead",
+    "a third client asks while a clock is ahead",
+  ],
 
   // A node's fences
-  "StoredKey.grant": "a node keeps no fence",
-  "StoredKey.bound": "an expired lock's end doesn't bound the next fence",
-  "StoredKey.boundOfReaders": "a reader gets the fence of an earlier writer",
-  "StoredKey.addReader": "a writer gets the fence of an earlier reader",
-  "StoredKey.forgetSpent": "a record above the floor is dropped",
-  "NodeState.forget": "the floor doesn't cover the dropped records",
-  newMarker: "the floor doesn't cover the fences that were lost",
+  "StoredKey.grant": ["a node keeps no fence", "a writer releases after the clock went back"],
+  "StoredKey.bound": [
+    "an expired lock's end doesn't bound the next fence",
+    "a third client asks while a clock is ahead",
+  ],
+  "StoredKey.boundOfReaders": [
+    "a reader gets the fence of an earlier writer",
+    "a writer overtakes the request of a reader",
+  ],
+  "StoredKey.addReader": [
+    "a writer gets the fence of an earlier reader",
+    "a reader releases after the clock went back",
+  ],
+  "StoredKey.forgetSpent": [
+    "a record above the floor is dropped",
+    "the clock goes back after records were dropped",
+  ],
+  "NodeState.forget": [
+    "the floor doesn't cover the dropped records",
+    "the clock goes back after records were dropped",
+  ],
+  newMarker: ["the floor doesn't cover the fences that were lost", "the clock goes back at a restart"],
 
   // Noticing a data loss
-  "NodeState.#admission": "a node votes in quarantine, or as another incarnation",
-  isSameIncarnation: "a promotion counts as no data loss",
-  isUnbroken: "an eviction, or a server that stood in, counts as no data loss",
-  "NodeGuard.#call": "a client relies on an old reading of the incarnation",
-  verdictOn: "a client trusts an incarnation that another server stood in for",
-  votesUntil: "an incarnation votes that no client contacted in time",
-  "IncarnationWatch.noteReading": "another incarnation passes for the known one",
-  "Admission.#acceptWritten": "another incarnation answers a renewal unnoticed",
+  "NodeState.#admission": [
+    "a node votes in quarantine, or as another incarnation",
+    "a first-use client declares a restarted node new",
+  ],
+  isSameIncarnation: ["a promotion counts as no data loss", "promotion"],
+  isUnbroken: ["an eviction, or a server that stood in, counts as no data loss", "promotion"],
+  "NodeGuard.#call": ["a client relies on an old reading of the incarnation", "promotion"],
+  verdictOn: ["a client trusts an incarnation that another server stood in for", "databases are swapped"],
+  votesUntil: [
+    "an incarnation votes that no client contacted in time",
+    "a paused client misses that a name led away",
+  ],
+  "IncarnationWatch.noteReading": ["another incarnation passes for the known one", "databases are swapped"],
+  "Admission.#acceptWritten": [
+    "another incarnation answers a renewal unnoticed",
+    "databases are swapped during a renewal",
+  ],
 
   // The quarantine
-  quarantineMs: "the quarantine is too short",
-  quarantineEndUs: "a trusting client ends the quarantine for all",
-  quarantineOf: "the quarantine ignores the TTLs of other clients",
-  "NodeState.#noteTtl": "a node doesn't record a longer TTL",
-  continuedMarker: "a node forgets a long TTL too early",
-  outstandingTtlMs: "the TTLs of the earlier generation don't count",
-  provisionalQuarantineMs: "a node that wasn't reached counts as having granted nothing",
-  "Admission.#hasReadQuorum": "too few markers are read",
-  "IncarnationWatch.isSettled": "a marker counts that was read before the data loss",
-  "Admission.#notedTtlMs": "a recorded TTL is lost with a node's data or clock",
-  "Admission.#accept": "a forgotten TTL isn't recorded for later clients",
-  "Admission.#clockAgrees": "a quarantine begins by a wrong clock",
-  "Admission.admit": "a marker is renewed by a wrong clock",
-  "Admission.considerAll": "a clock that jumps ahead and back ends a quarantine",
-  isRecent: "an old reading confirms a wrong clock",
-  confirms: "a late reply confirms a wrong clock",
+  quarantineMs: ["the quarantine is too short", "promotion"],
+  quarantineEndUs: [
+    "a trusting client ends the quarantine for all",
+    "a first-use client declares a restarted node new",
+  ],
+  quarantineOf: ["the quarantine ignores the TTLs of other clients", "a vote is in transit at a restart"],
+  "NodeState.#noteTtl": ["a node doesn't record a longer TTL", "a long lock is known from another node"],
+  continuedMarker: ["a node forgets a long TTL too early", "a vote is in transit at a restart"],
+  outstandingTtlMs: ["the TTLs of the earlier generation don't count", "a vote is in transit at a restart"],
+  provisionalQuarantineMs: [
+    "a node that wasn't reached counts as having granted nothing",
+    "the node that knows a long lock is out of reach",
+  ],
+  "Admission.#hasReadQuorum": ["too few markers are read", "the node that knows a long lock is out of reach"],
+  "IncarnationWatch.isSettled": [
+    "a marker counts that was read before the data loss",
+    "a client with old readings admits a flushed node second",
+  ],
+  "Admission.#notedTtlMs": [
+    "a recorded TTL is lost with a node's data or clock",
+    "the node that knows a long lock has a clock ahead",
+  ],
+  "Admission.#accept": [
+    "a forgotten TTL isn't recorded for later clients",
+    "a long lock is known from the new marker only",
+  ],
+  "Admission.#clockAgrees": [
+    "a quarantine begins by a wrong clock",
+    "the node that knows a long lock has a clock ahead",
+  ],
+  "Admission.admit": [
+    "a marker is renewed by a wrong clock",
+    "the clock of a quarantined node is behind for a while",
+  ],
+  "Admission.considerAll": [
+    "a clock that jumps ahead and back ends a quarantine",
+    "both nodes of a long lock restart, and one is first read with its clock ahead",
+  ],
+  isRecent: [
+    "an old reading confirms a wrong clock",
+    "a node restarts with a clock that is behind, as another was before",
+  ],
+  confirms: ["a late reply confirms a wrong clock", "a paused client has only just taken the reply"],
 
   // Votes
-  quorumOf: "a minority is a quorum",
-  "Tally.grants": "grants count whatever their clocks and quarantines",
-  "Tally.part": "a batch of extensions needs no quorum",
-  "Batch.send": "a request gets the vote of another",
-  "NodeStandings.noteTopUp": "a top-up counts before its time was checked",
-  attempt: "an attempt that didn't win gives a lease",
-  adopt: "an adoption counts nodes that had lost the lock",
-  rendezvous: "clients disagree on the shard of a key",
+  quorumOf: ["a minority is a quorum", "only a minority of Sentinels names the primary"],
+  "Tally.grants": [
+    "a majority with nodes in quarantine extends a lock",
+    "it restarts from a disk without a rival's vote",
+  ],
+  "Tally.part": ["a batch of extensions needs no quorum", "only one node extends a batch of leases"],
+  agreeing: ["grants count together whatever their clocks say", "one clock is beyond the limit"],
+  "NodeStandings.noteTopUp": [
+    "a top-up counts before its time was checked",
+    "top-up there replaces a rival's vote",
+  ],
+  attempt: ["an attempt gives too long a validity", "a grant is confirmed late"],
+  adopt: [
+    "an adoption counts a top-up whose time no quorum has checked",
+    "another process adopts the lock after such a top-up",
+  ],
+  rendezvous: ["clients disagree on the shard of a key", "shards, severalKeys, none"],
 
   // Validity
-  MARGIN_WINDOWS: "the validity has no margin for the nodes' clocks",
-  validityMs: "the validity allows for no drift",
-  prolong: "an extension gives too long a validity",
-  "ElapsedClock.now": "the client's clock misses a suspend, or follows the wall clock",
-  "ElapsedClock.#bootJump": "the wall clock hides a suspend",
+  MARGIN_WINDOWS: ["the validity has no margin for the nodes' clocks", "clocks are at the limit"],
+  validityMs: ["the validity allows for no drift", "the holder's clock is slewed"],
+  prolong: ["an extension gives too long a validity", "an extension is confirmed late"],
+  "ElapsedClock.now": ["the client's clock misses a suspend", "the wall clock hides most of two suspends"],
+  "ElapsedClock.#bootJump": ["the wall clock hides a suspend", "the wall clock hides most of two suspends"],
 
   // Failovers
-  "NodeGuard.#mandateFault": "a vote counts without a mandate",
-  "NodeGuard.#noteMarker": "a first replica goes unnoticed",
-  "NodeGuard.#outlastsOtherMandates": "an extension counts while the old primary has a mandate",
-  "NodeGuard.extendInQuarantine": "a node in quarantine grants a lock that it lacks",
-  "Mandate.covers": "a mandate never ends",
-  "Mandate.isNeeded": "a replaceable primary needs no mandate",
-  "Mandate.#isSuccessor": "a new primary passes for the old one",
-  "Mandate.extraQuarantineMs": "a new primary's quarantine begins too early",
-  handOverMs: "a new primary's quarantine ignores the old one's mandate",
-  recordMandate: "a primary that is named again keeps its record",
-  "IncarnationWatch.accept": "a renewed quarantine counts from an old reading",
-  uncheckedQuarantineEndUs: "only the client's clock counts a renewed quarantine",
-  "ServerHistory.#lineageAfter": "a freed backlog hides a failover",
-  tally: "a minority of Sentinels gives a mandate",
-  "RefusedProbes.#doubt": "a refused probe counts after a replica was promoted",
-  "RefusedProbes.#hasAllReplicas": "one replica vouches for another that left",
-  sampleIn: "another program's failed login passes for a probe",
-  "ClusterMandate.#primariesKnownTo": "the winner of an election vouches for itself",
+  "NodeGuard.#mandateFault": ["a vote counts without a mandate", "a request that left under a mandate"],
+  "NodeGuard.#noteMarker": ["a first replica goes unnoticed", "the vote that shows a first replica"],
+  "NodeGuard.#outlastsOtherMandates": [
+    "an extension counts while the old primary has a mandate",
+    "while a rival still has a mandate",
+  ],
+  "NodeGuard.extendInQuarantine": [
+    "a node in quarantine grants a lock that it lacks",
+    "it extends no lease whose lock it lacks",
+  ],
+  "Mandate.covers": ["a mandate never ends", "a holder cut off from news of the failover"],
+  "Mandate.isNeeded": [
+    "a replaceable primary needs no mandate",
+    "a primary that has restarted, and shows no replica",
+  ],
+  "Mandate.#isSuccessor": ["a new primary passes for the old one", "a restart hides its promotion"],
+  "Mandate.extraQuarantineMs": [
+    "a new primary's quarantine begins too early",
+    "a former primary that Sentinels name again",
+  ],
+  handOverMs: [
+    "a new primary's quarantine ignores the old one's mandate",
+    "a holder cut off from news of the failover",
+  ],
+  recordMandate: ["a first mandate is recorded by a wrong clock", "while it records its first mandate"],
+  "IncarnationWatch.accept": ["a renewed quarantine counts from an old reading", "50 ppm fast for a day"],
+  uncheckedQuarantineEndUs: [
+    "only the client's clock counts a renewed quarantine",
+    "a server that init had declared",
+  ],
+  "ServerHistory.#lineageAfter": ["a freed backlog hides a failover", "has freed its backlog"],
+  tally: ["a minority of Sentinels gives a mandate", "only a minority of Sentinels names the primary"],
+  "RefusedProbes.#doubt": [
+    "a refused probe counts after a replica was promoted",
+    "a replica that has stopped acknowledging",
+  ],
+  "RefusedProbes.#hasAllReplicas": [
+    "one replica vouches for another that left",
+    "a move to the one that left",
+  ],
+  sampleIn: ["another program's failed login passes for a probe", "a monitor's failed logins"],
+  "ClusterMandate.#primariesKnownTo": [
+    "the winner of an election vouches for itself",
+    "the winner of an election grants no lock",
+  ],
 };

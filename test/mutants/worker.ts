@@ -67,7 +67,7 @@ function report(message: Report): Promise<unknown> {
 }
 
 /** Ends at the first failure, since a test that has failed may still be running. */
-async function run({ file, mutant, only, from = 0, stepsMax, cpuMsMax }: Job): Promise<void> {
+async function run({ file, mutant, only, titles = [""], from = 0, stepsMax, cpuMsMax }: Job): Promise<void> {
   let [steps, reached] = [0, new Uint8Array(bundle.sites)];
   const isWithinLimit = (count: number) => {
     if ((steps += count) <= stepsMax) return true;
@@ -95,6 +95,7 @@ async function run({ file, mutant, only, from = 0, stepsMax, cpuMsMax }: Job): P
   const loaded = reached;
   for (const [index, { name, body }] of isLoaded ? tests.entries() : []) {
     if (index < from || only?.includes(index) === false) continue;
+    if (!titles.some((title) => name.includes(title))) continue;
     [steps, reached] = [0, loaded.slice()];
     const hasPassed = await attempt(index, name, async () => {
       await body();
@@ -135,7 +136,10 @@ function collector() {
         for (const row of rows)
           add(name, () => bodyIn(rest)(...(rows.every(Array.isArray) ? (row as []) : [row])));
       };
-    return Object.assign((name: string, ...rest: unknown[]) => add(name, bodyIn(rest)), { each });
+    const plain = (name: string, ...rest: unknown[]) => add(name, bodyIn(rest));
+    const runIf = (isRun: boolean) => (isRun ? plain : () => {});
+    // Unlike `each`, `for` doesn't spread a row.
+    return Object.assign(plain, { each, for: (rows: unknown[]) => each(rows.map((row) => [row])), runIf });
   };
   let starters: Body[] = [];
   const test = withEach((name, body) => {
