@@ -1,4 +1,4 @@
-// `npm run matrix`: runs the unit tests on each Node version, the contract suite on each combination of Node, ioredis and server,
+// `npm run matrix`: runs the quick unit tests on each Node version, the contract suite on each combination of Node, ioredis and server,
 // and the client adapter tests on each Node and server. Node comes from `npx node@22`; nothing is installed permanently.
 // Of the default servers one may be missing. It exits with 2 if a server that you name is missing, or if there is none.
 //
@@ -44,7 +44,7 @@ function main() {
   for (const node of values.node.split(",")) {
     if (!values.all)
       outcomes.push(
-        print([node, "6", "none", "unit", outcomeOf(node, ["unit"], { HOLDFAST_TEST_IOREDIS: "6" })]),
+        print([node, "6", "none", "unit", outcomeOf(node, ["unit"], {}, ["--tags-filter=!slow"])]),
       );
     for (const ioredis of values.ioredis.split(","))
       for (const { name, version } of servers) {
@@ -52,7 +52,7 @@ function main() {
         const outcome =
           version === undefined
             ? "not run: no such server here"
-            : outcomeOf(node, values.all ? [] : ["contract"], env);
+            : outcomeOf(node, [values.all ? "*" : "contract"], env);
         outcomes.push(print([node, ioredis, version ?? name, values.all ? "all" : "contract", outcome]));
       }
     // One run covers all versions of the other client libraries.
@@ -107,14 +107,14 @@ function print(cells) {
  * @param {string} node
  * @param {string[]} projects
  * @param {Record<string, string>} env
- * @param {string[]} files all of them where none is named
+ * @param {string[]} filters files, or other arguments of vitest
  */
-function outcomeOf(node, projects, env, files = []) {
+function outcomeOf(node, projects, env, filters = []) {
   const vitest = [
     "node_modules/vitest/vitest.mjs",
     "run",
     ...projects.flatMap((project) => ["--project", project]),
-    ...files,
+    ...filters,
   ];
   const isOwn = process.versions.node.split(".")[0] === node;
   const options = { env: { ...process.env, ...env }, maxBuffer: 1 << 26 };

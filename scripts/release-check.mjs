@@ -1,56 +1,48 @@
-// `npm run release:check`: runs the pre-release checks that this commit has not passed yet, and prints a summary. RELEASING.md explains it.
+// `npm run release:check`: runs the checks that have not passed with their present inputs, and prints a summary. RELEASING.md
+// explains it.
 
-import { execFileSync, spawn } from "node:child_process";
-import { createHash, randomInt } from "node:crypto";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  createWriteStream,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { dirname, join } from "node:path";
+import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 
-import { CHECKS } from "./release-checks.mjs";
+import { digestOf } from "./inputs.mjs";
+import { checksWith } from "./release-checks.mjs";
 
+/** @import { Check } from "./release-checks.mjs" */
+
+const FOLDER = join("reports", "release");
+const SEED = process.env["HOLDFAST_SEED"] || "1";
+const CHECKS = checksWith(SEED);
 const USAGE = `usage: npm run release:check -- [--status | --list] [--again] [CHECK...]
 checks: ${Object.keys(CHECKS).join(", ")}`;
 const EXIT = { passed: 0, failed: 1, usage: 2, unfinished: 3 };
 /** A check succeeds without a tool that it needs, such as Spin or Docker, but then prints this. */
 const NOT_RUN = /\bnot run[:,]/;
 
-/** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number, seed: string }} Result */
+/** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number }} Result */
 
 const { flags, names } = parsed();
+const chosen = Object.entries(CHECKS).filter(([name]) => names.includes(name));
 if (flags.list) console.log(JSON.stringify(names));
 else await main();
 
 async function main() {
-  const source = sourceName();
-  const folder = join("reports", "release", source);
-  const seed = seedIn(folder);
-  let isStopped = false;
   const stop = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => ((isStopped = true), stop.abort()));
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stop.abort());
 
-  for (const name of flags.status ? [] : names) {
-    if (resultOf(name, seed, folder)?.verdict === "passed") continue;
-    const result = await run(name, seed, folder, stop.signal);
-    if (isStopped) break;
-    if (sourceName() !== source) {
-      console.error("The files changed during this check, so its result is for neither version.");
-      break;
-    }
-    save(fileOf(name, folder, "json"), result);
+  for (const [name, check] of flags.status ? [] : chosen) {
+    const inputs = inputsOf(check);
+    if (!flags.again && resultOf(name, inputs)?.verdict === "passed") continue;
+    const result = await run(name, check, stop.signal);
+    if (stop.signal.aborted) break;
+    if (inputsOf(check) === inputs) save(name, { ...result, inputs });
+    else console.error(`The inputs of ${name} changed while it ran, so its result is for neither version.`);
   }
   process.exitCode = summarize(
-    Object.fromEntries(names.map((name) => [name, resultOf(name, seed, folder)])),
-    `${source}, HOLDFAST_SEED=${seed}; the output is in ${folder}`,
+    Object.fromEntries(chosen.map(([name, check]) => [name, resultOf(name, inputsOf(check))])),
   );
 }
 
@@ -69,83 +61,48 @@ function parsed() {
   }
 }
 
-/** The commit, and a digest of any changes to it: a result holds only for the files that were checked. */
-function sourceName() {
-  const git = (/** @type {string[]} */ ...args) =>
-    execFileSync("git", args, { encoding: "utf8", maxBuffer: 2 ** 30 });
-  const added = git("ls-files", "-z", "--others", "--exclude-standard").split("\0").filter(Boolean);
-  const changes =
-    git("diff", "--binary", "HEAD") + added.map((path) => path + readFileSync(path, "hex")).join();
-  const digest = changes && `-changed-${createHash("sha1").update(changes).digest("hex").slice(0, 8)}`;
-  return git("rev-parse", "--short=12", "HEAD").trim() + digest;
+/** @param {Check} check */
+function inputsOf({ run: command, inputs, isSeeded }) {
+  const machine = [process.platform, parseInt(process.versions.node), process.env["HOLDFAST_REDIS_SERVER"]];
+  return digestOf(inputs, [command, isSeeded === true && SEED, machine]);
 }
 
 /**
- * The seed that is asked for, or else that of the earlier runs, or else a new one.
- *
- * @param {string} folder
- * @returns {string}
+ * @param {string} name
+ * @param {string} inputs
+ * @returns {Result | undefined}
  */
-function seedIn(folder) {
-  const file = join(folder, "seed.json");
-  if (flags.again && !flags.status) rmSync(folder, { recursive: true, force: true });
-  const seed = process.env["HOLDFAST_SEED"] || (saved(file) ?? String(randomInt(2, 1_000_000_000)));
-  if (!flags.status) save(file, seed);
-  return seed;
+function resultOf(name, inputs) {
+  const file = join(FOLDER, `${name}.json`);
+  const result = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : undefined;
+  return result?.inputs === inputs ? result : undefined;
 }
 
 /**
  * Each check has a file of its own, so that runs of different checks can share a clone, unless one rebuilds dist/ under another.
  *
  * @param {string} name
- * @param {string} seed
- * @param {string} folder
- * @returns {Result | undefined}
+ * @param {Result & { inputs: string }} result
  */
-function resultOf(name, seed, folder) {
-  const result = saved(fileOf(name, folder, "json"));
-  return result?.seed === seed ? result : undefined;
-}
-
-/**
- * @param {string} name
- * @param {string} folder
- * @param {"json" | "log"} kind
- */
-function fileOf(name, folder, kind) {
-  return join(folder, `${name.replace(":", "-")}.${kind}`);
-}
-
-/** @param {string} file */
-function saved(file) {
-  return existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : undefined;
-}
-
-/**
- * @param {string} file
- * @param {unknown} value
- */
-function save(file, value) {
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(`${file}.${process.pid}`, JSON.stringify(value));
+function save(name, result) {
+  const file = join(FOLDER, `${name}.json`);
+  writeFileSync(`${file}.${process.pid}`, JSON.stringify(result));
   renameSync(`${file}.${process.pid}`, file);
 }
 
 /**
  * @param {string} name
- * @param {string} seed
- * @param {string} folder
+ * @param {Check} check
  * @param {AbortSignal} stop
  * @returns {Promise<Result>}
  */
-async function run(name, seed, folder, stop) {
-  const [script = name, ...args] = CHECKS[name]?.(seed) ?? [];
+async function run(name, { run: [script = name, ...args], isSeeded }, stop) {
   console.log(`\n== npm run ${[script, ...(args.length > 0 ? ["--", ...args] : [])].join(" ")}\n`);
   const began = Date.now();
-  const file = fileOf(name, folder, "log");
+  mkdirSync(FOLDER, { recursive: true });
+  const file = join(FOLDER, `${name}.log`);
   const log = createWriteStream(file);
-  // The mutant runs keep the fixed seed, with which the tests are known to find each seeded bug.
-  const env = { ...process.env, HOLDFAST_SEED: script.startsWith("mutants") ? "" : seed };
+  const env = { ...process.env, HOLDFAST_SEED: isSeeded === true ? SEED : "" };
   // In a group of its own, so that a signal reaches all its processes, and only once.
   const child = spawn("npm", ["run", "--silent", script, "--", ...args], {
     env,
@@ -161,15 +118,12 @@ async function run(name, seed, folder, stop) {
   stop.removeEventListener("abort", interrupt);
   await once(log.end(), "close");
   const minutes = (Date.now() - began) / 60_000;
-  if (status !== 0) return { verdict: "FAILED", minutes, seed };
-  return { verdict: NOT_RUN.test(readFileSync(file, "utf8")) ? "incomplete" : "passed", minutes, seed };
+  if (status !== 0) return { verdict: "FAILED", minutes };
+  return { verdict: NOT_RUN.test(readFileSync(file, "utf8")) ? "incomplete" : "passed", minutes };
 }
 
-/**
- * @param {Record<string, Result | undefined>} results
- * @param {string} about
- */
-function summarize(results, about) {
+/** @param {Record<string, Result | undefined>} results */
+function summarize(results) {
   console.log("");
   for (const name of names) {
     const { verdict = "left", minutes } = results[name] ?? {};
@@ -177,7 +131,7 @@ function summarize(results, about) {
     const hint = verdict === "incomplete" ? ': search its log for "not run"' : "";
     console.log(`${name.padEnd(16)} ${time.padStart(9)}  ${verdict}${hint}`);
   }
-  console.log(about);
+  console.log(`HOLDFAST_SEED=${SEED}; the output is in ${FOLDER}`);
   const open = names.filter((name) => results[name]?.verdict !== "passed");
   if (open.length === 0) return EXIT.passed;
   console.log(

@@ -1,34 +1,70 @@
-// What `npm run release:check` runs: by name, an npm script and its arguments. Fastest first, so that failures show early.
+// What `npm run release:check` runs, and what each result depends on. Fastest first, so that failures show early.
 
-/** 10,000 seeds, in parts that are cheap to repeat after a stop. */
-const [SIM_PARTS, SIM_SEEDS] = [5, 2_000];
+/**
+ * @typedef {object} Check
+ * @property {readonly string[]} run an npm script and its arguments
+ * @property {readonly string[]} inputs git pathspecs; inputs.mjs adds what these files import
+ * @property {boolean} [isSeeded] whether HOLDFAST_SEED is an input too
+ */
 
-/** @typedef {(seed: string) => readonly string[]} Check */
+const SIM_SEEDS = 1_000;
 
-/** @type {(...scripts: string[]) => Record<string, Check>} */
-const plain = (...scripts) => Object.fromEntries(scripts.map((script) => [script, () => [script]]));
-
-/** @type {(part: number) => [string, Check]} */
-const simulation = (part) => [
-  `sim-${part + 1}`,
-  (seed) => [
-    "sim",
-    "--seeds",
-    String(SIM_SEEDS),
-    "--from",
-    String((Number(seed) * SIM_PARTS + part) * SIM_SEEDS),
-  ],
+const BUILD = ["package*.json", "tsconfig*.json", ".npmrc", "scripts/*.mjs", ":!scripts/release-check*"];
+const LIBRARY = [...BUILD, "src"];
+const TESTS = [...LIBRARY, "vitest.config.ts", "test/package.json", "test/harness"];
+/** Many tests follow the manual, and run its examples. */
+const MANUAL = [
+  "README.md",
+  "CHANGELOG.md",
+  "SECURITY.md",
+  "docs",
+  "examples",
+  "demo",
+  "benchmarks",
+  "docker-compose.yml",
 ];
 
-/** @type {Readonly<Record<string, Check>>} */
-export const CHECKS = {
-  ...plain("proofs", "check", "docs", "model", "spec", "mutants:kernel"),
-  // Another test may find a bug this time. Recording that would change the files, and start all checks over.
-  mutants: () => ["mutants", "--dry-run"],
-  ...plain("mutants:random"),
-  chaos: (seed) => ["chaos", "--seed", seed],
-  operations: (seed) => ["chaos", "--operations", "--seed", seed],
-  ...plain("test:all", "test:released", "test:docker", "test:kubernetes", "projects", "matrix"),
-  ...Object.fromEntries(Array.from({ length: SIM_PARTS }, (_, part) => simulation(part))),
-  ...plain("soak"),
-};
+/**
+ * @param {string} name a project of vitest.config.ts
+ * @param {readonly string[]} inputs
+ * @returns {Check}
+ */
+const project = (name, inputs) => ({ run: ["test:all", "--project", name], inputs, isSeeded: true });
+
+/**
+ * @param {string} seed
+ * @returns {Readonly<Record<string, Check>>}
+ */
+export const checksWith = (seed) => ({
+  check: { run: ["check"], inputs: ["."] },
+  docs: { run: ["docs"], inputs: ["."] },
+  contract: project("contract", [...TESTS, ...MANUAL, "test/contract"]),
+  tools: project("tools", ["."]),
+  docker: { run: ["test:docker"], inputs: [...TESTS, ...MANUAL, "test/contract", "test/integration"] },
+  spec: { run: ["spec"], inputs: ["spec/*.pml", "scripts/spec.mjs"] },
+  proofs: { run: ["proofs"], inputs: [...TESTS, "spec", "docs/audit.md", "docs/algorithm.md"] },
+  unit: project("unit", ["."]),
+  releases: project("releases", [...TESTS, "test/releases", "CHANGELOG.md"]),
+  search: project("search", [...TESTS, "test/search"]),
+  projects: { run: ["projects"], inputs: [...TESTS, "test/projects"] },
+  operations: { run: ["chaos", "--operations", "--seed", seed], inputs: [...LIBRARY, "test/chaos/main.ts"] },
+  kubernetes: { run: ["test:kubernetes"], inputs: [...LIBRARY, "test/kubernetes", "docs/*.yaml"] },
+  integration: project("integration", [...TESTS, ...MANUAL, "test/integration"]),
+  chaos: project("chaos", [...TESTS, ...MANUAL, "test/chaos"]),
+  released: { run: ["test:released"], inputs: [...LIBRARY, "test/package.json", "test/releases"] },
+  soak: { run: ["soak", "--minutes", "10"], inputs: [...LIBRARY, "benchmarks/soak"] },
+  mutants: {
+    run: ["mutants"],
+    inputs: [...TESTS, "test/mutants", "test/unit", "test/scripted"],
+    isSeeded: true,
+  },
+  matrix: {
+    run: ["matrix"],
+    inputs: [...TESTS, "test/unit", "test/scripted", "test/contract", "test/integration"],
+  },
+  sim: {
+    run: ["sim", "--seeds", String(SIM_SEEDS), "--from", String(Number(seed) * SIM_SEEDS)],
+    inputs: [...LIBRARY, "test/sim"],
+  },
+  model: { run: ["model"], inputs: ["test/model"] },
+});

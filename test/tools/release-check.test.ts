@@ -1,21 +1,19 @@
 /** The release check in a repository whose checks only note that they ran. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import { CHECKS } from "../../scripts/release-checks.mjs";
+import { checksWith } from "../../scripts/release-checks.mjs";
+import config from "../../vitest.config.ts";
 
 function repository(commands: Record<string, string>) {
   const cwd = mkdtempSync(join(tmpdir(), "holdfast-release-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  const noted = Object.entries(commands).map(([name, command]) => [
-    name,
-    `echo ${name} $HOLDFAST_SEED >>ran; ${command}`,
-  ]);
+  const noted = Object.entries(commands).map(([name, command]) => [name, `echo ${name} >>ran; ${command} #`]);
   writeFileSync(join(cwd, "package.json"), JSON.stringify({ scripts: Object.fromEntries(noted) as object }));
   writeFileSync(join(cwd, ".gitignore"), "reports\nran\nmended\n");
   const git = (...args: string[]) =>
@@ -27,68 +25,105 @@ function repository(commands: Record<string, string>) {
   git("init", "--quiet");
   git("add", ".");
   git("commit", "--quiet", "-m", "first");
-  const check = async (flags: string[] = [], stopsAt?: string) => {
+  const check = async (
+    flags: string[] = [],
+    { stopsAt, seed = "" }: { stopsAt?: string; seed?: string } = {},
+  ) => {
     writeFileSync(join(cwd, "ran"), "");
     const args = [resolve("scripts/release-check.mjs"), ...flags, ...Object.keys(commands)];
-    const child = spawn(process.execPath, args, { cwd, env: { ...process.env, HOLDFAST_SEED: "" } });
+    const child = spawn(process.execPath, args, { cwd, env: { ...process.env, HOLDFAST_SEED: seed } });
     let out = "";
     child.stdout.on("data", (data: Buffer) => {
       out += String(data);
       if (stopsAt !== undefined && String(data).includes(stopsAt)) child.kill("SIGINT");
     });
     const [status] = (await once(child, "close")) as [number];
-    const lines = readFileSync(join(cwd, "ran"), "utf8").split("\n").filter(Boolean);
-    const [ran, seeds] = [0, 1].map((place) => lines.map((line) => line.split(" ")[place]));
-    return { status, out, ran, seeds };
+    return { status, out, ran: readFileSync(join(cwd, "ran"), "utf8").split("\n").filter(Boolean) };
   };
-  return { check, write: (name: string) => writeFileSync(join(cwd, name), "") };
+  const write = (path: string, text = "") => {
+    mkdirSync(dirname(join(cwd, path)), { recursive: true });
+    writeFileSync(join(cwd, path), text);
+  };
+  return { check, write, git };
 }
 
-test("after Ctrl-C, it says what is left, and continues there with the same seed", async () => {
+test("after Ctrl-C, it says what is left, and continues there", async () => {
   const { check, write } = repository({
-    proofs: "true",
-    model: "test -e mended || exec node -e 'console.log(`waits`); setInterval(() => {}, 1e3)'",
     spec: "true",
+    proofs: "test -e mended || exec node -e 'console.log(`waits`); setInterval(() => {}, 1e3)'",
+    model: "true",
   });
-  const first = await check([], "waits");
-  expect(first).toMatchObject({ status: 3, ran: ["proofs", "model"] });
+  expect(await check([], { stopsAt: "waits" })).toMatchObject({ status: 3, ran: ["spec", "proofs"] });
   expect(await check(["--status"])).toMatchObject({
     status: 3,
     ran: [],
-    out: expect.stringMatching(/proofs .* passed\nmodel +left\nspec +left/) as string,
+    out: expect.stringMatching(/spec .* passed\nproofs +left\nmodel +left/) as string,
   });
   write("mended");
-  expect(await check()).toMatchObject({ status: 0, ran: ["model", "spec"], seeds: first.seeds });
+  expect(await check()).toMatchObject({ status: 0, ran: ["proofs", "model"] });
 });
 
-test("neither a failed nor an incomplete check has passed, and a changed file starts all over", async () => {
+test("neither a failed nor an incomplete check has passed", async () => {
   const { check, write } = repository({
+    spec: "echo not run: no Spin",
     proofs: "true",
     model: "test -e mended",
-    spec: "echo not run: no Spin",
   });
   expect(await check()).toMatchObject({ status: 1 });
   write("mended");
-  expect(await check()).toMatchObject({ status: 3, ran: ["model", "spec"] });
-  write("new.ts");
-  expect(await check()).toMatchObject({ ran: ["proofs", "model", "spec"] });
+  expect(await check()).toMatchObject({ status: 3, ran: ["spec", "model"] });
 });
 
-test("a run of other checks in the same clone shares the seed, and keeps its results", async () => {
-  const other = `HOLDFAST_SEED= node ${JSON.stringify(resolve("scripts/release-check.mjs"))} spec`;
-  const { check } = repository({ proofs: other, model: "true", spec: "true" });
-  const { seeds, ...first } = await check();
-  expect(first).toMatchObject({ status: 0, ran: ["proofs", "spec", "model"] });
-  expect(new Set(seeds).size).toBe(1);
-  expect(await check(["--again"])).toMatchObject({ status: 0, ran: first.ran });
+test("a result stands until a file that the check depends on changes, committed or not", async () => {
+  const { check, write, git } = repository({ check: "true", soak: "true", model: "true" });
+  write("test/model/main.ts", 'import "../../src/rule.ts";');
+  write("src/rule.ts", 'import "./helper.ts";');
+  write("src/helper.ts");
+  expect(await check()).toMatchObject({ status: 0, ran: ["check", "soak", "model"] });
+  git("add", ".");
+  git("commit", "--quiet", "-m", "second");
+  expect(await check()).toMatchObject({ status: 0, ran: [] });
+  write("docs/page.md");
+  expect(await check()).toMatchObject({ ran: ["check"] });
+  write("src/other.ts");
+  expect(await check()).toMatchObject({ ran: ["check", "soak"] });
+  write("src/helper.ts", "export {};");
+  expect(await check()).toMatchObject({ ran: ["check", "soak", "model"] });
+  git("rm", "--quiet", "--force", "src/helper.ts");
+  expect(await check(["--status"])).toMatchObject({ out: expect.stringMatching(/model +left/) as string });
 });
 
-test("it runs every long check of the manual, and only scripts that exist", () => {
+test("another seed repeats only the random checks, and --again all", async () => {
+  const { check } = repository({ mutants: "echo seed $HOLDFAST_SEED", sim: "true", model: "true" });
+  expect(await check()).toMatchObject({ ran: ["mutants", "sim", "model"] });
+  expect(await check([], { seed: "7" })).toMatchObject({
+    ran: ["mutants", "sim"],
+    out: expect.stringContaining("seed 7") as string,
+  });
+  expect(await check(["--again"], { seed: "7" })).toMatchObject({ ran: ["mutants", "sim", "model"] });
+});
+
+test("a check whose inputs change while it runs has no result", async () => {
+  const { check } = repository({ check: "echo >>edited" });
+  expect(await check()).toMatchObject({ status: 3, ran: ["check"] });
+});
+
+test("a run of other checks in the same clone keeps its results", async () => {
+  const other = `node ${JSON.stringify(resolve("scripts/release-check.mjs"))} model`;
+  const { check } = repository({ spec: other, proofs: "true", model: "true" });
+  expect(await check()).toMatchObject({ status: 0, ran: ["spec", "model", "proofs"] });
+});
+
+test("it runs every project of the tests and every check of their page, and only scripts and inputs that exist", () => {
   const { scripts } = JSON.parse(readFileSync("package.json", "utf8")) as { scripts: object };
-  const run = Object.values(CHECKS).map((check) => check("1")[0]);
+  const checks = Object.values(checksWith("1"));
+  const words = checks.flatMap(({ run }) => run);
   const [, table = ""] = readFileSync("test/README.md", "utf8").split("## Long checks");
-  expect(run).toEqual(
-    expect.arrayContaining([...table.matchAll(/^\| `([a-z:]+)` /gm)].map(([, name]) => name)),
-  );
-  expect(Object.keys(scripts)).toEqual(expect.arrayContaining(run));
+  const documented = [...table.matchAll(/^\| `([a-z:]+)` /gm)].map(([, name]) => name);
+  expect(documented).toContain("soak");
+  const projects = config({ mode: "all", command: "serve" }).test?.projects as { test: { name: string } }[];
+  expect(words).toEqual(expect.arrayContaining([...documented, ...projects.map((each) => each.test.name)]));
+  expect(Object.keys(scripts)).toEqual(expect.arrayContaining(checks.map(({ run }) => run[0])));
+  for (const path of new Set(checks.flatMap(({ inputs }) => inputs)))
+    expect(execFileSync("git", ["ls-files", "--", path], { encoding: "utf8" }), path).not.toBe("");
 });

@@ -1,11 +1,14 @@
-# Runs every check of a release on main, each with a new seed. A failed one keeps its log and the histories that replay it.
-name: long checks
+# Runs the checks of a release on main. The random ones get a new seed every night, and the others run only if their inputs have
+# changed. A failed one keeps its log and the histories that replay it.
+name: nightly
 on:
   schedule:
-    - cron: "17 2 * * 6"
+    - cron: "17 2 * * *"
   workflow_dispatch:
 permissions:
   contents: read
+env:
+  HOLDFAST_SEED: ${{ github.run_number }}
 jobs:
   list:
     runs-on: ubuntu-latest
@@ -33,16 +36,33 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - name: the last result, which stands while its inputs are unchanged
+        uses: actions/cache@v4
+        with:
+          path: reports/release/${{ matrix.check }}.json
+          key: result-${{ matrix.check }}-${{ github.run_id }}
+          restore-keys: result-${{ matrix.check }}-
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/release-tools "$RUNNER_TEMP/tools"
       # Network namespaces need root.
-      - run: sudo env "PATH=$RUNNER_TEMP/tools/bin:$PATH" npm run release:check -- "$CHECK"
+      - run: sudo env "PATH=$RUNNER_TEMP/tools/bin:$PATH" "HOLDFAST_SEED=$HOLDFAST_SEED" npm run release:check -- "$CHECK"
         env:
           CHECK: ${{ matrix.check }}
       - name: keep what failed
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: reports-${{ strategy.job-index }}
+          name: reports-${{ matrix.check }}
           path: reports
           retention-days: 90
+  soak-for-an-hour:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: npm run soak
