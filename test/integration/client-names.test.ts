@@ -10,7 +10,8 @@ import { createLocker, type Locker, type LockerOptions, type NodeInput } from ".
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import { untilSubscribed } from "../harness/waiters.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilOnlyNoticesWake } from "../harness/notices.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -95,17 +96,17 @@ test("turns any owner into a valid connection name and a readable queue entry", 
 
 test("a release notification reaches a waiter whose owner contains special characters", async () => {
   const cluster = await servers(3);
-  const holder = locker({ mode: "quorum", nodes: cluster.urls });
+  const holder = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
   await holder.init();
   const lease = await holder.acquire("k");
   const waiter = locker({
     mode: "quorum",
     nodes: cluster.urls,
     owner: "Müller * ? [a-z] \\ 🔒",
-    retry: () => 20_000,
+    ...PATIENT,
   });
-  const waiting = waiter.acquire("k", { waitMs: 30_000 });
-  await untilSubscribed(cluster);
+  const waiting = waiter.acquire("k", { waitMs: Infinity });
+  await untilOnlyNoticesWake();
   await lease.release();
   expect((await waiting).owner).toBe("Müller * ? [a-z] \\ 🔒");
 });

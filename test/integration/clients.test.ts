@@ -15,18 +15,24 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { createLocker, type Locker, type NodeInput, QuorumUnreachableError } from "../../src/index.ts";
+import {
+  createLocker,
+  type Locker,
+  type NodeInput,
+  type QuorumOptions,
+  QuorumUnreachableError,
+} from "../../src/index.ts";
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
-import { untilSubscribed } from "../harness/waiters.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilOnlyNoticesWake } from "../harness/notices.ts";
+import { untilAllVote } from "../harness/fleet.ts";
 
-/** For tests that wait until a lease or a quarantine ends. A stall of a second can end such a lease. */
-const TTL_MS = 1_500;
-/** Longer than `waitFor` waits, so that an expiry can't pass for a release. */
-const LONG_TTL_MS = 120_000;
+/** GLIDE notices a broken connection only when a request times out, and a release waits that long for a hung node. */
+const HASTY = { nodeTimeoutMs: 500, connectTimeoutMs: 1_000 };
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -50,8 +56,8 @@ function disconnectedLater<Client extends { disconnect(): void }>(client: Client
   return client;
 }
 
-async function client(nodes: readonly NodeInput[], ttlMs = TTL_MS): Promise<Locker> {
-  const locker = createLocker({ mode: "quorum", nodes, ttlMs, nodeTimeoutMs: 500 });
+async function client(nodes: readonly NodeInput[], more: Partial<QuorumOptions> = {}): Promise<Locker> {
+  const locker = createLocker({ mode: "quorum", nodes, ...PATIENT, waitMs: Infinity, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
   await locker.ready();
@@ -65,9 +71,10 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const cluster = await servers(3);
     const [mine, theirs] = [await client(nodesOf(cluster)), await client(cluster.urls)];
     expect(mine.nodes().map(({ node }) => node)).toEqual(theirs.nodes().map(({ node }) => node));
-    const lease = await mine.acquire(["a", "b"], { autoExtend: true });
+    const lease = await mine.acquire(["a", "b"], { ttlMs: PATIENT.ttlMs / 2 });
     expect(await theirs.tryAcquire("b")).toBeUndefined();
-    await new Promise((resolve) => setTimeout(resolve, 1.5 * TTL_MS));
+    await lease.extend(PATIENT.ttlMs);
+    expect((await theirs.inspect("b")).remainingMs).toBeGreaterThan(PATIENT.ttlMs / 2);
     expect([lease.isHeld(), await lease.verify()]).toEqual([true, "held"]);
     expect(await lease.release()).toMatchObject({ outcome: "released" });
     const next = await theirs.acquire("a");
@@ -77,8 +84,8 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
   test("matches each reply to its request during 300 concurrent acquires", async () => {
     const cluster = await servers(3);
-    // A node that refuses a late request gets the lock after a third of the TTL (K4).
-    const locker = await client(nodesOf(cluster), 20_000);
+    const locker = await client(nodesOf(cluster));
+    await untilAllVote(locker);
     const keys = Array.from({ length: 300 }, (_, index) => `k${index}`);
     for (const node of cluster.nodes)
       await node.cli("MSET", ...keys.flatMap((key) => [`${key}:taken`, "rival"]));
@@ -86,7 +93,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const pairs = await Promise.all(
       keys.map((key, index) =>
         Promise.all([
-          locker.acquire(key, { autoExtend: true }),
+          locker.acquire(key),
           Number.isInteger(Math.sqrt(index)) ? locker.attempt(`${key}:taken`) : undefined,
         ]),
       ),
@@ -106,21 +113,19 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
   test("a waiter is notified of a release", async () => {
     const cluster = await servers(3);
-    const [mine, theirs] = [
-      await client(nodesOf(cluster), LONG_TTL_MS),
-      await client(nodesOf(cluster), LONG_TTL_MS),
-    ];
-    const lease = await mine.acquire("a", { autoExtend: true });
-    const waiting = theirs.acquire("a", { waitMs: 10_000 });
-    await untilSubscribed(cluster);
+    const [mine, theirs] = [await client(nodesOf(cluster)), await client(nodesOf(cluster))];
+    const lease = await mine.acquire("a");
+    const waiting = theirs.acquire("a");
+    await untilOnlyNoticesWake();
     await lease.release();
     expect((await waiting).isHeld()).toBe(true);
   });
 
   test("keeps locking without a dead node, and uses it again after its restart", async () => {
     const cluster = await servers(3, { aof: true });
-    const locker = await client(nodesOf(cluster));
-    const lease = await locker.acquire("a", { autoExtend: true });
+    // A quarantine would outlast the test. faults.test.ts waits one out.
+    const locker = await client(nodesOf(cluster), { ...HASTY, restartGuard: "trust" });
+    const lease = await locker.acquire("a");
     await cluster.nodes[0]?.kill();
     await (await locker.acquire("b")).release();
     expect(lease.isHeld()).toBe(true);
@@ -139,7 +144,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const [server] = nodes;
     const received = async () =>
       Number(/total_net_input_bytes:(\d+)/.exec(String(await server?.cli("INFO", "stats")))?.[1]);
-    const locker = await client(nodesOf({ urls }));
+    const locker = await client(nodesOf({ urls }), HASTY);
     await (await locker.acquire("a")).release();
     const before = await received();
     await server?.cli("CLIENT", "KILL", "TYPE", "normal");
@@ -150,21 +155,29 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
   test("a server restored from an old snapshot can't grant a held lock, even if the client was idle meanwhile", async () => {
     const cluster = await servers(1, { aof: true });
     const [server] = cluster.nodes;
-    const [mine, theirs] = await Promise.all([nodesOf(cluster), cluster.urls].map((nodes) => client(nodes)));
+    const [mine, theirs] = await Promise.all(
+      [nodesOf(cluster), cluster.urls].map((nodes) => client(nodes, HASTY)),
+    );
     await mine?.tryAcquire("before");
     server?.keepSnapshot();
     const lease = await theirs?.acquire("a");
     await server?.restoreSnapshot();
-    const attempts = async (): Promise<string | undefined> => (await mine?.attempt("a"))?.outcome;
-    while (lease?.isHeld() === true) expect(await attempts()).not.toBe("acquired");
-    await waitFor(async () => (await attempts()) === "acquired", {
-      what: "it votes again",
-    });
+    const isRefused = async (): Promise<boolean> => {
+      expect((await mine?.attempt("a"))?.outcome).toBe("unknown");
+      return mine?.nodes()[0]?.state === "quarantined";
+    };
+    await waitFor(isRefused, { what: "the server is in quarantine" });
+    expect([await isRefused(), lease?.isHeld()]).toEqual([true, true]);
+
+    await lease?.release();
+    await theirs?.init();
+    await waitFor(async () => (await mine?.attempt("a"))?.outcome === "acquired", { what: "it votes again" });
   });
 
   test("a hung node doesn't block acquires, and keeps no lock after it resumes", async () => {
     const cluster = await servers(3);
-    const locker = await client(nodesOf(cluster), LONG_TTL_MS);
+    const locker = await client(nodesOf(cluster), HASTY);
+    await untilAllVote(locker);
     cluster.nodes[0]?.pause();
     for (let i = 0; i < 5; i++) await (await locker.acquire("a")).release();
     await locker.acquire("stays", { waitMs: 0 }).then((lease) => lease.release());
@@ -175,26 +188,24 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
   });
 
   test("connection attempts to a hung node don't pile up, and close() ends them", async () => {
-    const { url, connections } = await deafServer();
+    const { url, connections, othersOpen } = await deafServer();
     const nodes = nodesOf({ urls: [url] });
     const locker = createLocker({ mode: "single", nodes, connectTimeoutMs: 50 });
     cleanUp(() => locker.close({ withinMs: 0 }));
-    let most = 0;
-    for (let i = 0; i < 40; i++) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
-      most = Math.max(most, connections.size);
-    }
-    expect(most).toBeGreaterThan(0);
-    expect(most).toBeLessThan(3);
+    await waitFor(() => othersOpen.length >= 6, { what: "six connections have come" });
+    expect(Math.max(...othersOpen)).toBeLessThan(2);
     await locker.close();
     await waitFor(() => connections.size === 0, { what: "all connections are closed" });
   });
 });
 
 /** Accepts connections and answers nothing. It sees connections that a client library makes outside of Node's event loop, too. */
-async function deafServer(): Promise<{ readonly url: string; readonly connections: ReadonlySet<Socket> }> {
+async function deafServer() {
   const connections = new Set<Socket>();
+  /** For each connection, how many others were open when it came. */
+  const othersOpen: number[] = [];
   const server = createServer((socket) => {
+    othersOpen.push(connections.size);
     connections.add(socket);
     socket.resume();
     socket.on("error", () => {});
@@ -205,7 +216,7 @@ async function deafServer(): Promise<{ readonly url: string; readonly connection
     for (const socket of connections) socket.destroy();
     server.close();
   });
-  return { url: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, connections };
+  return { url: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, connections, othersOpen };
 }
 
 test("valkey-glide discovers all cluster masters from one seed, and follows failovers", async () => {
@@ -216,7 +227,7 @@ test("valkey-glide discovers all cluster masters from one seed, and follows fail
   cleanUp(() => locker.close({ withinMs: 0 }));
   // One on each master.
   const useAll = () =>
-    Promise.all(["a", "b", "c"].map((key) => locker.using(key, { waitMs: 10_000 }, ({ fence }) => fence)));
+    Promise.all(["a", "b", "c"].map((key) => locker.using(key, { waitMs: Infinity }, ({ fence }) => fence)));
   const before = await useAll();
   for (const master of cluster.nodes.slice(1, 3)) await cluster.failOverTo(await cluster.replicaOf(master));
   const after = await useAll();
@@ -231,7 +242,7 @@ test("valkey-glide accepts a user with a password, but rejects a nopass user bec
   const lockerOf = (username: string, password: string): Locker => {
     const addresses = [{ host: "127.0.0.1", port: cluster.nodes[0]?.port ?? 0 }];
     const node = valkeyGlide(GlideClient, { addresses, credentials: { username, password } });
-    const locker = createLocker({ mode: "single", nodes: [node], ttlMs: TTL_MS });
+    const locker = createLocker({ mode: "single", nodes: [node], ...PATIENT });
     cleanUp(() => locker.close({ withinMs: 0 }));
     return locker;
   };
@@ -255,13 +266,13 @@ test("an error from a custom client adapter counts only as a failure of that nod
       send: ([command = ""]) => Promise.reject(new Error(`no ${command} today`)),
     }),
   };
-  const locker = createLocker({ mode: "quorum", nodes: [broken, ...others], ttlMs: TTL_MS });
+  const locker = createLocker({ mode: "quorum", nodes: [broken, ...others], ...PATIENT });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
   expect((await locker.acquire("a")).isHeld()).toBe(true);
   expect(locker.nodes()[0]).toMatchObject({ node: "broken:1", state: "excluded" });
   const never: NodeInput = { name: "never:1", open: () => Promise.reject(new Error("no route")) };
-  const other = createLocker({ mode: "single", nodes: [never], ttlMs: TTL_MS });
+  const other = createLocker({ mode: "single", nodes: [never], ...PATIENT });
   cleanUp(() => other.close({ withinMs: 0 }));
   expect((await failure(other.acquire("a", { waitMs: 100 }))).message).toContain("no route");
 });

@@ -20,8 +20,11 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { type Contest, startContest } from "../harness/contest.ts";
 import { failure } from "../harness/failure.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilOnlyNoticesWake } from "../harness/notices.ts";
 
-const TTL_MS = 1_500;
+/** For contests, which wait out expiries and quarantines. A stall only costs them a turn. */
+const CONTENDER = { restartGuard: "strict", ttlMs: 1_500, nodeTimeoutMs: 300 } as const;
 /** One on each master of a new cluster. */
 const KEYS = ["b", "c", "a"];
 
@@ -35,16 +38,14 @@ interface NodeRedisPlan {
 const cleanUp = afterEachTest();
 let cluster: RedisCluster;
 
-async function client(options: Partial<ClusterOptions> = {}): Promise<Locker> {
-  const locker = createLocker({
-    mode: "cluster",
-    nodes: cluster.urls,
-    ttlMs: TTL_MS,
-    nodeTimeoutMs: 300,
-    ...options,
-  });
+function client(options: Partial<ClusterOptions> = {}): Promise<Locker> {
+  return readyLocker({ ...PATIENT, waitMs: Infinity, ...options });
+}
+
+async function readyLocker(options: Partial<ClusterOptions>): Promise<Locker> {
+  const locker = createLocker({ mode: "cluster", nodes: cluster.urls, ...options });
   cleanUp(() => locker.close({ withinMs: 0 }));
-  await locker.ready();
+  await locker.ready({ timeoutMs: Infinity });
   return locker;
 }
 
@@ -86,18 +87,21 @@ describe("cluster with restartGuard strict", () => {
     await cluster.healthy();
   });
 
-  const FAULTS: readonly (readonly [string, () => Promise<unknown>])[] = [
+  const FAULTS: readonly (readonly [string, (contest: Contest) => Promise<unknown>])[] = [
     ["a master is killed and a replica is elected", async () => (await ownerOf("a")).kill()],
     [
       "a paused master resumes after its successor has left quarantine",
-      async () => {
+      async (contest) => {
         const owner = await ownerOf("a");
         owner.pause();
         await waitFor(async () => (await cluster.ownerOf(slotOf("a"))) !== undefined, {
           what: "an election",
         });
-        await sleep(4 * TTL_MS);
+        await goesOn(contest);
         owner.resume();
+        await waitFor(async () => (await cluster.masterOf(owner)) !== owner, {
+          what: "the old master follows",
+        });
       },
     ],
     [
@@ -125,12 +129,13 @@ describe("cluster with restartGuard strict", () => {
   ];
 
   test.each(FAULTS)("a strict cluster lock stays exclusive when %s", async (_, harm) => {
-    const lockers = await Promise.all([1, 2, 3].map(() => client({ restartGuard: "strict" })));
+    const lockers = await Promise.all([1, 2, 3].map(() => readyLocker(CONTENDER)));
     const contest = startContest(lockers, KEYS);
     await goesOn(contest);
-    await harm();
+    await harm(contest);
     await goesOn(contest);
-    await sleep(TTL_MS);
+    // Every lease from before now ends while the clients still contend.
+    await sleep(CONTENDER.ttlMs);
     expect(await contest.stop()).toEqual([]);
   });
 });
@@ -148,7 +153,7 @@ describe.skipIf(clockShimUnavailable())("cluster with restartGuard strict and se
   afterAll(() => cluster.stop());
 
   test("stays exclusive under clock skew through a failover, slot migrations and a master crash", async () => {
-    const lockers = await Promise.all([1, 2, 3].map(() => client({ restartGuard: "strict" })));
+    const lockers = await Promise.all([1, 2, 3].map(() => readyLocker(CONTENDER)));
     const contest = startContest(lockers, KEYS);
     await goesOn(contest);
     await cluster.failOverTo(await cluster.replicaOf(await ownerOf("a")));
@@ -217,17 +222,14 @@ describe("cluster with restartGuard trust (the default)", () => {
       expect("error" in outcome ? outcome.error.message : "").toContain(
         "being moved to another server of the cluster",
       );
-      waiting = locker.using("a", { waitMs: 10_000 }, ({ fence }) => fence);
+      waiting = locker.using("a", ({ fence }) => fence);
     });
     expect(await waiting).toBeGreaterThan(before);
     await cluster.moveSlot(slotOf("a"), from);
   });
 
   test("with waitReplicas: 1, a lock survives the crash of its master", async () => {
-    const [mine, theirs] = [
-      await client({ waitReplicas: 1, ttlMs: 20_000 }),
-      await client({ ttlMs: 20_000 }),
-    ];
+    const [mine, theirs] = [await client({ waitReplicas: 1 }), await client()];
     const owner = await ownerOf("a");
     await cluster.replicaOf(owner);
     const lease = await mine.acquire("a");
@@ -244,7 +246,7 @@ describe("cluster with restartGuard trust (the default)", () => {
   });
 
   test("verify() follows a cluster failover", async () => {
-    const [mine, theirs] = [await client({ ttlMs: 20_000 }), await client({ ttlMs: 20_000 })];
+    const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire("a");
     await cluster.failOverTo(await cluster.replicaOf(await ownerOf("a")));
     let answer: string = "unknown";
@@ -300,14 +302,12 @@ describe("cluster with restartGuard trust (the default)", () => {
   });
 
   test("a waiter is notified of a release on any master", async () => {
-    const [mine, theirs] = [await client({ ttlMs: 60_000 }), await client({ ttlMs: 60_000 })];
+    const [mine, theirs] = [await client(), await client()];
     for (const key of KEYS) {
       const lease = await mine.acquire(key);
-      // Without a notice it would sleep for as long as the lock may last.
-      const waiting = theirs.acquire(key, { waitMs: 30_000, retry: () => 30_000 });
-      await waitFor(async () => Number(await (await ownerOf(key)).cli("ZCARD", `{${key}}:line`)) === 1, {
-        what: "it is in the line",
-      });
+      const waiting = theirs.acquire(key);
+      await untilOnlyNoticesWake();
+      expect(await (await ownerOf(key)).cli("ZCARD", `{${key}}:line`)).toBe(1);
       await lease.release();
       await (await waiting).release();
     }
@@ -380,7 +380,7 @@ describe("cluster with restartGuard trust (the default)", () => {
       await node.cli("ACL", "SETUSER", "partial", "on", ">secret", "~*", "&*", "+@all");
     await untilAllReplicasAreListed();
     const nodes = cluster.urls.map((url) => url.replace("//", "//partial:secret@"));
-    await using locker = createLocker({ mode: "cluster", nodes, ttlMs: TTL_MS, restartGuard: "trust" });
+    await using locker = createLocker({ mode: "cluster", nodes, ...PATIENT, restartGuard: "trust" });
     const { message } = await failure(locker.acquire("a", { waitMs: 2_500 }));
     expect(message).toMatch(/WRONGPASS.*check the username and the password/);
     expect(message).not.toContain("waiting will not help");
@@ -404,7 +404,7 @@ describe("cluster with restartGuard trust (the default)", () => {
       await accepting.cli("ACL", "SETUSER", user, "on", ">secret", "~*", "&*", "+@all");
       await untilAllReplicasAreListed();
       const nodes = seedsOf(accepting).map((url) => url.replace("//", `//${user}:secret@`));
-      await using locker = createLocker({ mode: "cluster", nodes, ttlMs: TTL_MS, restartGuard: "trust" });
+      await using locker = createLocker({ mode: "cluster", nodes, ...PATIENT, restartGuard: "trust" });
       const { message } = await failure(locker.acquire("a", { waitMs: Infinity }));
       expect(message).toMatch(/waiting will not help[^]*WRONGPASS/);
       expect((await failure(locker.ready({ timeoutMs: Infinity }))).message).toContain("WRONGPASS");
@@ -456,17 +456,14 @@ describe("cluster with restartGuard trust (the default)", () => {
     const locker = await client({ nodes: nodesOf([seed.url]) });
     for (const key of ["a", "c", "a"]) {
       await cluster.failOverTo(await cluster.replicaOf(await ownerOf(key)));
-      await locker.using(key, { waitMs: 10_000 }, () => {});
+      await locker.using(key, () => {});
     }
   });
 
   test("list, inspect, doctor and release cover every master of a cluster", async () => {
-    const [mine, theirs] = [
-      await client({ owner: "web-1", ttlMs: 60_000 }),
-      await client({ owner: "web-2" }),
-    ];
+    const [mine, theirs] = [await client({ owner: "web-1" }), await client({ owner: "web-2" })];
     const leases = await Promise.all(KEYS.map((key) => mine.acquire(key)));
-    const waiting = theirs.acquire("a", { waitMs: 60_000 });
+    const waiting = theirs.acquire("a");
     waiting.catch(() => {});
     await waitFor(async () => Number(await (await ownerOf("a")).cli("ZCARD", "{a}:line")) === 1, {
       what: "it is in the line",

@@ -1,6 +1,6 @@
 /**
  * Failovers and refusals that leave the connection open, so the client must reconnect by itself. Uses real demotions, moving host
- * names and every client library.
+ * names and every client library. How soon it reconnects is in scripted/redial.test.ts.
  */
 import { connect, createServer, type Socket } from "node:net";
 
@@ -30,19 +30,14 @@ import { movingName } from "../harness/moving-name.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
 import { waiterChannels } from "../harness/waiters.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
-
-/** Longer than any test, so a free key was released rather than expired. */
-const TTL_MS = 60_000;
-/** The promised recovery time after a host name has moved. */
-const SOON_MS = 2_000;
-/** The longest reconnect delay, plus the time to connect. */
-const A_DIAL_MS = 2_000;
+import { PATIENT } from "../harness/patient.ts";
+import { untilOnlyNoticesWake, untilRefusedToSubscribe } from "../harness/notices.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 function locker(node: NodeInput, more: Partial<SingleOptions> = {}): Locker {
-  const made = createLocker({ mode: "single", nodes: [node], ttlMs: TTL_MS, ...more });
+  const made = createLocker({ mode: "single", nodes: [node], ...PATIENT, ...more });
   cleanUp(() => made.close());
   return made;
 }
@@ -54,12 +49,12 @@ async function server(...args: string[]): Promise<ServerNode> {
   return node;
 }
 
-const usable = (made: Locker, waitMs: number) => made.using("k", { waitMs }, () => "used");
+const usable = (made: Locker, waitMs = 60_000) => made.using("k", { waitMs }, () => "used");
 
 /** Calls fail fast on a lasting fault, and keep failing until the next reconnect. */
 async function usableSoon(made: Locker): Promise<void> {
   const isUsed = async () => (await usable(made, 0).catch(() => "refused")) === "used";
-  await waitFor(isUsed, { what: "it is used", timeoutMs: A_DIAL_MS });
+  await waitFor(isUsed, { what: "it is used" });
 }
 
 /** Releases the lease if one was acquired. */
@@ -132,22 +127,23 @@ describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_
   test("reconnects to the new primary when DNS moves and the old primary stays up as a replica", async () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(reached(host, port));
-    expect(await usable(made, SOON_MS)).toBe("used");
+    expect(await usable(made)).toBe("used");
     await demote();
     await expect(usable(made, 1_000)).rejects.toThrow(/READONLY|not a master/);
     moveName();
-    expect(await usable(made, SOON_MS)).toBe("used");
+    expect(await usable(made)).toBe("used");
   });
 
   test("a waiter resubscribes on the new primary after DNS moves, and is notified there", async () => {
     const { host, port, before, after, demote, moveName } = await site();
     const [mine, theirs] = [locker(reached(host, port)), locker(reached(host, port))];
     const lease = await mine.acquire("k", { autoExtend: true });
-    const waiting = theirs.acquire("k", { waitMs: 30_000 }).catch(() => undefined);
+    const waiting = theirs.acquire("k", { waitMs: 120_000 }).catch(() => undefined);
     await waitFor(async () => (await waiterChannels(before)).length > 0, { what: "a client waits" });
     await demote();
     moveName();
     await waitFor(async () => (await waiterChannels(after)).length > 0, { what: "a client waits there" });
+    await untilOnlyNoticesWake();
     await lease.release();
     expect(await acquired(waiting)).toBe(true);
     await waitFor(async () => (await waiterChannels(before)).length === 0, { what: "no client waits here" });
@@ -159,44 +155,43 @@ describe("a demoted server", () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(`redis://${host}:${port}`, { restartGuard: "strict" });
     await made.init();
-    await usable(made, SOON_MS);
+    await usable(made);
     await demote();
     moveName();
-    await expect(usable(made, SOON_MS)).rejects.toThrow(/in quarantine/);
+    const isRefused = async () => (await usable(made, 0).catch(String)).includes("in quarantine");
+    await waitFor(isRefused, { what: "a call is refused by the quarantine" });
     expect(made.nodes()).toMatchObject([{ state: "quarantined" }]);
   });
 
   test("an idle client also reconnects to the new primary after DNS moves", async () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(`redis://${host}:${port}`);
-    await usable(made, SOON_MS);
+    await usable(made);
     await demote();
     await waitFor(() => made.nodes()[0]?.state === "excluded", { what: "it is excluded" });
     moveName();
-    await waitFor(() => made.nodes()[0]?.state === "admitted", {
-      what: "the other is met",
-      timeoutMs: SOON_MS,
-    });
+    await waitFor(() => made.nodes()[0]?.state === "admitted", { what: "the other is met" });
   });
 
-  test("reconnects to a demoted server with backoff, emits one event and leaks no sockets", async () => {
+  test("reconnects to a demoted server again and again, emits one event and leaks no sockets", async () => {
     const node = await server();
+    const admin = disconnected(new Redis(node.url));
+    const connections = async () => statisticIn(await admin.info("stats"), "total_connections_received");
+    await connections();
     const events: HoldfastEvent[] = [];
     const idle = sockets();
     const made = locker(node.url, { observer: (event) => event.type === "node" && events.push(event) });
-    await usable(made, SOON_MS);
+    await usable(made);
     events.length = 0;
     await node.cli("REPLICAOF", "127.0.0.1", 1);
     await expect(usable(made, 0)).rejects.toThrow(/READONLY/);
-    const dialled = await connections(node);
+    const enough = (await connections()) + 6;
     let most = 0;
-    for (let i = 0; i < 60; i++) {
+    const hasDialled = async (): Promise<boolean> => {
       most = Math.max(most, sockets() - idle);
-      await sleep(50);
-    }
-    // Reconnects come after 50, 100, 150 … ms, and counting them takes one more connection.
-    expect((await connections(node)) - dialled).toBeLessThan(16);
-    expect((await connections(node)) - dialled).toBeGreaterThan(3);
+      return (await connections()) >= enough;
+    };
+    await waitFor(hasDialled, { what: "it has dialled six times" });
     expect(most).toBeLessThan(4);
     expect(events.map((event) => event.type === "node" && event.state)).toEqual(["excluded"]);
     await made.close();
@@ -213,7 +208,7 @@ describe("a demoted server", () => {
     expect(await commandsWithin(node, 1_000)).toBeLessThan(250);
     expect(await node.cli("EXISTS", "k")).toBe(1);
     await node.cli("REPLICAOF", "NO", "ONE");
-    expect(await usable(theirs, SOON_MS)).toBe("used");
+    expect(await usable(theirs)).toBe("used");
   });
 });
 
@@ -235,13 +230,13 @@ test.each([
     const name = movingName("second.test", "127.0.0.1", moves);
     cleanUp(() => name.forget());
     const nodes = ["first.test", "second.test", "127.0.0.3"].map((host) => `redis://${host}:${port}`);
-    const quorum = createLocker({ mode: "quorum", nodes, ttlMs: 2_000, restartGuard: "trust" });
+    const quorum = createLocker({ mode: "quorum", nodes, ...PATIENT, restartGuard: "trust" });
     cleanUp(() => quorum.close());
     const hasTwins = () => quorum.nodes().some(({ detail }) => detail.includes("the same server"));
     await waitFor(hasTwins, { what: "it is seen" });
     name.moveTo("127.0.0.2");
     const areThree = () => quorum.nodes().every(({ state }) => state === "admitted");
-    await waitFor(areThree, { what: "they are three", timeoutMs: SOON_MS });
+    await waitFor(areThree, { what: "they are three" });
     expect(await quorum.using("k", () => "used")).toBe("used");
   },
 );
@@ -279,7 +274,7 @@ describe("a server that refuses all clients, or only ours", () => {
     await node.cli("ACL", "SETUSER", "app", ...USER);
     const options = { port: node.port, username: "app", password: "token1" };
     const made = locker(options);
-    await usable(made, SOON_MS);
+    await usable(made);
     await node.cli("ACL", "SETUSER", "app", "-set");
     await expect(usable(made, 300)).rejects.toThrow(/can't run this command|ACL failure|NOPERM/);
     await node.cli("ACL", "SETUSER", "other", ...USER);
@@ -296,20 +291,21 @@ describe("a server that refuses all clients, or only ours", () => {
       const made = locker(reached("127.0.0.1", node.port));
       await expect(usable(made, 300)).rejects.toThrow(/not connected/);
       for (const socket of crowd) socket.destroy();
-      expect(await usable(made, A_DIAL_MS)).toBe("used");
+      expect(await usable(made)).toBe("used");
     },
   );
 
   test("abandons a server stuck in LOADING when its host name moves to another server", async () => {
     const { host, port, before, after, moveName } = await site();
-    const made = locker(`redis://${host}:${port}`, { connectTimeoutMs: 300 });
-    await usable(made, SOON_MS);
+    const made = locker(`redis://${host}:${port}`, { connectTimeoutMs: 300, nodeTimeoutMs: 250 });
+    await usable(made);
     await after.cli("REPLICAOF", "NO", "ONE");
-    const loading = loadSlowly(before, 10_000).catch(() => {});
+    const loading = loadSlowly(before, 120_000).catch(() => {});
     await waitFor(() => replies(before, "PING", /LOADING/), { what: "it loads" });
     await expect(usable(made, 500)).rejects.toThrow(/LOADING|loads its data/);
     moveName();
-    expect(await usable(made, SOON_MS)).toBe("used");
+    expect(await usable(made)).toBe("used");
+    expect(await replies(before, "PING", /LOADING/)).toBe(true);
     await before.kill();
     await loading;
   });
@@ -320,16 +316,13 @@ describe("a server that refuses all clients, or only ours", () => {
     const options = { port: node.port, username: "app", password: "token1" };
     const lease = await locker(node.url).acquire("k", { autoExtend: true });
     const waiting = locker(options)
-      .acquire("k", { waitMs: 20_000 })
+      .acquire("k", { waitMs: 120_000 })
       .catch(() => undefined);
-    await sleep(300);
+    await untilRefusedToSubscribe(node);
     expect(await waiterChannels(node)).toEqual([]);
     await node.cli("ACL", "SETUSER", "other", ...USER);
     options.username = "other";
-    await waitFor(async () => (await waiterChannels(node)).length > 0, {
-      what: "it listens",
-      timeoutMs: A_DIAL_MS,
-    });
+    await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens" });
     await lease.release();
     expect(await acquired(waiting)).toBe(true);
   });
@@ -338,9 +331,9 @@ describe("a server that refuses all clients, or only ours", () => {
 describe("a client library that gives up reconnecting", () => {
   /** Whether both the request and the notice connections are back. */
   async function isBack(made: Locker, node: ServerNode): Promise<void> {
-    expect(await usable(made, 2 * A_DIAL_MS)).toBe("used");
+    expect(await usable(made)).toBe("used");
     const lease = await locker(node.url).acquire("k", { autoExtend: true });
-    const waiting = made.acquire("k", { waitMs: 20_000 }).catch(() => undefined);
+    const waiting = made.acquire("k", { waitMs: 120_000 }).catch(() => undefined);
     await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens" });
     await lease.release();
     expect(await acquired(waiting)).toBe(true);
@@ -374,14 +367,17 @@ describe("a client library that gives up reconnecting", () => {
       hung.close();
     });
     const { port } = hung.address() as { port: number };
-    const made = locker({
-      sentinels: [
-        { host: "127.0.0.1", port },
-        { host: "127.0.0.1", port: sentinel.port },
-      ],
-      name: "m",
-    });
-    expect(await usable(made, 2 * A_DIAL_MS)).toBe("used");
+    const made = locker(
+      {
+        sentinels: [
+          { host: "127.0.0.1", port },
+          { host: "127.0.0.1", port: sentinel.port },
+        ],
+        name: "m",
+      },
+      { connectTimeoutMs: 1_000 },
+    );
+    expect(await usable(made)).toBe("used");
   });
 
   test.each<[string, () => Promise<Socket>]>([
@@ -498,16 +494,13 @@ describe("password rotation", () => {
       const { node: input, renew } = told(node.port, () => token);
       const made = locker(input);
       const lease = await locker(node.url).acquire("k", { autoExtend: true });
-      const waiting = made.acquire("k", { waitMs: 20_000 }).catch(() => undefined);
+      const waiting = made.acquire("k", { waitMs: 120_000 }).catch(() => undefined);
       await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens" });
       await rotation(node, "token2");
       await waitFor(() => /WRONGPASS/.test(made.nodes()[0]?.detail ?? ""), { what: "it is refused" });
       token = "token2";
       renew(token);
-      await waitFor(async () => (await waiterChannels(node)).length > 0, {
-        what: "it listens again",
-        timeoutMs: 2 * A_DIAL_MS,
-      });
+      await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens again" });
       await lease.release();
       expect(await acquired(waiting)).toBe(true);
     },
@@ -536,7 +529,7 @@ describe("password rotation", () => {
     });
     give = () => sleep(2_000).then(() => ({ password: "token1" }));
     const before = asked;
-    expect(await usable(made, 10_000)).toBe("used");
+    expect(await usable(made)).toBe("used");
     expect(asked - before).toBeLessThanOrEqual(2);
   });
 
@@ -551,17 +544,15 @@ function sockets(): number {
   return process.getActiveResourcesInfo().filter((kind) => kinds.has(kind)).length;
 }
 
-async function statistic(node: ServerNode, name: string): Promise<number> {
-  const info = String(await node.cli("INFO", "stats"));
-  return Number(new RegExp(`${name}:(\\d+)`).exec(info)?.[1]);
+function statisticIn(info: unknown, name: string): number {
+  return Number(new RegExp(`${name}:(\\d+)`).exec(String(info))?.[1]);
 }
 
-const connections = (node: ServerNode): Promise<number> => statistic(node, "total_connections_received");
-
 async function commandsWithin(node: ServerNode, ms: number): Promise<number> {
-  const before = await statistic(node, "total_commands_processed");
+  const commands = async () => statisticIn(await node.cli("INFO", "stats"), "total_commands_processed");
+  const before = await commands();
   await sleep(ms);
-  return (await statistic(node, "total_commands_processed")) - before;
+  return (await commands()) - before;
 }
 
 /** A connection that uses up one of the server's client slots. */

@@ -12,6 +12,8 @@ import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { listeners, published, waiterChannels } from "../harness/waiters.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilOnlyNoticesWake } from "../harness/notices.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -32,7 +34,7 @@ async function place(): Promise<Place> {
       mode: "single",
       nodes: [input],
       restartGuard: "trust",
-      ttlMs: 60_000,
+      ...PATIENT,
       ...more,
     } as LockerOptions;
     const made = createLocker(options);
@@ -51,7 +53,7 @@ async function heard(node: ServerNode, count: number): Promise<void> {
 
 /** A call that never rejects. */
 function waits(locker: Locker, key = "k"): Promise<string> {
-  return locker.acquire(key, { waitMs: 30_000 }).then(
+  return locker.acquire(key, { waitMs: Infinity }).then(
     async (lease) => (await lease.release()).outcome,
     (error: unknown) => (error as { code: string }).code,
   );
@@ -90,6 +92,7 @@ test("other lockers are still notified after the first locker closes or the shar
   await node.cli("CLIENT", "KILL", "TYPE", "pubsub");
   await waitFor(async () => (await listeners(cluster))[0] === 1, { what: "they are connected again" });
   await heard(node, 2);
+  await untilOnlyNoticesWake(2);
   await Promise.all(leases.map((lease) => lease.release()));
   expect(await Promise.all(turns)).toEqual(["released", "released"]);
   expect(await published(cluster)).toBe(2);
@@ -134,7 +137,9 @@ test.each(Object.entries(INPUTS))(
     const { node, url, locker } = await place();
     const input = inputFor(url);
     const lease = await locker({}, input()).acquire("k");
-    const lockers = Array.from({ length: 99 }, (_each, index) => locker({ ttlMs: 30_000 + index }, input()));
+    const lockers = Array.from({ length: 99 }, (_each, index) =>
+      locker({ ttlMs: PATIENT.ttlMs + index }, input()),
+    );
     const turns = lockers.map((each) => waits(each));
     await heard(node, 99);
     expect(await connections(node)).toBe(2);
@@ -148,7 +153,10 @@ test.each(Object.entries(INPUTS))(
 test("a locker with waitReplicas or a wrong password doesn't disturb the connection that others share", async () => {
   const { node, url, locker } = await place();
   const [usual, prefixed] = [locker(), locker({ keyPrefix: "other:" })];
-  const failing = [locker({ waitReplicas: 1 }), locker({}, url.replace("//", "//eve:wrong@"))];
+  const failing = [
+    locker({ waitReplicas: 1, nodeTimeoutMs: 250 }),
+    locker({}, url.replace("//", "//eve:wrong@")),
+  ];
   for (const each of failing)
     await expect(each.tryAcquire("x")).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
   for (const each of [usual, prefixed]) expect((await each.acquire("k")).isHeld()).toBe(true);
