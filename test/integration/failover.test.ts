@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Proxy, startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor, waitForValue } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import {
@@ -14,9 +14,9 @@ import {
   type SingleOptions,
 } from "../../src/index.ts";
 import { failure } from "../harness/failure.ts";
-import { replicates, startSentinel } from "../harness/sentinel.ts";
-
-const TTL_MS = 20_000;
+import { replicates } from "../harness/sentinel.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { follow, startPassiveSentinel } from "../harness/replicas.ts";
 
 const cleanUp = afterEachTest();
 
@@ -38,13 +38,10 @@ async function site(): Promise<Site> {
   if (master === undefined || replica === undefined) throw new Error("two servers were asked for");
   const way = await startProxy(master.port);
   cleanUp(() => way.close());
-  await replica.cli("REPLICAOF", "127.0.0.1", way.port);
-  await waitFor(() => replicates(replica, "master_link_status:up"), {
-    what: "the replica has its master's data",
-  });
-  const sentinel = await startSentinel("locks", master);
+  await follow(replica, master, way.port);
+  const sentinel = await startPassiveSentinel(master, replica);
   cleanUp(() => sentinel.stop());
-  await waitFor(() => replicates(master, "connected_slaves:1"), { what: "the master knows its replica" });
+  await waitFor(() => replicates(master, "state=online"), { what: "the master knows its replica" });
   return {
     cluster,
     master,
@@ -55,8 +52,8 @@ async function site(): Promise<Site> {
       const locker = createLocker({
         mode: "single",
         nodes: [node],
-        ttlMs: TTL_MS,
-        nodeTimeoutMs: 400,
+        ...PATIENT,
+        waitMs: Infinity,
         ...options,
       });
       cleanUp(() => locker.close({ withinMs: 0 }));
@@ -64,24 +61,18 @@ async function site(): Promise<Site> {
       await locker.ready();
       return locker;
     },
-    async failOver() {
-      await master.kill();
-      await waitFor(() => replicates(replica, "role:master"), {
-        what: "the replica is promoted",
-      });
-    },
+    failOver: sentinel.failOver,
   };
 }
 
 /** What a second client gets as soon as it reaches the new master. */
 async function contend(locker: Locker): Promise<"acquired" | "refused" | "quarantined"> {
-  let outcome = await locker.attempt("account");
-  const isThere = (): boolean => ["admitted", "quarantined"].includes(locker.nodes()[0]?.state ?? "");
-  await waitFor(async () => isThere() && (outcome = await locker.attempt("account")) !== undefined, {
-    what: "it reaches the new master",
-  });
-  if (outcome.outcome === "acquired") return "acquired";
-  return outcome.outcome === "held" ? "refused" : "quarantined";
+  const finding = async () => {
+    const { outcome } = await locker.attempt("account");
+    if (outcome !== "unknown") return outcome === "held" ? "refused" : outcome;
+    return locker.nodes()[0]?.state === "quarantined" ? "quarantined" : undefined;
+  };
+  return waitForValue(finding, { what: "it reaches the new master" });
 }
 
 describe("a failover that loses the lock", () => {
@@ -114,7 +105,7 @@ describe("a failover that loses the lock", () => {
 describe("waitReplicas: 1", () => {
   test("with waitReplicas, an acquire fails and is undone if the replica doesn't confirm it", async () => {
     const { master, way, client } = await site();
-    const locker = await client({ waitReplicas: 1 });
+    const locker = await client({ waitReplicas: 1, nodeTimeoutMs: 400 });
     await (await locker.acquire("account")).release();
     way.hold("down");
     const error = await failure(locker.acquire("account", { waitMs: 0 }));
@@ -138,7 +129,12 @@ describe("waitReplicas: 1", () => {
 
   test("with waitReplicas, a lease on the old master expires once its replica is promoted", async () => {
     const { master, replica, client } = await site();
-    const locker = await client({ waitReplicas: 1, ttlMs: 2_000, restartGuard: "strict" });
+    const locker = await client({
+      waitReplicas: 1,
+      ttlMs: 2_000,
+      nodeTimeoutMs: 400,
+      restartGuard: "strict",
+    });
     const lease = await locker.acquire("account", { autoExtend: true });
     await replica.cli("REPLICAOF", "NO", "ONE");
     await waitFor(() => !lease.isHeld(), { what: "the lease is lost" });
@@ -158,7 +154,13 @@ describe("waitReplicas: 1", () => {
         if (event.type === "extended" || event.type === "extension-failed")
           results.set(event.keys[0] ?? "", event.type);
       };
-      const locker = await client({ waitReplicas: 1, ttlMs: 6_000, restartGuard: "strict", observer });
+      const locker = await client({
+        waitReplicas: 1,
+        ttlMs: 6_000,
+        nodeTimeoutMs: 400,
+        restartGuard: "strict",
+        observer,
+      });
       const keys = Array.from({ length: 12 }, (_each, index) => `account:${index}`);
       await Promise.all(keys.map((key) => locker.acquire(key, { autoExtend: true })));
       await replica.cli("REPLICAOF", "NO", "ONE");

@@ -1,6 +1,6 @@
 /**
  * Under each fault of a real server, a lock is never granted twice, never hangs, reports its loss in time and leaves nothing
- * behind. Rule numbers refer to docs/algorithm.md.
+ * behind. Rule numbers refer to docs/algorithm.md. What depends on the timers of a lease is in scripted/server-faults.test.ts.
  */
 import { stat } from "node:fs";
 
@@ -19,7 +19,7 @@ import {
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
-import { aborted, failure, isSignalledInTime } from "../harness/failure.ts";
+import { aborted, failure } from "../harness/failure.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
 import {
@@ -38,8 +38,14 @@ import { type Proxy, proxied } from "../../src/lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { controlOf } from "../../src/lease/lease.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { stall } from "../harness/stall.ts";
 
+/** For tests that wait until a lease or a quarantine ends. */
 const TTL_MS = 1_500;
+const SHORT = { ttlMs: TTL_MS, nodeTimeoutMs: 1_000 };
+/** For tests that wait until a request times out. */
+const HASTY = { nodeTimeoutMs: 500 };
 const KEY = "fault";
 
 const cleanUp = afterEachTest();
@@ -52,7 +58,7 @@ async function proxies(cluster: Cluster): Promise<Proxy[]> {
 }
 
 function client(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}): Locker {
-  const locker = createLocker({ mode: "quorum", nodes, ttlMs: TTL_MS, ...more });
+  const locker = createLocker({ mode: "quorum", nodes, ...PATIENT, waitMs: Infinity, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }
@@ -61,13 +67,13 @@ function client(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}
 async function pioneer(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}): Promise<Locker> {
   const locker = client(nodes, more);
   await locker.init();
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
 async function settler(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}): Promise<Locker> {
   const locker = client(nodes, more);
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
@@ -79,6 +85,18 @@ function nth(cluster: Cluster, index: number): ServerNode {
 
 function locksOn(cluster: Cluster, key = KEY): Promise<unknown[]> {
   return Promise.all(cluster.nodes.filter(({ state }) => state === "up").map((node) => node.cli("GET", key)));
+}
+
+async function untilFree(cluster: Cluster, key = KEY): Promise<void> {
+  await waitFor(async () => (await locksOn(cluster, key)).every((holder) => holder === null), {
+    what: "no lock is left on any node",
+  });
+}
+
+/** For the first attempt on a key. Without its fence, a node may be free only because that attempt has yet to arrive. */
+async function untilUndone(cluster: Cluster): Promise<void> {
+  await untilOnAllNodes(cluster, `{${KEY}}:fence`);
+  await untilFree(cluster);
 }
 
 /** The sorted lock keys of each node, without fences. */
@@ -94,26 +112,24 @@ function locksUnder(cluster: Cluster, pattern: string): Promise<string[][]> {
 describe("nodes that die or hang", () => {
   test("a lease stays valid and exclusive when two of five nodes are killed", async () => {
     const cluster = await servers(5);
-    const ttlMs = 2 * TTL_MS; // All three others must answer in time, also on a busy machine.
-    const [mine, theirs] = [await pioneer(cluster.urls, { ttlMs }), await settler(cluster.urls, { ttlMs })];
-    const lease = await mine.acquire(KEY, { autoExtend: true });
+    const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
+    const lease = await mine.acquire(KEY);
     await Promise.all([cluster.nodes[0]?.kill(), cluster.nodes[3]?.kill()]);
-    await sleep(1.5 * ttlMs);
+    await lease.extend();
     expect(lease.isHeld()).toBe(true);
     expect(await theirs.tryAcquire(KEY)).toBeUndefined();
   });
 
   test("acquire, extend and release work while two of five nodes hang, and no lock remains after they resume", async () => {
     const cluster = await servers(5);
-    const locker = await pioneer(cluster.urls);
+    // The release waits this long for the hung nodes (K5).
+    const locker = await pioneer(cluster.urls, { nodeTimeoutMs: 3_000 });
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
     const lease = await locker.acquire(KEY);
     await lease.extend();
     expect(await lease.release()).toMatchObject({ outcome: "released" });
     for (const node of cluster.nodes.slice(0, 2)) node.resume();
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "no lock is left on any node",
-    });
+    await untilUndone(cluster);
     expect(await locker.tryAcquire(KEY)).toBeDefined();
   });
 
@@ -149,23 +165,6 @@ describe("nodes that die or hang", () => {
     });
   });
 
-  test("if a majority hangs, acquire fails and the holder is signalled before its lease expires", async () => {
-    const cluster = await servers(3);
-    const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
-    await untilAllVote(theirs);
-    const lease = await mine.acquire(KEY, { autoExtend: true });
-    const isInTime = isSignalledInTime(lease);
-    for (const node of cluster.nodes.slice(0, 2)) node.pause();
-    // It outlasts the holder's lock: until then, the third node can end an attempt before a hung one times out.
-    const error = await failure(theirs.acquire(KEY, { waitMs: 2 * TTL_MS }));
-    expect(error).toBeInstanceOf(QuorumUnreachableError);
-    expect(
-      error.nodes?.filter(({ reason }) => reason === "timeout" || reason === "unreachable"),
-    ).toHaveLength(2);
-    expect(await isInTime).toBe(true);
-    for (const node of cluster.nodes.slice(0, 2)) node.resume();
-  });
-
   test.each([
     { first: "pause", code: "QUORUM_UNREACHABLE", reasons: ["timeout", "timeout", "held"] },
     // Two nodes deny the attempt, so it ends before the hung one is known to hang.
@@ -175,9 +174,8 @@ describe("nodes that die or hang", () => {
     async ({ first, code, reasons }) => {
       const cluster = await servers(3);
       // Neither the lock nor a silent connection ends during the test.
-      const patient = { ttlMs: 120_000, nodeTimeoutMs: 3_000, connectTimeoutMs: 60_000 };
+      const patient = { nodeTimeoutMs: 3_000, connectTimeoutMs: 60_000 };
       const [mine, theirs] = [await pioneer(cluster.urls, patient), await settler(cluster.urls, patient)];
-      await untilAllVote(theirs);
       await mine.acquire(KEY);
       await untilOnAllNodes(cluster, KEY);
       await cluster.nodes[0]?.[first]();
@@ -189,32 +187,30 @@ describe("nodes that die or hang", () => {
 
   test("an abort rejects the acquire promptly while a majority hangs", async () => {
     const cluster = await servers(3);
-    const locker = await pioneer(cluster.urls, { nodeTimeoutMs: 1_000 });
+    // Longer than a test may take, so only the abort can end the attempt.
+    const locker = await pioneer(cluster.urls, { nodeTimeoutMs: 500_000, connectTimeoutMs: 500_000 });
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
     const reason = new Error("enough");
     const controller = new AbortController();
-    const began = performance.now();
-    setTimeout(() => controller.abort(reason), 50);
-    expect(await failure(locker.acquire(KEY, { signal: controller.signal }))).toBe(reason);
-    expect(performance.now() - began).toBeLessThan(900);
+    const failed = failure(locker.acquire(KEY, { signal: controller.signal }));
+    await untilOnAllNodes({ nodes: cluster.nodes.slice(2) }, KEY);
+    controller.abort(reason);
+    expect(await failed).toBe(reason);
     for (const node of cluster.nodes.slice(0, 2)) node.resume();
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "the abandoned attempt is undone",
-    });
+    await untilUndone(cluster);
   });
 
   test("acquire times out while writes are paused on a majority, and leaves no lock when they resume", async () => {
     const cluster = await servers(3);
-    const locker = await pioneer(cluster.urls);
-    await Promise.all([clientPauseWrite(nth(cluster, 0), 400), clientPauseWrite(nth(cluster, 1), 400)]);
+    const locker = await pioneer(cluster.urls, HASTY);
+    const paused = cluster.nodes.slice(0, 2);
+    await Promise.all(paused.map((node) => clientPauseWrite(node, PATIENT.ttlMs)));
     const asleep = debugSleep(nth(cluster, 2), 0.3);
     const error = await failure(locker.acquire(KEY, { waitMs: 150 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     await asleep;
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "nothing is left",
-      timeoutMs: TTL_MS - 500,
-    });
+    await Promise.all(paused.map((node) => node.cli("CLIENT", "UNPAUSE")));
+    await untilUndone(cluster);
     expect(await locker.acquire(KEY)).toBeDefined();
   });
 
@@ -225,15 +221,29 @@ describe("nodes that die or hang", () => {
     expect(error.message).toContain("ECONNREFUSED");
   });
 
-  test("after all nodes restart empty, no lock is granted until the quarantine ends (G3)", async () => {
+  test("after all nodes restart empty, acquire fails and names the quarantine (G3)", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
+    await locker.using(KEY, () => {});
+    await Promise.all(cluster.nodes.map((node) => node.restartEmpty()));
+    await waitFor(() => locker.nodes().every(({ state }) => state === "quarantined"), {
+      what: "all are back",
+    });
+    const error = await failure(locker.acquire(KEY, { waitMs: 0 }));
+    expect(error).toBeInstanceOf(QuorumUnreachableError);
+    expect(error.message).toContain("in quarantine");
+  });
+
+  test("after all nodes restart empty, no lock is granted until the quarantine ends (G3)", async () => {
+    const cluster = await servers(3);
+    const locker = await pioneer(cluster.urls, SHORT);
     const lease = await locker.acquire(KEY);
     await lease.release();
+    await Promise.all(cluster.nodes.map((node) => node.kill()));
+    const lostAt = performance.now();
     await Promise.all(cluster.nodes.map((node) => node.restartEmpty()));
-    const error = await failure(locker.acquire(KEY, { waitMs: 500 }));
-    expect(error).toBeInstanceOf(QuorumUnreachableError);
-    const next = await locker.acquire(KEY, { waitMs: 4 * TTL_MS });
+    const next = await locker.acquire(KEY);
+    expect(performance.now() - lostAt).toBeGreaterThan(TTL_MS);
     expect(next.fence).toBeGreaterThan(lease.fence);
   });
 });
@@ -244,7 +254,9 @@ describe("nodes that lose their data", () => {
     async (fault) => {
       const cluster = await servers(3);
       const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
-      const lease = await mine.acquire(KEY, { autoExtend: true });
+      // A live holder would put the lock back, and the node would refuse for that reason.
+      await (await mine.acquire(KEY)).detach();
+      await untilOnAllNodes(cluster, KEY);
       // Two nodes hold the lock. If one of them and the third forget it, they could form a second quorum.
       await cluster.nodes[0]?.kill();
       const victim = nth(cluster, 1);
@@ -254,66 +266,65 @@ describe("nodes that lose their data", () => {
         await replicaOfCycle(victim);
         await victim.cli("DEL", KEY);
       }
-      const ends = performance.now() + lease.remainingMs();
       await cluster.nodes[0]?.restartEmpty();
-      while (performance.now() < ends) {
+      const isRefusedByQuarantine = async (): Promise<boolean> => {
         const { nodes } = (await failure(theirs.acquire(KEY, { waitMs: 0 }))) as QuorumUnreachableError;
         expect(nodes[1]?.verdict, nodes[1]?.detail).not.toBe("granted");
-        await sleep(20);
-      }
+        return nodes.slice(0, 2).every(({ reason }) => reason === "quarantined");
+      };
+      await waitFor(isRefusedByQuarantine, { what: "both nodes are in quarantine" });
+      const [, quarantineMs] = /may vote in (\d+) ms/.exec(theirs.nodes()[1]?.detail ?? "") ?? [];
+      expect(Number(quarantineMs)).toBeGreaterThan(Number((await theirs.inspect(KEY)).nodes[2]?.remainingMs));
     },
   );
 
   test("a lease survives rolling empty restarts because extensions restore it on each node (K4)", async () => {
     const cluster = await servers(3);
-    // Long enough to survive a busy machine.
-    const ttlMs = 4 * TTL_MS;
-    const locker = await pioneer(cluster.urls, { ttlMs });
-    const lease = await locker.acquire(KEY, { autoExtend: true });
+    const locker = await pioneer(cluster.urls);
+    const lease = await locker.acquire(KEY);
     for (const node of cluster.nodes) {
       await node.restartEmpty();
       await waitFor(async () => (await node.cli("GET", KEY)) === lease.holder, {
         what: "the lock is back on the node",
       });
       // It counts from the next extension on.
-      await sleep(ttlMs / 2);
+      await lease.extend();
     }
     expect(lease.isHeld()).toBe(true);
     expect(lease.signal.aborted).toBe(false);
     await lease.release();
     // A release returns with the quorum.
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "the last node has the release",
-    });
+    await untilFree(cluster);
   });
 
   test("with restartGuard trust, a restarted node grants locks at once, and the fence still increases", async () => {
     const cluster = await servers(1);
-    const locker = createLocker({ mode: "single", nodes: [cluster.urls[0] ?? ""], ttlMs: TTL_MS });
+    const locker = createLocker({ mode: "single", nodes: cluster.urls, ...PATIENT });
     cleanUp(() => locker.close({ withinMs: 0 }));
-    const lease = await locker.acquire(KEY);
+    const lease = await (await locker.acquire(KEY)).detach();
     await cluster.nodes[0]?.restartEmpty();
-    const next = await locker.acquire(KEY, { waitMs: 5_000 });
+    const next = await locker.acquire(KEY, { waitMs: 60_000 });
     expect(next.fence).toBeGreaterThan(lease.fence);
   });
 
   test("extend and release work after SCRIPT FLUSH", async () => {
     const cluster = await servers(3);
-    const locker = await pioneer(cluster.urls, { nodeTimeoutMs: TTL_MS / 3 });
+    const locker = await pioneer(cluster.urls);
     const lease = await locker.acquire(KEY);
     await Promise.all(cluster.nodes.map((node) => scriptFlush(node)));
     await lease.extend();
     await Promise.all(cluster.nodes.map((node) => scriptFlush(node)));
     expect(await lease.release()).toMatchObject({ outcome: "released" });
-    expect(await locksOn(cluster)).toEqual([null, null, null]);
+    await untilFree(cluster);
   });
 
   test("the holder is signalled at its next extension if the key was deleted on a quorum", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
-    const lease = await locker.acquire(KEY, { autoExtend: true });
+    const lease = await locker.acquire(KEY);
+    await untilOnAllNodes(cluster, KEY);
     await Promise.all(cluster.nodes.map((node) => node.cli("DEL", KEY)));
-    await aborted(lease.signal);
+    await failure(lease.extend());
     expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
     expect(lease.isHeld()).toBe(false);
   });
@@ -400,11 +411,12 @@ describe("user-supplied clients", () => {
       cleanUp(async () => clients.forEach((each) => each.disconnect()));
       const locker = await pioneer(clients);
       const lease = await locker.acquire(KEY);
-      expect(await clients[0]?.get(KEY)).toBe(lease.holder);
+      for (const each of clients)
+        await waitFor(async () => (await each.get(KEY)) === lease.holder, { what: "the node has the lock" });
       // A plain SET NX lock and ours exclude each other.
       expect(await clients[1]?.set(KEY, "redlock", "PX", 1_000, "NX")).toBeNull();
       await lease.release();
-      for (const each of clients) await each.set(KEY, "redlock", "PX", 1_000, "NX");
+      for (const each of clients) await each.set(KEY, "redlock", "PX", PATIENT.ttlMs, "NX");
       expect(await locker.tryAcquire(KEY)).toBeUndefined();
       await locker.close();
       expect(await clients[0]?.ping()).toBe("PONG");
@@ -424,14 +436,14 @@ describe("lossy, slow and partitioned networks", () => {
   test("a grant whose reply is lost doesn't count, and is released", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
-    const locker = await pioneer(net.map(({ url }) => url));
+    const locker = await pioneer(
+      net.map(({ url }) => url),
+      HASTY,
+    );
     for (const proxy of net.slice(0, 2)) proxy.hold("down");
     const error = await failure(locker.acquire(KEY, { waitMs: 100 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "the unheard grants are undone",
-      timeoutMs: TTL_MS,
-    });
+    await untilUndone(cluster);
     for (const proxy of net) proxy.pass();
     expect((await locker.acquire(KEY)).isHeld()).toBe(true);
   });
@@ -441,24 +453,19 @@ describe("lossy, slow and partitioned networks", () => {
     const net = await proxies(cluster);
     const locker = await pioneer(
       net.map(({ url }) => url),
-      { nodeTimeoutMs: TTL_MS - 1 },
+      { ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS - 1, clockWindowMs: 100 },
     );
     for (const proxy of net) proxy.delay(TTL_MS * 0.8, 0, "down");
     await failure(locker.acquire(KEY, { waitMs: 0 }));
     for (const proxy of net) proxy.pass();
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "the late grants are undone",
-    });
+    await untilUndone(cluster);
   });
 
   test("if connections drop between execution and reply, the acquire fails and is undone after reconnecting", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
-    // The ttl is too long for expiry to remove the orphans.
-    const locker = await pioneer(
-      net.map(({ url }) => url),
-      { ttlMs: 20_000 },
-    );
+
+    const locker = await pioneer(net.map(({ url }) => url));
     // Loads the script, so that the dropped reply is that of a real execution.
     await (await locker.acquire("warm-up")).release();
     // Otherwise a single try makes a new attempt on the next connection.
@@ -466,19 +473,14 @@ describe("lossy, slow and partitioned networks", () => {
     for (const proxy of net.slice(0, 2)) proxy.cutBeforeReply(KEY);
     expect(await failure(locker.tryAcquire(KEY))).toBeInstanceOf(QuorumUnreachableError);
     await Promise.all(net.map((proxy) => proxy.refuse(false)));
-    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
-      what: "the unheard grants are undone",
-    });
+    await untilUndone(cluster);
     expect((await locker.acquire(KEY)).isHeld()).toBe(true);
   });
 
   test("if connections drop during a batch of acquires, each lock is either held or rejected and undone", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
-    const locker = await pioneer(
-      net.map(({ url }) => url),
-      { ttlMs: 20_000 },
-    );
+    const locker = await pioneer(net.map(({ url }) => url));
     await (await locker.acquire("warm-up")).release();
     // Otherwise a single try makes a new attempt on the next connection.
     await Promise.all(net.map((proxy) => proxy.refuse(true)));
@@ -503,29 +505,38 @@ describe("lossy, slow and partitioned networks", () => {
   test("an acquire that is delivered after a partition heals leaves no orphaned lock (R2)", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
-    const locker = await pioneer(net.map(({ url }) => url));
+    const locker = await pioneer(
+      net.map(({ url }) => url),
+      HASTY,
+    );
     for (const proxy of net) proxy.hold("up");
     await failure(locker.acquire(KEY, { waitMs: 100 }));
-    await sleep(200);
     for (const proxy of net) proxy.pass();
-    const other = await settler(cluster.urls);
-    await waitFor(async () => (await other.tryAcquire(KEY).catch(() => undefined)) !== undefined, {
-      what: "another client acquires",
-      timeoutMs: 1_000,
-    });
+    await untilUndone(cluster);
+    expect(await (await settler(cluster.urls)).tryAcquire(KEY)).toBeDefined();
   });
 
   test("at most one client gets the lock when two clients reach different nodes", async () => {
     const cluster = await servers(5);
     const net = await proxies(cluster);
     await pioneer(cluster.urls);
-    const [a, b] = [await settler(net.map(({ url }) => url)), await settler(cluster.urls)];
+    const [a, b] = [
+      await settler(
+        net.map(({ url }) => url),
+        { nodeTimeoutMs: 75 },
+      ),
+      await settler(cluster.urls),
+    ];
     for (const proxy of net.slice(3)) proxy.hold("up");
-    for (let i = 0; i < 20; i++) {
+    let grants = 0;
+    const hasHadTwentyGrants = async (): Promise<boolean> => {
       const both = await Promise.all([a, b].map((locker) => locker.tryAcquire(KEY).catch(() => undefined)));
-      expect(both.filter((lease) => lease?.isHeld() === true).length).toBeLessThanOrEqual(1);
+      const holders = both.filter((lease) => lease?.isHeld() === true).length;
+      expect(holders).toBeLessThanOrEqual(1);
       await Promise.all(both.map(async (lease) => lease?.release()));
-    }
+      return (grants += holders) >= 20;
+    };
+    await waitFor(hasHadTwentyGrants, { what: "20 rounds have had a winner" });
     for (const proxy of net) proxy.pass();
   });
 
@@ -547,13 +558,14 @@ describe.skipIf(clockShimUnavailable())("nodes with wrong clocks", () => {
     "stays exclusive with increasing fences when one of three clocks steps by %d ms",
     async (offMs) => {
       const cluster = await servers(3, { clockShim: true });
-      const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
-      const lease = await mine.acquire(KEY, { autoExtend: true });
+      const window = { clockWindowMs: 20_000 };
+      const [mine, theirs] = [await pioneer(cluster.urls, window), await settler(cluster.urls, window)];
+      const lease = await mine.acquire(KEY);
+      await untilOnAllNodes(cluster, KEY);
       cluster.nodes[0]?.clock?.step(offMs);
-      const ends = performance.now() + 1.5 * TTL_MS;
-      while (performance.now() < ends) {
+      for (let round = 0; round < 5; round++) {
         expect(await theirs.tryAcquire(KEY).catch(() => undefined)).toBeUndefined();
-        await sleep(50);
+        await lease.extend();
       }
       expect(lease.isHeld()).toBe(true);
       await lease.release();
@@ -571,11 +583,11 @@ describe("process exit", () => {
     // No timer or connection may keep the process alive until these long leases expire.
     const stdout = await runScript(`
       import { createLocker } from "holdfast";
-      const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ttlMs: ${TTL_MS}, maxTtlMs: 600_000 });
-      await locker.acquire("left", { ttlMs: 600_000 });
+      const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ...${JSON.stringify(PATIENT)} });
+      await locker.acquire("left");
       let work;
       await new Promise((running) => {
-        work = locker.using("work", { ttlMs: 600_000 }, (lease) => new Promise((resolve) => {
+        work = locker.using("work", (lease) => new Promise((resolve) => {
           lease.signal.addEventListener("abort", () => setTimeout(resolve, 300, "done"));
           running();
         }));
@@ -599,16 +611,14 @@ describe("process exit", () => {
     dead?.pause();
     const stdout = await runScript(`
       import { createLocker } from "holdfast";
-      const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ttlMs: ${TTL_MS} });
+      const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ttlMs: ${TTL_MS}, waitMs: Infinity });
       await locker.acquire("exit", { autoExtend: true });
       await locker.close();
       console.log("closed");
       ${MUST_EXIT}`);
     expect(stdout).toBe("closed\n");
     dead?.resume();
-    await waitFor(async () => (await locksOn(cluster, "exit")).every((holder) => holder === null), {
-      what: "the lease is given back",
-    });
+    await untilFree(cluster, "exit");
   });
 });
 
@@ -617,39 +627,38 @@ async function askAndBlock<T>(ask: () => Promise<T>, ms: number): Promise<T> {
   await new Promise((resolve) => stat(".", resolve));
   const asked = ask();
   await new Promise((resolve) => process.nextTick(resolve)); // The request has been sent.
-  block(ms);
+  stall(ms);
   return asked;
-}
-
-function block(ms: number): void {
-  const ends = performance.now() + ms;
-  while (performance.now() < ends);
 }
 
 describe("stalled clients", () => {
   test("a lease is lost, and not extended, if the event loop blocks past its expiry", async () => {
     const cluster = await servers(3);
-    const locker = await pioneer(cluster.urls);
+    const locker = await pioneer(cluster.urls, SHORT);
     const outcome = await failure(
       locker.using(KEY, (lease) => {
-        block(1.5 * TTL_MS);
+        stall(1.5 * TTL_MS);
         expect(lease.isHeld()).toBe(false);
         expect(() => lease.assertHeld()).toThrow(LeaseLostError);
       }),
     );
     expect(outcome).toBeInstanceOf(LeaseLostError);
-    expect(await locksOn(cluster)).toEqual([null, null, null]);
+    await untilFree(cluster);
   });
 
   test("replies that arrive while the event loop is blocked still count, and no node is marked unreachable", async () => {
     const cluster = await servers(3);
     const lost: string[] = [];
     const locker = await pioneer(cluster.urls, {
+      // The blocks outlast these.
+      nodeTimeoutMs: 250,
+      clockWindowMs: 100,
+      connectTimeoutMs: 1_000,
       observer: (event) => event.type === "node" && event.state === "unreachable" && lost.push(event.detail),
     });
-    const lease = await askAndBlock(() => locker.acquire(KEY, { waitMs: 0 }), TTL_MS / 5);
+    const lease = await askAndBlock(() => locker.acquire(KEY, { waitMs: 0 }), 300);
     expect(lease.isHeld()).toBe(true);
-    expect((await askAndBlock(() => lease.release(), TTL_MS / 5)).outcome).toBe("released");
+    expect((await askAndBlock(() => lease.release(), 300)).outcome).toBe("released");
     await sleep(1_100); // No reply timer is pending by now. The block makes the first attempt late.
     expect((await askAndBlock(() => locker.tryAcquire(KEY), 1_300))?.isHeld()).toBe(true);
     expect(lost).toEqual([]);
@@ -657,7 +666,7 @@ describe("stalled clients", () => {
 
   test("if the lease is lost and the callback throws, the callback's error is the LeaseLostError's cause", async () => {
     const cluster = await servers(1);
-    const locker = await pioneer(cluster.urls);
+    const locker = await pioneer(cluster.urls, SHORT);
     const own = new Error("the body's own");
     const error = await failure(
       locker.using(KEY, async (lease) => {

@@ -21,12 +21,12 @@ import {
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
-import { untilAllContacted } from "../harness/fleet.ts";
+import { untilAllContacted, untilAllVote } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
 import { replicates } from "../harness/sentinel.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { stall } from "../harness/stall.ts";
 
-/** Each test finishes within one ttl. */
-const TTL_MS = 20_000;
 const KEY = "account";
 const MARKER = "holdfast:node";
 
@@ -40,11 +40,11 @@ function locker(options: LockerOptions): Locker {
 }
 
 function quorum(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}): Locker {
-  return locker({ mode: "quorum", nodes, ttlMs: TTL_MS, ...more });
+  return locker({ mode: "quorum", nodes, ...PATIENT, ...more });
 }
 
 function single(node: string, more: Partial<SingleOptions> = {}): Locker {
-  return locker({ mode: "single", nodes: [node], ttlMs: TTL_MS, restartGuard: "strict", ...more });
+  return locker({ mode: "single", nodes: [node], ...PATIENT, restartGuard: "strict", ...more });
 }
 
 function nth(cluster: Cluster, index: number): ServerNode {
@@ -66,22 +66,18 @@ function stateOf(client: Locker, index = 0): string | undefined {
 function reaches(client: Locker, state: string, index = 0): Promise<void> {
   return waitFor(() => stateOf(client, index) === state, {
     what: `node ${index} is ${state}`,
-    timeoutMs: TTL_MS,
   });
 }
 
 /** A lease on the first two of three nodes, and a strict client that sees all three again. */
 async function onABareQuorum(cluster: Cluster): Promise<{ lease: Lease; contender: Locker }> {
-  const mine = quorum(cluster.urls);
-  await mine.init();
   const contender = quorum(cluster.urls);
-  await contender.ready();
+  await contender.init();
+  await untilAllVote(contender);
   const third = nth(cluster, 2);
-  third.pause();
-  const lease = await mine.acquire(KEY);
-  await waitFor(() => stateOf(mine, 2) === "unreachable", { what: "the third node is given up" });
-  third.resume();
-  await reaches(contender, "admitted", 2);
+  const closed = await proxyTo(third);
+  await closed.refuse(true);
+  const lease = await quorum(cluster.urls.with(2, closed.url)).acquire(KEY);
   expect(await third.cli("GET", KEY)).toBe(null);
   return { lease, contender };
 }
@@ -146,7 +142,7 @@ describe("N2: clients with different restart guards", () => {
     await reaches(waits, "quarantined");
     await single(nth(cluster, 0).url).init();
     expect((await markerOf(nth(cluster, 0))).declared).toBe("init");
-    await waits.ready();
+    await reaches(waits, "admitted");
     expect((await waits.attempt(KEY)).outcome).toBe("acquired");
   });
 
@@ -170,8 +166,8 @@ describe("N3: the longest TTL in use", () => {
     const cluster = await servers(1);
     // The marker records the first ttl only until it expires (N3), so it must outlast a busy machine.
     const [short, long] = [
-      single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 10_000 }),
-      single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 60_000 }),
+      single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 300_000 }),
+      single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 600_000 }),
     ];
     await Promise.all([short.ready(), long.ready()]);
     await nth(cluster, 0).cli("FLUSHALL");
@@ -181,26 +177,23 @@ describe("N3: the longest TTL in use", () => {
       const { ttlMs, earlierTtlMs } = await markerOf(nth(cluster, 0));
       return Math.max(ttlMs, earlierTtlMs);
     };
-    expect(await noted()).toBe(10_000);
+    expect(await noted()).toBe(300_000);
     await long.using("long", () => {});
-    expect(await noted()).toBe(60_000);
+    expect(await noted()).toBe(600_000);
   });
 
   test("a restarted node is quarantined for the longest TTL recorded on the other nodes", async () => {
     const cluster = await servers(3);
-    const [usual, long] = [
-      quorum(cluster.urls, { ttlMs: 2_000 }),
-      quorum(cluster.urls, { ttlMs: 2_000, maxTtlMs: 60_000 }),
-    ];
+    const [usual, long] = [quorum(cluster.urls), quorum(cluster.urls, { maxTtlMs: 3_600_000 })];
     await usual.init();
     await usual.ready();
     await long.using("warm", () => {});
-    await long.acquire("long", { ttlMs: 60_000 });
+    await long.acquire("long", { ttlMs: 3_600_000 });
     const [first] = cluster.nodes;
     await first?.kill();
     await first?.restart();
     await reaches(usual, "quarantined");
-    await waitFor(() => Number(/in (\d+) ms/.exec(usual.nodes()[0]?.detail ?? "")?.[1]) > 50_000, {
+    await waitFor(() => Number(/in (\d+) ms/.exec(usual.nodes()[0]?.detail ?? "")?.[1]) > 3_000_000, {
       what: "the client has learnt of the long lock",
     });
   });
@@ -208,15 +201,14 @@ describe("N3: the longest TTL in use", () => {
 
 describe("G1: detecting a data loss", () => {
   async function heldThroughout(cluster: Cluster, disturb: () => Promise<void>): Promise<void> {
-    const mine = quorum(cluster.urls, { ttlMs: 1_500 });
+    const mine = quorum(cluster.urls);
     await mine.init();
     const states: string[] = [];
     const other = quorum(cluster.urls, {
-      ttlMs: 1_500,
       observer: (event) => event.type === "node" && void states.push(event.state),
     });
     await other.ready();
-    const lease = await mine.acquire(KEY, { autoExtend: true });
+    const lease = await mine.acquire(KEY);
     await waitFor(() => states.filter((state) => state === "admitted").length === cluster.nodes.length, {
       what: "every node is admitted",
     });
@@ -225,11 +217,9 @@ describe("G1: detecting a data loss", () => {
     await other.using("free", () => {});
     await lease.extend();
     await lease.extend();
-    let answer = "unknown"; // Retries, since replies may be late on a busy machine.
-    await waitFor(async () => (answer = await lease.verify()) !== "unknown", { what: "the nodes answer" });
-    expect(answer).toBe("held");
+    expect(await lease.verify()).toBe("held");
     expect(lease.isHeld()).toBe(true);
-    // Three check-ups would have shown it.
+
     await other.using("free", () => {});
     expect(states).toEqual([]);
   }
@@ -242,7 +232,6 @@ describe("G1: detecting a data loss", () => {
     await act();
     await waitFor(async () => (await idOf(node)) !== before, {
       what: "another replication id",
-      timeoutMs: 15_000,
     });
   };
 
@@ -275,7 +264,6 @@ describe("G1: detecting a data loss", () => {
       if (isReset) await node.cli("CONFIG", "RESETSTAT");
       await waitFor(() => replicates(node, "master_replid2:0000"), {
         what: "it is freed",
-        timeoutMs: 15_000,
       });
       expect((await client.attempt(KEY)).outcome).toBe("unknown");
       await reaches(client, "quarantined");
@@ -315,7 +303,7 @@ describe("G2: one server, one vote", () => {
     expect(outcome.outcome).toBe("unknown");
     proxy.leadTo(nth(cluster, 1).port);
     await reaches(mine, "admitted", 1);
-    expect((await mine.attempt("lone")).outcome).toBe("acquired");
+    expect((await mine.acquire("lone", { waitMs: 60_000 })).isHeld()).toBe(true);
   });
 
   test("excludes a duplicate address of a server that becomes reachable only after startup", async () => {
@@ -378,7 +366,7 @@ describe("G6: an address that switches servers and back", () => {
     const cluster = await servers(2);
     const [a, b] = [nth(cluster, 0), nth(cluster, 1)];
     const name = await proxyTo(a);
-    const more = { ttlMs: 2_000, staleAfterMs: 1_500 };
+    const more = { ttlMs: 2_000, nodeTimeoutMs: 1_000, staleAfterMs: 1_500 };
     const mine = single(name.url, more);
     await mine.init();
     await mine.ready();
@@ -398,11 +386,10 @@ describe("G6: an address that switches servers and back", () => {
 
   test("a client that stalls for longer than staleAfterMs quarantines the node", async () => {
     const cluster = await servers(1);
-    const mine = single(nth(cluster, 0).url, { ttlMs: 2_000, staleAfterMs: 1_000 });
+    const mine = single(nth(cluster, 0).url, { staleAfterMs: 1_000 });
     await mine.init();
     await mine.using(KEY, () => {});
-    const wakeAt = performance.now() + 1_500;
-    while (performance.now() < wakeAt);
+    stall(1_500);
     expect((await mine.attempt(KEY)).outcome).toBe("unknown");
     await reaches(mine, "quarantined");
   });
@@ -435,10 +422,12 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
     node.clock?.step(HOUR_MS);
-    const mine = single(node.url, { ttlMs: 1_000 });
-    await reaches(mine, "quarantined");
+    const states: string[] = [];
+    const observer = (event: HoldfastEvent) => void (event.type === "node" && states.push(event.state));
+    const mine = single(node.url, { ttlMs: 1_000, nodeTimeoutMs: 900, observer });
+    await waitFor(() => states.includes("quarantined"), { what: "the quarantine has begun" });
     node.clock?.step(-HOUR_MS);
-    await mine.ready();
+    await mine.ready({ timeoutMs: 60_000 });
   });
 
   test("a key whose fence came from a clock an hour ahead is blocked until init({ resetFences: true })", async () => {

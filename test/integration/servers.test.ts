@@ -22,21 +22,22 @@ import { clockShimEnv, clockShimUnavailable, NodeClock } from "../../src/lab/cha
 import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
 import { type ClientProcess, spawnClient } from "../../src/lab/chaos/machine/processes.ts";
-import { replicates, startSentinel } from "../harness/sentinel.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { follow, startPassiveSentinel } from "../harness/replicas.ts";
+import { untilAllVote } from "../harness/fleet.ts";
 
-const TTL_MS = 1_500;
 const KEY = "wild";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 async function pioneer(options: LockerOptions) {
-  const locker = createLocker({ ttlMs: TTL_MS, ...options });
+  const locker = createLocker({ ...PATIENT, waitMs: Infinity, ...options });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
@@ -55,7 +56,7 @@ describe("TLS with client certificates", () => {
         theirs,
       ],
     });
-    await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), { what: "all may vote" });
+
     await using lease = await locker.acquire(KEY);
     expect(await lease.verify()).toBe("held");
   });
@@ -63,7 +64,7 @@ describe("TLS with client certificates", () => {
   test("acquire reports a TLS error if no certificates are configured", async () => {
     const port = await freePort();
     await servers(1, { args: tlsArguments(port) });
-    const locker = createLocker({ mode: "single", nodes: [`rediss://127.0.0.1:${port}`], ttlMs: TTL_MS });
+    const locker = createLocker({ mode: "single", nodes: [`rediss://127.0.0.1:${port}`], ...PATIENT });
     cleanUp(() => locker.close({ withinMs: 0 }));
     const error = await failure(locker.acquire(KEY, { waitMs: 300 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
@@ -76,11 +77,8 @@ describe("a master behind a Sentinel", () => {
     const cluster = await servers(2);
     const [master, replica] = cluster.nodes;
     if (master === undefined || replica === undefined) throw new Error("two servers were asked for");
-    await replica.cli("REPLICAOF", "127.0.0.1", master.port);
-    await waitFor(() => replicates(replica, "master_link_status:up"), {
-      what: "the replica has its master's data",
-    });
-    const sentinel = await startSentinel("locks", master);
+    await follow(replica, master);
+    const sentinel = await startPassiveSentinel(master, replica);
     cleanUp(() => sentinel.stop());
     const locker = await pioneer({
       mode: "single",
@@ -89,34 +87,19 @@ describe("a master behind a Sentinel", () => {
     expect(locker.nodes()[0]?.node).toBe("sentinel:locks");
     const before = await locker.acquire(KEY);
     await before.release();
-    await waitFor(async () => (await slavesOf(sentinel.port)) === 1, {
-      what: "the sentinel knows the replica",
-    });
-    await master.kill();
-    await waitFor(() => replicates(replica, "role:master"), {
-      what: "the replica was promoted",
-    });
-    const after = await locker.acquire(KEY, { waitMs: 10_000 });
+    await sentinel.failOver();
+    const after = await locker.acquire(KEY);
     expect(after.fence).toBeGreaterThan(before.fence);
   });
 });
-
-async function slavesOf(port: number): Promise<number> {
-  const redis = new Redis(port, "127.0.0.1", { enableReadyCheck: false });
-  try {
-    const masters = await redis.call("SENTINEL", "replicas", "locks");
-    return Array.isArray(masters) ? masters.length : 0;
-  } finally {
-    redis.disconnect();
-  }
-}
 
 describe("ACL changes while a lock is held", () => {
   test("after the ACL revokes scripting, extend reports NOPERM and the holder is signalled before the lease expires", async () => {
     const cluster = await servers(3);
     const locker = await pioneer({ mode: "quorum", nodes: cluster.urls });
-    const lease = await locker.acquire(KEY);
-    const isInTime = isSignalledInTime(lease);
+    const lease = await locker.acquire("long");
+    const expiring = await locker.acquire(KEY, { ttlMs: 1_500 });
+    const isInTime = isSignalledInTime(expiring);
     for (const node of cluster.nodes) await node.cli("ACL", "SETUSER", "default", "-@scripting");
     const error = await failure(lease.extend());
     expect(error).toBeInstanceOf(QuorumUnreachableError);
@@ -127,8 +110,9 @@ describe("ACL changes while a lock is held", () => {
     expect(refused.message).toContain("NOPERM");
     expect(await commandsWithin(cluster, 1_000)).toBeLessThan(100);
     for (const node of cluster.nodes) await node.cli("ACL", "SETUSER", "default", "+@all");
-    await using again = await locker.acquire(KEY, { waitMs: 5_000 });
-    expect(again.fence).toBeGreaterThan(lease.fence);
+    await untilAllVote(locker);
+    await using again = await locker.acquire(KEY);
+    expect(again.fence).toBeGreaterThan(expiring.fence);
   });
 });
 
@@ -228,7 +212,7 @@ describe.skipIf(clockShimUnavailable())("a client whose wall clock is stepped", 
     const clock = new NodeClock(join(folder, "clock"));
     cleanUp(() => clock.close());
     const script = fileURLToPath(new URL("../../build/test/harness/lock-client.js", import.meta.url));
-    const options = { mode: "quorum", nodes: cluster.urls, ttlMs: TTL_MS };
+    const options = { mode: "quorum", nodes: cluster.urls, ...PATIENT, waitMs: 60_000 };
     const client = spawnClient(script, [JSON.stringify(options)], clockShimEnv(clock.controlFile));
     cleanUp(() => client.kill());
     await client.call("ready");
@@ -237,21 +221,25 @@ describe.skipIf(clockShimUnavailable())("a client whose wall clock is stepped", 
 
   test.each([
     ["an hour", -3_600_000],
-    ["half a TTL", -TTL_MS / 2],
+    ["half a TTL", -PATIENT.ttlMs / 2],
   ])("a lease is unaffected if the client's wall clock steps back by %s", async (_, stepMs) => {
     const cluster = await servers(3);
     await pioneer({ mode: "quorum", nodes: cluster.urls });
     const { client, clock } = await holder(cluster);
     const fence = Number(await client.call("acquire", KEY, { autoExtend: true }));
+    const { remainingMs } = (await client.call("state")) as LeaseState;
     clock.step(stepMs);
     const before = Date.now();
     const wallMs = Number(await client.call("wallMs")) - stepMs;
     expect(wallMs).toBeGreaterThan(before - 100);
     expect(wallMs).toBeLessThan(Date.now() + 100);
-    await sleep(2 * TTL_MS);
     const state = (await client.call("state")) as LeaseState;
     expect(state).toMatchObject({ isHeld: true });
-    expect(state.remainingMs).toBeLessThan(TTL_MS);
+    expect(state.remainingMs).toBeLessThan(remainingMs);
+    await client.call("extend");
+    const extended = (await client.call("state")) as LeaseState;
+    expect(extended).toMatchObject({ isHeld: true });
+    expect(extended.remainingMs).toBeLessThan(PATIENT.ttlMs);
     expect(await client.call("release")).toBe("released");
     expect(Number(await client.call("acquire", KEY))).toBeGreaterThan(fence);
   });
