@@ -7,6 +7,7 @@ import { createLocker, type NodeInput } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { follow } from "../harness/replicas.ts";
 
 const host = "127.0.0.1";
 const cleanUp = afterEachTest();
@@ -25,7 +26,7 @@ test.each<[string, (port: number, credentials: Fetch) => NodeInput]>([
   ],
 ])("probes call %s once for each rotation", async (_, input) => {
   const [primary, replica] = (await servers(2)).nodes as [ServerNode, ServerNode];
-  await replica.cli("REPLICAOF", host, primary.port);
+  await follow(replica, primary);
   let [password, calls] = ["first", 0];
   const rotate = () => primary.cli("ACL", "SETUSER", "app", "on", "resetpass", `>${password}`, "~*", "+@all");
   await rotate();

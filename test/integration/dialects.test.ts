@@ -2,7 +2,6 @@
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { createLocker, type Locker, type SingleOptions } from "../../src/index.ts";
@@ -12,7 +11,8 @@ import { type DIALECTS, startDialect } from "../harness/dialects.ts";
 import { failure } from "../harness/failure.ts";
 import { untilAllContacted } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";
-import { replicates } from "../harness/sentinel.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { follow } from "../harness/replicas.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -23,7 +23,7 @@ async function serverLike(dialect: keyof typeof DIALECTS) {
   const proxy = await startDialect(node.url, dialect);
   cleanUp(() => proxy.stop());
   const locker = (options: Omit<SingleOptions, "mode" | "nodes"> = {}): Locker => {
-    const made = createLocker({ mode: "single", nodes: [proxy.url], ...options });
+    const made = createLocker({ mode: "single", nodes: [proxy.url], ...PATIENT, ...options });
     cleanUp(() => made.close({ withinMs: 0 }));
     return made;
   };
@@ -65,7 +65,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
     const env = { HOLDFAST_NODES: url };
     expect(await runCli(["doctor"], env)).toMatchObject({ code: 0 });
     expect(await node.cli("EXISTS", "holdfast:node")).toBe(0);
-    const mine = locker({ ttlMs: 300_000 });
+    const mine = locker();
     const { holder } = await mine.acquire("k", { shared: true });
     await locker().using("k", { shared: true }, () => {});
     const { out } = await runCli(["list", "--json"], env);
@@ -89,7 +89,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
 describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with restartGuard strict", (dialect) => {
   test("quarantines a server after it loses its data", async () => {
     const { node, locker } = await serverLike(dialect);
-    const strict = locker({ restartGuard: "strict", ttlMs: 60_000 });
+    const strict = locker({ restartGuard: "strict" });
     await strict.init();
     await strict.using("k", () => {});
     await node.cli("FLUSHALL");
@@ -126,7 +126,7 @@ describe.each(WEAK)("%s", (dialect) => {
 describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] as const)(
   "%s with several shards",
   (dialect) => {
-    const options = { allowEviction: true };
+    const options = { ...PATIENT, allowEviction: true };
     test("a sharded managed service grants locks in cluster mode, and is rejected in single mode", async () => {
       const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
       cleanUp(() => cluster.stop());
@@ -182,17 +182,19 @@ test("on Azure Cache for Redis, the error of strict advises settings that keep a
     await serverLike("Azure Cache for Redis"),
     await serverLike("Azure Cache for Redis"),
   ];
-  await promoted.node.cli("REPLICAOF", "127.0.0.1", old.node.port);
-  await waitFor(() => replicates(promoted.node, "master_link_status:up"), {
-    what: "the replica has synchronized",
-  });
+  await follow(promoted.node, old.node);
   const refused = await failure(old.locker({ restartGuard: "strict" }).acquire("k"));
   expect(refused.message).toMatch(/restartGuard: "trust".* add infoInScripts: false and waitReplicas/);
 
-  const advised = { restartGuard: "strict", infoInScripts: false, waitReplicas: 1, ttlMs: 300_000 } as const;
+  const advised = {
+    restartGuard: "strict",
+    infoInScripts: false,
+    waitReplicas: 1,
+    nodeTimeoutMs: 250,
+  } as const;
   const holder = old.locker(advised);
   await holder.init();
-  const lease = await holder.acquire("k");
+  const lease = await holder.acquire("k", { waitMs: 60_000 });
   await promoted.node.cli("REPLICAOF", "NO", "ONE");
   expect(await promoted.node.cli("GET", "k")).toBe(lease.holder);
   // The old primary still accepts writes, and the new one has no replica yet.
@@ -205,11 +207,8 @@ test("on Azure Cache for Redis, the error of strict advises settings that keep a
 test("on Azure Cache for Redis, neither INFO nor the marker shows a failover and back that lost a lock", async () => {
   const { node, url, locker } = await serverLike("Azure Cache for Redis");
   const { node: other } = await serverLike("Azure Cache for Redis");
-  const follow = async (replica: ServerNode, primary: ServerNode) => {
-    await replica.cli("REPLICAOF", "127.0.0.1", primary.port);
-    await waitFor(() => replicates(replica, "master_link_status:up"), {
-      what: "the replica has synchronized",
-    });
+  const failOver = async (replica: ServerNode, primary: ServerNode) => {
+    await follow(replica, primary);
     await replica.cli("REPLICAOF", "NO", "ONE");
   };
   const client = new Redis(url, { protocol: 2 });
@@ -219,12 +218,12 @@ test("on Azure Cache for Redis, neither INFO nor the marker shows a failover and
     await client.info("replication"),
     (await client.get("holdfast:node"))?.split("|")[2],
   ];
-  const mine = locker({ ttlMs: 300_000 });
+  const mine = locker();
   await mine.ready();
-  await follow(other, node);
+  await failOver(other, node);
   await mine.acquire("k");
   const before = await identity();
-  await follow(node, other);
+  await failOver(node, other);
   expect([await identity(), await client.exists("k")]).toEqual([before, 0]);
 });
 

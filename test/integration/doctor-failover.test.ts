@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 
 import type { Finding } from "../../src/cli/commands/doctor/finding.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
-import { replicates, startSentinel } from "../harness/sentinel.ts";
+import { startSentinel } from "../harness/sentinel.ts";
+import { follow } from "../harness/replicas.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -26,8 +26,7 @@ test("doctor warns about a primary with a replica, unless restartGuard is strict
   } = await startServers(2);
   const [primary, replica] = nodes as [ServerNode, ServerNode];
   expect((await examined(url)).on("failover")).toBeUndefined();
-  await replica.cli("REPLICAOF", "127.0.0.1", primary.port);
-  await waitFor(() => replicates(primary, "connected_slaves:1"), { what: "the replica connects" });
+  await follow(replica, primary);
 
   const advice = expect.stringContaining('restartGuard: "strict"') as string;
   expect((await examined(url)).on("failover")).toMatchObject({ verdict: "warning", advice });

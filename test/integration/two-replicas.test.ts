@@ -9,6 +9,8 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
 import { replicates } from "../harness/sentinel.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { follow } from "../harness/replicas.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -19,7 +21,7 @@ async function masterWithTwo() {
   const [master, first, second] = nodes;
   if (master === undefined || first === undefined || second === undefined)
     throw new Error("three were asked for");
-  for (const replica of [first, second]) await replica.cli("REPLICAOF", "127.0.0.1", master.port);
+  for (const replica of [first, second]) await follow(replica, master);
   // A locker counts only those that the master lists as online, which may be after a replica reports its link as up.
   await waitFor(async () => replicasIn(await replicationOf(master)) === 2, { what: "both are online" });
   return { master, first, second };
@@ -27,7 +29,7 @@ async function masterWithTwo() {
 
 test("when one of two replicas is promoted, the old master grants no new lock but still extends existing ones", async () => {
   const { master, first } = await masterWithTwo();
-  const locker = createLocker({ mode: "single", nodes: [master.url], ttlMs: 20_000, waitReplicas: 1 });
+  const locker = createLocker({ mode: "single", nodes: [master.url], ...PATIENT, waitReplicas: 1 });
   cleanUp(() => locker.close({ withinMs: 0 }));
   const lease = await locker.acquire("account");
   await first.cli("REPLICAOF", "NO", "ONE");

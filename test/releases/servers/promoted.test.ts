@@ -10,8 +10,8 @@ import { markerText, parseMarker } from "../../../src/node/marker-text.ts";
 import Redlock from "../../../src/redlock/index.ts";
 import { afterEachTest, serversFor } from "../../harness/clean-up.ts";
 import { failure } from "../../harness/failure.ts";
-import { replicates } from "../../harness/sentinel.ts";
 import { releasedModule } from "../released.ts";
+import { follow } from "../../harness/replicas.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -42,7 +42,7 @@ async function promotedServers(): Promise<readonly ServerNode[]> {
     await redlock.quit();
   };
   await lockOn(primaries);
-  await Promise.all(nodes.map((node, index) => promote(node, primaries[index])));
+  await Promise.all(nodes.map((node, index) => promote(node, primaries[index] as ServerNode)));
   await lockOn(nodes);
   for (const node of nodes) {
     const marker = parseMarker(await node.cli("GET", MARKER_KEY));
@@ -53,9 +53,8 @@ async function promotedServers(): Promise<readonly ServerNode[]> {
   return nodes;
 }
 
-async function promote(replica: ServerNode, primary: ServerNode | undefined): Promise<void> {
-  await replica.cli("REPLICAOF", "127.0.0.1", primary?.port ?? 0);
-  await waitFor(() => replicates(replica, "master_link_status:up"), { what: "the replica has synchronized" });
+async function promote(replica: ServerNode, primary: ServerNode): Promise<void> {
+  await follow(replica, primary);
   await replica.cli("REPLICAOF", "NO", "ONE");
 }
 
