@@ -23,8 +23,14 @@ export function keyFor(mode: ServerMode, name: string): string {
 export async function startFleet(size: number): Promise<Cluster> {
   const cluster = await startCluster(size);
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
-  await operator.init();
+  await initialize(operator);
   return cluster;
+}
+
+/** A paused process may miss nodes, which `init` reports. Their quarantine would outlast a test with a long TTL. */
+export async function initialize(locker: Pick<Locker, "init">): Promise<void> {
+  const isDeclared = async () => (await locker.init()).every(({ state }) => state === "admitted");
+  await waitFor(isDeclared, { what: "init has reached every node" });
 }
 
 /** `ready` resolves on a quorum, and a node that is still connecting is not asked for a lock. */

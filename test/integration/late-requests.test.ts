@@ -5,8 +5,10 @@ import { createLocker, type Locker, LockerClosedError, QuorumUnreachableError } 
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { proxied, type Trigger } from "../../src/lab/chaos/network/proxy.ts";
 import { scriptFlush } from "../../src/lab/chaos/servers/commands.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { afterAllTests } from "../harness/concurrent.ts";
+import { initialize } from "../harness/fleet.ts";
 
 /** So wide that a busy machine makes no request late. */
 const WINDOW_MS = 3_000;
@@ -15,7 +17,7 @@ const TTL_MS = 254_321;
 const REQUEST: Trigger = { mark: new RegExp(`\\b${TTL_MS}\\b`), from: "client", keeps: "up" };
 const NO_SCRIPT: Trigger = { mark: /NOSCRIPT/, from: "node", keeps: "down" };
 
-const cleanUp = afterEachTest();
+const cleanUp = afterAllTests();
 const servers = serversFor(cleanUp);
 
 async function fleet(mode: "single" | "quorum") {
@@ -33,8 +35,7 @@ async function fleet(mode: "single" | "quorum") {
     maxTtlMs: 300_000,
   });
   cleanUp(() => locker.close({ withinMs: 0 }));
-  await locker.init();
-  await locker.ready();
+  await initialize(locker);
   // Loads the script, so that a call writes its request only once.
   await (await locker.acquire("warm-up")).release();
   /** From the next such message on, holds its direction to all nodes for longer than the window; `times` in a row. */
@@ -43,7 +44,7 @@ async function fleet(mode: "single" | "quorum") {
       await new Promise<void>((caught) => net.forEach((proxy) => proxy.catchNext(trigger, caught)));
       for (const proxy of net) proxy.hold(trigger.keeps);
       whileHeld();
-      await sleep(WINDOW_MS + 100);
+      await sleep(WINDOW_MS + 500);
       for (const proxy of net) proxy.catchNone();
       for (const proxy of net) proxy.flush();
     }
@@ -65,7 +66,7 @@ const CALLS = {
 };
 
 describe.each(["single", "quorum"] as const)("%s", (mode) => {
-  test.each(Object.entries(CALLS))("%s succeeds after one late request", async (_, prepare) => {
+  test.concurrent.each(Object.entries(CALLS))("%s succeeds after one late request", async (_, prepare) => {
     const { locker, delay } = await fleet(mode);
     const call = await prepare(locker);
     const [, lease] = await Promise.all([delay(REQUEST), call()]);
@@ -73,21 +74,24 @@ describe.each(["single", "quorum"] as const)("%s", (mode) => {
   });
 });
 
-test("extend succeeds after one late request while most servers are in quarantine (E4)", async () => {
-  const { cluster, locker, delay } = await fleet("quorum");
-  const lease = await locker.acquire("late");
-  for (const [index, node] of cluster.nodes.slice(0, 2).entries()) {
-    await node.restartEmpty();
-    const isBack = async () =>
-      locker.nodes()[index]?.state === "quarantined" && (await node.cli("EXISTS", "late")) === 1;
-    await waitFor(isBack, { what: "the server has the lock" });
-    await lease.extend();
-  }
-  await Promise.all([delay(REQUEST), lease.extend(TTL_MS)]);
-  expect(lease.remainingMs()).toBeGreaterThan(120_000);
-});
+test.concurrent(
+  "extend succeeds after one late request while most servers are in quarantine (E4)",
+  async () => {
+    const { cluster, locker, delay } = await fleet("quorum");
+    const lease = await locker.acquire("late");
+    for (const [index, node] of cluster.nodes.slice(0, 2).entries()) {
+      await node.restartEmpty();
+      const isBack = async () =>
+        locker.nodes()[index]?.state === "quarantined" && (await node.cli("EXISTS", "late")) === 1;
+      await waitFor(isBack, { what: "the server has the lock" });
+      await lease.extend();
+    }
+    await Promise.all([delay(REQUEST), lease.extend(TTL_MS)]);
+    expect(lease.remainingMs()).toBeGreaterThan(120_000);
+  },
+);
 
-test.each(["extend", "adopt"] as const)(
+test.concurrent.each(["extend", "adopt"] as const)(
   "%s fails after two late requests, and names the window",
   async (name) => {
     const { locker, delay } = await fleet("quorum");
@@ -98,30 +102,33 @@ test.each(["extend", "adopt"] as const)(
   },
 );
 
-test.each(["its signal aborts", "its locker closes"])("adopt doesn't retry once %s", async (end) => {
-  const { cluster, locker, delay } = await fleet("quorum");
-  const token = await (await locker.acquire("late")).detach();
-  const giveUp = new AbortController();
-  const aborts = end === "its signal aborts";
-  const [, error] = await Promise.all([
-    delay(REQUEST, 1, () => (aborts ? giveUp.abort() : void locker.close())),
-    failure(locker.adopt(token, { ttlMs: TTL_MS, signal: giveUp.signal })),
-  ]);
-  const watcher = createLocker({
-    mode: "quorum",
-    nodes: cluster.urls,
-    nodeTimeoutMs: 30_000,
-    ttlMs: 120_000,
-  });
-  cleanUp(() => watcher.close());
-  const { holder, remainingMs } = await watcher.inspect("late");
-  expect(holder).toBe(token.holder);
-  expect(remainingMs).toBeLessThanOrEqual(token.ttlMs);
-  if (aborts) expect(error).toBe(giveUp.signal.reason);
-  else expect(error).toBeInstanceOf(LockerClosedError);
-});
+test.concurrent.each(["its signal aborts", "its locker closes"])(
+  "adopt doesn't retry once %s",
+  async (end) => {
+    const { cluster, locker, delay } = await fleet("quorum");
+    const token = await (await locker.acquire("late")).detach();
+    const giveUp = new AbortController();
+    const aborts = end === "its signal aborts";
+    const [, error] = await Promise.all([
+      delay(REQUEST, 1, () => (aborts ? giveUp.abort() : void locker.close())),
+      failure(locker.adopt(token, { ttlMs: TTL_MS, signal: giveUp.signal })),
+    ]);
+    const watcher = createLocker({
+      mode: "quorum",
+      nodes: cluster.urls,
+      nodeTimeoutMs: 30_000,
+      ttlMs: 120_000,
+    });
+    cleanUp(() => watcher.close());
+    const { holder, remainingMs } = await watcher.inspect("late");
+    expect(holder).toBe(token.holder);
+    expect(remainingMs).toBeLessThanOrEqual(token.ttlMs);
+    if (aborts) expect(error).toBe(giveUp.signal.reason);
+    else expect(error).toBeInstanceOf(LockerClosedError);
+  },
+);
 
-test("extend succeeds after SCRIPT FLUSH, even if the client reads NOSCRIPT late", async () => {
+test.concurrent("extend succeeds after SCRIPT FLUSH, even if the client reads NOSCRIPT late", async () => {
   const { cluster, locker, delay } = await fleet("quorum");
   const call = await CALLS.extend(locker);
   await Promise.all(cluster.nodes.map((node) => scriptFlush(node)));

@@ -2,13 +2,13 @@
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { afterAllTests } from "../harness/concurrent.ts";
 
-const cleanUp = afterEachTest();
+const cleanUp = afterAllTests();
 
-test.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)(
+test.concurrent.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)(
   "lead exits instead of running again if %s arrives while it stops its command after losing the lock",
   async (signal) => {
     const cluster = await startFleet(1);
@@ -31,7 +31,7 @@ test.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)(
   },
 );
 
-test("lead restarts its command when the servers return after a lost lock", async () => {
+test.concurrent("lead restarts its command when the servers return after a lost lock", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const args = ["lead", "--key", "job", "--ttl", "2s", "--", "sh", "-c", "echo begins; exec sleep 600"];

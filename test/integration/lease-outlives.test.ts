@@ -129,14 +129,14 @@ function spawnRivals(options: LockerOptions, releases: readonly Release[]): Clie
 /** A command that runs until its standard input ends. */
 const JOB = [process.execPath, "-e", "console.log('started'); process.stdin.resume()"];
 
-// One case at a time: with their rivals, four cases need more than half of a core.
-describe("a lease goes on with its fence, and no rival gets its key", () => {
+// The two groups run side by side, each one case at a time: with their rivals, four cases need more than half of a core.
+describe.concurrent("a lease goes on with its fence, and no rival gets its key", () => {
   test.for<[string, Start]>([
     ["through a planned Sentinel failover", behindSentinels("planned")],
     ["through a crash that the Sentinels repair", behindSentinels("crash")],
     ["while an address moves", behindAnAddress],
     ["through a restart with an append-only file", withItsData],
-  ])("%s", async ([, start], { expect, onTestFinished }) => {
+  ])("%s", { concurrent: false }, async ([, start], { expect, onTestFinished }) => {
     const { url, happen } = await start(onTestFinished);
     const options = { ...OPTIONS, nodes: [url], addressMoveMs: 0 };
     const rivals = spawnRivals(options, RIVAL_RELEASES);
@@ -186,7 +186,7 @@ function inARow(restart: (node: ChaosNode) => Promise<void>) {
   };
 }
 
-describe("a quorum's lease goes on with its fence, and no rival gets its key", () => {
+describe.concurrent("a quorum's lease goes on with its fence, and no rival gets its key", () => {
   test.for<[string, number, ReturnType<typeof inARow>]>([
     [
       "all restart at once",
@@ -195,7 +195,7 @@ describe("a quorum's lease goes on with its fence, and no rival gets its key", (
     ],
     ["they restart in a row without their data", 3, inARow((node) => node.restartEmpty())],
     ["they restart in a row with their data", 5, inARow((node) => node.restart())],
-  ])("%s, on %i servers", async ([, size, happen], { expect, onTestFinished }) => {
+  ])("%s, on %i servers", { concurrent: false }, async ([, size, happen], { expect, onTestFinished }) => {
     const cluster = await startCluster(size, { ...USERS, aof: true });
     onTestFinished(() => cluster.stop());
     const nodes = cluster.nodes.map(({ port }) => `redis://${LOGIN}@127.0.0.1:${port}`);

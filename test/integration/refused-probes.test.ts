@@ -5,10 +5,11 @@ import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { replicationOf } from "../../src/lab/chaos/servers/replica-set.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { afterAllTests } from "../harness/concurrent.ts";
 
-const cleanUp = afterEachTest();
+const cleanUp = afterAllTests();
 const servers = serversFor(cleanUp);
 
 const counted = async (node: ServerNode, field: string) =>
@@ -49,7 +50,7 @@ async function behindSidecar(replicas: number) {
   return { primary, others, locker, attach, untilOnline, lock, lockThrough, rotate };
 }
 
-test.each([
+test.concurrent.each([
   ["the other stays", 2],
   ["a new one attaches", 1],
 ] as const)("locks stop when a replica is promoted, although %s", async (_, replicas) => {
@@ -68,7 +69,7 @@ test.each([
   expect(await failure(locker.acquire("k", { waitMs: 3_000 }))).toMatchObject({ code: "QUORUM_UNREACHABLE" });
 });
 
-test("locks go on if a replica was replaced before the rotation", async () => {
+test.concurrent("locks go on if a replica was replaced before the rotation", async () => {
   const { others, attach, untilOnline, lock, lockThrough, rotate } = await behindSidecar(1);
   await lock();
   await others[0].kill();

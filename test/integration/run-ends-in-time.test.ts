@@ -13,12 +13,13 @@ import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
-import { afterEachTest } from "../harness/clean-up.ts";
 import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
+import { PATIENT_ENV } from "../harness/patient.ts";
+import { afterAllTests } from "../harness/concurrent.ts";
 
-const cleanUp = afterEachTest();
+const cleanUp = afterAllTests();
 const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];
 const WRITES = `while :; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; done`;
 const WRITES_TWENTY = `for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; done`;
@@ -66,7 +67,7 @@ function expectOneAfterTheOther(fences: readonly number[]): void {
   expect(new Set(fences).size).toBe(2);
 }
 
-test.each([
+test.concurrent.each([
   ["ignores SIGTERM", `trap "" TERM; ${WRITES}`],
   ["runs in its own process group", `timeout -s KILL 600 sh -c 'trap "" TERM; ${WRITES}' & wait`],
   ["runs in its own session", `setsid sh -c 'trap "" TERM; ${WRITES}' & wait`],
@@ -88,34 +89,40 @@ test.each([
   expect(await first.end()).toMatchObject({ code: 74, err: expect.stringContaining("not extended in time") });
 });
 
-test("without a restart guard, run keeps its command alive through a 10 s server pause", async () => {
-  const cluster = await startFleet(1);
-  cleanUp(() => cluster.stop());
-  const [node] = cluster.nodes;
-  const flags = ["--key", "job", "--nodes", ...cluster.urls];
-  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
-  await waitFor(async () => (await node?.cli("GET", "job")) !== null, { what: "it has the lock" });
-  node?.pause();
-  await sleep(10_000);
-  node?.resume();
-  cli.child.kill("SIGTERM");
-  // The code would be 74 if the command had been stopped earlier.
-  expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
-});
+test.concurrent(
+  "without a restart guard, run keeps its command alive through a 10 s server pause",
+  async () => {
+    const cluster = await startFleet(1);
+    cleanUp(() => cluster.stop());
+    const [node] = cluster.nodes;
+    const flags = ["--key", "job", "--nodes", ...cluster.urls];
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+    await waitFor(() => cli.out !== "", { what: "the command runs" });
+    node?.pause();
+    await sleep(10_000);
+    node?.resume();
+    cli.child.kill("SIGTERM");
+    // The code would be 74 if the command had been stopped earlier.
+    expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
+  },
+);
 
-test("by default, run stops its command before another client's quarantine ends after a total data loss", async () => {
-  const cluster = await startFleet(3);
-  cleanUp(() => cluster.stop());
-  const flags = ["--key", "job", "--nodes", cluster.urls.join()];
-  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
-  await new Promise((resolve) => cli.child.stdout?.once("data", resolve));
-  await Promise.all(cluster.nodes.map((node) => node.cli("FLUSHALL")));
-  await using application = createLocker({ mode: "quorum", nodes: cluster.urls });
-  await using _lease = await application.acquire("job", { waitMs: 60_000 });
-  expect(cli.child.exitCode).toBe(74);
-});
+test.concurrent(
+  "by default, run stops its command before another client's quarantine ends after a total data loss",
+  async () => {
+    const cluster = await startFleet(3);
+    cleanUp(() => cluster.stop());
+    const flags = ["--key", "job", "--nodes", cluster.urls.join()];
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+    await new Promise((resolve) => cli.child.stdout?.once("data", resolve));
+    await Promise.all(cluster.nodes.map((node) => node.cli("FLUSHALL")));
+    await using application = createLocker({ mode: "quorum", nodes: cluster.urls });
+    await using _lease = await application.acquire("job", { waitMs: 60_000 });
+    expect(cli.child.exitCode).toBe(74);
+  },
+);
 
-test("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
+test.concurrent("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
   await using cluster = await startCluster(3, { aof: true });
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
   await operator.init();
@@ -133,7 +140,7 @@ test("run keeps its command alive when a whole quorum restarts with its data (E4
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
 
-test.each(["run", "lead"])(
+test.concurrent.each(["run", "lead"])(
   "by default, %s uses a TTL no longer than an application's default quarantine",
   async (command) => {
     const cluster = await startFleet(3);
@@ -148,20 +155,23 @@ test.each(["run", "lead"])(
   },
 );
 
-test("run raises a TTL that is too short for --grace, and the command stops before the lock expires", async () => {
-  const tidyUp = `sleep 0.5; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
-  const { first, cutOff, next, fences } = await start(`trap '${tidyUp}' TERM; ${WRITES}`, "--grace", "5s");
-  cutOff();
-  await next();
-  expectOneAfterTheOther(fences());
-  expect(await first.end()).toMatchObject({
-    code: 74,
-    out: "tidied up\n",
-    err: expect.stringContaining("--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is"),
-  });
-});
+test.concurrent(
+  "run raises a TTL that is too short for --grace, and the command stops before the lock expires",
+  async () => {
+    const tidyUp = `sleep 0.5; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
+    const { first, cutOff, next, fences } = await start(`trap '${tidyUp}' TERM; ${WRITES}`, "--grace", "5s");
+    cutOff();
+    await next();
+    expectOneAfterTheOther(fences());
+    expect(await first.end()).toMatchObject({
+      code: 74,
+      out: "tidied up\n",
+      err: expect.stringContaining("--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is"),
+    });
+  },
+);
 
-test.each(["run", "lead"])(
+test.concurrent.each(["run", "lead"])(
   "with a restart guard, %s shortens a --grace that would outlast the quarantine, and runs the command",
   async (command) => {
     await using fleet = await startFleet(1);
@@ -177,7 +187,7 @@ test.each(["run", "lead"])(
   },
 );
 
-test.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
+test.concurrent.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
   "if holdfast run gets %s, its command still stops before the lock expires",
   async (signal) => {
     const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, "--grace", "1s");
@@ -189,26 +199,44 @@ test.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
   },
 );
 
-test("run doesn't start the command if SIGTERM arrives during the extension that precedes it", async () => {
-  const cluster = await startFleet(1);
-  cleanUp(() => cluster.stop());
-  const [node] = cluster.nodes;
-  const flags = ["--key", "late", "--ttl", "4s", "--grace", "1s", "--nodes", ...cluster.urls];
-  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 4"], {
-    HOLDFAST_NODE_TIMEOUT_MS: "1500",
-  });
-  await waitFor(async () => (await node?.cli("GET", "late")) !== null, { what: "it has the lock" });
-  await sleep(30); // Suspends holdfast while its watchdog starts, until the lock has almost expired.
-  cli.child.kill("SIGSTOP");
-  node?.pause();
-  await sleep(2_450);
-  cli.child.kill("SIGCONT");
-  await sleep(60);
-  cli.child.kill("SIGTERM");
-  await sleep(60);
-  node?.resume();
-  expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "" });
-});
+/** A preload for holdfast: its wall clock jumps while its watchdog starts, as after a suspend. It also reports SIGTERM. */
+const SUSPENDED_AT_START = `
+  import childProcess from "node:child_process";
+  import { syncBuiltinESMExports } from "node:module";
+  const [{ spawn }, { now }] = [childProcess, Date];
+  let jumpMs = 0;
+  Date.now = () => now() + jumpMs;
+  childProcess.spawn = (...terms) => {
+    if (String(terms[1]).includes("watchdog")) jumpMs = 400_000;
+    return spawn(...terms);
+  };
+  syncBuiltinESMExports();
+  process.on("SIGTERM", () => setImmediate(() => console.error("has SIGTERM")));`;
+
+test.concurrent(
+  "run doesn't start the command if SIGTERM arrives during the extension that precedes it",
+  async () => {
+    await using cluster = await startFleet(1);
+    await using proxy = await startProxy(cluster.nodes[0]?.port ?? 0);
+    const request = { from: "client", mark: /\blate\b/, keeps: "down" } as const;
+    let isExtending = false;
+    proxy.catchNext(request, () => {
+      proxy.flush();
+      proxy.catchNext(request, () => (isExtending = true));
+    });
+    // After the jump, less than the grace is left of the lease.
+    const flags = ["--key", "late", "--grace", "200s", "--nodes", proxy.url];
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 4"], {
+      ...PATIENT_ENV,
+      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(SUSPENDED_AT_START)}`,
+    });
+    await waitFor(() => isExtending, { what: "it extends the lock" });
+    cli.child.kill("SIGTERM");
+    await waitFor(() => cli.err.includes("has SIGTERM"), { what: "it has the signal" });
+    proxy.flush();
+    expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "" });
+  },
+);
 
 test("Ctrl-Z suspends the command of run, and a prompt fg resumes it", async () => {
   skipFor(withoutLinux);
@@ -225,19 +253,22 @@ test("Ctrl-Z suspends the command of run, and a prompt fg resumes it", async () 
   expect((await first.end()).code).toBe(128 + 15);
 });
 
-test("after SIGTERM, run keeps the lock until all of the command's processes have exited", async () => {
-  const tidyUp = `i=0; while [ $i -lt 20 ]; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; i=$((i+1)); done; exit`;
-  const { first, next, fences } = await start(
-    `sh -c 'trap "${tidyUp.replaceAll("$", "\\$").replaceAll('"', '\\"')}" TERM; ${WRITES}' & wait`,
-  );
-  const following = next();
-  first.child.kill("SIGTERM");
-  expect((await first.end()).code).toBe(128 + 15);
-  await following;
-  expectOneAfterTheOther(fences());
-});
+test.concurrent(
+  "after SIGTERM, run keeps the lock until all of the command's processes have exited",
+  async () => {
+    const tidyUp = `i=0; while [ $i -lt 20 ]; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; i=$((i+1)); done; exit`;
+    const { first, next, fences } = await start(
+      `sh -c 'trap "${tidyUp.replaceAll("$", "\\$").replaceAll('"', '\\"')}" TERM; ${WRITES}' & wait`,
+    );
+    const following = next();
+    first.child.kill("SIGTERM");
+    expect((await first.end()).code).toBe(128 + 15);
+    await following;
+    expectOneAfterTheOther(fences());
+  },
+);
 
-test("run --max stops the command, and keeps the lock until it has exited", async () => {
+test.concurrent("run --max stops the command, and keeps the lock until it has exited", async () => {
   const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, "--grace", "1s", "--max", "1s");
   await next();
   expectOneAfterTheOther(fences());

@@ -9,11 +9,11 @@ import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type ServerNode, startNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { mandateKey, mandateText, parseMandate } from "../../src/mandate/record.ts";
-import { afterEachTest } from "../harness/clean-up.ts";
 import { startSentinel } from "../harness/sentinel.ts";
+import { afterAllTests } from "../harness/concurrent.ts";
 
 const host = "127.0.0.1";
-const cleanUp = afterEachTest();
+const cleanUp = afterAllTests();
 
 async function server(): Promise<ServerNode> {
   const node = await startNode({});
@@ -61,20 +61,23 @@ const behind = (set: readonly Sentinel[]) => ({
 });
 const locks = (locker: Locker) => locker.using("k", () => "locked");
 
-test("a running, an idle and a new locker lock after a rolling update, without a reset", async () => {
-  const { primary, set } = await threeSentinels();
-  const idle = await lockerOn({ ...behind(set), connectionName: "idle" });
-  const running = await lockerOn(behind(set));
-  for (let replaced = 0; replaced < 3; replaced++) {
-    set.push(await sentinelOf(primary));
-    await acquainted(set);
-    await set.shift()?.stop();
-    expect(await locks(running)).toBe("locked");
-  }
-  for (const locker of [idle, await lockerOn(behind(set))]) expect(await locks(locker)).toBe("locked");
-});
+test.concurrent(
+  "a running, an idle and a new locker lock after a rolling update, without a reset",
+  async () => {
+    const { primary, set } = await threeSentinels();
+    const idle = await lockerOn({ ...behind(set), connectionName: "idle" });
+    const running = await lockerOn(behind(set));
+    for (let replaced = 0; replaced < 3; replaced++) {
+      set.push(await sentinelOf(primary));
+      await acquainted(set);
+      await set.shift()?.stop();
+      expect(await locks(running)).toBe("locked");
+    }
+    for (const locker of [idle, await lockerOn(behind(set))]) expect(await locks(locker)).toBe("locked");
+  },
+);
 
-test("names SENTINEL RESET if too few Sentinels are left, and locks again after it", async () => {
+test.concurrent("names SENTINEL RESET if too few Sentinels are left, and locks again after it", async () => {
   const { set } = await threeSentinels();
   const [left, ...gone] = set as [Sentinel, ...Sentinel[]];
   const locker = await lockerOn(behind([left]));
@@ -85,51 +88,57 @@ test("names SENTINEL RESET if too few Sentinels are left, and locks again after 
   expect(await locks(locker)).toBe("locked");
 });
 
-test("a single try gets its lock after a NAT has dropped every idle connection without a reset", async () => {
-  const { primary, set } = await threeSentinels();
-  let generation = 0;
-  const natMap: Record<string, { host: string; port: number }> = {};
-  for (const { port } of [primary, ...set]) {
-    const nat = createServer((client) => {
-      const [born, far] = [generation, connect(port, host)];
-      for (const [from, to] of [
-        [client, far],
-        [far, client],
-      ] as const) {
-        from.on("error", () => {}).on("data", (data) => born === generation && to.write(data));
-        cleanUp(() => void from.destroy());
-      }
-    });
-    cleanUp(() => void nat.close());
-    await once(nat.listen(0, host), "listening");
-    natMap[`${host}:${port}`] = { host, port: (nat.address() as AddressInfo).port };
-  }
-  const node = { name: "locks", sentinels: Object.values(natMap).slice(1), natMap };
-  const locker = createLocker({ mode: "single", nodes: [node], ttlMs: 60_000, nodeTimeoutMs: 4_000 });
-  cleanUp(() => locker.close({ withinMs: 0 }));
-  await locker.using("k", { waitMs: Infinity }, () => {});
-  const isIdle = async () =>
-    /name=holdfast\S* .*idle=[2-9]/.test(String(await primary.cli("CLIENT", "LIST")));
-  await waitFor(isIdle, { what: "the connection is idle" });
-  generation++;
-  expect(await locker.tryAcquire("k")).toBeDefined();
-});
+test.concurrent(
+  "a single try gets its lock after a NAT has dropped every idle connection without a reset",
+  async () => {
+    const { primary, set } = await threeSentinels();
+    let generation = 0;
+    const natMap: Record<string, { host: string; port: number }> = {};
+    for (const { port } of [primary, ...set]) {
+      const nat = createServer((client) => {
+        const [born, far] = [generation, connect(port, host)];
+        for (const [from, to] of [
+          [client, far],
+          [far, client],
+        ] as const) {
+          from.on("error", () => {}).on("data", (data) => born === generation && to.write(data));
+          cleanUp(() => void from.destroy());
+        }
+      });
+      cleanUp(() => void nat.close());
+      await once(nat.listen(0, host), "listening");
+      natMap[`${host}:${port}`] = { host, port: (nat.address() as AddressInfo).port };
+    }
+    const node = { name: "locks", sentinels: Object.values(natMap).slice(1), natMap };
+    const locker = createLocker({ mode: "single", nodes: [node], ttlMs: 60_000, nodeTimeoutMs: 4_000 });
+    cleanUp(() => locker.close({ withinMs: 0 }));
+    await locker.using("k", { waitMs: Infinity }, () => {});
+    const isIdle = async () =>
+      /name=holdfast\S* .*idle=[2-9]/.test(String(await primary.cli("CLIENT", "LIST")));
+    await waitFor(isIdle, { what: "the connection is idle" });
+    generation++;
+    expect(await locker.tryAcquire("k")).toBeDefined();
+  },
+);
 
-test("a process that reaches only a new Sentinel keeps the record's epoch until that Sentinel is 3 s old", async () => {
-  const primary = await server();
-  const former = await sentinelOf(primary);
-  await (await lockerOn(behind([former]))).close();
-  await former.stop();
-  const [key = ""] = (await primary.cli("KEYS", mandateKey("*"))) as string[];
-  const stored = async () => parseMandate(await primary.cli("GET", key))!;
-  await primary.cli("SET", key, mandateText({ ...(await stored()), epoch: 2 }));
+test.concurrent(
+  "a process that reaches only a new Sentinel keeps the record's epoch until that Sentinel is 3 s old",
+  async () => {
+    const primary = await server();
+    const former = await sentinelOf(primary);
+    await (await lockerOn(behind([former]))).close();
+    await former.stop();
+    const [key = ""] = (await primary.cli("KEYS", mandateKey("*"))) as string[];
+    const stored = async () => parseMandate(await primary.cli("GET", key))!;
+    await primary.cli("SET", key, mandateText({ ...(await stored()), epoch: 2 }));
 
-  const startedUs = Date.now() * 1_000;
-  const nodes = [behind([await sentinelOf(primary)])];
-  const locker = createLocker({ mode: "single", restartGuard: "strict", waitMs: Infinity, nodes });
-  cleanUp(() => locker.close({ withinMs: 0 }));
-  expect(await locks(locker)).toBe("locked");
-  const { epoch, sinceUs } = await stored();
-  expect(epoch).toBe(0);
-  expect(sinceUs - startedUs).toBeGreaterThanOrEqual(3_000_000);
-});
+    const startedUs = Date.now() * 1_000;
+    const nodes = [behind([await sentinelOf(primary)])];
+    const locker = createLocker({ mode: "single", restartGuard: "strict", waitMs: Infinity, nodes });
+    cleanUp(() => locker.close({ withinMs: 0 }));
+    expect(await locks(locker)).toBe("locked");
+    const { epoch, sinceUs } = await stored();
+    expect(epoch).toBe(0);
+    expect(sinceUs - startedUs).toBeGreaterThanOrEqual(3_000_000);
+  },
+);

@@ -8,6 +8,7 @@ import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
 import type { Lease, Locker } from "../../../src/index.ts";
 import { extent } from "../../harness/extent.ts";
 import { type Build, isWanted, type Mode } from "./fleet.ts";
+import { initialize } from "../../harness/fleet.ts";
 
 /** The processes in the order of their start: an upgrade, and a rollback from it. */
 const UPGRADE: readonly Build[] = ["released", "today", "released"];
@@ -62,12 +63,6 @@ export async function told(
   for (const locker of running)
     expect(locker.nodes().filter(({ state }) => state !== "admitted")).toEqual([]);
   await Promise.all(running.map((locker) => locker.close({ withinMs: 0 })));
-}
-
-/** A paused process may miss nodes, which `init` reports. Their quarantine would last an hour here. */
-async function initialize(locker: Locker): Promise<void> {
-  const isDeclared = async () => (await locker.init()).every(({ state }) => state === "admitted");
-  await waitFor(isDeclared, { what: "init has reached every node" });
 }
 
 /** Passes a key between two lockers in every possible way, checks that fences increase, and returns the last one. */
