@@ -1,16 +1,23 @@
 /** No combination of prefix and key can collide with the library's own keys. */
 import { Redis } from "ioredis";
 import { createClient } from "redis";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { ConfigError, createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
+import {
+  ConfigError,
+  createLocker,
+  type Locker,
+  type QuorumOptions,
+  type SingleOptions,
+} from "../../src/index.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { Redlock } from "../../src/redlock/index.ts";
 import { LISTS_KEY } from "../../src/mandate/record.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -29,8 +36,8 @@ async function namesOn(node: ServerNode): Promise<string[]> {
   return ((await node.cli("KEYS", "*")) as string[]).filter((name) => name !== LISTS_KEY).sort();
 }
 
-function lockerOn(node: Node): Locker {
-  const locker = createLocker({ mode: "single", nodes: [node], ttlMs: 5_000 });
+function lockerOn(node: Node, more: Partial<SingleOptions> = {}): Locker {
+  const locker = createLocker({ mode: "single", nodes: [node], ...PATIENT, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }
@@ -75,17 +82,22 @@ test.each<[string, (port: number) => Node]>([
 test("URL query options can't re-enable ioredis's offline queue or resending of commands", async () => {
   const node = await server();
   const query = "enableOfflineQueue=true&autoResendUnfulfilledCommands=true&maxRetriesPerRequest=9&db=2";
-  const locker = lockerOn(`${node.url}?${query}`);
+  const dials = vi.spyOn(Redis.prototype, "connect");
+  cleanUp(() => dials.mockRestore());
+  const locker = lockerOn(`${node.url}?${query}`, { nodeTimeoutMs: 250 });
   await locker.ready();
+  // A restart also empties the script cache, so a resent request would leave no trace on the server.
+  const clients = dials.mock.contexts as Redis[];
+  const off = { enableOfflineQueue: false, autoResendUnfulfilledCommands: false, maxRetriesPerRequest: 0 };
+  expect(clients.at(-1)?.options).toMatchObject(off);
   node.pause();
   await failure(locker.acquire("late", { waitMs: 0 }));
-  await node.kill();
   await node.restartEmpty();
-  await locker.ready();
-  await locker.acquire("now");
+  await locker.acquire("now", { waitMs: 60_000 });
   expect(await node.cli("DBSIZE")).toBe(0);
-  await node.cli("SELECT", 2);
-  expect(await node.cli("EXISTS", "late")).toBe(0);
+  const inDatabase2 = (key: string) =>
+    node.connected(async (redis) => (await redis.select(2), redis.exists(key)));
+  expect([await inDatabase2("now"), await inDatabase2("late")]).toEqual([1, 0]);
 });
 
 test("x and {x} get separate fence and queue keys, and other key names are unchanged", async () => {
@@ -93,7 +105,7 @@ test("x and {x} get separate fence and queue keys, and other key names are uncha
   const [holder, waiter] = [lockerOn(node.url), lockerOn(node.url)];
   const keys = ["x", "{x}", "{x}:a", "b{x}"];
   const leases = await Promise.all(keys.map((key) => holder.acquire(key, { autoExtend: true })));
-  const waiting = keys.map((key) => waiter.acquire(key, { waitMs: 10_000 }));
+  const waiting = keys.map((key) => waiter.acquire(key, { waitMs: 60_000 }));
   const lines = async () => (await namesOn(node)).filter((name) => name.endsWith(":line")).length;
   await waitFor(async () => (await lines()) === keys.length, { what: "each has its line" });
   const plain = ["b{x}", "b{x}:fence", "b{x}:line", "x", "{x}:fence", "{x}:line"];

@@ -39,7 +39,7 @@ test("with unref, the process stays alive until a first inspect() is answered", 
 
 test("with unref, a held lock keeps the process alive", async () => {
   const output = await outputOf(`
-    const lease = await locker.acquire("b", { ttlMs: 1_000, autoExtend: true });
+    const lease = await locker.acquire("b", { autoExtend: true });
     const later = async () => {
       console.log("held", lease.isHeld());
       console.log((await lease.release()).outcome);
@@ -49,7 +49,16 @@ test("with unref, a held lock keeps the process alive", async () => {
   expect(output).toBe("held true\nreleased\n");
 });
 
-test("with unref, a waiting acquire and a pending close() keep the process alive", async () => {
+test("with unref, a call that waits for another process's lock keeps the process alive", async () => {
+  for (const node of cluster.nodes) await node.cli("SET", "taken", "another holder");
+  const output = await outputOf(`
+    await locker.ready();
+    console.log(await locker.acquire("taken", { waitMs: 2_000 }).catch(() => "gave up"));
+  `);
+  expect(output).toBe("gave up\n");
+});
+
+test("with unref, a local hand-over and a pending close() keep the process alive", async () => {
   const output = await outputOf(`
     const lease = await locker.acquire("c");
     const next = locker.acquire("c", { waitMs: 60_000 });
