@@ -5,11 +5,15 @@ import { proxied } from "../../src/lab/chaos/network/proxy.ts";
 import { createLocker, type Locker, type LockerOptions, QuorumUnreachableError } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { DRIFT_FACTOR, validityMs } from "../../src/clock/validity.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 const SLOW_MS = 300;
-const TERMS = { ttlMs: 2_000, nodeTimeoutMs: 900, clockWindowMs: 0 };
+/** Slow replies always leave less validity than this. */
+const TOO_MUCH_MS = validityMs(PATIENT.ttlMs, { ...PATIENT, driftFactor: DRIFT_FACTOR }) - SLOW_MS / 2;
+const ENOUGH_MS = PATIENT.ttlMs / 2;
 
 async function client(options: LockerOptions): Promise<Locker> {
   const locker = createLocker(options);
@@ -26,21 +30,21 @@ test.each([
   const cluster = await servers(size);
   const proxies = await proxied(cluster);
   cleanUp(() => Promise.all(proxies.map((proxy) => proxy.close())));
-  const near = await client({ mode, nodes: cluster.urls, ...TERMS });
-  const far = await client({ mode, nodes: proxies.map(({ url }) => url), ...TERMS });
-  const others = await client({ mode, nodes: cluster.urls, ...TERMS });
+  const near = await client({ mode, nodes: cluster.urls, ...PATIENT });
+  const far = await client({ mode, nodes: proxies.map(({ url }) => url), ...PATIENT });
+  const others = await client({ mode, nodes: cluster.urls, ...PATIENT });
   const lease = await near.acquire("k");
   const token = await lease.detach();
 
   for (const proxy of proxies) proxy.delay(SLOW_MS, "down");
-  // 1,828 ms of validity, and the answers take 300 of them.
-  const error = await failure(far.adopt(token, { minValidityMs: 1_800 }));
+
+  const error = await failure(far.adopt(token, { minValidityMs: TOO_MUCH_MS }));
   expect(error).toBeInstanceOf(QuorumUnreachableError);
   expect(error.message).toContain("too little validity left");
   expect(await others.tryAcquire("k")).toBeUndefined();
 
-  const adopted = await far.adopt(token, { minValidityMs: 1_000 });
-  expect(adopted.remainingMs()).toBeGreaterThan(900);
+  const adopted = await far.adopt(token, { minValidityMs: ENOUGH_MS });
+  expect(adopted.remainingMs()).toBeGreaterThan(ENOUGH_MS);
   expect(adopted).toMatchObject({ fence: lease.fence, holder: lease.holder });
   await adopted.release();
 });
@@ -49,16 +53,21 @@ test("adopt() respects the locker's minValidityMs and the call's abort signal", 
   const cluster = await servers(1);
   const [proxy] = await proxied(cluster);
   cleanUp(() => proxy?.close());
-  const near = await client({ mode: "single", nodes: cluster.urls, ...TERMS });
-  const options = { mode: "single", nodes: [proxy?.url ?? ""], ...TERMS } as const;
-  const far = await client({ ...options, minValidityMs: 1_800 });
+  const near = await client({ mode: "single", nodes: cluster.urls, ...PATIENT });
+  const options = { mode: "single", nodes: [proxy?.url ?? ""], ...PATIENT } as const;
+  const far = await client({ ...options, minValidityMs: TOO_MUCH_MS });
   const token = await (await near.acquire("k")).detach();
   proxy?.delay(SLOW_MS, "down");
   expect((await failure(far.adopt(token))).message).toContain("too little validity left");
 
+  const isSent = new Promise<void>((caught) =>
+    proxy?.catchNext({ from: "client", mark: new RegExp(String(token.fence)), keeps: "down" }, caught),
+  );
   const giver = new AbortController();
   const adopting = failure(far.adopt(token, { minValidityMs: 0, signal: giver.signal }));
-  setTimeout(() => giver.abort(new Error("enough")), SLOW_MS / 2);
+  await isSent;
+  giver.abort(new Error("enough"));
+  proxy?.flush();
   expect((await adopting).message).toBe("enough");
   expect(far.leases()).toEqual([]);
 });

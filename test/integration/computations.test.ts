@@ -4,12 +4,13 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { waitFor } from "../harness/index.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 function client(nodes: readonly string[]): Locker {
-  const locker = createLocker({ mode: "quorum", nodes, ttlMs: 2_000, restartGuard: "trust" });
+  const locker = createLocker({ mode: "quorum", nodes, ...PATIENT, restartGuard: "trust" });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }

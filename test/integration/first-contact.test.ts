@@ -7,6 +7,7 @@ import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts"
 import { createLocker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
+import { stall } from "../harness/stall.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -62,7 +63,7 @@ test("a blocked event loop doesn't make the first connection or later reads time
 
 async function busy(taskMs: number): Promise<void> {
   for (let task = 0; task < 3; task++) {
-    for (const until = performance.now() + taskMs; performance.now() < until;);
+    stall(taskMs);
     await new Promise(setImmediate);
   }
 }

@@ -4,6 +4,8 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { CALLS, HELD, UNKNOWN } from "../harness/outcomes.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -19,13 +21,15 @@ async function heldFleet() {
   const cluster = await servers(3);
   const [, second, third] = cluster.nodes;
   if (second === undefined || third === undefined) throw new Error("too few nodes");
-  const holder = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
+  const holder = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
   cleanUp(() => holder.close({ withinMs: 0 }));
   await holder.init();
+  await untilAllVote(holder);
   await holder.acquire("key");
-  const contender = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
+  await untilOnAllNodes(cluster, "key");
+  const contender = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
   cleanUp(() => contender.close({ withinMs: 0 }));
-  await contender.ready();
+  await untilAllVote(contender);
   return { second, third, contender };
 }
 

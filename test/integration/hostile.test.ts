@@ -8,8 +8,8 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { untilSubscribed, waiterChannels } from "../harness/waiters.ts";
+import { PATIENT } from "../harness/patient.ts";
 
-const TTL_MS = 1_500;
 let cluster: Cluster;
 const lockers: Locker[] = [];
 
@@ -22,7 +22,7 @@ afterEach(async () => {
 });
 
 async function client(keyPrefix = ""): Promise<Locker> {
-  const locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: TTL_MS, keyPrefix });
+  const locker = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, waitMs: 60_000, keyPrefix });
   lockers.push(locker);
   await untilAllVote(locker);
   return locker;
@@ -59,7 +59,7 @@ describe("keys", () => {
     expect(await cluster.nodes[0]?.cli("GET", key)).toBe(lease.holder);
     expect(await theirs.tryAcquire(key)).toBeUndefined();
     expect((await theirs.inspect(key)).holder).toBe(lease.holder);
-    const waiting = theirs.acquire(key, { waitMs: 10_000 });
+    const waiting = theirs.acquire(key);
     await lease.extend();
     expect(await lease.release()).toMatchObject({ outcome: "released" });
     const next = await waiting;
@@ -180,7 +180,6 @@ describe("foreign values under holdfast's keys", () => {
       await locker.init();
       await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), {
         what: "it is admitted again",
-        timeoutMs: 10_000,
       });
     },
   );
@@ -188,8 +187,8 @@ describe("foreign values under holdfast's keys", () => {
 
 test("a flood of forged release notifications doesn't grant a held lock", async () => {
   const [mine, theirs] = [await client(), await client()];
-  const lease = await mine.acquire("noisy", { autoExtend: true });
-  const waiting = theirs.acquire("noisy", { waitMs: 20_000 });
+  const lease = await mine.acquire("noisy");
+  const waiting = theirs.acquire("noisy");
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error("there is no node");
   await untilSubscribed(cluster);
@@ -197,9 +196,14 @@ test("a flood of forged release notifications doesn't grant a held lock", async 
   const forger = new Redis(cluster.urls[0] ?? "");
   let isGranted = false;
   void waiting.then(() => (isGranted = true));
-  for (let i = 0; i < 2_000; i++) {
-    void forger.publish(channel, i % 3 === 0 ? "noisy" : i % 3 === 1 ? "other" : "\u0000".repeat(1_000));
-    if (i % 100 === 0) await new Promise((resolve) => setTimeout(resolve, 5));
+  const messages = ["noisy", "other", "\u0000".repeat(1_000)];
+  for (let burst = 0; burst < 20; burst++) {
+    const sent = Array.from({ length: 100 }, (_, index) =>
+      forger.publish(channel, messages[index % 3] ?? ""),
+    );
+    expect(new Set(await Promise.all(sent))).toEqual(new Set([1]));
+    // A round trip on the waiter's own connections, behind any attempt that the burst has caused.
+    expect((await theirs.inspect("noisy")).holder).toBe(lease.holder);
   }
   expect([isGranted, lease.isHeld()]).toEqual([false, true]);
   await lease.release();

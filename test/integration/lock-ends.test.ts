@@ -4,12 +4,19 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import { createLocker, type Lease, type Locker, type QuorumOptions } from "../../src/index.ts";
+import {
+  type AcquireOptions,
+  createLocker,
+  type Lease,
+  type Locker,
+  type QuorumOptions,
+} from "../../src/index.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const KEY = "account";
 const MINUTE_MS = 60_000;
@@ -20,15 +27,23 @@ const servers = serversFor(cleanUp);
 /** A client that treats the servers as new. */
 function client(cluster: Cluster, more: Partial<QuorumOptions> = {}): Locker {
   const nodes = cluster.urls;
-  const made = createLocker({ mode: "quorum", nodes, restartGuard: "first-use", ttlMs: 50_000, ...more });
+  const made = createLocker({
+    mode: "quorum",
+    nodes,
+    restartGuard: "first-use",
+    ttlMs: 50_000,
+    nodeTimeoutMs: 20_000,
+    clockWindowMs: 5_000,
+    ...more,
+  });
   cleanUp(() => made.close({ withinMs: 0 }));
   return made;
 }
 
 /** Waits until every node has the lock: an acquire only guarantees a quorum. */
-async function heldEverywhere(locker: Locker): Promise<Lease> {
+async function heldEverywhere(locker: Locker, options?: AcquireOptions): Promise<Lease> {
   for (;;) {
-    const lease = await locker.acquire(KEY);
+    const lease = await locker.acquire(KEY, options);
     const reports = await controlOf(lease).allReports();
     if (reports.every(({ verdict }) => verdict === "granted")) return lease;
     await lease.release();
@@ -82,7 +97,7 @@ describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahea
 describe("clients of other Redlock libraries on the same keys", () => {
   const TTL_MS = 1_000;
   const takenBySetNx = (cluster: Cluster) =>
-    Promise.all(cluster.nodes.map((node) => node.cli("SET", KEY, "theirs", "NX", "PX", 500)));
+    Promise.all(cluster.nodes.map((node) => node.cli("SET", KEY, "theirs", "NX", "PX", PATIENT.ttlMs)));
 
   test.each([
     { redlockClients: true, afterwards: "OK", when: "as soon as a dead holder's TTL ends" },
@@ -91,12 +106,22 @@ describe("clients of other Redlock libraries on the same keys", () => {
     "with redlockClients: $redlockClients, a SET NX client gets the key $when",
     async ({ redlockClients, afterwards }) => {
       const cluster = await servers(3);
-      const mine = client(cluster, { redlockClients, ttlMs: TTL_MS });
-      const lease = await mine.acquire(KEY);
+      const mine = client(cluster, { redlockClients, ...PATIENT });
+      const long = await heldEverywhere(mine);
       expect(await takenBySetNx(cluster)).toEqual([null, null, null]);
+      await long.release();
+      const lease = await heldEverywhere(mine, { ttlMs: TTL_MS });
       await waitFor(async () => (await mine.inspect(KEY)).state === "free", { what: "the lock ends" });
       expect(lease.isHeld()).toBe(false);
-      await sleep(50); // `inspect` reads the expiry in the record. Redis deletes the key later.
+      // `inspect` reads the expiry in the record. Redis deletes the key later: at once, or after more than an hour.
+      for (const node of cluster.nodes)
+        await waitFor(
+          async () => {
+            const leftMs = Number(await node.cli("PTTL", KEY));
+            return leftMs < 0 || leftMs > 60 * MINUTE_MS;
+          },
+          { what: "the key is not about to expire" },
+        );
       expect(await takenBySetNx(cluster)).toEqual([afterwards, afterwards, afterwards]);
     },
   );
@@ -104,10 +129,11 @@ describe("clients of other Redlock libraries on the same keys", () => {
   test("respects a SET NX lock until Redis expires it", async () => {
     const cluster = await servers(3);
     const mine = client(cluster);
-    await (await mine.acquire(KEY)).release();
+    await (await heldEverywhere(mine)).release();
     expect(await takenBySetNx(cluster)).toEqual(["OK", "OK", "OK"]);
     expect(await mine.attempt(KEY)).toMatchObject({ outcome: "held" });
-    const lease = await mine.acquire(KEY, { waitMs: 5_000 });
+    for (const node of cluster.nodes) await node.cli("PEXPIRE", KEY, 500);
+    const lease = await mine.acquire(KEY, { waitMs: 60_000 });
     expect(lease.isHeld()).toBe(true);
   });
 });

@@ -8,8 +8,10 @@ import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts"
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 
-const TTL_MS = 1_000;
+const TTL_MS = PATIENT.ttlMs;
 const HOUR_MS = 3_600_000;
 const KEY = "k";
 
@@ -17,10 +19,10 @@ const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 async function client({ urls }: Cluster, more: Partial<QuorumOptions> = {}): Promise<Locker> {
-  const locker = createLocker({ mode: "quorum", nodes: urls, ttlMs: TTL_MS, ...more });
+  const locker = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, clockWindowMs: 20_000, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
@@ -37,7 +39,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const cluster = await servers(3, { clockShim: true });
     const locker = await client(cluster);
     // Many clients write the same value for each of their locks.
-    const lock = () => onAll(cluster, "SET", KEY, "client-7", "NX", "PX", "60000");
+    const lock = () => onAll(cluster, "SET", KEY, "client-7", "NX", "PX", "600000");
     await lock();
     const taking = { key: KEY, holder: "client-7", largestFence: 0, ttlMs: TTL_MS };
     // On a busy machine a node may answer too late to be counted, and is asked again.
@@ -45,7 +47,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
       what: "all nodes have answered",
     });
     expect(await lock()).toEqual(["OK", "OK", "OK"]);
-    pass(cluster, 30_000);
+    pass(cluster, 300_000);
     expect(await locker.tryAcquire(KEY)).toBeUndefined();
     expect((await locker.inspect(KEY)).holder).toBe("client-7");
   });
@@ -53,12 +55,14 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
   test("can force-release a lock taken while the clocks were ahead, even after resetFences", async () => {
     const cluster = await servers(3, { clockShim: true });
     pass(cluster, HOUR_MS);
-    const { holder } = await (await client(cluster)).acquire(KEY, { autoExtend: false });
+    // The test waits for a quarantine. The lock lasts an hour longer than its TTL.
+    const short = { ttlMs: 1_000, nodeTimeoutMs: 900, clockWindowMs: 100, waitMs: 60_000 };
+    const { holder } = await (await client(cluster, short)).acquire(KEY);
     pass(cluster, -HOUR_MS);
-    const locker = await client(cluster);
+    const locker = await client(cluster, short);
     await locker.init({ resetFences: true });
     const { largestFence } = await locker.inspect(KEY);
-    expect(await forceRelease(locker, { key: KEY, holder, largestFence, ttlMs: TTL_MS })).toMatchObject({
+    expect(await forceRelease(locker, { key: KEY, holder, largestFence, ttlMs: short.ttlMs })).toMatchObject({
       outcome: "released",
     });
     expect(await locker.acquire(KEY)).toBeDefined();
@@ -67,7 +71,8 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
   test("can force-release a lock whose fence record was deleted", async () => {
     const cluster = await servers(3, { clockShim: true });
     const locker = await client(cluster);
-    const { holder } = await locker.acquire(KEY, { autoExtend: false });
+    const { holder } = await (await locker.acquire(KEY)).detach();
+    await untilOnAllNodes(cluster, KEY);
     await onAll(cluster, "DEL", `{${KEY}}:fence`);
     expect(await forceRelease(locker, { key: KEY, holder, largestFence: 0, ttlMs: TTL_MS })).toMatchObject({
       outcome: "released",
@@ -78,7 +83,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
   test("with allowEviction, a dead holder's lock expires even if its fence record was evicted", async () => {
     const cluster = await servers(1, { clockShim: true, args: ["--maxmemory-policy", "allkeys-lru"] });
     const locker = await client(cluster, { allowEviction: true });
-    await locker.acquire(KEY, { autoExtend: false });
+    await (await locker.acquire(KEY)).detach();
     await onAll(cluster, "DEL", `{${KEY}}:fence`);
     pass(cluster, 2 * TTL_MS);
     expect(await locker.tryAcquire(KEY)).toBeDefined();
@@ -95,7 +100,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
       const cluster = await servers(1, { clockShim: true });
       const locker = await client(cluster);
       // Never released, as if its holder had died.
-      await locker.acquire(KEY, { autoExtend: false });
+      await (await locker.acquire(KEY)).detach();
       pass(cluster, 2 * TTL_MS);
       await onAll(cluster, "HSET", name, "field", "value");
       const error = await failure(locker.acquire(keys, { waitMs: 0 }));

@@ -8,8 +8,10 @@ import { createLocker, type HoldfastEvent, logObserver } from "../../src/index.t
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
-import { startFleet } from "../harness/fleet.ts";
-import { runProgram } from "../harness/program.ts";
+import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
+import { HANG_MS, runProgram } from "../harness/program.ts";
+import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
+import { failure } from "../harness/failure.ts";
 
 const cleanUp = afterEachTest();
 
@@ -29,24 +31,32 @@ test("logObserver logs lost leases, node changes and failures, but not routine o
       events.push(event);
     },
   });
-  await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 1_500, observer });
-  await locker.ready();
+  const locker = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, observer });
+  cleanUp(() => locker.close({ withinMs: 0 }));
   const admitted = () =>
     lines.filter((line) => /^holdfast: node 127\.0\.0\.1:\d+ is admitted: may vote$/.test(line));
   await waitFor(() => admitted().length === 3, { what: "all nodes are admitted" });
   lines.length = 0;
   await locker.using("ordinary", () => {});
-  const lease = await locker.acquire("k\nholdfast: forged", { autoExtend: true });
+  const lease = await locker.acquire("k\nholdfast: forged");
   await locker.tryAcquire("k\nholdfast: forged");
   expect(lines).toEqual([]);
 
+  await untilOnAllNodes(cluster, lease.key);
+  for (const node of cluster.nodes) await node.cli("DEL", lease.key);
+  await failure(lease.extend());
   for (const node of cluster.nodes.slice(1)) await node.kill();
-  await waitFor(() => lease.signal.aborted, { what: "it is lost" });
+  await waitFor(
+    () =>
+      locker
+        .nodes()
+        .slice(1)
+        .every(({ state }) => state === "unreachable"),
+    { what: "both are missed" },
+  );
   await locker.acquire("other", { waitMs: 50 }).catch(() => {});
   const text = lines.join("\n");
-  expect(text).toMatch(
-    /^holdfast: LOST "k\\nholdfast: forged" \(not extended in time\): told \d+ ms before/m,
-  );
+  expect(text).toMatch(/^holdfast: LOST "k\\nholdfast: forged" \(deleted, evicted or flushed/m);
   expect(text).toMatch(/^holdfast: node 127\.0\.0\.1:\d+ is unreachable: /m);
   expect(text).toMatch(/^holdfast: did not acquire "other" after .* QUORUM_UNREACHABLE; 127\.0\.0\.1:/m);
   expect(events.map(({ type }) => type)).toContain("lost");
@@ -104,8 +114,8 @@ test("with HOLDFAST_DEBUG, the CLI logs events to stderr and keeps its JSON outp
 
 test("a debug log to a closed stderr pipe doesn't crash the command", async () => {
   const { urls } = await fleet();
-  const script = `"${process.execPath}" build/src/cli/main.js hold k --max 1500ms --ttl 2s --wait 20s --quiet 2> >(head -c 1 >/dev/null); echo "code $?"`;
-  const env = { ...process.env, HOLDFAST_NODES: urls.join(","), HOLDFAST_DEBUG: "1" };
-  const { stdout } = await promisify(execFile)("bash", ["-c", script], { env, timeout: 30_000 });
+  const script = `"${process.execPath}" build/src/cli/main.js hold k --max 1500ms --wait 60s --quiet 2> >(head -c 1 >/dev/null); echo "code $?"`;
+  const env = { ...process.env, ...PATIENT_ENV, HOLDFAST_NODES: urls.join(","), HOLDFAST_DEBUG: "1" };
+  const { stdout } = await promisify(execFile)("bash", ["-c", script], { env, timeout: HANG_MS });
   expect(stdout).toMatch(/^\d{16}\ncode 0\n$/);
 });

@@ -9,6 +9,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -30,7 +31,7 @@ function clientsOf(cluster: Cluster): Redis[] {
 
 async function lockerOf(clients: Redis[], options: Partial<LockerOptions> = {}): Promise<Locker> {
   const mode = clients.length === 1 ? "single" : "quorum";
-  const locker = createLocker({ mode, nodes: clients, ...options } as LockerOptions);
+  const locker = createLocker({ mode, nodes: clients, ...PATIENT, ...options } as LockerOptions);
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
   return locker;
@@ -38,7 +39,7 @@ async function lockerOf(clients: Redis[], options: Partial<LockerOptions> = {}):
 
 function mutexOf(clients: Redis[]): Theirs {
   const [client] = clients as [Redis];
-  const options = { acquireAttemptsLimit: 1 };
+  const options = { acquireAttemptsLimit: 1, lockTimeout: PATIENT.ttlMs };
   const mutex =
     clients.length === 1
       ? new Mutex(client as never, "k", options)
@@ -49,7 +50,7 @@ function mutexOf(clients: Redis[]): Theirs {
 
 function universalOf(clients: Redis[]): Theirs {
   const adapters = clients.map((client) => new IoredisAdapter(client as never));
-  const options = { key: "k", ttl: 10_000, retryAttempts: 0 };
+  const options = { key: "k", ttl: PATIENT.ttlMs, retryAttempts: 0 };
   const [adapter] = adapters as [IoredisAdapter];
   const lock =
     clients.length === 1 ? createLock({ adapter, ...options }) : createRedlock({ adapters, ...options });
@@ -79,7 +80,7 @@ describe.each([
       await theirs.take();
       expect(await failure(locker.acquire("k", { waitMs: 0 }))).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
       // The other library sends no release notice, so the waiter must poll.
-      const waiting = locker.acquire("k", { waitMs: 8_000 });
+      const waiting = locker.acquire("k", { waitMs: 60_000 });
       await theirs.give();
       await (await waiting).release();
     },
@@ -87,9 +88,10 @@ describe.each([
 });
 
 test("a detached lease is no longer extended and expires after its TTL, like stopRefresh", async () => {
-  const locker = await lockerOf(clientsOf(await servers(1)), { ttlMs: 500 });
-  const lease = await locker.acquire("k", { autoExtend: true });
-  await lease.detach();
-  expect(await locker.tryAcquire("k")).toBeUndefined();
+  const locker = await lockerOf(clientsOf(await servers(1)));
+  await (await locker.acquire("long", { autoExtend: true })).detach();
+  expect(await locker.tryAcquire("long")).toBeUndefined();
+  // Its automatic extensions would keep it for ever.
+  await (await locker.acquire("k", { ttlMs: 3_000, autoExtend: true })).detach();
   await waitFor(async () => (await locker.inspect("k")).holder === undefined, { what: "its ttl is over" });
 });

@@ -8,6 +8,7 @@ import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
 import { nodeRedis, type NodeRedisClient } from "../../src/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -30,7 +31,7 @@ test.each(CLIENTS)("with %s, socketTimeout doesn't close an idle connection", as
   const states: string[] = [];
   const observer = (event: { readonly type: string; readonly state?: string }) =>
     event.type === "node" && states.push(event.state ?? "");
-  const locker = createLocker({ mode: "single", nodes: [nodeRedis(client)], observer });
+  const locker = createLocker({ mode: "single", nodes: [nodeRedis(client)], ...PATIENT, observer });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.using("k", () => {});
   await sleep(3 * SOCKET_TIMEOUT_MS);

@@ -22,6 +22,8 @@ import { METRICS } from "../../src/observe/metrics.ts";
 import { openTelemetryObserver } from "../../src/observe/opentelemetry.ts";
 import { prometheusObserver } from "../../src/observe/prometheus.ts";
 import { failure } from "../harness/failure.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -34,13 +36,12 @@ async function everything(observer: Observer): Promise<void> {
   await using locker = createLocker({
     mode: "quorum",
     nodes: cluster.urls,
-    ttlMs: 1_000,
+    ...PATIENT,
     observer,
-    clockWindowMs: 50,
   });
-  await using other = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 1_000, clockWindowMs: 50 });
+  await using other = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
   await locker.init();
-  await Promise.all([locker.ready(), other.ready()]);
+  await Promise.all([untilAllVote(locker), untilAllVote(other)]);
   const lease = await locker.acquire("a");
   await lease.extend();
   await lease.release();
@@ -48,13 +49,10 @@ async function everything(observer: Observer): Promise<void> {
   expect(await locker.tryAcquire("a")).toBeUndefined();
   await failure(locker.acquire("a", { waitMs: 50 }));
   await theirs.release();
-  const lost = await locker.acquire("a", { autoExtend: true });
-  // An extension between two deletions restores the lock on the node that lacks it (K4).
-  const isGone = async (): Promise<boolean> => {
-    for (const node of cluster.nodes) await node.cli("DEL", "a");
-    return lost.signal.aborted;
-  };
-  await waitFor(isGone, { what: "the loss is told" });
+  const lost = await locker.acquire("a");
+  await untilOnAllNodes(cluster, "a");
+  for (const node of cluster.nodes) await node.cli("DEL", "a");
+  await failure(lost.extend());
   await lost.release();
   await cluster.nodes[0]?.kill();
   await waitFor(() => locker.nodes()[0]?.state === "unreachable", { what: "the node is missed" });

@@ -11,6 +11,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure } from "../harness/failure.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -22,7 +23,7 @@ async function oneServer(): Promise<ServerNode> {
 }
 
 function locker(options: Omit<SingleOptions, "mode">): Locker {
-  const made = createLocker({ mode: "single", ...options });
+  const made = createLocker({ mode: "single", ...PATIENT, ...options });
   cleanUp(() => made.close({ withinMs: 0 }));
   return made;
 }
@@ -52,7 +53,7 @@ test.each<["single" | "cluster", () => Promise<{ urls: string[]; stop(): Promise
   cleanUp(() => service.stop());
   const nodes = service.urls.slice(0, 1);
   const [mine, theirs] = [1, 2].map(() => {
-    const made = createLocker({ mode, nodes });
+    const made = createLocker({ mode, nodes, ...PATIENT });
     cleanUp(() => made.close({ withinMs: 0 }));
     return made;
   });
@@ -107,9 +108,10 @@ test("a server that forbids INFO in scripts works with infoInScripts: false", as
   expect(refused.message).toMatch(
     /not admitted: .*(can.t run this command|no permissions to run the 'info' command).*; grant this user the permissions/,
   );
-  const [mine, theirs] = [1, 2].map(() => locker({ nodes: [adapter], infoInScripts: false, ttlMs: 1_000 }));
-  const lease = await mine?.acquire("k", { autoExtend: true });
-  await new Promise((resolve) => setTimeout(resolve, 1_500));
+  const [mine, theirs] = [1, 2].map(() => locker({ nodes: [adapter], infoInScripts: false }));
+  const lease = await mine?.acquire("k", { ttlMs: PATIENT.ttlMs / 2 });
+  await lease?.extend(PATIENT.ttlMs);
+  expect((await theirs?.inspect("k"))?.remainingMs).toBeGreaterThan(PATIENT.ttlMs / 2);
   expect([lease?.isHeld(), await theirs?.tryAcquire("k")]).toEqual([true, undefined]);
   expect(await lease?.release()).toMatchObject({ outcome: "released" });
   expect((await theirs?.acquire(["k", "l"]))?.fence).toBeGreaterThan(lease?.fence ?? Infinity);

@@ -18,6 +18,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { runProgram } from "../harness/program.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -50,9 +51,12 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
     "in %s mode, a client with a slow clock sees its first lease expire before another client gets the lock",
     async (_, size, options) => {
       const { urls } = await fastServers(size);
-      const [holder, other] = [await client(options(urls)), await client(options(urls))];
+      const [holder, other] = [
+        await client(options(urls)),
+        await client({ ...options(urls), maxTtlMs: PATIENT.ttlMs }),
+      ];
       const lease = await holder.acquire("k");
-      const next = await other.acquire("k");
+      const next = await other.acquire("k", { ttlMs: PATIENT.ttlMs, waitMs: Infinity });
       expect([lease.isHeld(), lease.remainingMs(), next.isHeld()]).toEqual([false, 0, true]);
     },
   );
@@ -64,14 +68,17 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
     // Only the measured rate can cover the slew here; margin and allowance are too small.
     const terms = { mode: "quorum", nodes: cluster.urls, ttlMs: 3_000, waitMs: 60_000 } as const;
     const options = { ...terms, clockWindowMs: 10, driftFactor: 0.01 };
-    const [holder, other] = [await client({ ...options, observer: heard }), await client(options)];
+    const [holder, other] = [
+      await client({ ...options, observer: heard }),
+      await client({ ...options, maxTtlMs: PATIENT.ttlMs }),
+    ];
     const becomes = (what: string, isIt: () => boolean) =>
       waitFor(() => holder.tryAcquire(`k:${Math.random()}`).then(isIt, isIt), { what });
     await becomes("the rate is known", () => rates.length > 0);
     expect(rates[0]).toBeGreaterThan(1.08);
     expect(rates[0]).toBeLessThan(1.1);
     const lease = await holder.acquire("k");
-    const next = await other.acquire("k");
+    const next = await other.acquire("k", { ttlMs: PATIENT.ttlMs, waitMs: Infinity });
     expect([lease.isHeld(), next.isHeld()]).toEqual([false, true]);
     for (const { clock } of cluster.nodes) clock?.rate(1);
     // The client slows down only as far as the replies prove, and on a busy machine they leave a percent open.
@@ -94,13 +101,20 @@ test("if /proc/uptime becomes unreadable, the locker emits clock-dropped and kee
     const { createLocker } = await import("holdfast");
     const told = [];
     const observer = (event) => event.type.startsWith("clock") && told.push(event.type + ": " + event.detail);
-    const locker = createLocker({ mode: "memory", observer });
-    const lease = await locker.acquire("k", { ttlMs: 600, autoExtend: true });
+    const locker = createLocker({ mode: "memory", ttlMs: ${PATIENT.ttlMs}, observer });
+    const lease = await locker.acquire("k");
     isDead = true;
-    await new Promise((resolve) => setTimeout(resolve, 1_500));
+    // Each of these leases ends by a timer of the locker. The last one begins after the clock is dropped.
+    for (let wasDropped = false; !wasDropped; ) {
+      wasDropped = told.length > 0;
+      const brief = await locker.acquire("brief", { maxHoldMs: 50 });
+      if (!brief.signal.aborted) await new Promise((resolve) => brief.signal.addEventListener("abort", resolve));
+      await brief.release();
+    }
+    await lease.extend();
     const second = await locker.acquire("k2");
     console.log([lease.isHeld(), lease.signal.aborted, second.isHeld(), told.join()].join(" "));
-    await locker.close();
+    await locker.close({ withinMs: 0 });
   `);
   expect(output.trim()).toBe(
     "true false true clock-dropped: it cannot be read: ENOTCONN: socket is not connected, read",
@@ -132,8 +146,10 @@ describe("process exit with dead or hung nodes", () => {
     const locker = createLocker({ mode: "single", nodes: [${nodes}] });
     await locker.acquire("k", { waitMs: 400 }).catch((error) => console.log(error.code));
     await locker.close();
-    const closedAt = performance.now();
-    process.on("exit", () => console.log(performance.now() - closedAt < 1_000 ? "ends" : "lives on"));
+    // A stall of the machine costs one tick, however long it is.
+    let ticks = 0;
+    setInterval(() => ticks++, 50).unref();
+    process.on("exit", () => console.log(ticks < 15 ? "ends" : "lives on"));
   `;
 
   async function hungPort(): Promise<number> {

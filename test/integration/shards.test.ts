@@ -5,6 +5,9 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { createLocker, type Lease, type Locker, QuorumUnreachableError } from "../../src/index.ts";
 import { failure } from "../harness/failure.ts";
+import { PATIENT } from "../harness/patient.ts";
+import { untilAllVote } from "../harness/fleet.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 
 const cleanUp = afterEachTest();
 
@@ -16,10 +19,10 @@ async function fleets<N extends string>(...names: N[]): Promise<Record<N, Cluste
 
 async function client(shards: Readonly<Record<string, Cluster>>): Promise<Locker> {
   const urls = Object.fromEntries(Object.entries(shards).map(([name, { urls }]) => [name, urls]));
-  const locker = createLocker({ mode: "quorum", shards: urls, ttlMs: 2_000 });
+  const locker = createLocker({ mode: "quorum", shards: urls, ...PATIENT });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
@@ -44,6 +47,8 @@ describe("a locker with shards", () => {
     for (const { key, home } of keys) {
       const lease = await mine.acquire(key);
       const other = home === "a" ? shards.b : shards.a;
+
+      await controlOf(lease).allReports(); // `acquire` resolves on a quorum.
       expect(await holders(shards[home as "a" | "b"], key)).toEqual(Array(3).fill(lease.holder));
       expect(await holders(other, key)).toEqual([null, null, null]);
       expect(await theirs.tryAcquire(key)).toBeUndefined();

@@ -16,6 +16,7 @@ import { fillMemory, freeMemory } from "../../src/lab/chaos/servers/commands.ts"
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -124,7 +125,7 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (name, { begin, end
       const locker = createLocker({
         mode: "single",
         nodes: [await network.url()],
-        ttlMs: 20_000,
+        ...PATIENT,
         notify: false,
       });
       cleanUp(() => locker.close({ withinMs: 0 }));
@@ -149,7 +150,7 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (name, { begin, end
       await network.deliver();
       const isClean = async () =>
         (await node.cli("EXISTS", "j", "k")) === 0 && (await node.cli("GET", "{k}:fence")) !== null;
-      await waitFor(isClean, { what: "nothing is left but the tombstone", timeoutMs: 3_000 });
+      await waitFor(isClean, { what: "nothing is left but the tombstone" });
       expect((await locker.acquire(wanted, { waitMs: 0 })).isHeld()).toBe(true);
     },
   );
@@ -159,18 +160,22 @@ test("at maxmemory, a release writes its tombstone and needs no retry", async ()
   const cluster = await servers(1);
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error("no node");
-  const locker = createLocker({ mode: "single", nodes: cluster.urls });
+  // Before any traffic: ioredis throws if the first monitored command arrives together with the reply to MONITOR.
+  const monitor = await new Redis(node.url, { lazyConnect: true }).monitor();
+  cleanUp(() => monitor.disconnect());
+  const locker = createLocker({ mode: "single", nodes: cluster.urls, ...PATIENT });
   cleanUp(() => locker.close({ withinMs: 0 }));
   const leases = await Promise.all([locker.acquire("one"), locker.acquire(["two", "three"])]);
-  const observer = new Redis(node.url, { lazyConnect: true });
-  const monitor = await observer.monitor();
-  cleanUp(() => monitor.disconnect());
+
   const releases: string[] = [];
+  let isAcquired = false;
   // Check-ups run other scripts, at any time.
   monitor.on("monitor", (_time: string, args: string[]) => {
-    if (args[1] === VOTE.sha)
+    isAcquired ||= args[1] === "acquired";
+    if (isAcquired && args[1] === VOTE.sha)
       releases.push(...leases.flatMap(({ holder }) => args.filter((arg) => arg === holder)));
   });
+  await node.cli("ECHO", "acquired");
   await fillMemory(node);
   for (const lease of leases)
     expect(await lease.release()).toMatchObject({ outcome: "released", uncertain: [] });

@@ -6,6 +6,8 @@ import { createLocker, type Locker, type LockerOptions } from "../../src/index.t
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure, wordsOf } from "../harness/failure.ts";
+import { DRIFT_FACTOR, validityMs } from "../../src/clock/validity.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -33,7 +35,7 @@ test("with two of three nodes dead, the error says that too few clocks are known
 
 test("assertHeld() says whether the lease is too short, released, detached or expired", async () => {
   const [url = ""] = (await servers(1)).urls;
-  const client = locker({ mode: "single", nodes: [url], ttlMs: 1_000 });
+  const client = locker({ mode: "single", nodes: [url], ...PATIENT });
   const says = (ask: () => void): string => {
     try {
       ask();
@@ -43,8 +45,8 @@ test("assertHeld() says whether the lease is too short, released, detached or ex
     return "nothing";
   };
   const released = await client.acquire("a");
-  expect(says(() => released.assertHeld(60_000))).toMatch(
-    /^lease on "a" \(fence \d+\) is valid for \d{3} ms more, and 60000 ms were required;/,
+  expect(says(() => released.assertHeld(6_000_000))).toMatch(
+    /^lease on "a" \(fence \d+\) is valid for \d{6} ms more, and 6000000 ms were required;/,
   );
   await released.release();
   expect(says(() => released.assertHeld())).toMatch(
@@ -56,7 +58,7 @@ test("assertHeld() says whether the lease is too short, released, detached or ex
   const tooLong = await client.acquire("c", { maxHoldMs: 50 });
   await waitFor(() => !tooLong.isHeld(), { what: "its time is over" });
   expect(says(() => tooLong.assertHeld())).toContain("lost: it was held for maxHoldMs");
-  const left = await client.acquire("d");
+  const left = await client.acquire("d", { ttlMs: 500 });
   await waitFor(() => !left.isHeld(), { what: "its validity is over" });
   expect(says(() => left.assertHeld())).toContain("lost: its validity ends and it was not extended in time");
 });
@@ -78,7 +80,8 @@ test("extend() and refresh() errors name the keys and count only the nodes that 
 
 test("the error for a late grant blames too little validity, not a missing quorum", async () => {
   const cluster = await servers(3);
-  const client = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 1_000, minValidityMs: 688 });
+  const minValidityMs = validityMs(PATIENT.ttlMs, { ...PATIENT, driftFactor: DRIFT_FACTOR });
+  const client = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, minValidityMs });
   await client.init();
   const message = await messageOf(client.acquire("k", { waitMs: 0 }));
   expect(message).toMatch(/granted with too little validity left: 2 of 3 nodes must vote for it in time:\n/);

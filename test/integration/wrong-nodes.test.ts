@@ -25,15 +25,17 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure, wordsOf } from "../harness/failure.ts";
 import { untilAllContacted } from "../harness/fleet.ts";
 import { startSentinel } from "../harness/sentinel.ts";
+import { PATIENT } from "../harness/patient.ts";
 
-const TTL_MS = 1_500;
+/** For tests that wait until a quarantine ends. */
+const SHORT = { ttlMs: 1_500, nodeTimeoutMs: 1_000 };
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 function locker(nodes: readonly NodeInput[], more: Partial<LockerOptions> = {}): Locker {
   const mode = nodes.length === 1 ? "single" : "quorum";
-  const made = createLocker({ mode, nodes, ttlMs: TTL_MS, ...more } as LockerOptions);
+  const made = createLocker({ mode, nodes, ...PATIENT, ...more } as LockerOptions);
   cleanUp(() => made.close({ withinMs: 0 }));
   return made;
 }
@@ -237,7 +239,6 @@ describe("temporary faults", () => {
     const waiting = patient.acquire("k", { waitMs: Infinity });
     await waitFor(() => patient.nodes()[0]?.state === "excluded", {
       what: "the demotion is seen",
-      timeoutMs: 15_000,
     });
     await node.cli("REPLICAOF", "NO", "ONE");
     expect((await waiting).isHeld()).toBe(true);
@@ -247,8 +248,11 @@ describe("temporary faults", () => {
     const cluster = await servers(3);
     await cluster.nodes[0]?.kill();
     await cluster.nodes[1]?.kill();
-    const patient = locker(cluster.urls);
-    const [waiting, ready] = [patient.acquire("k", { waitMs: Infinity }), patient.ready()];
+    const patient = locker(cluster.urls, SHORT);
+    const [waiting, ready] = [
+      patient.acquire("k", { waitMs: Infinity }),
+      patient.ready({ timeoutMs: Infinity }),
+    ];
     await waitFor(() => patient.nodes().filter(({ state }) => state === "unreachable").length === 2, {
       what: "two are away",
     });
@@ -265,7 +269,6 @@ describe("temporary faults", () => {
     await evictionPolicy(node, "noeviction", 0);
     await waitFor(() => mended.nodes()[0]?.state === "admitted", {
       what: "it is met again",
-      timeoutMs: 15_000,
     });
     expect((await mended.acquire("k")).isHeld()).toBe(true);
   });
@@ -279,7 +282,7 @@ describe("temporary faults", () => {
     });
     expect((await failure(late.ready({ timeoutMs: Infinity }))).message).toContain("WRONGPASS");
     await node.cli("ACL", "SETUSER", "lock", ">new");
-    await waitFor(() => late.nodes()[0]?.state === "admitted", { what: "it is met", timeoutMs: 15_000 });
+    await waitFor(() => late.nodes()[0]?.state === "admitted", { what: "it is met" });
     const before = states.length;
     await node.kill();
     await waitFor(() => states.length > before, { what: "the end is told" });
@@ -308,7 +311,14 @@ describe("ready", () => {
   test("ready() rejects at its timeout with the state of every node", async () => {
     const cluster = await servers(2);
     const mine = locker([...cluster.urls, await dead()]);
-    await untilAllContacted(mine);
+    await waitFor(
+      () =>
+        mine
+          .nodes()
+          .map(({ state }) => state)
+          .join() === "quarantined,quarantined,unreachable",
+      { what: "all three are known" },
+    );
     const error = await failure(mine.ready({ timeoutMs: 300 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error).toMatchObject({ code: "QUORUM_UNREACHABLE", quorum: 2 });
@@ -321,8 +331,10 @@ describe("ready", () => {
   });
 
   test("ready() with AbortSignal.timeout() throws QuorumUnreachableError with the signal's reason as its cause", async () => {
+    const mine = locker([await dead()]);
+    await untilAllContacted(mine);
     const signal = AbortSignal.timeout(300);
-    const error = await failure(locker([await dead()]).ready({ signal }));
+    const error = await failure(mine.ready({ signal }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error.message).toMatch(
       /^the locker was not ready before its signal timed out: .*\n.*ECONNREFUSED/,
@@ -341,7 +353,9 @@ describe("ready", () => {
 
   test("by default, ready() waits for the quarantine of new nodes to end", async () => {
     const cluster = await servers(3);
-    await locker(cluster.urls).ready();
+    const mine = locker(cluster.urls, SHORT);
+    await mine.ready();
+    expect(mine.nodes().filter(({ state }) => state === "admitted").length).toBeGreaterThanOrEqual(2);
   });
 
   test("ready() times out if one shard is down, and rejects when the locker closes", async () => {
@@ -349,9 +363,10 @@ describe("ready", () => {
     const sharded = createLocker({
       mode: "single",
       shards: { a: cluster.urls, b: [await dead()] },
-      ttlMs: TTL_MS,
+      ...PATIENT,
     });
     cleanUp(() => sharded.close({ withinMs: 0 }));
+    await untilAllContacted(sharded);
     expect((await failure(sharded.ready({ timeoutMs: 300 }))).message).toContain("ECONNREFUSED");
     const waiting = failure(sharded.ready({ timeoutMs: Infinity }));
     await sharded.close();
