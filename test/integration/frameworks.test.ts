@@ -12,6 +12,8 @@ import type { LockerOptions } from "../../src/options/options.ts";
 import { holdfast } from "../../src/plugins/fastify.ts";
 import { HoldfastModule, Locker } from "../../src/plugins/nestjs.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 /** An application, and what it logs as a warning or worse. */
 async function application(
@@ -34,6 +36,10 @@ async function startOf(app: FastifyInstance): Promise<void> {
 async function connectionsTo({ nodes: [node] }: Cluster): Promise<number | undefined> {
   const list = await node?.cli("CLIENT", "LIST");
   return String(list).match(/ name=holdfast/g)?.length;
+}
+
+async function untilDisconnected(cluster: Cluster): Promise<void> {
+  await waitFor(async () => (await connectionsTo(cluster)) === undefined, { what: "no connection is left" });
 }
 
 test("Fastify starts despite quarantined or dead servers, and logs a warning about them", async () => {
@@ -61,7 +67,10 @@ test("a Fastify app that fails to start leaves no Redis connection open", async 
   for (const node of cluster.nodes) await requirePassword(node, "right");
   const [app] = await application({ mode: "single", nodes: cluster.urls });
   await expect(startOf(app)).rejects.toThrow(/waiting will not help[^]*NOAUTH/);
-  await expect.poll(() => connectionsTo(cluster)).toBeUndefined();
+  // A connection that has not logged in has no name to find it by.
+  const isClosed = async () =>
+    (await app.locker.tryAcquire("key").then(String, String)).includes("LOCKER_CLOSED");
+  await waitFor(isClosed, { what: "the locker is closed" });
   for (const node of cluster.nodes) await noPassword(node);
   const [other] = await application({ mode: "single", nodes: cluster.urls });
   other.addHook("onReady", async () => {
@@ -69,13 +78,13 @@ test("a Fastify app that fails to start leaves no Redis connection open", async 
     throw new Error("no mail server");
   });
   await expect(startOf(other)).rejects.toThrow("no mail server");
-  await expect.poll(() => connectionsTo(cluster)).toBeUndefined();
+  await untilDisconnected(cluster);
 });
 
 test("Fastify error responses reveal neither server addresses nor lock holders", async () => {
   await using cluster = await startFleet(1);
   const owner = "web-3.internal:812";
-  const [app, log] = await application({ mode: "single", nodes: cluster.urls, owner });
+  const [app, log] = await application({ mode: "single", nodes: cluster.urls, ...PATIENT, owner });
   const charge = () => app.locker.using("invoice:42", { waitMs: 0 }, () => "charged");
   app.post("/charge", charge);
   const described = { 409: { type: "object", properties: { message: { type: "string" } } } };
@@ -88,7 +97,7 @@ test("Fastify error responses reveal neither server addresses nor lock holders",
     const { statusCode, body } = await app.inject({ method: "POST", url });
     return [statusCode, body] as const;
   };
-  await using _ = await app.locker.acquire("invoice:42", { autoExtend: true });
+  const lease = await app.locker.acquire("invoice:42");
   const message = "Another request is being processed. Try again later.";
   const answer = { statusCode: 409, code: "ACQUIRE_TIMEOUT", error: "Conflict", message };
   expect(await ask()).toEqual([409, JSON.stringify(answer)]);
@@ -106,6 +115,7 @@ test("Fastify error responses reveal neither server addresses nor lock holders",
     },
   ]);
   expect(JSON.stringify(log)).toContain(new URL(cluster.urls[0] ?? "").host);
+  await lease.release();
   await app.close();
 });
 
@@ -127,7 +137,7 @@ test.each(["constructor", "onModuleInit", "onApplicationBootstrap"])(
     const imports = [HoldfastModule.forRoot({ mode: "single", nodes: cluster.urls })];
     const broken = { provide: Broken, inject: [Locker], useFactory: () => new Broken() };
     Module({ imports, providers: [broken] })(AppModule);
-    await expect.poll(() => connectionsTo(cluster)).toBeUndefined();
+    await untilDisconnected(cluster);
     const start = NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
     await expect(start).rejects.toThrow("no start");
     // A connection has its name a few round trips after its start.

@@ -25,6 +25,9 @@ import { HANG_MS, MUST_EXIT } from "../harness/program.ts";
 
 type Settings = ConstructorParameters<typeof Redlock>[1];
 
+/** Longer than a test may take. */
+const LONG_MS = 500_000;
+
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
@@ -62,8 +65,8 @@ describe("attempt statistics", () => {
     "if the same Redlock instance holds the key, every attempt has a ResourceLockedError from all %i nodes",
     async (size) => {
       const redlock = over(clientsOf(await servers(size)), { retryCount: 2, retryDelay: 30, retryJitter: 0 });
-      const lock = await redlock.acquire(["a", "b"], 10_000);
-      const tries = await statsOf(await failed(redlock.acquire(["c", "b"], 10_000)));
+      const lock = await redlock.acquire(["a", "b"], LONG_MS);
+      const tries = await statsOf(await failed(redlock.acquire(["c", "b"], LONG_MS)));
       expect(tries).toHaveLength(3);
       for (const { votesFor, votesAgainst, membershipSize } of tries) {
         expect([membershipSize, votesFor.size, votesAgainst.size]).toEqual([size, 0, size]);
@@ -80,9 +83,9 @@ describe("attempt statistics", () => {
   test("a lock's attempt statistics resolve only after the last node answers, and include its vote", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster));
-    await (await redlock.acquire(["warm"], 1_000)).release();
+    await (await redlock.acquire(["warm"], LONG_MS)).release();
     cluster.nodes[2]?.pause();
-    const lock = await redlock.acquire(["a"], 10_000);
+    const lock = await redlock.acquire(["a"], LONG_MS);
     const [said] = lock.attempts;
     expect(await Promise.race([said, sleep(20)])).toBeUndefined();
     cluster.nodes[2]?.resume();
@@ -92,10 +95,10 @@ describe("attempt statistics", () => {
   test("an extended lock reports the votes of the extension", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster));
-    const lock = await redlock.acquire(["a"], 10_000);
+    const lock = await redlock.acquire(["a"], LONG_MS);
     await statsOf(lock);
     await cluster.nodes[2]?.cli("SET", "a", "another holder", "PX", 60_000);
-    const longer = await lock.extend(20_000);
+    const longer = await lock.extend(2 * LONG_MS);
     const [stats] = await statsOf(longer);
     expect([stats?.votesFor.size, stats?.votesAgainst.size]).toEqual([2, 1]);
     for (const vote of stats?.votesAgainst.values() ?? []) expect(vote).toBeInstanceOf(ResourceLockedError);
@@ -126,7 +129,8 @@ describe("attempt statistics", () => {
   test("extending a lost lock fails at once, even with unlimited retries", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), { retryCount: -1 });
-    const lock = await redlock.acquire(["a"], 10_000);
+    const lock = await redlock.acquire(["a"], LONG_MS);
+    await statsOf(lock);
     for (const node of cluster.nodes) await node.cli("SET", "a", "another holder", "PX", 60_000);
     const [stats] = await statsOf(await failed(lock.extend(10_000)));
     expect(stats?.votesAgainst.size).toBeGreaterThanOrEqual(2);
@@ -137,8 +141,8 @@ describe("attempt statistics", () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster));
     const before = Date.now();
-    const first = await redlock.acquire(["a"], 10_000);
-    const second = await first.extend(10_000);
+    const first = await redlock.acquire(["a"], LONG_MS);
+    const second = await first.extend(LONG_MS);
     const released = await redlock.release(first);
     expect(released.start).toBeGreaterThanOrEqual(before);
     expect((await statsOf(released))[0]?.votesFor.size).toBeGreaterThanOrEqual(2);
@@ -152,13 +156,13 @@ describe("attempt statistics", () => {
   test("emits 'error' for unreachable nodes, even if the acquire fails", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), { retryCount: 1, retryDelay: 20, retryJitter: 0 });
-    const warm = await redlock.acquire(["a"], 1_000);
+    const warm = await redlock.acquire(["a"], LONG_MS);
     // Otherwise the kill could fail a late vote for this lock, which is an error too.
     await statsOf(warm);
     await warm.release();
     const told = faultsTold(redlock);
     for (const node of cluster.nodes.slice(1)) await node.kill();
-    const tries = await statsOf(await failed(redlock.acquire(["a"], 1_000)));
+    const tries = await statsOf(await failed(redlock.acquire(["a"], LONG_MS)));
     expect(tries).toHaveLength(2);
     expect(told).toHaveLength(2);
     expect(told.some((error) => error instanceof ResourceLockedError)).toBe(false);
@@ -195,7 +199,7 @@ describe("settings, durations and arguments", () => {
 
   test("accepts durations up to MAX_SAFE_INTEGER, and rejects larger or negative ones", async () => {
     const redlock = over(clientsOf(await servers(3)));
-    const lock = await redlock.acquire(["a"], 1_000);
+    const lock = await redlock.acquire(["a"], LONG_MS);
     const longest = await lock.extend(Number.MAX_SAFE_INTEGER);
     expect(longest.expiration).toBeGreaterThan(2 ** 51);
     await longest.release();
@@ -207,7 +211,7 @@ describe("settings, durations and arguments", () => {
   test("acquire() and quit() accept a callback, as in redlock 4", async () => {
     const redlock = over(clientsOf(await servers(1)));
     const lock = await new Promise<Lock | undefined>((resolve) => {
-      void redlock.acquire("a", 1_000, (_error, result) => resolve(result));
+      void redlock.acquire("a", LONG_MS, (_error, result) => resolve(result));
     });
     expect(lock).toBeInstanceOf(Lock);
     const error = await new Promise<unknown>((resolve) => void redlock.quit(resolve));
@@ -227,7 +231,7 @@ describe("settings, durations and arguments", () => {
 describe("compatibility with @sesamecare-oss/redlock", () => {
   test("the context of using() exposes the current lock and the number of extensions", async () => {
     const redlock = over(clientsOf(await servers(3)));
-    await redlock.using(["a"], 1_000, undefined, async (_signal, context) => {
+    await redlock.using(["a"], 6_000, undefined, async (_signal, context) => {
       const first = context.lock;
       expect([context.extensions, first.fence]).toEqual([0, context.fence]);
       await waitFor(() => context.extensions > 1, { what: "it was extended twice" });
@@ -243,13 +247,13 @@ describe("compatibility with @sesamecare-oss/redlock", () => {
     const mine = over(clientsOf(cluster), settings);
     const other = new TheirRedlock(clientsOf(cluster) as never, settings);
     other.on("error", () => {});
-    const lock = await mine.acquire(["a"], 10_000);
+    const lock = await mine.acquire(["a"], LONG_MS);
     const [inside] = clientsOf(cluster, { db: 2 });
     expect(await inside?.get("a")).toBe(lock.value);
-    await expect(other.acquire(["a"], 1_000)).rejects.toThrow("unable to achieve a quorum");
+    await expect(other.acquire(["a"], LONG_MS)).rejects.toThrow("unable to achieve a quorum");
     await lock.release();
-    const theirs = await other.acquire(["a"], 10_000);
-    await failed(mine.acquire(["a"], 1_000));
+    const theirs = await other.acquire(["a"], LONG_MS);
+    await failed(mine.acquire(["a"], LONG_MS));
     await theirs.release();
     expect(await cluster.nodes[0]?.cli("EXISTS", "a")).toBe(0);
   });
@@ -264,17 +268,17 @@ describe("client lifecycle", () => {
     process.on("warning", warned);
     cleanUp(() => void process.off("warning", warned));
     const lone = over(clients);
-    await (await lone.acquire(["a"], 1_000)).release();
+    await (await lone.acquire(["a"], LONG_MS)).release();
     const connections = async () => String(await cluster.nodes[0]?.cli("CLIENT", "LIST")).split("\n").length;
     const before = await connections();
     for (let i = 0; i < 30; i++) {
       const each = new Redlock(clients, { retryCount: i });
-      await (await each.acquire(["a"], 1_000)).release();
+      await (await each.acquire(["a"], LONG_MS)).release();
     }
     expect(await connections()).toBe(before);
     expect(warnings.filter(({ name }) => name === "MaxListenersExceededWarning")).toEqual([]);
     await new Redlock(clients).quit();
-    const [stats] = await statsOf(await failed(lone.acquire(["a"], 1_000)));
+    const [stats] = await statsOf(await failed(lone.acquire(["a"], LONG_MS)));
     for (const vote of stats?.votesAgainst.values() ?? []) expect(vote.message).toBe("Connection is closed.");
     expect(stats?.votesAgainst.size).toBe(1);
   });
@@ -283,27 +287,27 @@ describe("client lifecycle", () => {
     const cluster = await servers(3);
     const clients = clientsOf(cluster);
     const redlock = over(clients, { retryCount: 1, retryDelay: 20 });
-    await (await redlock.acquire(["a"], 1_000)).release();
+    await (await redlock.acquire(["a"], LONG_MS)).release();
     await Promise.all(clients.map((client) => client.quit()));
     await waitFor(() => clients.every(({ status }) => status === "end"), { what: "all have ended" });
-    const tries = await statsOf(await failed(redlock.acquire(["a"], 1_000)));
+    const tries = await statsOf(await failed(redlock.acquire(["a"], LONG_MS)));
     expect(tries.map(({ votesAgainst }) => votesAgainst.size)).toEqual([3, 3]);
     await Promise.all(clients.map((client) => client.connect()));
-    await (await redlock.acquire(["a"], 1_000)).release();
+    await (await redlock.acquire(["a"], LONG_MS)).release();
   });
 
   test("keeps a held lock and acquires new ones after an outage in which the user's clients gave up", async () => {
     const cluster = await servers(1);
     const clients = clientsOf(cluster, { retryStrategy: () => null });
     const redlock = over(clients);
-    await redlock.using(["held"], 8_000, async (signal) => {
+    await redlock.using(["held"], LONG_MS, async (signal) => {
       await cluster.nodes[0]?.kill();
       await waitFor(() => clients.every(({ status }) => status === "end"), { what: "the client gave up" });
       await cluster.nodes[0]?.restart();
-      await (await redlock.acquire(["another"], 1_000)).release();
+      await (await redlock.acquire(["another"], LONG_MS)).release();
       expect(signal.aborted).toBe(false);
     });
-    await (await redlock.acquire(["after"], 1_000)).release();
+    await (await redlock.acquire(["after"], LONG_MS)).release();
   });
 
   test("the process exits once its ioredis clients give up reconnecting", async () => {

@@ -15,7 +15,7 @@ import Redlock, {
   type RedlockAbortSignal,
   ResourceLockedError,
 } from "../../src/redlock/index.ts";
-import { failure } from "../harness/failure.ts";
+import { failure, isSignalledInTime } from "../harness/failure.ts";
 import { untilAllGrant } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
@@ -31,6 +31,11 @@ type TheirRedlock = new (
 ) => { on(event: "error", heard: () => void): void; acquire(keys: string[], ms: number): Promise<TheirLock> };
 const require = createRequire(import.meta.url);
 const Theirs = (require("redlock") as { default: TheirRedlock }).default;
+
+/** Longer than a test may take. */
+const LONG_MS = 500_000;
+/** For routines that wait for an automatic extension, which comes after a third of it. */
+const EXTENDED_MS = 6_000;
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -115,7 +120,7 @@ describe("compatibility with redlock 5", () => {
     client.on("error", () => {});
     const redlock = new Redlock([client], { retryCount: 2 });
     for (let i = 0; i < 2; i++) {
-      const error = await failure(redlock.acquire(["a"], 1_000));
+      const error = await failure(redlock.acquire(["a"], LONG_MS));
       expect(error).toBeInstanceOf(ExecutionError);
       expect((error as ExecutionError).attempts).toHaveLength(3);
     }
@@ -136,23 +141,23 @@ describe("the redlock 5 API", () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     await untilAllGrant(redlock);
-    const lock = await redlock.acquire(["a", "b"], 5_000);
+    const lock = await redlock.acquire(["a", "b"], LONG_MS);
     expect(lock).toBeInstanceOf(Lock);
     expect(lock.resources).toEqual(["a", "b"]);
     expect(lock.redlock).toBe(redlock);
-    expect(lock.expiration - Date.now()).toBeGreaterThan(4_000);
-    expect(lock.expiration - Date.now()).toBeLessThan(5_000);
+    expect(lock.expiration - Date.now()).toBeGreaterThan(0.8 * LONG_MS);
+    expect(lock.expiration - Date.now()).toBeLessThan(LONG_MS);
     const [stats] = await Promise.all(lock.attempts);
     expect(stats).toMatchObject({ membershipSize: 3, quorumSize: 2 });
     expect(stats?.votesFor.size).toBe(3);
     expect(await cluster.nodes[0]?.cli("GET", "a")).toBe(lock.value);
-    const extended = await lock.extend(10_000);
+    const extended = await lock.extend(2 * LONG_MS);
     expect(lock.expiration).toBe(0);
-    expect(extended.expiration - Date.now()).toBeGreaterThan(9_000);
+    expect(extended.expiration - Date.now()).toBeGreaterThan(1.8 * LONG_MS);
     expect(extended.fence).toBe(lock.fence);
     await extended.release();
     expect(extended.expiration).toBe(0);
-    const next = await redlock.acquire(["a"], 1_000);
+    const next = await redlock.acquire(["a"], LONG_MS);
     expect(next.fence).toBeGreaterThan(lock.fence);
     await next.release();
   });
@@ -160,10 +165,10 @@ describe("the redlock 5 API", () => {
   test("the named Redlock export accepts a single string resource and ioredis 6 clients", async () => {
     const cluster = await servers(1);
     const redlock = new NamedRedlock(clientsOf(cluster, Redis));
-    const lock = await redlock.acquire("a", 1_000);
+    const lock = await redlock.acquire("a", LONG_MS);
     expect([lock.resource, lock.resources]).toEqual(["a", ["a"]]);
     await redlock.quit();
-    expect(await failure(redlock.acquire("a", 1_000))).toBeInstanceOf(ExecutionError);
+    expect(await failure(redlock.acquire("a", LONG_MS))).toBeInstanceOf(ExecutionError);
   });
 
   test("quit() aborts using() routines and waits for them to release, but leaves other locks to expire", async () => {
@@ -175,15 +180,17 @@ describe("the redlock 5 API", () => {
     const work = redlock.using(["work"], 60_000, async (signal) => {
       quitting = redlock.quit().then(() => order.push("quit"));
       order.push(signal.aborted ? "told" : "not told");
-      const early = await failure(others.acquire(["work"], 1_000, { retryCount: 0 }));
+      const early = await failure(others.acquire(["work"], LONG_MS, { retryCount: 0 }));
       expect(early).toBeInstanceOf(ExecutionError);
       order.push("stops");
     });
     await work;
     await quitting;
     expect(order).toEqual(["told", "stops", "quit"]);
-    await (await others.acquire(["work"], 1_000)).release();
-    expect(await failure(others.acquire(["left"], 1_000, { retryCount: 0 }))).toBeInstanceOf(ExecutionError);
+    await (await others.acquire(["work"], LONG_MS)).release();
+    expect(await failure(others.acquire(["left"], LONG_MS, { retryCount: 0 }))).toBeInstanceOf(
+      ExecutionError,
+    );
     expect(left.lease.isHeld()).toBe(true);
   });
 
@@ -194,14 +201,15 @@ describe("the redlock 5 API", () => {
     for (const each of [redlock, redlock2]) await untilAllGrant(each);
     const errors: Error[] = [];
     redlock.on("error", (error: Error) => errors.push(error));
-    const lock = await redlock.acquire(["a"], 5_000);
+    const lock = await redlock.acquire(["a"], LONG_MS);
     const began = performance.now();
-    const error = await failure(redlock.acquire(["a"], 5_000));
+    const error = await failure(redlock.acquire(["a"], LONG_MS));
     expect(performance.now() - began).toBeGreaterThan(80);
     expect(error).toBeInstanceOf(ExecutionError);
     expect(error.message).toMatch(/^The operation was unable to achieve a quorum during its retry window/);
-    const foreign = (await failure(redlock2.acquire(["a"], 5_000))) as unknown as ExecutionError;
+    const foreign = (await failure(redlock2.acquire(["a"], LONG_MS))) as unknown as ExecutionError;
     const [stats] = await Promise.all(foreign.attempts);
+    expect(stats?.votesAgainst.size).toBeGreaterThanOrEqual(2);
     expect(
       [...(stats?.votesAgainst.values() ?? [])].every((vote) => vote instanceof ResourceLockedError),
     ).toBe(true);
@@ -213,25 +221,25 @@ describe("the redlock 5 API", () => {
   test("Redlock.using() auto-extends the lock, and passes through the routine's result or error", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
-    const result = await redlock.using(["a"], 1_000, async (signal: RedlockAbortSignal, { fence }) => {
-      await sleep(1_800);
+    const result = await redlock.using(["a"], EXTENDED_MS, async (signal: RedlockAbortSignal, context) => {
+      await waitFor(() => context.extensions > 0, { what: "it was extended" });
       expect(signal.aborted).toBe(false);
       expect(signal.error).toBeUndefined();
-      return fence;
+      return context.fence;
     });
     expect(result).toBeGreaterThan(0);
     const thrown = new Error("the routine's own");
-    expect(await failure(redlock.using(["a"], 1_000, { retryCount: 0 }, () => Promise.reject(thrown)))).toBe(
-      thrown,
-    );
-    await (await redlock.acquire(["a"], 1_000)).release();
+    expect(
+      await failure(redlock.using(["a"], LONG_MS, { retryCount: 0 }, () => Promise.reject(thrown))),
+    ).toBe(thrown);
+    await (await redlock.acquire(["a"], LONG_MS)).release();
   });
 
   test("Redlock.using() aborts the signal and rejects if the lock is lost, even if the routine succeeds", async () => {
     const cluster = await servers(1);
     const redlock = ours(cluster);
     const error = await failure(
-      redlock.using(["a"], 1_000, async (signal) => {
+      redlock.using(["a"], EXTENDED_MS, async (signal) => {
         await cluster.nodes[0]?.cli("DEL", "a");
         await waitFor(() => signal.aborted, { what: "it is told" });
         expect(signal.error).toMatchObject({ name: "ExecutionError", cause: { code: "LEASE_LOST" } });
@@ -251,7 +259,7 @@ describe("the redlock 5 API", () => {
     );
     for (const duration of [0, 1.5, -1, Number.NaN])
       expect(await failure(redlock.acquire(["a"], duration))).toMatchObject({ code: "OPTION_RANGE" });
-    expect(await failure(redlock.using(["a"], 1_000, "no function" as never))).toMatchObject({
+    expect(await failure(redlock.using(["a"], LONG_MS, "no function" as never))).toMatchObject({
       code: "OPTION_RANGE",
     });
   });
@@ -282,18 +290,18 @@ describe("the redlock 4 API", () => {
   test("redlock 4's lock, unlock, extend and acquireWithOptions work with promises and callbacks", async () => {
     const cluster = await servers(1);
     const redlock = ours(cluster);
-    const lock = await redlock.lock("a", 1_000);
-    await redlock.unlock(await redlock.extend(lock, 2_000));
-    const again = await redlock.lockWithOptions("a", 1_000, { retryCount: 0 });
+    const lock = await redlock.lock("a", LONG_MS);
+    await redlock.unlock(await redlock.extend(lock, 2 * LONG_MS));
+    const again = await redlock.lockWithOptions("a", LONG_MS, { retryCount: 0 });
     const taken = await new Promise((resolve) => {
-      redlock.acquireWithOptions("a", 1_000, { retryCount: 0 }, (error) => resolve(error)).catch(() => {});
+      redlock.acquireWithOptions("a", LONG_MS, { retryCount: 0 }, (error) => resolve(error)).catch(() => {});
     });
     expect(taken).toBeInstanceOf(Redlock.LockError);
     await new Promise<void>((resolve, reject) => {
       again.unlock((error) => (error === null ? resolve() : reject(error as Error))).catch(() => {});
     });
     const viaCallback = await new Promise<Lock | undefined>((resolve) => {
-      void redlock.lock("a", 1_000, (_error, result) => resolve(result));
+      void redlock.lock("a", LONG_MS, (_error, result) => resolve(result));
     });
     expect(viaCallback).toBeInstanceOf(Redlock.Lock);
     await viaCallback?.unlock();
@@ -305,15 +313,15 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
     const cluster = await servers(size);
     // Clients that must get the lock tolerate a slow reply.
     const [mine, hasty, other] = [ours(cluster), ours(cluster, { retryCount: 0 }), theirs(cluster)];
-    const lock = await mine.acquire(["a"], 5_000);
-    await expect(other.acquire(["a"], 5_000)).rejects.toThrow("unable to achieve a quorum");
+    const lock = await mine.acquire(["a"], LONG_MS);
+    await expect(other.acquire(["a"], LONG_MS)).rejects.toThrow("unable to achieve a quorum");
     await lock.release();
-    const theirLock = await other.acquire(["a"], 5_000);
-    expect(await failure(hasty.acquire(["a"], 5_000))).toBeInstanceOf(ExecutionError);
-    const extended = await theirLock.extend(5_000);
-    expect(await failure(hasty.acquire(["a", "b"], 5_000))).toBeInstanceOf(ExecutionError);
+    const theirLock = await other.acquire(["a"], LONG_MS);
+    expect(await failure(hasty.acquire(["a"], LONG_MS))).toBeInstanceOf(ExecutionError);
+    const extended = await theirLock.extend(LONG_MS);
+    expect(await failure(hasty.acquire(["a", "b"], LONG_MS))).toBeInstanceOf(ExecutionError);
     await extended.release();
-    await (await mine.acquire(["a", "b"], 5_000)).release();
+    await (await mine.acquire(["a", "b"], LONG_MS)).release();
   });
 
   test("a counter incremented under both holdfast/redlock and redlock 5 loses no update", async () => {
@@ -322,7 +330,7 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
     // redlock 5 keeps a split vote's keys until its call fails, and counts them against itself. With `retryCount: -1`, it can block the key forever.
     const other = theirs(cluster, { retryCount: 3, retryDelay: 10, retryJitter: 5 });
     const takeTheirs = (): Promise<TheirLock> =>
-      other.acquire(["counter"], 5_000).catch((error: Error) => {
+      other.acquire(["counter"], 30_000).catch((error: Error) => {
         if (error.name !== "ExecutionError") throw error;
         return sleep(10).then(takeTheirs);
       });
@@ -337,8 +345,8 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
       }
     };
     await Promise.all([
-      countUp(() => mine.acquire(["counter"], 5_000)),
-      countUp(() => mine.acquire(["counter"], 5_000)),
+      countUp(() => mine.acquire(["counter"], LONG_MS)),
+      countUp(() => mine.acquire(["counter"], LONG_MS)),
       countUp(takeTheirs),
       countUp(takeTheirs),
     ]);
@@ -350,27 +358,34 @@ describe("cases that redlock gets wrong", () => {
   test("holdfast/redlock allows no second holder when a majority restarts empty", async () => {
     const cluster = await servers(3);
     const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3 })];
-    const lock = await mine.acquire(["a"], 5_000);
+    const lock = await mine.acquire(["a"], LONG_MS);
     await cluster.nodes[0]?.kill();
     await cluster.nodes[0]?.restartEmpty();
     await cluster.nodes[1]?.kill();
     await cluster.nodes[1]?.restartEmpty();
-    expect(await failure(other.acquire(["a"], 5_000))).toBeInstanceOf(ExecutionError);
+    // Until the client has read both restarted servers, it fails for want of connections.
+    const isRefusedByQuarantine = async (): Promise<boolean> => {
+      const error = await failure(other.acquire(["a"], LONG_MS));
+      expect(error).toBeInstanceOf(ExecutionError);
+      return String(error.cause).match(/in quarantine: may vote/g)?.length === 2;
+    };
+    await waitFor(isRefusedByQuarantine, { what: "both servers are in quarantine" });
     await lock.release().catch(() => {});
   });
 
   test("Redlock.using() aborts the signal before the lock expires if the quorum is lost", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
+    let isInTime = false;
     const error = await failure(
-      redlock.using(["a"], 2_000, async (signal) => {
-        const began = performance.now();
+      redlock.using(["a"], 2_000, async (signal, { lock }) => {
         for (const node of cluster.nodes.slice(0, 2)) node.pause();
-        await waitFor(() => signal.aborted, { what: "it is told", timeoutMs: 5_000 });
-        expect(performance.now() - began).toBeLessThan(2_000);
+        isInTime = await isSignalledInTime(lock.lease);
+        isInTime &&= signal.aborted;
         for (const node of cluster.nodes) node.resume();
       }),
     );
+    expect(isInTime).toBe(true);
     expect(error).toBeInstanceOf(ExecutionError);
   });
 
@@ -381,7 +396,7 @@ describe("cases that redlock gets wrong", () => {
       import Redlock from "holdfast/redlock";
       const clients = ${JSON.stringify(cluster.urls)}.map((url) => new Redis(url));
       const redlock = new Redlock(clients);
-      const lock = await redlock.acquire(["exit"], 5_000);
+      const lock = await redlock.acquire(["exit"], LONG_MS);
       await lock.release();
       for (const client of clients) await client.quit();
       console.log("at the end");
