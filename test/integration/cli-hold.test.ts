@@ -8,6 +8,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
+import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 
@@ -18,11 +19,18 @@ async function fleet(size = 3) {
 }
 
 function start(urls: readonly string[], args: readonly string[], stdin: "ignore" | "pipe" = "ignore") {
-  return startCli(cleanUp, args, { HOLDFAST_NODES: urls.join(",") }, stdin);
+  return startCli(cleanUp, args, { ...PATIENT_ENV, HOLDFAST_NODES: urls.join(",") }, stdin);
+}
+
+/** For tests that wait for an extension or an expiry. */
+function startWithTtl(urls: readonly string[], ttl: string, ...flags: string[]): RunningCli {
+  return startCli(cleanUp, ["hold", "k", "--ttl", ttl, ...flags, ...PATIENTLY], {
+    HOLDFAST_NODES: urls.join(","),
+  });
 }
 
 async function isFree(urls: readonly string[], key: string): Promise<boolean> {
-  await using looker = createLocker({ mode: "quorum", nodes: urls, readOnly: true });
+  await using looker = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, readOnly: true });
   return (await looker.inspect(key)).holder === undefined;
 }
 
@@ -65,10 +73,23 @@ describe("holdfast hold", () => {
     expect((await nulled.end()).code).toBe(0);
   });
 
-  test("hold extends the lock beyond its TTL, and exits at --max", async () => {
+  test("hold extends the lock", async () => {
+    const { urls, nodes } = await fleet(1);
+    const cli = startWithTtl(urls, "8s");
+    await holds(cli);
+    // Each extension changes the key's record.
+    const record = () => nodes[0]?.cli("GET", "{k}:fence");
+    const first = await record();
+    await waitFor(async () => (await record()) !== first, { what: "the record changes" });
+    expect(await isFree(urls, "k")).toBe(false);
+    cli.child.kill("SIGINT");
+    expect((await cli.end()).code).toBe(0);
+  });
+
+  test("hold exits at --max", async () => {
     const { urls } = await fleet();
     const began = performance.now();
-    const { code } = await start(urls, ["hold", "k", "--ttl", "2s", "--max", "3s", ...PATIENTLY]).end();
+    const { code } = await start(urls, ["hold", "k", "--max", "3s", ...PATIENTLY]).end();
     expect(code).toBe(0);
     expect(performance.now() - began).toBeGreaterThan(3_000);
   });
@@ -105,7 +126,7 @@ describe("holdfast hold", () => {
 
   test("hold reports a lost lock and exits with 74", async () => {
     const cluster = await fleet();
-    const cli = start(cluster.urls, ["hold", "k", "--ttl", "2s", "--json", ...PATIENTLY]);
+    const cli = startWithTtl(cluster.urls, "2s", "--json");
     await holds(cli);
     for (const node of cluster.nodes.slice(1)) await node.kill();
     const { code, out, err } = await cli.end();
@@ -131,7 +152,7 @@ describe("holdfast init --dry-run", () => {
 
   test("init --dry-run lists the held locks that init would put at risk", async () => {
     const { urls, nodes } = await fleet();
-    await using locker = createLocker({ mode: "quorum", nodes: urls, owner: "web-3:812" });
+    await using locker = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, owner: "web-3:812" });
     await locker.ready();
     await using lease = await locker.acquire("invoice:42", { autoExtend: true });
     const { code, out } = await start(urls, ["init", "--dry-run"]).end();

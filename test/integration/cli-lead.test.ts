@@ -6,13 +6,14 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 
 test("holdfast lead runs the command on one candidate, and another takes over when the leader stops", async () => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
-  const env = { HOLDFAST_NODES: cluster.urls.join(","), HOLDFAST_TTL_MS: "2000" };
+  const env = { ...PATIENT_ENV, HOLDFAST_NODES: cluster.urls.join(",") };
   const program = `echo "$HOLDFAST_TERM"; exec sleep 600`;
   const all = ["a", "b", "c"].map((name) =>
     startCli(cleanUp, ["lead", "--key", "job", "--value", `at-${name}`, "--", "sh", "-c", program], env),
@@ -20,7 +21,7 @@ test("holdfast lead runs the command on one candidate, and another takes over wh
   const leading = () => all.filter(({ out }) => out !== "");
   await waitFor(() => leading().length === 1, { what: "one leads" });
   const [first] = leading();
-  await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, readOnly: true });
+  await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, readOnly: true });
   const name = "abc"[all.findIndex((each) => each === first)] ?? "";
   expect(await locker.leader("job")).toMatchObject({ value: `at-${name}`, term: Number(first?.out) });
 

@@ -55,10 +55,15 @@ async function microsOf(node: ServerNode): Promise<bigint> {
   return BigInt(seconds) * 1_000_000n + BigInt(micros);
 }
 
-/** How far the server's wall clock is ahead of ours. */
-async function aheadMs(node: ServerNode): Promise<number> {
-  return Number(await microsOf(node)) / 1_000 - Date.now();
+/** The reading of the clock lies between two of ours, shifted by `aheadMs`. */
+async function expectAhead(read: () => Promise<unknown>, aheadMs: number): Promise<void> {
+  const before = Date.now();
+  const ms = Number(await read()) - aheadMs;
+  expect(ms).toBeGreaterThan(before - 100);
+  expect(ms).toBeLessThan(Date.now() + 100);
 }
+
+const clockOf = (node: ServerNode) => async () => (await microsOf(node)) / 1_000n;
 
 function connect(port: number): Redis {
   const redis = new Redis(port, "127.0.0.1", {
@@ -186,19 +191,19 @@ describe.skipIf(clockShimUnavailable() !== undefined)("shimmed server clocks", (
   afterAll(() => cluster.stop());
 
   test("a shimmed clock is accurate at first, and again after reset()", async () => {
-    expect(Math.abs(await aheadMs(node))).toBeLessThan(100);
+    await expectAhead(clockOf(node), 0);
     clock.step(-3_600_000);
     clock.rate(2);
     clock.reset();
-    expect(Math.abs(await aheadMs(node))).toBeLessThan(100);
+    await expectAhead(clockOf(node), 0);
   });
 
   test("step() moves one server's clock forward or back without affecting the others", async () => {
     clock.step(60_000);
-    expect(Math.abs((await aheadMs(node)) - 60_000)).toBeLessThan(100);
-    expect(Math.abs(await aheadMs(cluster.nodes[1] ?? node))).toBeLessThan(100);
+    await expectAhead(clockOf(node), 60_000);
+    await expectAhead(clockOf(cluster.nodes[1] ?? node), 0);
     clock.step(-90_000);
-    expect(Math.abs((await aheadMs(node)) + 30_000)).toBeLessThan(100);
+    await expectAhead(clockOf(node), -30_000);
   });
 
   test("a frozen server clock returns exactly the time it was set to", async () => {
@@ -216,20 +221,21 @@ describe.skipIf(clockShimUnavailable() !== undefined)("shimmed server clocks", (
   });
 
   test("rate() speeds up a server's clock and its key expiry", async () => {
-    await node.cli("SET", "short", 1, "PX", 1_000);
-    clock.rate(10);
+    // At the true rate, it would outlast the test.
+    await node.cli("SET", "short", 1, "PX", 600_000);
+    clock.rate(2_000);
     const before = await microsOf(node);
     const began = performance.now();
     await waitFor(async () => (await node.cli("EXISTS", "short")) === 0, { what: "the key expires" });
     const tookMs = performance.now() - began;
-    expect(tookMs).toBeLessThan(700);
-    expect(Number((await microsOf(node)) - before) / 1_000).toBeGreaterThan(tookMs * 5);
+
+    expect(Number((await microsOf(node)) - before) / 1_000).toBeGreaterThan(tookMs * 1_000);
   });
 
   test("a server's clock offset survives a restart", async () => {
     clock.step(60_000);
     await node.restartEmpty();
-    expect(await aheadMs(node)).toBeGreaterThan(50_000);
+    await expectAhead(clockOf(node), 60_000);
   });
 });
 
@@ -278,11 +284,11 @@ describe("the fault proxy", () => {
 
   test("the fault proxy can delay replies without delaying requests", async () => {
     const redis = await client();
-    proxy.delay(80, "down");
-    const reply = redis.set("one-way", 1);
+    proxy.delay(600_000, "down");
+    const reply = redis.set("one-way", 1).catch(() => {});
     await waitFor(async () => (await node.cli("EXISTS", "one-way")) === 1, { what: "it is executed" });
-    expect(await answered(reply, 10)).toBe(false);
-    await reply;
+    expect(await answered(reply, 50)).toBe(false);
+    proxy.cut();
   });
 
   test("the fault proxy delivers held requests later, even after their client disconnects", async () => {
@@ -442,12 +448,15 @@ describe("server fault injection", () => {
   });
 
   test("clientPauseWrite() blocks writes but not reads", async () => {
-    await clientPauseWrite(node, 150);
-    const began = performance.now();
-    await node.cli("GET", "a");
-    expect(performance.now() - began).toBeLessThan(120);
-    await node.cli("SET", "a", 1);
-    expect(performance.now() - began).toBeGreaterThan(120);
+    const redis = connect(node.port);
+    await clientPauseWrite(node, 600_000);
+    const written = redis.set("a", 1);
+    await waitFor(async () => (await infoOf(node, "blocked_clients")) === "1", {
+      what: "the write is blocked",
+    });
+    expect(await node.cli("GET", "a")).toBeNull();
+    await node.cli("CLIENT", "UNPAUSE");
+    expect(await written).toBe("OK");
   });
 
   test("requirePassword() locks out both new and existing connections", async () => {
@@ -462,11 +471,18 @@ describe("server fault injection", () => {
   });
 
   test("debugSleep() blocks the server", async () => {
-    const asleep = debugSleep(node, 0.2);
-    await sleep(50);
-    const began = performance.now();
-    await node.cli("PING");
-    expect(performance.now() - began).toBeGreaterThan(80);
+    const redis = connect(node.port);
+    await redis.ping();
+    const asleep = debugSleep(node, 600).catch(() => {});
+    await waitFor(
+      async () =>
+        !(await answered(
+          redis.ping().catch(() => {}),
+          500,
+        )),
+      { what: "a PING gets no reply" },
+    );
+    await node.kill();
     await asleep;
   });
 });
@@ -513,10 +529,9 @@ describe("client processes", () => {
       const clock = new NodeClock(join(folder, "clock"));
       cleanups.push(() => clock.close());
       const child = client([], clockShimEnv(clock.controlFile));
-      const aheadOfUs = async (): Promise<number> => Number(await child.call("clock")) - Date.now();
-      expect(Math.abs(await aheadOfUs())).toBeLessThan(100);
+      await expectAhead(() => child.call("clock"), 0);
       clock.step(3_600_000);
-      expect(Math.abs((await aheadOfUs()) - 3_600_000)).toBeLessThan(100);
+      await expectAhead(() => child.call("clock"), 3_600_000);
     },
   );
 });

@@ -7,15 +7,16 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 
 async function oneNode() {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
-  const locker = createLocker({ mode: "single", nodes: cluster.urls });
+  const locker = createLocker({ mode: "single", nodes: cluster.urls, ...PATIENT });
   cleanUp(() => locker.close());
-  return { locker, env: { HOLDFAST_NODES: cluster.urls.join(",") } };
+  return { locker, node: cluster.nodes[0], env: { HOLDFAST_NODES: cluster.urls.join(",") } };
 }
 
 test("watch exits silently when its stdout pipe is closed", async () => {
@@ -31,18 +32,21 @@ test("watch exits silently when its stdout pipe is closed", async () => {
 });
 
 test("run keeps the lock and its command running if stderr is closed", async () => {
-  const { locker, env } = await oneNode();
+  const { locker, env, node } = await oneNode();
   const cli = startCli(
     cleanUp,
-    ["run", "--key", "k", "--ttl", "2s", "--", "sh", "-c", "echo on; sleep 3; echo still on"],
-    {
-      ...env,
-      HOLDFAST_DEBUG: "1",
-    },
+    ["run", "--key", "k", "--ttl", "8s", "--grace", "1s", "--", "sh", "-c", "echo on; cat; echo still on"],
+    { ...env, HOLDFAST_DEBUG: "1" },
+    "pipe",
   );
   await waitFor(() => cli.out.includes("on"), { what: "the command runs" });
   cli.child.stderr?.destroy();
+  // Each extension changes the key's record, and is logged.
+  const record = () => node?.cli("GET", "{k}:fence");
+  const first = await record();
+  await waitFor(async () => (await record()) !== first, { what: "the record changes" });
   expect((await locker.inspect("k")).state).toBe("held");
+  cli.child.stdin?.end();
   expect(await cli.end()).toMatchObject({ code: 0, out: "on\nstill on\n" });
 });
 

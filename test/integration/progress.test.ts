@@ -1,7 +1,7 @@
 /** A waiting command reports progress: one line in a pipe, a live line on a terminal. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import type { Terminal } from "../../src/cli/output/terminal.ts";
 import { reportingWait } from "../../src/cli/waiting.ts";
@@ -9,31 +9,36 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
 import { hasTmux, openScreen } from "../harness/screen.ts";
+import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
+import { untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 function start(urls: readonly string[], ...args: string[]): RunningCli {
-  return startCli(cleanUp, args, { HOLDFAST_NODES: urls.join(",") });
+  return startCli(cleanUp, args, { ...PATIENT_ENV, HOLDFAST_NODES: urls.join(",") });
 }
 
 async function busyFleet() {
   const cluster = await servers(3);
-  const holder = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000, owner: "billing-7" });
+  const holder = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, owner: "billing-7" });
   cleanUp(() => holder.close({ withinMs: 0 }));
   await holder.init();
   return { urls: cluster.urls, nodes: cluster.nodes, lease: await holder.acquire("job") };
 }
 
-const RUN = ["run", "--key", "job", "--wait", "20s"];
+const RUN = ["run", "--key", "job", "--wait", "4m"];
 
 test("hold --wait prints who holds the lock, unless --quiet is given", async () => {
-  const { urls, lease } = await busyFleet();
-  const hold = ["hold", "job", "--wait", "20s", "--max", "1ms"];
-  const [loud, quiet] = [start(urls, ...hold), start(urls, ...hold, "--quiet")];
+  const { urls, nodes, lease } = await busyFleet();
+  const hold = ["hold", "job", "--wait", "4m", "--max", "1ms"];
+  // It waits for longer than the other, so it would report first.
+  const quiet = start(urls, ...hold, "--quiet");
+  await untilOnAllNodes({ nodes }, "{job}:line");
+  const loud = start(urls, ...hold);
   await waitFor(() => loud.err.includes("\n"), { what: "it says what it waits for" });
   expect(loud.err).toMatch(
-    /^holdfast: waits for job \(.* of 20\.0 s\): held by billing-7#\d+\.\S+ for [12]\d\.\d s more\n$/,
+    /^holdfast: waits for job \(.* of 4\.0 min\): held by billing-7#\d+\.\S+ for \d+\.\d min more\n$/,
   );
   await lease.release();
   expect((await loud.end()).code).toBe(0);
@@ -60,15 +65,16 @@ test("the first report names the holder if the server's replies take 400 ms", as
 });
 
 test("run --wait prints once who holds the lock, unless --quiet is given", async () => {
-  const { urls, lease } = await busyFleet();
+  const { urls, nodes, lease } = await busyFleet();
+  // It waits for longer than the other, so it would report first.
+  const quiet = start(urls, ...RUN, "--quiet", "--", "true");
+  await untilOnAllNodes({ nodes }, "{job}:line");
   const loud = start(urls, ...RUN, "--", "true");
   await waitFor(() => loud.err.includes("\n"), { what: "it says what it waits for" });
   expect(loud.err).toMatch(
-    /^holdfast: waits for job \(.* of 20\.0 s\): held by billing-7#\d+\.\S+ for [12]\d\.\d s more\n$/,
+    /^holdfast: waits for job \(.* of 4\.0 min\): held by billing-7#\d+\.\S+ for \d+\.\d min more\n$/,
   );
-  const quiet = start(urls, ...RUN, "--quiet", "--", "true");
-  // Long enough for this command to report, and for the first one to report again.
-  await new Promise((resolve) => setTimeout(resolve, 2_000));
+  await sleep(2_000); // A report is renewed every second.
   expect([loud.err.trim().split("\n").length, quiet.err]).toEqual([1, ""]);
   await lease.release();
   expect(await quiet.end()).toEqual({ code: 0, out: "", err: "" });
@@ -92,7 +98,7 @@ test("run --wait reports progress even if all nodes hang", async () => {
   const { urls, nodes } = await busyFleet();
   for (const node of nodes) node.pause();
   cleanUp(() => nodes.forEach((node) => node.resume()));
-  const cli = start(urls, ...RUN, "--", "true");
+  const cli = startCli(cleanUp, [...RUN, "--", "true"], { HOLDFAST_NODES: urls.join(",") });
   await waitFor(() => cli.err.includes("0 of 3 nodes may vote"), { what: "it says so" });
 });
 
@@ -118,5 +124,4 @@ test.skipIf(!hasTmux)(
     await screen.shows(({ text }) => /^begun$/m.test(text), "it runs");
     expect(screen.text).not.toContain("waits for");
   },
-  30_000,
 );
