@@ -79,6 +79,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
     await node.cli("FLUSHALL");
     expect(await theirs.using("k", ({ fence }) => fence)).toBeGreaterThan(lease.fence);
     await failure(lease.extend());
+    await lease.release(); // Otherwise the next call of its locker would wait for its TTL.
     const before = await theirs.using("k", ({ fence }) => fence);
     await node.kill();
     await node.restart();

@@ -358,7 +358,8 @@ describe("cases that redlock gets wrong", () => {
   test("holdfast/redlock allows no second holder when a majority restarts empty", async () => {
     const cluster = await servers(3);
     const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3 })];
-    const lock = await mine.acquire(["a"], LONG_MS);
+    // A live holder would put the lock back, and the servers would refuse for that reason.
+    await (await mine.acquire(["a"], LONG_MS)).lease.detach();
     await cluster.nodes[0]?.kill();
     await cluster.nodes[0]?.restartEmpty();
     await cluster.nodes[1]?.kill();
@@ -367,10 +368,9 @@ describe("cases that redlock gets wrong", () => {
     const isRefusedByQuarantine = async (): Promise<boolean> => {
       const error = await failure(other.acquire(["a"], LONG_MS));
       expect(error).toBeInstanceOf(ExecutionError);
-      return String(error.cause).match(/in quarantine: may vote/g)?.length === 2;
+      return String(error.cause).match(/in quarantine for/g)?.length === 2;
     };
     await waitFor(isRefusedByQuarantine, { what: "both servers are in quarantine" });
-    await lock.release().catch(() => {});
   });
 
   test("Redlock.using() aborts the signal before the lock expires if the quorum is lost", async () => {
@@ -396,7 +396,7 @@ describe("cases that redlock gets wrong", () => {
       import Redlock from "holdfast/redlock";
       const clients = ${JSON.stringify(cluster.urls)}.map((url) => new Redis(url));
       const redlock = new Redlock(clients);
-      const lock = await redlock.acquire(["exit"], LONG_MS);
+      const lock = await redlock.acquire(["exit"], ${LONG_MS});
       await lock.release();
       for (const client of clients) await client.quit();
       console.log("at the end");
