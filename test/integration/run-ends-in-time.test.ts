@@ -18,6 +18,7 @@ import { startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 import { PATIENT_ENV } from "../harness/patient.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
+import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
 
 const cleanUp = afterAllTests();
 const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];
@@ -199,15 +200,20 @@ test.concurrent.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
   },
 );
 
-/** A preload for holdfast: its wall clock jumps while its watchdog starts, as after a suspend. It also reports SIGTERM. */
+/** A preload for holdfast: before its watchdog starts, it stands still until the file $GO exists, and its wall clock then jumps. */
 const SUSPENDED_AT_START = `
   import childProcess from "node:child_process";
+  import { existsSync, writeSync } from "node:fs";
   import { syncBuiltinESMExports } from "node:module";
   const [{ spawn }, { now }] = [childProcess, Date];
   let jumpMs = 0;
   Date.now = () => now() + jumpMs;
   childProcess.spawn = (...terms) => {
-    if (String(terms[1]).includes("watchdog")) jumpMs = 400_000;
+    if (String(terms[1]).includes("watchdog")) {
+      writeSync(2, "is suspended");
+      while (!existsSync(process.env.GO)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+      jumpMs = 400_000;
+    }
     return spawn(...terms);
   };
   syncBuiltinESMExports();
@@ -218,18 +224,20 @@ test.concurrent(
   async () => {
     await using cluster = await startFleet(1);
     await using proxy = await startProxy(cluster.nodes[0]?.port ?? 0);
-    const request = { from: "client", mark: /\blate\b/, keeps: "down" } as const;
-    let isExtending = false;
-    proxy.catchNext(request, () => {
-      proxy.flush();
-      proxy.catchNext(request, () => (isExtending = true));
-    });
+    const { folder, remove } = makeScratch("run");
+    cleanUp(remove);
+    const go = join(folder, "go");
     // After the jump, less than the grace is left of the lease.
     const flags = ["--key", "late", "--grace", "200s", "--nodes", proxy.url];
     const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 4"], {
       ...PATIENT_ENV,
+      GO: go,
       NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(SUSPENDED_AT_START)}`,
     });
+    await waitFor(() => cli.err.includes("is suspended"), { what: "it has the lock" });
+    let isExtending = false;
+    proxy.catchNext({ from: "client", mark: /\blate\b/, keeps: "down" }, () => (isExtending = true));
+    writeFileSync(go, "");
     await waitFor(() => isExtending, { what: "it extends the lock" });
     cli.child.kill("SIGTERM");
     await waitFor(() => cli.err.includes("has SIGTERM"), { what: "it has the signal" });
