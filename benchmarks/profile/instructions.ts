@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 
+import { findRedisServer } from "../../src/lab/chaos/servers/redis-binary.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { holderOf } from "../../src/node/holder.ts";
 import { MARKER_KEY, WAITING_KEY } from "../../src/node/key-names.ts";
@@ -46,8 +47,14 @@ const LOCKS = 320;
 async function startCounted() {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-instructions-"));
   const socket = join(folder, "socket");
-  const tool = ["--tool=callgrind", "--dump-before=echoCommand", "--callgrind-out-file=count"];
-  const binary = process.env["HOLDFAST_REDIS_SERVER"] ?? "redis-server";
+  // The server that setup fetches is started by a shell script.
+  const tool = [
+    "--tool=callgrind",
+    "--trace-children=yes",
+    "--dump-before=echoCommand",
+    "--callgrind-out-file=count",
+  ];
+  const binary = findRedisServer();
   const options = ["--port", "0", "--unixsocket", socket, "--save", "", "--hz", "1"];
   const server = spawn("valgrind", [...tool, binary, ...options], { cwd: folder, stdio: "ignore" });
   await once(server, "spawn");
