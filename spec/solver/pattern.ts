@@ -15,11 +15,13 @@ export interface Context {
 /** What `it` and the wildcards have matched. */
 export type Match = ReadonlyMap<string, Expression>;
 
-const parsed = new Map<string, Expression>();
+const [luaShapes, typeScriptShapes] = [new Map<string, Expression>(), new Map<string, Expression>()];
 
 export function match(pattern: string, expression: Expression, context: Context): Match | undefined {
-  const read = isLua(context.file) ? readLuaPattern : readExpression;
-  const shape = remembered(parsed, `${read.name} ${pattern}`, () => read(pattern));
+  const shape = isLua(context.file)
+    ? remembered(luaShapes, pattern, readLuaPattern)
+    : remembered(typeScriptShapes, pattern, readExpression);
+  if (shape.kind !== "name" && shape.kind !== expression.kind) return undefined;
   const found = new Map<string, Expression>();
   return fits(shape, expression, context, found) ? found : undefined;
 }

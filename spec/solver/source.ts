@@ -30,6 +30,13 @@ export interface ChangedFile {
 export interface Site extends Context {
   readonly name: string;
   readonly declaration: Expression;
+  /** By pattern: those that were found so far. */
+  readonly places: Map<string, Place>;
+}
+
+interface Place {
+  readonly expression: Expression;
+  readonly found: Match;
 }
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -37,6 +44,7 @@ const PATHS = [...kernelFiles(ROOT), ...trustedFiles(ROOT)];
 const texts = new Map<string, string>();
 const files = new Map<string, SourceFile>();
 const declarations = new Map<SourceFile, ReadonlyMap<string, Expression>>();
+const sites = new Map<SourceFile, Map<string, Site>>();
 const homes = new Map<string, string>();
 
 function textOf(path: string): string {
@@ -71,7 +79,8 @@ function pathOf(name: string): string {
   return remembered(homes, name, () => {
     const isInLua = name.startsWith("lua:");
     const [owner = ""] = name.split(".");
-    const mayHave = (path: string) => (isInLua ? path.endsWith(".lua") : textOf(path).includes(owner));
+    const declaration = new RegExp(`\\b(?:function|class|const) ${owner}\\b`);
+    const mayHave = (path: string) => (isInLua ? path.endsWith(".lua") : declaration.test(textOf(path)));
     const paths = PATHS.filter((path) => mayHave(path) && declarationsIn(sourceFile(path)).has(name));
     if (paths[0] === undefined || paths.length > 1)
       throw new Untranslatable(`the kernel has ${paths.length} files, not one, that declare ${name}`);
@@ -83,23 +92,31 @@ function pathOf(name: string): string {
 export function siteOf(signature: string, helpers: readonly string[] = [], changed?: ChangedFile): Site {
   const [name = ""] = signature.split("(");
   const file = sourceFile(pathOf(name), changed);
+  const ofFile = remembered(sites, file, () => new Map<string, Site>());
+  return remembered(ofFile, [signature, ...helpers].join(), () =>
+    siteIn(file, name, [signature, ...helpers]),
+  );
+}
+
+function siteIn(file: SourceFile, name: string, signatures: readonly string[]): Site {
   const declarationOf = (each: string) => {
     const declaration = declarationsIn(file).get(each);
     if (declaration === undefined) throw new Untranslatable(`src/${file.path} has no function ${each}`);
     return declaration;
   };
-  const parameters = [signature, ...helpers].map((each) => {
+  const parameters = signatures.map((each) => {
     const [own = "", list = ""] = each.split("(");
     return [declarationOf(own), list.match(/\w+/g) ?? []] as const;
   });
-  return { name, file, declaration: declarationOf(name), parameters: new Map(parameters) };
+  return { name, file, declaration: declarationOf(name), parameters: new Map(parameters), places: new Map() };
 }
 
 /** Throws unless the function has exactly one such place, so a model can't outlive the code that it's about. */
-export function placeOf(
-  pattern: string,
-  site: Site,
-): { readonly expression: Expression; readonly found: Match } {
+export function placeOf(pattern: string, site: Site): Place {
+  return remembered(site.places, pattern, () => onlyPlace(pattern, site));
+}
+
+function onlyPlace(pattern: string, site: Site): Place {
   const matches = expressionsOf(site.declaration.body ?? []).flatMap((expression) => {
     const found = match(pattern, expression, site);
     return found === undefined ? [] : [{ expression, found }];

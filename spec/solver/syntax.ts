@@ -122,8 +122,10 @@ function blocksOf(statement: Statement): (readonly Statement[])[] {
       : [];
 }
 
-export function remembered<Key, T>(known: Map<Key, T>, key: Key, make: () => T): T {
-  const value = known.get(key) ?? make();
+export function remembered<Key, T>(known: Map<Key, T>, key: Key, make: (key: Key) => T): T {
+  const before = known.get(key);
+  if (before !== undefined) return before;
+  const value = make(key);
   known.set(key, value);
   return value;
 }

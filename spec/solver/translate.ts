@@ -123,9 +123,9 @@ function meaningsIn(
   site: Site,
   where: NonNullable<Excerpt["where"]>,
 ): (expression: Expression) => readonly string[] {
-  const texts = new Map<string, string>();
+  const [patterns, texts] = [Object.keys(where), new Map<string, string>()];
   return (expression) => {
-    const pattern = Object.keys(where).find((each) => match(each, expression, site) !== undefined);
+    const pattern = patterns.find((each) => match(each, expression, site) !== undefined);
     if (pattern === undefined) return [];
     const first = remembered(texts, pattern, () => expression.text);
     if (first !== expression.text)
