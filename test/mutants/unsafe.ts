@@ -156,10 +156,6 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "an extension counts while the old primary has a mandate",
     "while a rival still has a mandate",
   ],
-  "NodeGuard.extendInQuarantine": [
-    "a node in quarantine grants a lock that it lacks",
-    "it extends no lease whose lock it lacks",
-  ],
   "Mandate.covers": ["a mandate never ends", "a holder cut off from news of the failover"],
   "Mandate.isNeeded": [
     "a replaceable primary needs no mandate",
@@ -190,9 +186,9 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "one replica vouches for another that left",
     "a move to the one that left",
   ],
-  sampleIn: ["another program's failed login passes for a probe", "a monitor's failed logins"],
-  "ClusterMandate.#primariesKnownTo": [
-    "the winner of an election vouches for itself",
+  "RefusedProbes.confirm": ["another program's failed login passes for a probe", "a monitor's failed logins"],
+  "ClusterMandate.#datesOfWitnesses": [
+    "a primary has a mandate although the others name its predecessor",
     "the winner of an election grants no lock",
   ],
 };
