@@ -121,7 +121,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "an old reading confirms a wrong clock",
     "a node restarts with a clock that is behind, as another was before",
   ],
-  confirms: ["a late reply confirms a wrong clock", "a paused client has only just taken the reply"],
+  confirmsTau: ["a late reply confirms a wrong clock", "a paused client has only just taken the reply"],
 
   // Votes
   quorumOf: ["a minority is a quorum", "only a minority of Sentinels names the primary"],
@@ -187,8 +187,4 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "a move to the one that left",
   ],
   "RefusedProbes.confirm": ["another program's failed login passes for a probe", "a monitor's failed logins"],
-  "ClusterMandate.#datesOfWitnesses": [
-    "a primary has a mandate although the others name its predecessor",
-    "the winner of an election grants no lock",
-  ],
 };
