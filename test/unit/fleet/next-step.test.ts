@@ -7,6 +7,7 @@ import {
   type StepFacts,
   type Steps,
 } from "../../../src/fleet/schedule/next-step.ts";
+import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import { Schedule } from "../../../src/fleet/schedule/schedule.ts";
 import { Simulation } from "../../../src/lab/sim/index.ts";
 import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
