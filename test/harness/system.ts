@@ -1,7 +1,4 @@
 /** What a test may need from the operating system. Each constant says why the test cannot run here, or is undefined if it can. */
-import { once } from "node:events";
-import { createServer } from "node:net";
-
 import { TestRunner } from "vitest";
 
 export const withoutLinux: string | undefined = process.platform === "linux" ? undefined : "it needs Linux";
@@ -9,10 +6,9 @@ export const withoutLinux: string | undefined = process.platform === "linux" ? u
 export const onWindows: string | undefined =
   process.platform === "win32" ? "it cannot work on Windows" : undefined;
 
-/** macOS has only 127.0.0.1, unless an administrator adds aliases. */
-export const withoutLoopbackRange: string | undefined = (await canListenOn("127.0.0.2"))
-  ? undefined
-  : "it needs 127.0.0.2 and the addresses above it";
+/** macOS has only 127.0.0.1. */
+export const withoutLoopbackRange: string | undefined =
+  process.platform === "darwin" ? "it needs 127.0.0.2 and the addresses above it" : undefined;
 
 /** Skips the running test if there is a reason. */
 export function skipFor(reason: string | undefined): void {
@@ -26,16 +22,4 @@ export function skipFor(reason: string | undefined): void {
 /** For a suite: the end of its title, which the summary of a run repeats for skipped tests. */
 export function notRun(reason: string | undefined): string {
   return reason === undefined ? "" : ` (not run: ${reason})`;
-}
-
-async function canListenOn(host: string): Promise<boolean> {
-  const server = createServer().listen(0, host);
-  try {
-    await once(server, "listening");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EADDRNOTAVAIL") return false;
-    throw error;
-  }
-  await once(server.close(), "close");
-  return true;
 }
