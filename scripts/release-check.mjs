@@ -19,7 +19,7 @@ const CHECKS = checksWith(SEED);
 const USAGE = `usage: npm run release:check -- [--status | --list] [--again] [CHECK...]
 checks: ${Object.keys(CHECKS).join(", ")}`;
 const EXIT = { passed: 0, failed: 1, usage: 2, unfinished: 3 };
-/** A check succeeds without a tool that it needs, such as Spin or Docker, but then prints this. */
+/** A check prints this if it lacks a tool, such as Spin or Docker. It then exits with 2, or with 0 if the rest has passed. */
 const NOT_RUN = /\bnot run[:,]/;
 
 /** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number }} Result */
@@ -118,8 +118,9 @@ async function run(name, { run: [script = name, ...args], isSeeded }, stop) {
   stop.removeEventListener("abort", interrupt);
   await once(log.end(), "close");
   const minutes = (Date.now() - began) / 60_000;
-  if (status !== 0) return { verdict: "FAILED", minutes };
-  return { verdict: NOT_RUN.test(readFileSync(file, "utf8")) ? "incomplete" : "passed", minutes };
+  if (NOT_RUN.test(readFileSync(file, "utf8")) && (status === 0 || status === EXIT.usage))
+    return { verdict: "incomplete", minutes };
+  return { verdict: status === 0 ? "passed" : "FAILED", minutes };
 }
 
 /** @param {Record<string, Result | undefined>} results */

@@ -65,13 +65,13 @@ test("after Ctrl-C, it says what is left, and continues there", async () => {
 
 test("neither a failed nor an incomplete check has passed", async () => {
   const { check, write } = repository({
-    spec: "echo not run: no Spin",
-    proofs: "true",
+    spec: "echo not run: no Spin; exit 2",
+    proofs: "echo not run: no browser",
     model: "test -e mended",
   });
   expect(await check()).toMatchObject({ status: 1 });
   write("mended");
-  expect(await check()).toMatchObject({ status: 3, ran: ["spec", "model"] });
+  expect(await check()).toMatchObject({ status: 3, ran: ["spec", "proofs", "model"] });
 });
 
 test("a result stands until a file that the check depends on changes, committed or not", async () => {
