@@ -32,13 +32,14 @@ import { waiterChannels } from "../harness/waiters.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake, untilRefusedToSubscribe } from "../harness/notices.ts";
+import { untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 function locker(node: NodeInput, more: Partial<SingleOptions> = {}): Locker {
   const made = createLocker({ mode: "single", nodes: [node], ...PATIENT, ...more });
-  cleanUp(() => made.close());
+  cleanUp(() => made.close({ withinMs: 0 }));
   return made;
 }
 
@@ -140,6 +141,8 @@ describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_
     const lease = await mine.acquire("k", { autoExtend: true });
     const waiting = theirs.acquire("k", { waitMs: 120_000 }).catch(() => undefined);
     await waitFor(async () => (await waiterChannels(before)).length > 0, { what: "a client waits" });
+    // Otherwise the new primary would grant the key without any release.
+    await untilOnAllNodes({ nodes: [after] }, "k");
     await demote();
     moveName();
     await waitFor(async () => (await waiterChannels(after)).length > 0, { what: "a client waits there" });
