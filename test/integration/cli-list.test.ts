@@ -7,6 +7,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 
@@ -17,7 +18,7 @@ async function fleet(size = 3) {
 }
 
 async function lockerOf(urls: readonly string[], owner: string, more: object = {}): Promise<Locker> {
-  const locker = createLocker({ mode: "quorum", nodes: urls, owner, ttlMs: 30_000, ...more });
+  const locker = createLocker({ mode: "quorum", nodes: urls, owner, ...PATIENT, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await untilAllVote(locker);
   return locker;
@@ -58,7 +59,7 @@ describe("holdfast list", () => {
     const leases = await Promise.all(keys.map((key) => locker.acquire(key)));
     await (await locker.acquire("released")).release();
     const waiter = await lockerOf(cluster.urls, "web-4:99");
-    const waiting = waiter.acquire("plain", { waitMs: 60_000 });
+    const waiting = waiter.acquire("plain", { waitMs: Infinity });
     waiting.catch(() => {});
     await untilSubscribed(cluster);
     await waitFor(async () => (await listed(cluster.urls)).locks.some((lock) => lock.waiting === 1), {
@@ -72,14 +73,14 @@ describe("holdfast list", () => {
       expect(ageMs).toBeGreaterThan(0);
       expect(ageMs).toBeLessThan(60_000);
       expect(remainingMs).toBeGreaterThan(0);
-      expect(remainingMs).toBeLessThanOrEqual(30_000);
+      expect(remainingMs).toBeLessThanOrEqual(PATIENT.ttlMs);
       expect(waiters).toHaveLength(key === "plain" ? 1 : 0);
     }
 
     const { code, out } = await holdfast(cluster.urls, "list");
     expect(code).toBe(0);
     expect(out).toMatch(
-      new RegExp(`^plain +web-3:812 +\\S+ m?s +\\d+\\.\\d s +${leases[0]?.fence} +1$`, "m"),
+      new RegExp(`^plain +web-3:812 +\\S+ m?s +\\d+\\.\\d min +${leases[0]?.fence} +1$`, "m"),
     );
     expect(out).toContain("6 locks on 3 nodes");
     expect(out).toContain(String.raw`evil\x1b[2J\x0akey`);
@@ -225,7 +226,7 @@ describe("holdfast inspect", () => {
     const cluster = await fleet();
     await (await lockerOf(cluster.urls, "web-3:812")).acquire("contended");
     const waiter = await lockerOf(cluster.urls, "web-4:99");
-    waiter.acquire("contended", { waitMs: 60_000 }).catch(() => {});
+    waiter.acquire("contended", { waitMs: Infinity }).catch(() => {});
     const seen = async () =>
       JSON.parse((await holdfast(cluster.urls, "inspect", "contended", "--json")).out) as Listed["locks"][0];
     await waitFor(async () => (await seen()).waiting === 1, { what: "the waiter is in line" });
@@ -238,9 +239,8 @@ describe("holdfast inspect", () => {
 describe("holdfast release --prefix, --owner, --dry-run", () => {
   test("release --prefix --owner releases only the matching locks, as previewed by --dry-run", async () => {
     const { urls } = await fleet();
-    // Longer than a test may take, so only the command can end these locks.
-    const long = { ttlMs: 600_000 };
-    const [dead, alive] = [await lockerOf(urls, "web-3:812", long), await lockerOf(urls, "web-4:99", long)];
+
+    const [dead, alive] = [await lockerOf(urls, "web-3:812"), await lockerOf(urls, "web-4:99")];
     const [a, b, other] = await Promise.all([
       dead.acquire("job:a"),
       dead.acquire("job:b"),

@@ -25,6 +25,8 @@ import { untilOnlyNoticesWake } from "../harness/notices.ts";
 
 /** For contests, which wait out expiries and quarantines. A stall only costs them a turn. */
 const CONTENDER = { restartGuard: "strict", ttlMs: 1_500, nodeTimeoutMs: 300 } as const;
+/** For calls that fail only after a timeout, since their slot is never admitted. */
+const HASTY = { nodeTimeoutMs: 2_000, connectTimeoutMs: 2_000 };
 /** One on each master of a new cluster. */
 const KEYS = ["b", "c", "a"];
 
@@ -212,7 +214,7 @@ describe("cluster with restartGuard trust (the default)", () => {
   });
 
   test("grants no lock while its slot is migrating, and grants it once the migration ends", async () => {
-    const locker = await client();
+    const locker = await client(HASTY);
     const before = await locker.using("a", ({ fence }) => fence);
     const [from, to] = [await ownerOf("a"), await ownerOf("b")];
     let waiting: Promise<number> | undefined;
@@ -364,7 +366,10 @@ describe("cluster with restartGuard trust (the default)", () => {
     const onAll = (...command: [string, ...string[]]) =>
       Promise.all(cluster.nodes.map((node) => node.cli(...command)));
     await onAll("ACL", "SETUSER", "rotating", "on", ">old", "~*", "&*", "+@all");
-    const locker = await client({ nodes: cluster.urls.map((url) => url.replace("//", "//rotating:old@")) });
+    const locker = await client({
+      ...HASTY,
+      nodes: cluster.urls.map((url) => url.replace("//", "//rotating:old@")),
+    });
     await onAll("ACL", "SETUSER", "rotating", "<old", ">new");
     await onAll("CLIENT", "KILL", "USER", "rotating");
     const isRefused = ({ detail }: { detail: string }) => detail.includes("WRONGPASS");
@@ -380,7 +385,13 @@ describe("cluster with restartGuard trust (the default)", () => {
       await node.cli("ACL", "SETUSER", "partial", "on", ">secret", "~*", "&*", "+@all");
     await untilAllReplicasAreListed();
     const nodes = cluster.urls.map((url) => url.replace("//", "//partial:secret@"));
-    await using locker = createLocker({ mode: "cluster", nodes, ...PATIENT, restartGuard: "trust" });
+    await using locker = createLocker({
+      mode: "cluster",
+      nodes,
+      ...PATIENT,
+      ...HASTY,
+      restartGuard: "trust",
+    });
     const { message } = await failure(locker.acquire("a", { waitMs: 2_500 }));
     expect(message).toMatch(/WRONGPASS.*check the username and the password/);
     expect(message).not.toContain("waiting will not help");

@@ -11,6 +11,7 @@ import type { Cluster } from "../harness/index.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 import { markerOf } from "../harness/marker.ts";
 import { runCli } from "../harness/cli.ts";
+import { initialize } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -50,14 +51,17 @@ function found(report: Report, check: string, verdict: string): readonly Finding
 async function fleet(size: number): Promise<Cluster> {
   const cluster = await startServers(size);
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
-  await operator.init();
+  await initialize(operator);
   return cluster;
 }
 
 /** Whether a client with the same options gets a lock on its first attempt. */
 async function clientHasLock(urls: readonly string[]): Promise<boolean> {
   await using locker = createLocker({ mode: "quorum", nodes: urls });
-  return (await locker.attempt("proof")).outcome === "acquired";
+  const attempt = await locker.attempt("proof");
+  // Otherwise the locker would close only after the TTL.
+  if (attempt.outcome === "acquired") await attempt.lease.release();
+  return attempt.outcome === "acquired";
 }
 
 async function contents(cluster: Cluster): Promise<unknown[]> {

@@ -11,7 +11,8 @@ import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { createLocker, type Inspection, type LockerOptions, type Locker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { RunningCli, runCli } from "../harness/cli.ts";
-import { untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
+import { initialize, untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
+import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -25,17 +26,17 @@ function locker(options: LockerOptions): Locker {
 
 async function fleet(size = 3): Promise<{ readonly cluster: Cluster; readonly holder: Locker }> {
   const cluster = await servers(size);
-  const holder = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
-  await holder.init();
+  const holder = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
+  await initialize(holder);
   return { cluster, holder };
 }
 
 /** Another client's view, through the API and through --json. */
 async function seen(urls: readonly string[]): Promise<Inspection & { readonly code: number | null }> {
-  await using watcher = createLocker({ mode: "quorum", nodes: urls, readOnly: true });
+  await using watcher = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, readOnly: true });
   await untilAllContacted(watcher);
   const { nodes, remainingMs, ...inspection } = await watcher.inspect(KEY);
-  const { code, out } = await runCli(["inspect", KEY, "--json", "--nodes", urls.join(",")]);
+  const { code, out } = await runCli(["inspect", KEY, "--json", "--nodes", urls.join(",")], PATIENT_ENV);
   const told = JSON.parse(out) as Inspection;
   const { holder = null, fence = null } = inspection;
   expect(told).toMatchObject({ ...inspection, holder, fence });
@@ -77,6 +78,7 @@ describe("the holder's fence", () => {
     const { cluster, holder } = await fleet();
     const [, , third] = cluster.nodes;
     const lease = await holder.acquire(KEY);
+    await untilOnAllNodes(cluster, KEY);
     await third?.cli("DEL", KEY);
     const isWhole = async (): Promise<boolean> => {
       // An extension may time out on a busy machine.
@@ -86,7 +88,7 @@ describe("the holder's fence", () => {
     await waitFor(isWhole, { what: "it was given the lock again" });
     expect(await seen(cluster.urls)).toMatchObject({ fence: lease.fence });
     const token = await lease.detach();
-    const other = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
+    const other = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
     const adopted = await other.adopt(token);
     expect(await seen(cluster.urls)).toMatchObject({ fence: adopted.fence, holder: adopted.holder });
     // A hand-over inside of a process is a new lease.
@@ -122,7 +124,8 @@ describe("the holder's fence", () => {
 
 test("inspect lists each reader with its remaining time", async () => {
   const { cluster, holder } = await fleet();
-  const other = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 20_000 });
+  // Readers are listed by their remaining time, the longest first.
+  const other = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, ttlMs: PATIENT.ttlMs / 2 });
   const readers = [await holder.acquire(KEY, { shared: true }), await other.acquire(KEY, { shared: true })];
   const isKnown = async () => (await holder.inspect(KEY)).readers.length === 2;
   await waitFor(isKnown, { what: "a quorum has both readers" });
@@ -197,6 +200,7 @@ describe("lock states", () => {
     const { cluster, holder } = await fleet();
     // A live holder would put the lock back.
     await (await holder.acquire(KEY)).detach();
+    await untilOnAllNodes(cluster, KEY);
     const [first, second] = cluster.nodes;
     await first?.cli("FLUSHALL");
     await second?.cli("DEL", KEY);
@@ -206,6 +210,7 @@ describe("lock states", () => {
   test("inspect reports 'unknown' if one node lost its data and another is down", async () => {
     const { cluster, holder } = await fleet();
     await (await holder.acquire(KEY)).detach();
+    await untilOnAllNodes(cluster, KEY);
     const [first, second, third] = cluster.nodes;
     await first?.cli("FLUSHALL");
     await second?.cli("DEL", KEY);

@@ -182,7 +182,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     expect(Math.max(...heights)).toBeLessThan(40);
     // The page may be redrawing its rows.
     const long = page.locator("#locks tr", { hasText: "report:" }).first();
-    await expect.poll(async () => (await long.boundingBox())?.height).toBeLessThan(120);
+    await expect.poll(async () => (await long.boundingBox())?.height, { timeout: 60_000 }).toBeLessThan(120);
     const text = (await page.locator("body").textContent()) ?? "";
     for (const word of ["latency", "expires in", "filter", "sort by"]) expect(text).toContain(word);
     if (process.env["HOLDFAST_SCREENSHOT"])

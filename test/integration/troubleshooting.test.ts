@@ -8,7 +8,7 @@ import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { createLocker, type HoldfastErrorCode } from "../../src/index.ts";
 import Redlock, { type ExecutionError } from "../../src/redlock/index.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { failure } from "../harness/failure.ts";
+import { aborted, failure } from "../harness/failure.ts";
 
 const page = readFileSync(new URL("../../docs/troubleshooting.md", import.meta.url), "utf8");
 
@@ -36,7 +36,7 @@ const CASES: Readonly<Record<HoldfastErrorCode, (url: string) => Promise<Error>>
   LEASE_LOST: async () => {
     await using locker = memory();
     const { signal } = await locker.acquire("invoice:42", { maxHoldMs: 100 });
-    await expect.poll(() => signal.aborted).toBe(true);
+    await aborted(signal);
     return signal.reason as Error;
   },
   DEADLOCK: async () => {

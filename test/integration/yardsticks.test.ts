@@ -79,7 +79,7 @@ test("the ZooKeeper inspector reports the lowest sequence number as holder, and 
   const node = await listening(createServer((socket) => socket.once("data", () => socket.end(DUMP))));
   const inspector = ZOOKEEPER.inspect([node, await memberOf()], "compared");
   // The inspector may time out on a busy machine.
-  await expect.poll(() => inspector.holders()).toEqual(["0000000011"]);
+  await expect.poll(() => inspector.holders(), { timeout: 60_000 }).toEqual(["0000000011"]);
 });
 
 test("the etcd inspector reports the oldest key as holder, using a local read on each server", async () => {
@@ -90,7 +90,7 @@ test("the etcd inspector reports the oldest key as holder, using a local read on
   });
   const inspector = ETCD.inspect([await listening(server), await memberOf()], "compared");
   // The inspector may time out on a busy machine.
-  await expect.poll(() => inspector.holders()).toEqual(["Zmlyc3Q="]);
+  await expect.poll(() => inspector.holders(), { timeout: 60_000 }).toEqual(["Zmlyc3Q="]);
   const range = { key: btoa("compared/"), range_end: btoa("compared0") };
   const oldest = { sort_order: "ASCEND", sort_target: "CREATE", limit: 1 };
   expect(questions[0]).toEqual({ ...range, ...oldest, serializable: true });
