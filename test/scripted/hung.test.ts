@@ -175,7 +175,7 @@ describe("a consistently slow node", () => {
     }
   });
 
-  test("a consistently slow node doesn't hold up contenders", async () => {
+  test("a consistently slow node doesn't hold up contenders", { tags: "slow" }, async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(6, 3, seed);
       const { network, servers } = here.simulation;

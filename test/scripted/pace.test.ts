@@ -99,7 +99,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
       expect((error as { attempts?: number }).attempts ?? 0).toBeLessThan((WAIT_MS / 1_000) * 60 + 16);
     });
 
-    test("many short-lived calls for one key share its attempt rate limit", async () => {
+    test("many short-lived calls for one key share its attempt rate limit", { tags: "slow" }, async () => {
       const here = await ready();
       const { locker, process } = client(here, 1);
       const calls: Promise<unknown>[] = [];

@@ -74,20 +74,24 @@ describe.each([3, 5])("on %i servers, every kind of lease outlives", (nodes) => 
 });
 
 // With an even list, no node is asked in its quarantine, so the restarted one has no lock when it votes again.
-test.each([3, 4, 5])("no call of extend() fails in a paced restart of %i servers", async (nodes) => {
-  const quorum = await quorumOf(nodes);
-  const { simulation, holder } = quorum;
-  const { leases, failures, extend } = await leasesOf(quorum);
-  for (const [index, server] of quorum.servers.entries()) {
-    server.kill();
-    await extend();
-    server.start("nothing");
-    await simulation.pass(RETURN_MS);
-    for (let step = 0; holder.nodes()[index]?.state !== "admitted"; step++)
-      await (step % 300 === 0 ? extend() : simulation.pass(10));
-  }
-  expect([lostOf(leases), failures]).toEqual([[], []]);
-});
+test.each([3, 4, 5])(
+  "no call of extend() fails in a paced restart of %i servers",
+  { tags: "slow" },
+  async (nodes) => {
+    const quorum = await quorumOf(nodes);
+    const { simulation, holder } = quorum;
+    const { leases, failures, extend } = await leasesOf(quorum);
+    for (const [index, server] of quorum.servers.entries()) {
+      server.kill();
+      await extend();
+      server.start("nothing");
+      await simulation.pass(RETURN_MS);
+      for (let step = 0; holder.nodes()[index]?.state !== "admitted"; step++)
+        await (step % 300 === 0 ? extend() : simulation.pass(10));
+    }
+    expect([lostOf(leases), failures]).toEqual([[], []]);
+  },
+);
 
 test("one call of extend() puts the lock on a server that missed the acquire, and counts it", async () => {
   const { simulation, servers, holder } = await quorumOf(3);

@@ -173,14 +173,18 @@ test("a locker whose keyPrefix the ACL forbids fails without affecting other loc
   expect(String(await simulation.run(failure))).toContain("NOPERM");
 });
 
-test("a quorum locker with slow nodes doesn't delay another locker on the server they share", async () => {
-  const { here, simulation, first, add } = await twoLockers();
-  const single = add({ mode: "single", knows: ["n1"] });
-  await simulation.run(single.ready());
-  for (const name of ["n2", "n3"]) simulation.network.distanceMs.set(name, 150);
-  for (let index = 0; index < 100; index++) void reasonOf(lockOnce(first, `k${index}`));
-  for (let turn = 0; turn < 30; turn++) {
-    await simulation.pass(100);
-    expect((await timed(here, lockOnce(single, "own"))).tookMs).toBeCloseTo(2 * ROUND_TRIP_MS);
-  }
-});
+test(
+  "a quorum locker with slow nodes doesn't delay another locker on the server they share",
+  { tags: "slow" },
+  async () => {
+    const { here, simulation, first, add } = await twoLockers();
+    const single = add({ mode: "single", knows: ["n1"] });
+    await simulation.run(single.ready());
+    for (const name of ["n2", "n3"]) simulation.network.distanceMs.set(name, 150);
+    for (let index = 0; index < 100; index++) void reasonOf(lockOnce(first, `k${index}`));
+    for (let turn = 0; turn < 30; turn++) {
+      await simulation.pass(100);
+      expect((await timed(here, lockOnce(single, "own"))).tookMs).toBeCloseTo(2 * ROUND_TRIP_MS);
+    }
+  },
+);

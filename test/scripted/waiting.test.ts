@@ -325,7 +325,7 @@ describe("between processes", () => {
     expect(next).toBeLessThan(2 * ROUND_TRIP_MS + 0.001);
   });
 
-  test("a process pause during an attempt doesn't lengthen the backoff", async () => {
+  test("a process pause during an attempt doesn't lengthen the backoff", { tags: "slow" }, async () => {
     for (let seed = 0; seed < 30; seed++) {
       const here = await world(`a${seed}`);
       const { locker, process } = client(here, 0);
@@ -392,24 +392,28 @@ describe("between processes", () => {
     await here.simulation.run(released);
   });
 
-  test("after a holder is killed, all 20 waiters get the lock soon after it expires", async () => {
-    const names = Array.from({ length: 20 }, (_, index) => `w${index}`);
-    const here = await world(["a", ...names].join(" "));
-    const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
-    const turns = here.clients.slice(1).map(async ({ locker }) => {
-      const mine = await locker.acquire("k", { waitMs: 5 * TTL_MS });
-      const at = here.now();
-      await mine.release();
-      return at;
-    });
-    await here.simulation.pass(100);
-    client(here, 0).crash();
-    const expiresAt = here.now() + lease.remainingMs();
-    const at = (await here.simulation.run(Promise.all(turns))).sort((a, b) => a - b);
-    // The ttl's safety margin, plus one poll.
-    expect((at[0] ?? 0) - expiresAt).toBeLessThan(600);
-    expect((at.at(-1) ?? 0) - (at[0] ?? 0)).toBeLessThan(20 * 10 * ROUND_TRIP_MS);
-  });
+  test(
+    "after a holder is killed, all 20 waiters get the lock soon after it expires",
+    { tags: "slow" },
+    async () => {
+      const names = Array.from({ length: 20 }, (_, index) => `w${index}`);
+      const here = await world(["a", ...names].join(" "));
+      const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
+      const turns = here.clients.slice(1).map(async ({ locker }) => {
+        const mine = await locker.acquire("k", { waitMs: 5 * TTL_MS });
+        const at = here.now();
+        await mine.release();
+        return at;
+      });
+      await here.simulation.pass(100);
+      client(here, 0).crash();
+      const expiresAt = here.now() + lease.remainingMs();
+      const at = (await here.simulation.run(Promise.all(turns))).sort((a, b) => a - b);
+      // The ttl's safety margin, plus one poll.
+      expect((at[0] ?? 0) - expiresAt).toBeLessThan(600);
+      expect((at.at(-1) ?? 0) - (at[0] ?? 0)).toBeLessThan(20 * 10 * ROUND_TRIP_MS);
+    },
+  );
 
   test(
     "a client that acquires and releases in a loop does not starve the others",
@@ -451,7 +455,7 @@ describe("between processes", () => {
     },
   );
 
-  test("all contenders get the lock after a partition heals", async () => {
+  test("all contenders get the lock after a partition heals", { tags: "slow" }, async () => {
     const names = Array.from({ length: 20 }, (_, index) => `p${index}`);
     const here = await world(names.join(" "));
     const { network, servers } = here.simulation;

@@ -74,16 +74,20 @@ test("a server that was flushed just before the call is declared", async () => {
   expect((await init()).states).toEqual(ALL);
 });
 
-test("a server is declared whenever its first replica attached before the call", async () => {
-  // The locker connects, reads the server and admits it within these milliseconds.
-  for (let attachedMs = 0; attachedMs <= 12; attachedMs += 0.5)
-    for (const laterMs of [0, 1, 2, 100]) {
-      const { simulation, init } = await newFleet(attachedMs);
-      simulation.server("n3").renewReplicationId();
-      await simulation.pass(laterMs);
-      expect((await init()).states, `attached at ${attachedMs} ms, init ${laterMs} ms later`).toEqual(ALL);
-    }
-});
+test(
+  "a server is declared whenever its first replica attached before the call",
+  { tags: "slow" },
+  async () => {
+    // The locker connects, reads the server and admits it within these milliseconds.
+    for (let attachedMs = 0; attachedMs <= 12; attachedMs += 0.5)
+      for (const laterMs of [0, 1, 2, 100]) {
+        const { simulation, init } = await newFleet(attachedMs);
+        simulation.server("n3").renewReplicationId();
+        await simulation.pass(laterMs);
+        expect((await init()).states, `attached at ${attachedMs} ms, init ${laterMs} ms later`).toEqual(ALL);
+      }
+  },
+);
 
 test("a hung server doesn't delay the first declarations while another is read again", async () => {
   const simulation = new Simulation({ seed: "init", nodes: 5 });

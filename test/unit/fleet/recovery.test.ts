@@ -98,19 +98,23 @@ describe.each([1, 3])("under trust, with %i servers", (nodes) => {
     ["a flush", (server) => server.flush()],
     ["a reset of all connections", (server) => server.resetConnections()],
     ["both", (server) => (server.flush(), server.resetConnections())],
-  ])("after %s, a single try gets its lock at whichever step of the recovery it begins", async (_, hit) => {
-    const here = await world("a", { restartGuard: "trust", nodeTimeoutMs: 200 }, nodes);
-    const [{ simulation }, { locker }] = [here, client(here, 0)];
-    const failedAfterMs: number[] = [];
-    for (let afterMs = 0; afterMs <= 5 * ROUND_TRIP_MS; afterMs += ROUND_TRIP_MS / 8) {
-      await simulation.pass(3_000);
-      await simulation.run(locker.using("k", () => {}));
-      for (const server of simulation.servers) hit(server);
-      const first = locker.attempt("first");
-      await simulation.pass(afterMs);
-      const tries = await simulation.run(Promise.all([first, locker.attempt("second")]));
-      if (tries.some(({ outcome }) => outcome !== "acquired")) failedAfterMs.push(afterMs);
-    }
-    expect(failedAfterMs).toEqual([]);
-  });
+  ])(
+    "after %s, a single try gets its lock at whichever step of the recovery it begins",
+    { tags: "slow" },
+    async (_, hit) => {
+      const here = await world("a", { restartGuard: "trust", nodeTimeoutMs: 200 }, nodes);
+      const [{ simulation }, { locker }] = [here, client(here, 0)];
+      const failedAfterMs: number[] = [];
+      for (let afterMs = 0; afterMs <= 5 * ROUND_TRIP_MS; afterMs += ROUND_TRIP_MS / 8) {
+        await simulation.pass(3_000);
+        await simulation.run(locker.using("k", () => {}));
+        for (const server of simulation.servers) hit(server);
+        const first = locker.attempt("first");
+        await simulation.pass(afterMs);
+        const tries = await simulation.run(Promise.all([first, locker.attempt("second")]));
+        if (tries.some(({ outcome }) => outcome !== "acquired")) failedAfterMs.push(afterMs);
+      }
+      expect(failedAfterMs).toEqual([]);
+    },
+  );
 });

@@ -92,17 +92,22 @@ describe("a node that does not answer", () => {
   const echo = ({ requests, answer }: Call): void =>
     answer(requests.map(({ fields }) => ({ kind: "faulted", reason: "error", detail: fields, sent: true })));
 
-  test("bounds a silent node's in-flight and queued requests, and fails further requests immediately", async () => {
-    const { calls, votes, put } = flooded(WAITING_MAX);
-    await nextTurn();
-    expect(calls.flatMap(({ requests }) => requests)).toHaveLength(UNDER_WAY_MAX);
-    put(UNDER_WAY_MAX + 10);
-    await nextTurn();
-    expect(calls.flatMap(({ requests }) => requests)).toHaveLength(UNDER_WAY_MAX);
-    const told = votes.filter((vote) => vote !== undefined);
-    expect(told).toHaveLength(10);
-    for (const vote of told) expect(vote).toMatchObject({ kind: "faulted", reason: "backlog", sent: false });
-  });
+  test(
+    "bounds a silent node's in-flight and queued requests, and fails further requests immediately",
+    { tags: "slow" },
+    async () => {
+      const { calls, votes, put } = flooded(WAITING_MAX);
+      await nextTurn();
+      expect(calls.flatMap(({ requests }) => requests)).toHaveLength(UNDER_WAY_MAX);
+      put(UNDER_WAY_MAX + 10);
+      await nextTurn();
+      expect(calls.flatMap(({ requests }) => requests)).toHaveLength(UNDER_WAY_MAX);
+      const told = votes.filter((vote) => vote !== undefined);
+      expect(told).toHaveLength(10);
+      for (const vote of told)
+        expect(vote).toMatchObject({ kind: "faulted", reason: "backlog", sent: false });
+    },
+  );
 
   test("sends a backlog in order and exactly once, even if replies arrive out of order", async () => {
     const { calls, votes } = flooded(30_000);
