@@ -23,7 +23,7 @@ const HELP = `npm run mutants -- [OPTIONS]
   --tests TEXT  only test files whose path contains the text; may be repeated
   --outside N   the size of the sample, which HOLDFAST_SEED chooses; default 100
   --jobs N      processes that run tests; default 2
-  --verbose     print every mutant, and the tests that are left out`;
+  --verbose     print every function, and the tests that are left out`;
 
 const QUESTIONS = { kernel, unsafe, outside };
 const flags = flagsOf(HELP, {
@@ -64,21 +64,20 @@ async function kernel(): Promise<void> {
   const kernelSites = kernelSources.flatMap((file) => sitesIn(file, slips));
   const sites = kernelSites.filter(isChosen);
   const suite = new Suite(testFiles("test/unit", "test/scripted"), kernelSites, { stepsMax: QUICK_STEPS });
-  const survivors: Site[] = [];
-  await share(sites, runners, async (site, runner) => {
-    const { done, value } = await suite.failuresWith(site, runner).next();
-    if (done === true) survivors.push(site);
-    else note(`found ${site.name}: ${described(value)}`);
-  });
   const owners = [...sites.map(({ owner }) => owner), ...(isWholeRun ? Object.keys(EQUIVALENT) : [])];
-  for (const owner of new Set(owners)) {
-    const own = survivors.filter((site) => site.owner === owner);
+  let survived = 0;
+  await share([...new Set(owners)], runners, async (owner, runner) => {
+    const own = sites.filter((site) => site.owner === owner);
     const explained = (EQUIVALENT[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
-    if (own.length === explained) continue;
-    fail(`${owner}: ${own.length} survived, and test/mutants/equivalent.ts explains ${explained}`);
-    for (const { name, text } of own) console.log(`  ${name}: ${text.replaceAll(/\s+/g, " ").slice(0, 100)}`);
-  }
-  summarize(suite, sites, `kernel: tests find ${sites.length - survivors.length} of ${sites.length} mutants`);
+    const survivors = await suite.survivorsOf(own, explained, runner);
+    survived += survivors.length;
+    const verdict = `${owner}: ${survivors.length} survived of ${own.length}`;
+    if (survivors.length === explained) return note(verdict);
+    fail(`${verdict}, and test/mutants/equivalent.ts explains ${explained}`);
+    for (const { name, text } of survivors)
+      console.log(`  ${name}: ${text.replaceAll(/\s+/g, " ").slice(0, 100)}`);
+  });
+  summarize(suite, sites, `kernel: tests find ${sites.length - survived} of ${sites.length} mutants`);
 }
 
 async function unsafe(): Promise<void> {

@@ -31,8 +31,8 @@ export class Suite {
   #bundle: Promise<Bundle> | undefined;
   /** By test file, once a mutant has needed it: the tests that pass without a mutant. */
   readonly #usable = new Map<string, Promise<TestRun[]>>();
-  /** By source file: the tests that have found one of its mutants, the latest first. */
-  readonly #finders = new Map<string, TestRun[]>();
+  /** By source file: the test files that have found one of its mutants, the latest first. */
+  readonly #finders = new Map<string, string[]>();
   readonly #intact = new Set<string>();
 
   constructor(files: readonly string[], sites: readonly Site[], choice: Choice) {
@@ -43,41 +43,55 @@ export class Suite {
 
   /** Each test that fails with the mutant, the likeliest first. Tests run only while the caller asks for more. */
   async *failuresWith(site: Site, runner: TestProcess, title = ""): AsyncGenerator<Failure> {
-    const mutant = this.#sites.indexOf(site);
-    const tried = new Set<TestRun>();
-    for await (const group of this.#groupsFor(site, runner)) {
-      const untried = () => group.filter((test) => test.name.includes(title) && !tried.has(test));
-      for (let tests = untried(); tests.length > 0; tests = untried()) {
-        const last = await this.#lastRun(tests, runner, mutant);
-        // The index is -1 if the mutant fails while the file loads.
-        const ran = tests.filter(({ index }) => last.index < 0 || index <= last.index);
-        for (const test of ran) tried.add(test);
-        if (!hasFailed(last)) continue;
-        await this.#checkIntact(ran, runner);
-        const finders = [...ran.slice(-1), ...(this.#finders.get(site.file) ?? [])];
-        this.#finders.set(site.file, [...new Set(finders)]);
-        yield last;
-      }
+    for await (const group of this.#groupsFor(site.file, runner)) {
+      const titled = group.filter(({ name }) => name.includes(title));
+      yield* this.#failuresAmong(titled, site, runner);
     }
   }
 
+  /** The mutants of one source file that no test finds. The search ends once only `tolerated` are left. */
+  async survivorsOf(sites: readonly Site[], tolerated: number, runner: TestProcess): Promise<Site[]> {
+    const left = new Set(sites);
+    for await (const group of this.#groupsFor(sites[0]?.file ?? "", runner)) {
+      for (const site of left)
+        if ((await this.#failuresAmong(group, site, runner).next()).done !== true) left.delete(site);
+      if (left.size <= tolerated) break;
+    }
+    return [...left];
+  }
+
   async isReached(site: Site, runner: TestProcess): Promise<boolean> {
-    for await (const group of this.#groupsFor(site, runner)) if (group.length > 0) return true;
+    for await (const group of this.#groupsFor(site.file, runner))
+      if (this.#reaching(group, site).length > 0) return true;
     return false;
   }
 
-  /** The tests that reach the site, in groups of one file: the test that last found a neighbour, then file by file. */
-  async *#groupsFor(site: Site, runner: TestProcess): AsyncGenerator<TestRun[]> {
+  async *#failuresAmong(group: readonly TestRun[], site: Site, runner: TestProcess): AsyncGenerator<Failure> {
+    for (const tests = this.#reaching(group, site); tests.length > 0;) {
+      const last = await this.#lastRun(tests, runner, this.#sites.indexOf(site));
+      if (!hasFailed(last)) return;
+      // The index is -1 if the mutant fails while the file loads.
+      const ran = tests.splice(0, tests.findIndex(({ index }) => index === last.index) + 1 || tests.length);
+      await this.#checkIntact(ran, runner);
+      this.#finders.set(site.file, [...new Set([last.file, ...(this.#finders.get(site.file) ?? [])])]);
+      yield last;
+    }
+  }
+
+  /** Only these can find the mutant. */
+  #reaching(tests: readonly TestRun[], site: Site): TestRun[] {
     const mutant = this.#sites.indexOf(site);
-    const reaches = ({ reached }: TestRun) => reached[mutant] === 1;
-    const proven = (this.#finders.get(site.file) ?? []).filter(reaches);
-    yield proven.slice(0, 1);
-    const files = nearestFirst(this.#files, site.file, proven);
+    return tests.filter(({ reached }) => reached[mutant] === 1);
+  }
+
+  /** All usable tests, in groups of one test file, the likeliest to find a mutant of this source file first. */
+  async *#groupsFor(source: string, runner: TestProcess): AsyncGenerator<TestRun[]> {
+    const files = nearestFirst(this.#files, source, this.#finders.get(source) ?? []);
     for (const isLong of [false, true])
       for (const file of files) {
         const usable = this.#usable.get(file) ?? this.#usableTestsIn(file, runner);
         this.#usable.set(file, usable);
-        yield (await usable).filter((test) => reaches(test) && isLong === test.steps > SHORT_STEPS_MAX);
+        yield (await usable).filter(({ steps }) => isLong === steps > SHORT_STEPS_MAX);
       }
   }
 
@@ -131,11 +145,11 @@ function hasFailed(run: TestRun): run is Failure {
   return run.failure !== undefined;
 }
 
-/** The module's own tests, the files of `proven` tests, the tests of the module's top folder, and then the rest. */
-function nearestFirst(files: readonly string[], source: string, proven: readonly TestRun[]): string[] {
+/** The module's own tests, the `proven` ones, the tests of the module's top folder, and then the rest. */
+function nearestFirst(files: readonly string[], source: string, proven: readonly string[]): string[] {
   const own = files.filter((file) => posix.basename(file, ".test.ts") === posix.basename(source, ".ts"));
   const near = files.filter((file) => file.startsWith(`test/unit/${source.split("/")[1]}/`));
-  return [...new Set([...own, ...proven.map(({ file }) => file), ...near, ...files])];
+  return [...new Set([...own, ...proven, ...near, ...files])];
 }
 
 /** The script evaluates a test file, and what it imports, on first use. */

@@ -122,6 +122,6 @@ test("a mutant whose process is killed has no verdict", async () => {
     expect(isLess(1, 2)).toBe(true);
   });`);
   const first = await mutate(files);
-  expect(first.output).toMatch(/^found .* removed[^]*ended with SIGKILL/);
-  expect([first.status, first.output.includes("negated")]).toEqual([1, false]);
+  expect(first.output).toContain("ended with SIGKILL");
+  expect([first.status, first.output.includes("survived of")]).toEqual([1, false]);
 });
