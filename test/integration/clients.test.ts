@@ -29,7 +29,7 @@ import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake } from "../harness/notices.ts";
-import { untilAllVote } from "../harness/fleet.ts";
+import { initialize, untilAllVote } from "../harness/fleet.ts";
 
 /** GLIDE notices a broken connection only when a request times out, and a release waits that long for a hung node. */
 const HASTY = { nodeTimeoutMs: 500, connectTimeoutMs: 1_000 };
@@ -59,7 +59,7 @@ function disconnectedLater<Client extends { disconnect(): void }>(client: Client
 async function client(nodes: readonly NodeInput[], more: Partial<QuorumOptions> = {}): Promise<Locker> {
   const locker = createLocker({ mode: "quorum", nodes, ...PATIENT, waitMs: Infinity, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
-  await locker.init();
+  await initialize(locker);
   await locker.ready();
   return locker;
 }
@@ -155,23 +155,22 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
   test("a server restored from an old snapshot can't grant a held lock, even if the client was idle meanwhile", async () => {
     const cluster = await servers(1, { aof: true });
     const [server] = cluster.nodes;
-    const [mine, theirs] = await Promise.all(
-      [nodesOf(cluster), cluster.urls].map((nodes) => client(nodes, HASTY)),
-    );
-    await mine?.tryAcquire("before");
+    const [mine, theirs] = [await client(nodesOf(cluster), HASTY), await client(cluster.urls, HASTY)];
+    await mine.tryAcquire("before");
     server?.keepSnapshot();
-    const lease = await theirs?.acquire("a");
+    const lease = await theirs.acquire("a");
     await server?.restoreSnapshot();
     const isRefused = async (): Promise<boolean> => {
-      expect((await mine?.attempt("a"))?.outcome).toBe("unknown");
-      return mine?.nodes()[0]?.state === "quarantined";
+      expect((await mine.attempt("a")).outcome).toBe("unknown");
+      return mine.nodes()[0]?.state === "quarantined";
     };
     await waitFor(isRefused, { what: "the server is in quarantine" });
-    expect([await isRefused(), lease?.isHeld()]).toEqual([true, true]);
+    expect([await isRefused(), lease.isHeld()]).toEqual([true, true]);
 
-    await lease?.release();
-    await theirs?.init();
-    await waitFor(async () => (await mine?.attempt("a"))?.outcome === "acquired", { what: "it votes again" });
+    await lease.release();
+    // It may not have reconnected yet.
+    await initialize(theirs);
+    await waitFor(async () => (await mine.attempt("a")).outcome === "acquired", { what: "it votes again" });
   });
 
   test("a hung node doesn't block acquires, and keeps no lock after it resumes", async () => {
