@@ -14,6 +14,8 @@ export interface Reviewed {
 export function differences(released: Said, today: Said): string[] {
   const [before, now] = [flat(released), flat(today)];
   return [...before].flatMap(([promise, value]) => {
+    const hasGrown = value === "{}" && [...now.keys()].some((path) => path.startsWith(`${promise}.`));
+    if (hasGrown) return [];
     if (!now.has(promise)) return [`${promise} is gone: it was ${value}`];
     return now.get(promise) === value ? [] : [`${promise} was ${value}, and is ${now.get(promise)}`];
   });
