@@ -88,7 +88,7 @@ export default defineConfig(({ mode }) => {
       server: { deps: { external: [/\/build\//] } },
       pool: "forks",
       env: { HOLDFAST_TESTS: isWhole ? "all" : "" },
-      tags: [{ name: "slow", description: "Computes for more than about a third of a second." }],
+      tags: [{ name: "slow", description: "Computes for about a second or more." }],
       ...(isQuick && { tagsFilter: ["!slow"] }),
       // The library promises no unhandled rejections, so one fails the run.
       dangerouslyIgnoreUnhandledErrors: false,

@@ -11,7 +11,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
         with:
@@ -20,8 +20,6 @@ jobs:
         with:
           node-version: 20 # The oldest supported version.
       - run: .ci/run
-      - name: the package beside old versions of its peers, and with pnpm, Jest and esbuild
-        run: npm run projects -- old-peers pnpm pnpm-old-peers jest esbuild
       - name: keep the histories of failed runs
         if: failure()
         uses: actions/upload-artifact@v4
@@ -29,9 +27,17 @@ jobs:
           name: reports
           path: reports
           if-no-files-found: ignore
-  chaos:
+  tests:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - npm test -- --project integration
+          - npm test -- --project chaos
+          - npm test -- --project tools
+          - npm run projects -- old-peers pnpm pnpm-old-peers jest esbuild
     steps:
       - uses: actions/checkout@v4
         with:
@@ -40,12 +46,31 @@ jobs:
         with:
           node-version: 20
       - run: .ci/tools
-      - name: the chaos tests that .ci/run leaves out
-        run: npm run test:rest -- --project chaos
+      - run: ${{ matrix.command }}
       - name: keep the histories of failed runs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: chaos-reports
+          name: reports-${{ strategy.job-index }}
           path: reports
           if-no-files-found: ignore
+  systems:
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-latest, windows-latest]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      # Windows has no Redis: the demo is simulated there, and the contract is left out.
+      - if: runner.os == 'macOS'
+        run: brew install redis
+      - run: npm pack
+      - run: npm run demo
+      - run: npm test

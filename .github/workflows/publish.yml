@@ -16,7 +16,8 @@ jobs:
         with:
           node-version: 24
       - run: .ci/run
-      - run: npm run test:rest -- --project chaos
+      - run: .ci/tools
+      - run: npm test -- --project integration --project chaos
       - name: the tag is the version
         run: test "v$(node -p "require('./package.json').version")" = "${{ github.event.release.tag_name }}"
       - name: package.json as it is published, with the repository that provenance is for
