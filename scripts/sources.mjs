@@ -4,20 +4,21 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const root = fileURLToPath(new URL("..", import.meta.url));
+const repository = fileURLToPath(new URL("..", import.meta.url));
 
 /**
  * The files with this ending, at any depth. Installed packages are left out.
  *
  * @param {string} folder relative to the repository
  * @param {string} ending
+ * @param {string} root another repository, or an installed package
  * @returns {string[]} paths relative to the repository, with forward slashes
  */
-export function filesIn(folder, ending) {
+export function filesIn(folder, ending, root = repository) {
   return readdirSync(join(root, folder), { withFileTypes: true })
     .flatMap((entry) => {
       const path = `${folder}/${entry.name}`;
-      if (entry.isDirectory()) return entry.name === "node_modules" ? [] : filesIn(path, ending);
+      if (entry.isDirectory()) return entry.name === "node_modules" ? [] : filesIn(path, ending, root);
       return path.endsWith(ending) ? [path] : [];
     })
     .sort();
@@ -30,7 +31,9 @@ export function filesIn(folder, ending) {
  * @param {string} folder relative to the repository
  */
 export function programsIn(folder) {
-  return filesIn(folder, ".ts").filter((file) => readFileSync(join(root, file), "utf8").startsWith("#!"));
+  return filesIn(folder, ".ts").filter((file) =>
+    readFileSync(join(repository, file), "utf8").startsWith("#!"),
+  );
 }
 
 /** @param {string} file */

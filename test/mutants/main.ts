@@ -1,10 +1,8 @@
 #!/usr/bin/env node
 /** `npm run mutants`: generates small changes of the library, and asks three questions about them. test/README.md explains them. */
-import { readdirSync } from "node:fs";
-import { posix, sep } from "node:path";
-
 import { flagsOf, usage, wholeNumber } from "../../benchmarks/usage.ts";
 import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
+import { filesIn } from "../../scripts/sources.mjs";
 import { Prng } from "../../src/lab/sim/prng.ts";
 import { SEED } from "../harness/seed.ts";
 import { EQUIVALENT } from "./equivalent.ts";
@@ -104,8 +102,8 @@ async function unsafe(): Promise<void> {
 
 async function outside(): Promise<void> {
   const audited = new Set([...kernelFiles(), ...trustedFiles()].map((file) => `src/${file}`));
-  const sites = filesIn("src")
-    .filter((file) => file.endsWith(".ts") && !audited.has(file) && !NOT_THE_LOCK.test(file))
+  const sites = filesIn("src", ".ts", ".")
+    .filter((file) => !audited.has(file) && !NOT_THE_LOCK.test(file))
     .flatMap((file) => sitesIn(file, slips))
     .filter(isChosen);
   const suite = new Suite(testFiles("test/scripted/safety"), sites, { stepsMax: LONG_STEPS });
@@ -141,16 +139,11 @@ function isChosen({ file, owner }: Site): boolean {
 
 function testFiles(...folders: readonly string[]): string[] {
   const files = folders
-    .flatMap(filesIn)
-    .filter((file) => file.endsWith(".test.ts") && flags.tests.some((text) => file.includes(text)));
+    .flatMap((folder) => filesIn(folder, ".test.ts", "."))
+    .filter((file) => flags.tests.some((text) => file.includes(text)));
   if (files.length === 0)
     usage(`no test in ${folders.join(" or ")} matches --tests ${flags.tests.join(", ")}`);
   return files;
-}
-
-function filesIn(folder: string): string[] {
-  const paths = readdirSync(folder, { recursive: true, encoding: "utf8" });
-  return paths.map((path) => posix.join(folder, path.replaceAll(sep, "/"))).sort();
 }
 
 function summarize(suite: Suite, subjects: readonly unknown[], summary: string): void {

@@ -28,7 +28,8 @@ const SOURCES = {
 function repository(added: Readonly<Record<string, string>> = {}): string {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-imports-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const file of [".dependency-cruiser.mjs", "scripts/kernel.mjs"]) cpSync(file, join(folder, file));
+  for (const file of [".dependency-cruiser.mjs", "scripts/kernel.mjs", "scripts/sources.mjs"])
+    cpSync(file, join(folder, file));
   for (const [name, line] of [...Object.entries(SOURCES), ...Object.entries(added)]) {
     const file = join(folder, "src", name);
     mkdirSync(dirname(file), { recursive: true });
