@@ -21,7 +21,7 @@ export interface Stage {
   until<T>(find: () => Promise<T | undefined>, what: string): Promise<T>;
 }
 
-export interface DemoNode {
+interface DemoNode {
   kill(): Promise<void> | void;
   restartEmpty(): Promise<void> | void;
 }
