@@ -118,7 +118,7 @@ test("it runs every project of the tests and every check of their page, and only
   const { scripts } = JSON.parse(readFileSync("package.json", "utf8")) as { scripts: object };
   const checks = Object.values(checksWith("1"));
   const words = checks.flatMap(({ run }) => run);
-  const [, table = ""] = readFileSync("test/README.md", "utf8").split("## Long checks");
+  const [table = ""] = /^## Long checks$.*?^## /ms.exec(readFileSync("test/README.md", "utf8")) ?? [];
   const documented = [...table.matchAll(/^\| `([a-z:]+)` /gm)].map(([, name]) => name);
   expect(documented).toContain("soak");
   const projects = config({ mode: "all", command: "serve" }).test?.projects as { test: { name: string } }[];
