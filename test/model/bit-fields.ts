@@ -17,7 +17,12 @@ export function at<T>(array: ArrayLike<T>, index: number): T {
   return array[index] as T;
 }
 
+/** `at` for the words of states. V8 optimizes an element access only while it sees few kinds of array. */
+export function wordAt(words: Uint32Array, index: number): number {
+  return words[index] as number;
+}
+
 /** Several times faster than `set` for arrays of a few words. */
 export function copy(from: Uint32Array, to: Uint32Array, offset = 0): void {
-  for (let index = 0; index < from.length; index++) to[offset + index] = at(from, index);
+  for (let index = 0; index < from.length; index++) to[offset + index] = wordAt(from, index);
 }

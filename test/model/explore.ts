@@ -2,7 +2,7 @@
  * Visits every reachable state of a model, breadth first, and reports the shortest trace to a broken promise. States that differ
  * only in the order of their nodes count as one.
  */
-import { at } from "./bit-fields.ts";
+import { wordAt } from "./bit-fields.ts";
 import { StateStore } from "./state-store.ts";
 
 /** The first words are the nodes, each fully described by one word. */
@@ -49,6 +49,8 @@ export function explore(model: Model, onlyProperty?: string): Exploration {
   const onStep: OnStep = (next, _action, broken) => {
     transitions++;
     if (broken !== undefined && (onlyProperty ?? broken) === broken) found ??= { property: broken, from };
+    // Most messages are duplicates that change nothing.
+    if (isSame(next, state)) return;
     sortNodes(next, model.nodes);
     store.add(next, from);
   };
@@ -65,9 +67,9 @@ export function explore(model: Model, onlyProperty?: string): Exploration {
 /** Puts the nodes in canonical order. Insertion sort is fastest for three to five. */
 function sortNodes(state: State, nodes: number): void {
   for (let end = 1; end < nodes; end++) {
-    const word = at(state, end);
+    const word = wordAt(state, end);
     let node = end;
-    for (; node > 0 && at(state, node - 1) > word; node--) state[node] = at(state, node - 1);
+    for (; node > 0 && wordAt(state, node - 1) > word; node--) state[node] = wordAt(state, node - 1);
     state[node] = word;
   }
 }
@@ -114,5 +116,6 @@ function sorted(state: State, nodes: number): State {
 }
 
 function isSame(one: State, other: State): boolean {
-  return one.every((word, index) => word === other[index]);
+  for (let index = 0; index < one.length; index++) if (one[index] !== other[index]) return false;
+  return true;
 }

@@ -6,7 +6,7 @@
  * The network needs no state: any message may be delayed, duplicated or lost. A client may count its grants at any time,
  * and may give up despite a quorum.
  */
-import { at, copy, type Field, read, write } from "./bit-fields.ts";
+import { at, copy, type Field, read, wordAt, write } from "./bit-fields.ts";
 import type { Model, State, OnStep } from "./explore.ts";
 import { columnIndex, type MakeNode, type NodeTable, tabulate } from "./node-table.ts";
 import type { Manner } from "./orders.ts";
@@ -99,7 +99,7 @@ export class FenceProtocol implements Model {
     const counts = current === TRYING || current === TOO_LATE;
     const column = columnIndex("acquire", attempt);
     for (let node = 0; node < this.nodes; node++) {
-      const isGranted = at(at(this.#table.granted, read(at(state, node), ROW)), column);
+      const isGranted = at(at(this.#table.granted, read(wordAt(state, node), ROW)), column);
       this.#deliver(state, node, column);
       if (counts && isGranted) this.#setFlag(node, at(granted, attempt));
       onStep(this.#next, actionCode(ACQUIRE, attempt, node), this.#checkReleased(node, attempt));
@@ -124,7 +124,7 @@ export class FenceProtocol implements Model {
 
   #expire(state: State, onStep: OnStep): void {
     for (let node = 0; node < this.nodes; node++) {
-      for (const attempt of this.#holders(at(state, node))) {
+      for (const attempt of this.#holders(wordAt(state, node))) {
         this.#deliver(state, node, columnIndex("expiry", attempt));
         onStep(this.#next, actionCode(EXPIRE, attempt, node));
       }
@@ -132,17 +132,17 @@ export class FenceProtocol implements Model {
   }
 
   #deliver(state: State, node: number, column: number): void {
-    const word = at(state, node);
+    const word = wordAt(state, node);
     copy(state, this.#next);
     this.#next[node] = write(word, ROW, at(at(this.#table.next, read(word, ROW)), column));
   }
 
   #setFlag(node: number, field: Field): void {
-    this.#next[node] = write(at(this.#next, node), field, 1);
+    this.#next[node] = write(wordAt(this.#next, node), field, 1);
   }
 
   #checkReleased(node: number, attempt: number): string | undefined {
-    const word = at(this.#next, node);
+    const word = wordAt(this.#next, node);
     return this.#holders(word).includes(attempt) && read(word, at(released, attempt)) === 1
       ? "S9"
       : undefined;
@@ -153,22 +153,22 @@ export class FenceProtocol implements Model {
   }
 
   #status(state: State, attempt: number): number {
-    return read(at(state, this.nodes), at(status, attempt));
+    return read(wordAt(state, this.nodes), at(status, attempt));
   }
 
   /** Clears the attempt's grants, which merges states that differ only in them. */
   #withStatus(state: State, attempt: number, to: number): State {
     copy(state, this.#next);
-    this.#next[this.nodes] = write(at(state, this.nodes), at(status, attempt), to);
+    this.#next[this.nodes] = write(wordAt(state, this.nodes), at(status, attempt), to);
     for (let node = 0; node < this.nodes; node++) {
-      this.#next[node] = write(at(state, node), at(granted, attempt), 0);
+      this.#next[node] = write(wordAt(state, node), at(granted, attempt), 0);
     }
     return this.#next;
   }
 
   #grants(state: State, attempt: number): number {
     let count = 0;
-    for (let node = 0; node < this.nodes; node++) count += read(at(state, node), at(granted, attempt));
+    for (let node = 0; node < this.nodes; node++) count += read(wordAt(state, node), at(granted, attempt));
     return count;
   }
 

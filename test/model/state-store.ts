@@ -1,5 +1,5 @@
 /** A set of millions of states, each with its predecessor: one typed array, indexed by an open-addressing hash table. */
-import { at, copy } from "./bit-fields.ts";
+import { copy, wordAt } from "./bit-fields.ts";
 
 const FIRST_CAPACITY = 1 << 12;
 
@@ -36,7 +36,7 @@ export class StateStore {
 
   read(index: number, into: Uint32Array): Uint32Array {
     const start = index * this.#width;
-    for (let word = 0; word < this.#width; word++) into[word] = at(this.#words, start + word);
+    for (let word = 0; word < this.#width; word++) into[word] = wordAt(this.#words, start + word);
     return into;
   }
 
@@ -45,7 +45,7 @@ export class StateStore {
     const path = [index];
     let each = index;
     while (each !== 0) {
-      each = at(this.#parents, each);
+      each = wordAt(this.#parents, each);
       path.unshift(each);
     }
     return path;
@@ -55,7 +55,7 @@ export class StateStore {
   #find(state: Uint32Array): number {
     const mask = this.#slots.length - 1;
     let slot = hash(state) & mask;
-    for (let entry = at(this.#slots, slot); entry !== 0; entry = at(this.#slots, slot)) {
+    for (let entry = wordAt(this.#slots, slot); entry !== 0; entry = wordAt(this.#slots, slot)) {
       if (this.#holds(entry - 1, state)) break;
       slot = (slot + 1) & mask;
     }
@@ -65,7 +65,7 @@ export class StateStore {
   #holds(index: number, state: Uint32Array): boolean {
     const start = index * this.#width;
     for (let word = 0; word < this.#width; word++) {
-      if (at(this.#words, start + word) !== at(state, word)) return false;
+      if (wordAt(this.#words, start + word) !== wordAt(state, word)) return false;
     }
     return true;
   }
@@ -92,7 +92,7 @@ function enlarged(array: Uint32Array, length: number): Uint32Array<ArrayBuffer> 
 function hash(state: Uint32Array): number {
   let mixed = 0;
   for (let word = 0; word < state.length; word++) {
-    mixed = Math.imul(mixed ^ at(state, word), 0x85ebca6b);
+    mixed = Math.imul(mixed ^ wordAt(state, word), 0x85ebca6b);
     mixed ^= mixed >>> 13;
     mixed = Math.imul(mixed, 0xc2b2ae35);
     mixed ^= mixed >>> 16;
