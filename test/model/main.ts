@@ -2,43 +2,36 @@
 /** `npm run model`: explores the full scope, and prints state counts and counterexamples. Exits with 1 if a claim fails. */
 import process from "node:process";
 
+import { at } from "./bit-fields.ts";
 import { type Exploration, explore } from "./explore.ts";
-import { FenceProtocol } from "./fence-protocol.ts";
 import { proposalOrders, readerScenarios } from "./orders.ts";
-import { readersNode } from "./readers-node.ts";
 import { refuted } from "./refuted.ts";
-import { productionNode } from "./specimen-nodes.ts";
+import { exploreAll } from "./scenarios.ts";
 
-/** Four attempts on three nodes, and as many on five as a minute allows. */
+/** Four attempts on three nodes, and three on five. */
 const SCOPES = [
   { nodes: 3, attempts: 4 },
   { nodes: 5, attempts: 3 },
 ] as const;
 
-const held = [...SCOPES.map(({ nodes, attempts }) => checkScope(nodes, attempts)), checkReaders(3, 3)];
+const held: boolean[] = [];
+for (const { nodes, attempts } of SCOPES) held.push(await checkScope(nodes, attempts));
+held.push(await checkReaders(3, 3));
 const found = refuted.map(({ name, property, model }) => refute(name, property, explore(model, property)));
 process.exitCode = [...held, ...found].every(Boolean) ? 0 : 1;
 
-function checkScope(nodes: number, attempts: number): boolean {
+async function checkScope(nodes: number, attempts: number): Promise<boolean> {
   console.log(`\nThe fence rule over NodeState: ${nodes} nodes, ${attempts} attempts in any overlap`);
-  return reportTotal(
-    proposalOrders(attempts).map((proposals) => {
-      const started = performance.now();
-      const result = explore(new FenceProtocol({ nodes, proposals, node: productionNode }));
-      report(`proposals ${proposals.join(" ")}`, result, performance.now() - started);
-      return result;
-    }),
-  );
+  const orders = proposalOrders(attempts);
+  const results = await exploreAll(orders.map((proposals) => ({ nodes, proposals })));
+  for (const [index, result] of results.entries()) report(`proposals ${at(orders, index).join(" ")}`, result);
+  return reportTotal(results);
 }
 
 /** J1–J4, J6 */
-function checkReaders(nodes: number, attempts: number): boolean {
+async function checkReaders(nodes: number, attempts: number): Promise<boolean> {
   console.log(`\nThe same where some attempts read: ${nodes} nodes, ${attempts} attempts in any overlap`);
-  return reportTotal(
-    readerScenarios(attempts).map(({ proposals, manners }) =>
-      explore(new FenceProtocol({ nodes, proposals, manners, node: readersNode(manners) })),
-    ),
-  );
+  return reportTotal(await exploreAll(readerScenarios(attempts).map((scenario) => ({ nodes, ...scenario }))));
 }
 
 function reportTotal(results: readonly Exploration[]): boolean {
@@ -52,11 +45,10 @@ function reportTotal(results: readonly Exploration[]): boolean {
   return total.counterexample === undefined;
 }
 
-function report(what: string, { states, transitions, counterexample }: Exploration, ms?: number): void {
+function report(what: string, { states, transitions, counterexample }: Exploration): void {
   const verdict = counterexample ? `VIOLATES ${counterexample.property}` : "S2, S3 and S9 hold";
-  const time = ms === undefined ? "" : `, ${(ms / 1_000).toFixed(1)} s`;
   console.log(
-    `  ${what.padEnd(18)} ${formatCount(states)} states ${formatCount(transitions)} transitions  ${verdict}${time}`,
+    `  ${what.padEnd(18)} ${formatCount(states)} states ${formatCount(transitions)} transitions  ${verdict}`,
   );
 }
 

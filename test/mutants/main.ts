@@ -5,10 +5,11 @@ import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
 import { filesIn } from "../../scripts/sources.mjs";
 import { Prng } from "../../src/lab/sim/prng.ts";
 import { SEED } from "../harness/seed.ts";
+import { share } from "../harness/share.ts";
 import { EQUIVALENT } from "./equivalent.ts";
 import { type Site, sitesIn, slips, weakenings } from "./sites.ts";
 import { described, type Failure, Suite } from "./suite.ts";
-import { exceedsLimit, share, TestProcess } from "./test-process.ts";
+import { exceedsLimit, TestProcess } from "./test-process.ts";
 import { UNSAFE } from "./unsafe.ts";
 
 const HELP = `npm run mutants -- [OPTIONS]
