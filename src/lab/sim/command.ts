@@ -167,9 +167,10 @@ async function replay(
   { line }: CommandOutput,
 ): Promise<number> {
   const { plan, history, violations } = await runSeed(seed, variants);
+  const exitCode = violations.length > 0 ? 1 : 0;
   if (jsonl) {
     line(linesOf(history).trimEnd());
-    return 0;
+    return exitCode;
   }
   const { nodes, clients, keys, ttlMs, clockWindowMs, broken, topology } = plan;
   line(
@@ -184,5 +185,5 @@ async function replay(
   line(`\nsha256 of the history: ${createHash("sha256").update(linesOf(history)).digest("hex")}`);
   for (const { property, at, detail } of violations)
     line(`${property} VIOLATED at ${at.toFixed(3)} ms: ${detail}`);
-  return violations.length > 0 ? 1 : 0;
+  return exitCode;
 }
