@@ -66,3 +66,14 @@ jobs:
         with:
           node-version: 20
       - run: npm run soak
+  recount-equivalent-mutants:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: npm run mutants -- --ask kernel --recount

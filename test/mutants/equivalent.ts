@@ -1,6 +1,6 @@
 /**
  * By function of the kernel: how many of its mutants make no difference, and why. The list is model-labelled. A run fails if more
- * survive, or if its search finds one of these.
+ * survive, or if its search finds one of these. Only with `--recount` does it search on once this many are left.
  */
 export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: number, reason: string])[]>> = {
   "Tally.close": [[1, "It only frees memory earlier"]],

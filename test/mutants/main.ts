@@ -20,6 +20,7 @@ const HELP = `npm run mutants -- [OPTIONS]
                   outside  they show none for a sample of mutants outside the kernel
   --only TEXT   only the functions whose name or file contains the text; may be repeated
   --tests TEXT  only test files whose path contains the text; may be repeated
+  --recount     try every test on the mutants that equivalent.ts explains, to find a count that is too high
   --outside N   the size of the sample, which HOLDFAST_SEED chooses; default 100
   --jobs N      processes that run tests; default 2
   --verbose     print every function, and the tests that are left out`;
@@ -29,6 +30,7 @@ const flags = flagsOf(HELP, {
   ask: { type: "string", multiple: true, default: Object.keys(QUESTIONS) },
   only: { type: "string", multiple: true, default: [""] },
   tests: { type: "string", multiple: true, default: [""] },
+  recount: { type: "boolean", default: false },
   outside: { type: "string", default: "100" },
   jobs: { type: "string", default: "2" },
   verbose: { type: "boolean", default: false },
@@ -68,7 +70,7 @@ async function kernel(): Promise<void> {
   await share([...new Set(owners)], runners, async (owner, runner) => {
     const own = sites.filter((site) => site.owner === owner);
     const explained = (EQUIVALENT[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
-    const survivors = await suite.survivorsOf(own, explained, runner);
+    const survivors = await suite.survivorsOf(own, flags.recount ? 0 : explained, runner);
     survived += survivors.length;
     const verdict = `${owner}: ${survivors.length} survived of ${own.length}`;
     if (survivors.length === explained) return note(verdict);

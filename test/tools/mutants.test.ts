@@ -65,6 +65,22 @@ test("a function that is listed with equivalent mutants fails the run if it has 
   });
 });
 
+test("--recount fails if a later test finds a mutant that is counted as equivalent", async () => {
+  const [name = ""] = Object.keys(EQUIVALENT).filter(
+    (owner) => !owner.includes(".") && EQUIVALENT[owner]?.reduce((sum, [count]) => sum + count, 0) === 1,
+  );
+  const files = {
+    ...scripted(IN_KERNEL, name, ""),
+    "test/unit/rule.test.ts": `import { expect, test } from "vitest"; import { ${name} } from "../../src/rule.ts";
+      test("finds one of two", () => expect(${name}()).toBeDefined());`,
+  };
+  expect(await mutate(files)).toEqual({ status: 0, output: expect.stringContaining(`${name}: 1 survived`) });
+  expect(await mutate(files, "--ask kernel --only src --recount")).toEqual({
+    status: 1,
+    output: expect.stringContaining(`${name}: 0 survived`),
+  });
+});
+
 test("an unsafe kind of bug is shown only by a script that reports a broken promise", async () => {
   const [name = ""] = Object.keys(UNSAFE).filter((owner) => !owner.includes("."));
   const ask = (message: string) =>
