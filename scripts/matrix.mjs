@@ -4,14 +4,15 @@
 //
 //   --node 20,22,24     --ioredis 5,6     --server redis-server,valkey-server (names on PATH, paths, or folders of servers)
 //   --all               every test on every combination instead
+//   --others            leave out what `npm run test:all` covers: this Node, with ioredis 6 and the server that it finds
 
 import { spawnSync } from "node:child_process";
-import { readdirSync, statSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 
-import { onPath } from "./find-server.mjs";
+import { findServer, onPath } from "./find-server.mjs";
 import { npm } from "./npm.mjs";
 
 const { values } = parseArgs({
@@ -20,11 +21,23 @@ const { values } = parseArgs({
     ioredis: { type: "string", default: "5,6" },
     server: { type: "string" },
     all: { type: "boolean", default: false },
+    others: { type: "boolean", default: false },
   },
 });
 
-const WIDTHS = [6, 9, 24, 12];
+const WIDTHS = [6, 9, 24, 19];
 const DEFAULT_SERVERS = "redis-server,valkey-server";
+const CLIENT_TESTS = "test/integration/clients.test.ts";
+/** As arguments of vitest. */
+const SUITES = {
+  unit: ["--project", "unit", "--tags-filter=!slow"],
+  contract: ["--project", "contract", "test/contract/"],
+  clients: ["--project", "integration", CLIENT_TESTS],
+  all: ["--project", "*"],
+};
+
+/** @typedef {{ name: string, version: string | undefined }} Server */
+/** @typedef {{ node: string, ioredis: string, server?: Server, suites: (keyof typeof SUITES)[] }} Run */
 
 main();
 
@@ -33,48 +46,70 @@ function main() {
     .split(",")
     .flatMap(binariesIn)
     .map((name) => ({ name, version: versionOf(name) }));
-  const objection = objectionTo(servers);
+  const runs = values.node
+    .split(",")
+    .flatMap((node) => runsOn(node, servers))
+    .filter((run) => !values.others || !isUsual(run));
+  const objection = objectionTo(servers) ?? (runs.every(lacksServer) ? "--others leaves nothing" : undefined);
   if (objection !== undefined) {
     console.error(`matrix: not run: ${objection}`);
     process.exitCode = 2;
     return;
   }
-  const outcomes = [];
   print(["node", "ioredis", "server", "tests", "outcome"]);
-  for (const node of values.node.split(",")) {
-    if (!values.all)
-      outcomes.push(
-        print([node, "6", "none", "unit", outcomeOf(node, ["unit"], {}, ["--tags-filter=!slow"])]),
-      );
-    for (const ioredis of values.ioredis.split(","))
-      for (const { name, version } of servers) {
-        const env = { HOLDFAST_REDIS_SERVER: pathOf(name), HOLDFAST_TEST_IOREDIS: ioredis };
-        const outcome =
-          version === undefined
-            ? "not run: no such server here"
-            : outcomeOf(node, [values.all ? "*" : "contract"], env);
-        outcomes.push(print([node, ioredis, version ?? name, values.all ? "all" : "contract", outcome]));
-      }
-    // One run covers all versions of the other client libraries.
-    for (const { name, version } of values.all ? [] : servers) {
-      const outcome =
-        version === undefined
-          ? "not run: no such server here"
-          : outcomeOf(node, ["integration"], { HOLDFAST_REDIS_SERVER: pathOf(name) }, [
-              "test/integration/clients.test.ts",
-            ]);
-      outcomes.push(print([node, "none", version ?? name, "clients", outcome]));
-    }
+  for (const run of runs) {
+    const { node, ioredis, server, suites } = run;
+    const outcome = lacksServer(run) ? "not run: no such server here" : outcomeOf(run);
+    print([node, ioredis, server?.version ?? server?.name ?? "none", suites.join(", "), outcome]);
+    if (outcome.startsWith("FAILED")) process.exitCode = 1;
   }
-  if (outcomes.some((outcome) => outcome.startsWith("FAILED"))) process.exitCode = 1;
 }
 
-/** @param {readonly { name: string, version: string | undefined }[]} servers */
+/**
+ * @param {string} node
+ * @param {readonly Server[]} servers
+ * @returns {Run[]}
+ */
+function runsOn(node, servers) {
+  const asked = values.ioredis.split(",");
+  /** @type {(ioredis: string, suites: Run["suites"]) => Run[]} */
+  const onServers = (ioredis, suites) => servers.map((server) => ({ node, ioredis, server, suites }));
+  if (values.all) return asked.flatMap((ioredis) => onServers(ioredis, ["all"]));
+  return [
+    { node, ioredis: "6", suites: ["unit"] },
+    ...(asked.includes("5") ? onServers("5", ["contract"]) : []),
+    // The tests of the client libraries cover all their versions. They are one file and mostly wait, so they share a run.
+    ...onServers("6", asked.includes("6") ? ["contract", "clients"] : ["clients"]),
+  ];
+}
+
+/**
+ * Whether `npm run test:all` has this combination.
+ *
+ * @param {Run} run
+ */
+function isUsual({ node, ioredis, server }) {
+  return isOwn(node) && ioredis === "6" && (server === undefined || pathOf(server.name) === findServer());
+}
+
+/** @param {Run} run */
+function lacksServer({ server }) {
+  return server !== undefined && server.version === undefined;
+}
+
+/** @param {string} node */
+function isOwn(node) {
+  return process.versions.node.split(".")[0] === node;
+}
+
+/** @param {readonly Server[]} servers */
 function objectionTo(servers) {
   if (!/^\d[\d.]*(?:,\d[\d.]*)*$/.test(values.node))
     return `--node needs versions, such as 20,22; got "${values.node}"`;
   // Any other version would silently test ioredis 6.
   if (!/^[56](?:,[56])?$/.test(values.ioredis)) return `--ioredis needs 5, 6 or 5,6; got "${values.ioredis}"`;
+  // The contract would pass for them.
+  if (!existsSync(CLIENT_TESTS)) return `there is no ${CLIENT_TESTS}`;
   const missing = servers.filter(({ version }) => version === undefined).map(({ name }) => `"${name}"`);
   const mayGoOn = values.server === undefined ? missing.length < servers.length : missing.length === 0;
   return mayGoOn ? undefined : `found no server at ${missing.join(", ")}`;
@@ -94,31 +129,20 @@ function binariesIn(name) {
   return binaries.length > 0 ? binaries : [name];
 }
 
-/**
- * @param {string[]} cells
- * @returns {string} the last of them
- */
+/** @param {string[]} cells */
 function print(cells) {
   console.log(cells.map((cell, index) => cell.padEnd(WIDTHS[index] ?? 0)).join(""));
-  return cells.at(-1) ?? "";
 }
 
-/**
- * @param {string} node
- * @param {string[]} projects
- * @param {Record<string, string>} env
- * @param {string[]} filters files, or other arguments of vitest
- */
-function outcomeOf(node, projects, env, filters = []) {
-  const vitest = [
-    "node_modules/vitest/vitest.mjs",
-    "run",
-    ...projects.flatMap((project) => ["--project", project]),
-    ...filters,
-  ];
-  const isOwn = process.versions.node.split(".")[0] === node;
+/** @param {Run} run */
+function outcomeOf({ node, ioredis, server, suites }) {
+  const vitest = ["node_modules/vitest/vitest.mjs", "run", ...suites.flatMap((suite) => SUITES[suite])];
+  const env = {
+    HOLDFAST_TEST_IOREDIS: ioredis,
+    ...(server && { HOLDFAST_REDIS_SERVER: pathOf(server.name) }),
+  };
   const options = { env: { ...process.env, ...env }, maxBuffer: 1 << 26 };
-  const { status, stdout, stderr, error } = isOwn
+  const { status, stdout, stderr, error } = isOwn(node)
     ? spawnSync(process.execPath, vitest, { ...options, encoding: "utf8" })
     : npm(["exec", "--yes", "--", `node@${node}`, ...vitest], options);
   if (error !== undefined) return `FAILED: ${error.message}`;

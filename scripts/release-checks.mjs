@@ -59,7 +59,7 @@ export const checksWith = (seed) => ({
     isSeeded: true,
   },
   matrix: {
-    run: ["matrix"],
+    run: ["matrix", "--others"],
     inputs: [...TESTS, "test/unit", "test/scripted", "test/contract", "test/integration"],
   },
   sim: {
