@@ -13,7 +13,7 @@ const RELATIVE_PATH = /(?<=")\.\.?\/[^"]+(?=")/g;
  */
 export function digestOf(pathspecs, more) {
   const hash = createHash("sha256").update(JSON.stringify(more));
-  for (const file of inputsOf(pathspecs)) hash.update(`\0${file}\0`).update(readFileSync(file));
+  for (const file of filesOf(pathspecs)) hash.update(`\0${file}\0`).update(readFileSync(file));
   return hash.digest("hex").slice(0, 16);
 }
 
@@ -22,7 +22,7 @@ export function digestOf(pathspecs, more) {
  *
  * @param {readonly string[]} pathspecs
  */
-export function inputsOf(pathspecs) {
+function filesOf(pathspecs) {
   const known = new Set(listed(["."]));
   const inputs = new Set(listed(pathspecs));
   // The loop also visits what it adds.

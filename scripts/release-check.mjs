@@ -34,15 +34,15 @@ async function main() {
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stop.abort());
 
   for (const [name, check] of flags.status ? [] : chosen) {
-    const inputs = inputsOf(check);
+    const inputs = fingerprintOf(check);
     if (!flags.again && resultOf(name, inputs)?.verdict === "passed") continue;
     const result = await run(name, check, stop.signal);
     if (stop.signal.aborted) break;
-    if (inputsOf(check) === inputs) save(name, { ...result, inputs });
+    if (fingerprintOf(check) === inputs) save(name, { ...result, inputs });
     else console.error(`The inputs of ${name} changed while it ran, so its result is for neither version.`);
   }
   process.exitCode = summarize(
-    Object.fromEntries(chosen.map(([name, check]) => [name, resultOf(name, inputsOf(check))])),
+    Object.fromEntries(chosen.map(([name, check]) => [name, resultOf(name, fingerprintOf(check))])),
   );
 }
 
@@ -61,8 +61,12 @@ function parsed() {
   }
 }
 
-/** @param {Check} check */
-function inputsOf({ run: command, inputs, isSeeded }) {
+/**
+ * Changes whenever the check's result may.
+ *
+ * @param {Check} check
+ */
+function fingerprintOf({ run: command, inputs, isSeeded }) {
   const machine = [process.platform, parseInt(process.versions.node), process.env["HOLDFAST_REDIS_SERVER"]];
   return digestOf(inputs, [command, isSeeded === true && SEED, machine]);
 }
@@ -128,10 +132,11 @@ function summarize(results) {
   console.log("");
   for (const name of names) {
     const { verdict = "left", minutes } = results[name] ?? {};
-    const time = minutes === undefined ? "" : `${minutes.toFixed(1)} min`;
     const hint = verdict === "incomplete" ? ': search its log for "not run"' : "";
-    console.log(`${name.padEnd(16)} ${time.padStart(9)}  ${verdict}${hint}`);
+    console.log(`${timed(name, minutes)}  ${verdict}${hint}`);
   }
+  const total = names.reduce((sum, name) => sum + (results[name]?.minutes ?? 0), 0);
+  console.log(timed("together", total));
   console.log(`HOLDFAST_SEED=${SEED}; the output is in ${FOLDER}`);
   const open = names.filter((name) => results[name]?.verdict !== "passed");
   if (open.length === 0) return EXIT.passed;
@@ -139,4 +144,13 @@ function summarize(results) {
     `${open.length} of ${names.length} checks have not passed. The same command continues with them.`,
   );
   return open.some((name) => results[name]?.verdict === "FAILED") ? EXIT.failed : EXIT.unfinished;
+}
+
+/**
+ * @param {string} name
+ * @param {number | undefined} minutes
+ */
+function timed(name, minutes) {
+  const time = minutes === undefined ? "" : `${minutes.toFixed(1)} min`;
+  return `${name.padEnd(16)} ${time.padStart(9)}`;
 }

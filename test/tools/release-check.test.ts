@@ -57,7 +57,9 @@ test("after Ctrl-C, it says what is left, and continues there", async () => {
   expect(await check(["--status"])).toMatchObject({
     status: 3,
     ran: [],
-    out: expect.stringMatching(/spec .* passed\nproofs +left\nmodel +left/) as string,
+    out: expect.stringMatching(
+      /spec +\d+\.\d min  passed\nproofs +left\nmodel +left\ntogether +\d+\.\d min/,
+    ) as string,
   });
   write("mended");
   expect(await check()).toMatchObject({ status: 0, ran: ["proofs", "model"] });
