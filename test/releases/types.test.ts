@@ -63,6 +63,7 @@ function writeProgramsOf(release: Release): void {
   cpSync(join(unpacked(release), "dist"), released, { recursive: true });
   const classes = forgetPrivates(released);
   allowMore(released);
+  giveWorkersTodaysLocker(released);
   const names = JSON.parse(readFileSync(new URL(`${release}/names.json`, import.meta.url), "utf8")) as Names;
   Object.entries(names).forEach(([entry, theirs], index) => {
     const lines = linesOf(entry, theirs, classes);
@@ -102,6 +103,14 @@ function allowMore(released: string): void {
       "HoldfastEvent",
       `Exclude<${today}.HoldfastEvent, { readonly type: ReleasedHoldfastEvent["type"] }>`,
     ),
+  );
+}
+
+/** A program that calls its own `Worker` can pass only a real `Locker`, which has today's methods. Otherwise each new method would fail. */
+function giveWorkersTodaysLocker(released: string): void {
+  const today = `import(${JSON.stringify(join(folder, "today", "index.js"))})`;
+  edit(released, (text) =>
+    text.replace(/(?<=interface WorkerWorld \{[^}]*readonly locker: )Locker;/, () => `${today}.Locker;`),
   );
 }
 
