@@ -11,13 +11,11 @@ const connection = { url: process.env["QUEUE_URL"] ?? "redis://localhost:6379" }
 const locker = createLocker(loadConfig());
 
 async function processJob(job: Job<{ customer: string; invoice: number }>, token?: string): Promise<void> {
-  const lease = await locker.tryAcquire(`customer:${job.data.customer}`, { autoExtend: true });
-  if (lease === undefined) {
-    await job.moveToDelayed(Date.now() + 50, token);
-    throw new DelayedError(); // Postponed, not failed.
-  }
-  await using _ = lease;
-  await pay(job.data.invoice); // Must be idempotent: BullMQ can start a job twice.
+  // `pay` must be idempotent: BullMQ can start a job twice.
+  const { ran } = await locker.tryUsing(`customer:${job.data.customer}`, () => pay(job.data.invoice));
+  if (ran) return;
+  await job.moveToDelayed(Date.now() + 50, token);
+  throw new DelayedError(); // Postponed, not failed.
 }
 
 const worker = new Worker("charges", processJob, { connection, concurrency: 4 });

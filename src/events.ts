@@ -22,7 +22,7 @@ export type HoldfastEvent =
   | {
       readonly type: "acquire-failed";
       readonly keys: readonly string[];
-      /** The error's code, `CONTENDED` if `tryAcquire` returned undefined, or `ABORTED`. */
+      /** The error's code, `CONTENDED` if a single try such as `tryAcquire` or `tryUsing` found a key held, or `ABORTED`. */
       readonly code: string;
       readonly attempts: number;
       readonly waitedMs: number;

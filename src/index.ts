@@ -7,7 +7,8 @@ export type { Attempt } from "./acquire/failures.ts";
 export type { Lease } from "./lease/lease.ts";
 export type { LeaseToken, ReleaseOptions } from "./lease/terms.ts";
 export type { NamedLock } from "./locker/named-lock.ts";
-export type { Locks, WorkspaceLocks } from "./locker/workspace.ts";
+export type { Locks, Workspace, WorkspaceLocks } from "./locker/workspace.ts";
+export type { RunResult } from "./locker/try-using.ts";
 export type { OncePer, OncePerOptions } from "./locker/once-per.ts";
 export type { Term } from "./locker/leader/lead.ts";
 export type { Leader } from "./locker/leader/leader-of.ts";
@@ -17,6 +18,7 @@ export type {
   PermitOptions,
   Semaphore,
   SemaphoreInspection,
+  TryPermitOptions,
 } from "./locker/semaphore/semaphore.ts";
 export type { ReleaseReport } from "./protocol/contract.ts";
 export type { Inspection, NodeInspection, Reader } from "./node/inspection.ts";

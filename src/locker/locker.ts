@@ -27,6 +27,7 @@ import type {
   Period,
   ReadyOptions,
   SemaphoreOptions,
+  TryUsingOptions,
   UsingOptions,
   WatchOptions,
 } from "../options/options.ts";
@@ -38,10 +39,11 @@ import { NamedLock } from "./named-lock.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shards.ts";
+import { type RunResult, skipIfHeld, tryUsingArguments } from "./try-using.ts";
 import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithin } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";
-import { type Keys, type WorkspaceLocks, workspaceOf } from "./workspace.ts";
+import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
 
 /**
  * Creates a locker, which connects in the background (see `ready`). Throws `ConfigError` or `OptionRangeError`.
@@ -170,8 +172,43 @@ export class Locker implements AsyncDisposable {
     if (outer !== undefined) return workWithin(outer, call.nodeKeys, () => body(outer));
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return this.#reject(lease, call);
-    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
-    return workUnder(ownLease(lease, call), call.nodeKeys, () => body(lease), awaitRelease);
+    return this.#workUnder(lease, call, options, body);
+  }
+
+  /**
+   * Runs `body` like `using` if the keys are free, and skips it if one is held. Resolves to `{ ran: true, value }` or `{ ran: false }`.
+   * Rejects with `QuorumUnreachableError` if it is unknown whether a key is held, and with `LeaseLostError` if the lease was lost. Errors
+   * from `body` pass through, so an inner lock's timeout never looks like a skip.
+   *
+   * @example
+   * const result = await locker.tryUsing("report", () => "12 pages");
+   * console.log(result.ran ? result.value : "Another process makes the report.");
+   */
+  tryUsing<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<RunResult<T>>;
+  /**
+   * Runs `body` like `using` with these options if the keys are free, and skips it if one is held. Rejects with `QuorumUnreachableError` if
+   * that is unknown, and with `LeaseLostError` if the lease was lost, even if `body` has done its work.
+   *
+   * A nested call for the same key is skipped, unless `within: lease` or `reentrant: true` lets it share the outer lease.
+   *
+   * @example
+   * const { ran } = await locker.tryUsing("cleanup", { maxHoldMs: 60_000 }, () => console.log("cleaning up"));
+   * console.log(ran ? "done" : "skipped");
+   */
+  tryUsing<T>(
+    keys: Keys,
+    options: TryUsingOptions,
+    body: (lease: Lease) => T | Promise<T>,
+  ): Promise<RunResult<T>>;
+  async tryUsing<T>(keys: Keys, ...rest: readonly unknown[]): Promise<RunResult<T>> {
+    const [options, body] = tryUsingArguments<TryUsingOptions, Body<T>>(rest);
+    const call = this.#parts.kinds.work(keys, options);
+    const outer = outerLeaseOf(call, options, this.#parts);
+    if (outer !== undefined)
+      return { ran: true, value: await workWithin(outer, call.nodeKeys, () => body(outer)) };
+    const lease = await this.#shards.acquire(call);
+    if (!(lease instanceof Lease)) return skipIfHeld(this.#shards.of(call.nodeKeys), lease, call);
+    return { ran: true, value: await this.#workUnder(lease, call, options, body) };
   }
 
   /** How many `using` calls for this key enclose the caller. For logs and tests only: unrelated tasks can share an async context. */
@@ -339,7 +376,7 @@ export class Locker implements AsyncDisposable {
    * const tenant = locker.workspace("tenant-7");
    * await tenant.using("invoice:42", ({ key }) => console.log(key)); // tenant-7:invoice:42
    */
-  workspace(name: string): WorkspaceLocks {
+  workspace(name: string): Workspace {
     return workspaceOf(this, "", name);
   }
 
@@ -408,6 +445,11 @@ export class Locker implements AsyncDisposable {
   /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #workUnder<T>(lease: Lease, call: AcquireCall, options: UsingOptions, body: Body<T>): Promise<T> {
+    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
+    return workUnder(ownLease(lease, call), call.nodeKeys, () => body(lease), awaitRelease);
   }
 
   async #reject(failure: AcquireFailure, call: AcquireCall): Promise<never> {

@@ -5,19 +5,20 @@
 import type { Attempt } from "../acquire/failures.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";
-import type { AcquireOptions, UsingOptions } from "../options/options.ts";
+import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
+import { type RunResult, tryUsingArguments } from "./try-using.ts";
 import { type Body, usingArguments } from "./using.ts";
-import type { WorkspaceLocks } from "./workspace.ts";
+import type { Workspace } from "./workspace.ts";
 
 /** A lock with a fixed key, made by `locker.lock(name)`. */
 export class NamedLock {
   /** The name, as given to `lock`. */
   readonly name: string;
-  readonly #locks: WorkspaceLocks;
+  readonly #locks: Workspace;
   #lease: Lease | undefined;
 
   /** @internal */
-  constructor(name: string, locks: WorkspaceLocks) {
+  constructor(name: string, locks: Workspace) {
     this.name = name;
     this.#locks = locks;
   }
@@ -58,6 +59,15 @@ export class NamedLock {
   async using<T>(first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
     const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);
     return this.#locks.using(this.name, options, (lease) => body((this.#lease = lease)));
+  }
+
+  /** As `locker.tryUsing`: runs `body` if the lock is free, and skips it if the lock is held. */
+  tryUsing<T>(body: (lease: Lease) => T | Promise<T>): Promise<RunResult<T>>;
+  /** As `locker.tryUsing` with options: runs `body` if the lock is free, and skips it if the lock is held. */
+  tryUsing<T>(options: TryUsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<RunResult<T>>;
+  async tryUsing<T>(...given: readonly unknown[]): Promise<RunResult<T>> {
+    const [options, body] = tryUsingArguments<TryUsingOptions, Body<T>>(given);
+    return this.#locks.tryUsing(this.name, options, (lease) => body((this.#lease = lease)));
   }
 
   /** As `locker.inspect`. */

@@ -5,10 +5,11 @@ import type { Period } from "../options/options.ts";
 import { TTL_MS_MIN } from "../options/settings.ts";
 import { checkBody } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
+import type { RunResult } from "./try-using.ts";
 import { type Body, workUnder } from "./using.ts";
 
 /** Whether the job of `oncePer` ran in this process, and its result. */
-export type OncePer<T> = { readonly ran: true; readonly value: T } | { readonly ran: false };
+export type OncePer<T> = RunResult<T>;
 
 /** Options of `oncePer`. */
 export interface OncePerOptions {

@@ -39,7 +39,7 @@ type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /** Resolves the overloads `using(body)` and `using(options, body)`. */
 export function usingArguments<Options, Run>(first: Options | Run, second?: Run): [Options, Run] {
-  const [options, body] = typeof first === "function" ? [NO_OPTIONS, first] : [first, second];
+  const [options = NO_OPTIONS, body] = typeof first === "function" ? [NO_OPTIONS, first] : [first, second];
   checkBody("body", body);
   return [options as Options, body as Run];
 }

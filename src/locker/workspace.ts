@@ -14,6 +14,7 @@ const KEYED_CALLS = [
   "tryAcquire",
   "attempt",
   "using",
+  "tryUsing",
   "inspect",
   "semaphore",
   "lead",
@@ -23,31 +24,37 @@ const KEYED_CALLS = [
   "whenFree",
 ] as const;
 
-/** All calls that lockers and workspaces share. */
-export type WorkspaceLocks = Pick<
+/** All calls that lockers and workspaces share. It gains every new call, so a fake or a wrapper should implement `Locks` instead. */
+export type Workspace = Pick<
   Locker,
   (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace"
 >;
+
+/** The calls of `Workspace` without `tryUsing`, so that a fake or a wrapper need not have it. */
+export type WorkspaceLocks = Omit<Workspace, "tryUsing" | "workspace"> & {
+  /** The same calls for one tenant. */
+  workspace(name: string): WorkspaceLocks;
+};
 
 /** Typed in `WorkspaceLocks`. Only `any` lets older fakes omit these while their callers still compile. */
 // oxlint-disable-next-line typescript/no-explicit-any
 type LaterCalls = Partial<Record<"oncePer" | "computeOnce" | "whenFree", any>>;
 
-/** The calls for a fake or a wrapper to implement. New calls are added only to `WorkspaceLocks`. */
+/** The calls for a fake or a wrapper to implement. New calls are added only to `Workspace`. */
 export type Locks = Omit<WorkspaceLocks, keyof LaterCalls | "workspace"> &
   LaterCalls & {
     /** The same calls for one tenant. */
     workspace(name: string): Locks;
   };
 
-export function workspaceOf(locker: Locker, parent: string, name: string): WorkspaceLocks {
+export function workspaceOf(locker: Locker, parent: string, name: string): Workspace {
   checkKey(name, []);
   // Escaped, so that key `b:c` in workspace `a` differs from key `c` in workspace `a:b`.
   const path = parent + name.replaceAll("%", "%25").replaceAll(":", "%3A");
-  return new Workspace(locker, path) as unknown as WorkspaceLocks;
+  return new PrefixedLocks(locker, path) as unknown as Workspace;
 }
 
-class Workspace {
+class PrefixedLocks {
   readonly #locker: Locker;
   readonly #path: string;
   readonly #named = new WeakCache<NamedLock>();
@@ -59,7 +66,7 @@ class Workspace {
 
   static {
     for (const call of KEYED_CALLS) {
-      const value = function (this: Workspace, keys: Keys, ...rest: unknown[]): unknown {
+      const value = function (this: PrefixedLocks, keys: Keys, ...rest: unknown[]): unknown {
         const args = [this.#prefixed(keys), ...rest.map((each) => this.#withSharedKeys(each))];
         return Reflect.apply(this.#locker[call], this.#locker, args);
       };
@@ -73,7 +80,7 @@ class Workspace {
 
   lock(name: string) {
     checkKey(name, []);
-    return this.#named.get(name, () => new NamedLock(name, this as unknown as WorkspaceLocks));
+    return this.#named.get(name, () => new NamedLock(name, this as unknown as Workspace));
   }
 
   locks() {

@@ -192,7 +192,7 @@ export interface AcquireOptions {
   readonly owner?: string | undefined;
   /** Shown beside the owner by `inspect` and the command line, such as a job id. 1 … 200 printable characters; default none. */
   readonly note?: string | undefined;
-  /** Whether to extend the lease until it is released. Default true in `using`, otherwise false. */
+  /** Whether to extend the lease until it is released. Default true in `using` and `tryUsing`, otherwise false. */
   readonly autoExtend?: boolean | undefined;
   /** Frees the lock after this time, extensions included, even if its holder hangs. At least 1; default no limit. */
   readonly maxHoldMs?: number | undefined;
@@ -211,9 +211,9 @@ export interface AcquireOptions {
   readonly minValidityMs?: number | undefined;
   /** The delays between attempts when no notice can arrive. Default the locker's option. */
   readonly retry?: RetryStrategy | undefined;
-  /** Ignored except by `using`, so calls can share options. Default the locker's option. */
+  /** Ignored except by `using` and `tryUsing`, so calls can share options. Default the locker's option. */
   readonly reentrant?: boolean | undefined;
-  /** Whether `using` waits for the nodes to confirm its release; other calls ignore it. Default the locker's option. */
+  /** Whether `using` and `tryUsing` wait for the nodes to confirm the release; other calls ignore it. Default the locker's option. */
   readonly awaitRelease?: boolean | undefined;
 }
 
@@ -223,6 +223,14 @@ export interface UsingOptions extends AcquireOptions {
   readonly within?: Lease | undefined;
   /** Whether to share the lease of an enclosing `using`, found by async context. Default the locker's option. */
   readonly reentrant?: boolean | undefined;
+}
+
+/** Options of one `tryUsing`: those of `using`, except that it rejects a request to wait. */
+export interface TryUsingOptions extends UsingOptions {
+  /** The call does not wait for a held key. Only 0, the default. */
+  readonly waitMs?: 0 | undefined;
+  /** Not for `tryUsing`. */
+  readonly retry?: undefined;
 }
 
 /** Options of `semaphore`. */

@@ -13,6 +13,7 @@ import { controlOf, type Lease } from "../lease/lease.ts";
 import { type Environment, machine } from "../locker/environment.ts";
 import { Locker } from "../locker/locker.ts";
 import type { OncePer, OncePerOptions } from "../locker/once-per.ts";
+import type { RunResult } from "../locker/try-using.ts";
 import type { Keys } from "../locker/workspace.ts";
 import { holderOf } from "../node/holder.ts";
 import { MemoryNode } from "../node/memory/memory-node.ts";
@@ -23,6 +24,7 @@ import type {
   CloseOptions,
   MemoryOptions,
   Period,
+  TryUsingOptions,
   UsingOptions,
 } from "../options/options.ts";
 import { quoted, shownName } from "../text.ts";
@@ -93,8 +95,8 @@ export class TestLocker extends Locker {
   }
 
   /**
-   * Makes the next `acquire`, `tryAcquire`, `attempt`, `using` or `oncePer` fail immediately, as it would if another owner held the lock
-   * for all of `waitMs` (`held`, the default) or if there were no quorum (`unreachable`). Repeat it to refuse several calls.
+   * Makes the next `acquire`, `tryAcquire`, `attempt`, `using`, `tryUsing` or `oncePer` fail immediately, as it would if another owner held
+   * the lock for all of `waitMs` (`held`, the default) or if there were no quorum (`unreachable`). Repeat it to refuse several calls.
    */
   refuseNext(as: Refusal = "held"): void {
     this.#refusals.push(oneOf("as", as, ["held", "unreachable"]));
@@ -120,19 +122,36 @@ export class TestLocker extends Locker {
     return super.using(keys, ...(call as [UsingOptions, (lease: Lease) => T | Promise<T>]));
   }
 
+  override tryUsing<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<RunResult<T>>;
+  override tryUsing<T>(
+    keys: Keys,
+    options: TryUsingOptions,
+    body: (lease: Lease) => T | Promise<T>,
+  ): Promise<RunResult<T>>;
+  override async tryUsing<T>(keys: Keys, ...call: readonly unknown[]): Promise<RunResult<T>> {
+    return (
+      this.#skipIfRefused(keys) ??
+      super.tryUsing(keys, ...(call as [TryUsingOptions, (lease: Lease) => T | Promise<T>]))
+    );
+  }
+
   override async oncePer<T>(
     period: Period,
     key: string,
     job: (lease: Lease) => T | Promise<T>,
     options?: OncePerOptions,
   ): Promise<OncePer<T>> {
-    const refusal = this.#refusals.shift();
-    if (refusal === "unreachable") throw unreachableError(key);
-    return refusal === undefined ? super.oncePer(period, key, job, options) : { ran: false };
+    return this.#skipIfRefused(key) ?? super.oncePer(period, key, job, options);
   }
 
   override async close(options?: CloseOptions): Promise<void> {
     await Promise.all([super.close(options), this.#rival.close({ withinMs: 0 })]);
+  }
+
+  #skipIfRefused(keys: Keys): RunResult<never> | undefined {
+    const refusal = this.#refusals.shift();
+    if (refusal === "unreachable") throw unreachableError(keys);
+    return refusal === "held" ? { ran: false } : undefined;
   }
 
   #throwIfRefused(keys: Keys): void {

@@ -60,6 +60,36 @@ inEachMode(MODES, (test) => {
     });
   });
 
+  describe("tryUsing", () => {
+    test("skips while another client's body runs, and runs after it with a larger fence", async ({
+      client,
+      key,
+    }) => {
+      const [mine, theirs] = [await client(), await client()];
+      const first = await mine.tryUsing(key, async ({ fence }) => {
+        expect(await theirs.tryUsing(key, () => "never")).toStrictEqual({ ran: false });
+        return fence;
+      });
+      const second = await theirs.tryUsing(key, ({ fence }) => first.ran && fence > first.value);
+      expect(second).toStrictEqual({ ran: true, value: true });
+    });
+
+    test("rejects with an inner lock's timeout, and releases its own key", async ({ client, key }) => {
+      const [mine, theirs] = [await client(), await client()];
+      await theirs.acquire(`${key}:inner`);
+      const call = mine.tryUsing(key, () => mine.using(`${key}:inner`, { waitMs: 0 }, () => "never"));
+      expect(await failure(call)).toMatchObject({ code: "ACQUIRE_TIMEOUT", keys: [`${key}:inner`] });
+      expect(await theirs.tryUsing(key, () => 1)).toEqual({ ran: true, value: 1 });
+    });
+
+    test("a semaphore runs as many bodies as it has permits, and skips the next", async ({ client, key }) => {
+      const poolOf = async () => (await client()).semaphore(key, { permits: 2 });
+      const [a, b, c] = [await poolOf(), await poolOf(), await poolOf()];
+      const result = await a.tryUsing(() => b.tryUsing(() => c.tryUsing(() => "never")));
+      expect(result).toEqual({ ran: true, value: { ran: true, value: { ran: false } } });
+    });
+  });
+
   describe("named locks and workspaces", () => {
     test("lock(name) returns one instance per name, which is listed in locks() and knows if it is held", async ({
       client,

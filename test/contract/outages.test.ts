@@ -33,6 +33,15 @@ test("a quorum holder keeps and extends its lease after a server is killed, and 
   expect((await theirs.tryAcquire("job"))?.fence).toBeGreaterThan(fence);
 });
 
+test("tryUsing runs with one of three servers killed, and rejects instead of skipping with two", async () => {
+  const { servers, client } = await start("quorum", 3);
+  const locker = await client();
+  await servers.nodes[0]!.kill();
+  expect(await locker.tryUsing("job", () => 1)).toEqual({ ran: true, value: 1 });
+  await servers.nodes[1]!.kill();
+  expect(await failure(locker.tryUsing("job", () => 2))).toBeInstanceOf(QuorumUnreachableError);
+});
+
 test("a server that restarts empty doesn't vote, for a locker that saw the restart or for a new one (G3)", async () => {
   const { servers, client } = await start("quorum", 3);
   const [mine, witness] = [await client(), await client()];

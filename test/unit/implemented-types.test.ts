@@ -1,7 +1,13 @@
 /** Fakes and wrappers written for the first release still compile and run. */
 import { expect, test } from "vitest";
 
-import { AcquireTimeoutError, createLocker, type Locks, type NodeInspection } from "../../src/index.ts";
+import {
+  AcquireTimeoutError,
+  createLocker,
+  type Locks,
+  type NodeInspection,
+  type WorkspaceLocks,
+} from "../../src/index.ts";
 
 test("a user's class that implements Locks by delegation still compiles and runs", async () => {
   await using locker = createLocker({ mode: "memory" });
@@ -31,6 +37,17 @@ test("a user's class that implements Locks by delegation still compiles and runs
   const counted = new Counted(locker);
   expect(await counted.workspace("tenant").using("k", ({ key }) => key)).toBe("tenant:k");
   expect(counted.calls).toBe(1);
+});
+
+test("a wrapper of WorkspaceLocks compiles without tryUsing, or with one of its own", async () => {
+  await using locker = createLocker({ mode: "memory" });
+  type Calls = Omit<WorkspaceLocks, "tryUsing" | "workspace">;
+  const wrap = (calls: Calls): WorkspaceLocks => ({ ...calls, workspace: () => wrap(calls) });
+  interface Own extends WorkspaceLocks {
+    tryUsing(key: string): boolean;
+  }
+  const own: Own = { ...wrap(locker), tryUsing: (key) => key === "k" };
+  expect(own.tryUsing("k")).toBe(true);
 });
 
 test("fakes of AcquireTimeoutError and NodeInspection from the first release still compile", () => {

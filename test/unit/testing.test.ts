@@ -106,6 +106,22 @@ test("refuseNext('unreachable') fails the next calls as if the servers were down
   await (await locker.acquire("k")).release();
 });
 
+test("refuseNext() makes exactly the next tryUsing skip, or reject as if the servers were down", async () => {
+  const locker = testLocker();
+  const calls = [
+    () => locker.tryUsing("k", () => "worked"),
+    () => locker.lock("k").tryUsing({}, () => "worked"),
+    () => locker.workspace("w").tryUsing("k", () => "worked"),
+  ];
+  for (const call of calls) {
+    locker.refuseNext();
+    locker.refuseNext("unreachable");
+    expect(await call()).toEqual({ ran: false });
+    await expect(call()).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
+    expect(await call()).toEqual({ ran: true, value: "worked" });
+  }
+});
+
 test("the test locker rejects invalid input by name", () => {
   const locker = testLocker();
   expect(() => locker.refuseNext("busy" as "held")).toThrow(

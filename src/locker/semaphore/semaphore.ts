@@ -20,6 +20,7 @@ import type { PermitOptions as SlotOptions, SemaphoreOptions } from "../../optio
 import type { Settings } from "../../options/settings.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Shard } from "../shard.ts";
+import { type RunResult, skipIfHeld, tryUsingArguments } from "../try-using.ts";
 import { type Body, usingArguments, workUnder } from "../using.ts";
 import { Collector } from "./collector.ts";
 import { rotated, Slots, slotsOf } from "./slots.ts";
@@ -29,6 +30,14 @@ import { WaitingCalls } from "./waiting-calls.ts";
 export interface PermitOptions extends SlotOptions {
   /** How many permits the call takes, all or none, as one lease. Integer, 1 … the semaphore's `permits`; default 1. */
   readonly permits?: number | undefined;
+}
+
+/** Options of a semaphore's `tryUsing`. */
+export interface TryPermitOptions extends PermitOptions {
+  /** The call does not wait for a permit. Only 0, the default. */
+  readonly waitMs?: 0 | undefined;
+  /** A nested call takes another permit. Only false, the default. */
+  readonly reentrant?: false | undefined;
 }
 
 /** The lease of one or more permits. Its `keys` name the slots, so it can be detached and adopted. Fences are comparable only within a slot. */
@@ -152,6 +161,29 @@ export class Semaphore {
     const lease = await this.#acquireOrThrow(options, this.#parts.kinds.using);
     const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
     return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease);
+  }
+
+  /** Like `locker.tryUsing`, under a permit: skips `body` if none is free. A nested call takes another permit. */
+  tryUsing<T>(body: (lease: Permit) => T | Promise<T>): Promise<RunResult<T>>;
+  /** Like `locker.tryUsing` with options: skips `body` if too few permits are free. A nested call takes another permit. */
+  tryUsing<T>(options: TryPermitOptions, body: (lease: Permit) => T | Promise<T>): Promise<RunResult<T>>;
+  async tryUsing<T>(...given: readonly unknown[]): Promise<RunResult<T>> {
+    const [options, body] = tryUsingArguments<PermitOptions, Body<T, Permit>>(given);
+    const { count, call } = this.#checkCall(options, this.#parts.kinds.work);
+    if (options.reentrant === true)
+      throw new OptionRangeError(
+        "reentrant",
+        "be false or omitted (a nested call takes another permit)",
+        true,
+      );
+    const result = await this.#takePermits(call, count);
+    if (!(result instanceof Lease)) return skipIfHeld(this.#shard, result, call);
+    const lease = permitOf(result, count);
+    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
+    return {
+      ran: true,
+      value: await workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease),
+    };
   }
 
   /** The holders of the permits on each node. For diagnosis, never for decisions. */

@@ -24,6 +24,7 @@ function warnings(): string[] {
 
 describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>]>([
   ["using", (locker, body) => locker.using("k", body)],
+  ["tryUsing", (locker, body) => locker.tryUsing("k", body).then((run) => run.ran && run.value)],
   ["a named lock", (locker, body) => locker.lock("k").using({}, body)],
   ["a semaphore", (locker, body) => locker.semaphore("k", { permits: 2 }).using(body)],
   ["lead", (locker, body) => locker.lead("k", body)],
