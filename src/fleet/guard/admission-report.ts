@@ -30,6 +30,7 @@ export function admissionReport(
   const { nodes, terms, nodeTime } = context;
   const own = guardWords(terms, nodes.length);
   const duplicates = new Duplicates(context);
+  const { endWait, ...waits } = firstStart(context);
   const reportedOptions = new Map<string, string>();
   return {
     get options() {
@@ -39,13 +40,14 @@ export function admissionReport(
     objection: (_, server) => objection(server, terms, nodes.length === 1),
     clockRead: ({ name, index }) =>
       events.emit(() => ({ type: "node-clock", node: name, skewMs: nodeTime.skewMs(index) ?? 0 })),
-    ...firstStart(context),
+    ...waits,
     clockDisagrees(node) {
       const [{ status }, detail] = [node, disagreement(node, context)];
       if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
     },
     admitted(node, { options }) {
       const { name } = node;
+      endWait(node);
       // Release 0.2.0 appends its lists of nodes.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;

@@ -119,7 +119,7 @@ export class Admission {
   /** G4: decided once and before any admission, since a fleet that loses all data later also looks unused. True in the deciding call. */
   learnWhetherUsed(mayWait: boolean = true): boolean {
     const { nodes } = this.#context;
-    if (this.#unused !== undefined || nodes.some(({ status }) => status.kind === "connecting")) return false;
+    if (this.#unused !== undefined) return false;
     const servers = nodes.flatMap(({ status }) => status.server ?? []);
     const areNew = servers.every(({ marker }) => marker === undefined);
     if (mayWait && areNew && this.#awaitsReadings(servers)) return false;

@@ -1,29 +1,43 @@
 /**
  * G4: how long a `first-use` client leaves new servers alone. Once it has admitted one, the fleet no longer looks new to any client, and all
  * servers are quarantined. admission.ts reads them all again after a wait, so its length decides no grant.
+ * Both waits count from a time that a server stores, so a process need not live through them.
  */
-import type { Instant } from "../../clock/clock.ts";
 import { quarantineMs } from "../../clock/validity.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
 import type { NodeGuard } from "./node-guard.ts";
+import { StoredWait } from "./stored-wait.ts";
 
 /** How long another client may take to declare all servers. */
 const DECLARING_MS = 3_000;
 /** The wait for the last servers, as a part of the quarantine that it may save. If one is dead, the first lock comes that much later. */
 const PATIENCE = 1 / 4;
 
-export function firstStart({
-  nodes,
-  terms,
-  quorum,
-  clock,
-}: AdmissionContext): Pick<AdmissionListener, "waitsForServers" | "waitsForOthers"> {
+interface FirstStart extends Pick<AdmissionListener, "waitsForServers" | "waitsForOthers"> {
+  /** Call once the node has a marker, which ends the wait for every client. */
+  readonly endWait: (node: NodeGuard) => void;
+}
+
+export function firstStart({ nodes, terms, quorum }: AdmissionContext): FirstStart {
   const patienceMs = Math.max(DECLARING_MS, PATIENCE * quarantineMs(terms.quarantineTtlMs, terms));
-  let hadQuorumAt: Instant | undefined;
+  const waits = new Map<NodeGuard, StoredWait>();
   return {
     waitsForServers(reached) {
-      if (reached >= quorum) hadQuorumAt ??= clock.coarseNow();
-      return clock.coarseNow() < (hadQuorumAt ?? Infinity) + patienceMs;
+      if (reached < quorum) return true;
+      // A single try waits for a first connection, and for a reading. Otherwise its process could end before the server's reply.
+      const isConnecting = nodes.some(({ status }) => status.kind === "connecting");
+      for (const node of nodes) {
+        if (node.status.kind !== "unadmitted") continue;
+        const wait =
+          waits.get(node) ?? new StoredWait(node, node.status.server.nodeUs, terms.access === "writer");
+        waits.set(node, wait);
+        if (wait.isUnderWay && !isConnecting) void node.host.reread();
+      }
+      return ![...waits.values()].some(({ lastedMs }) => lastedMs >= patienceMs);
+    },
+    endWait(node) {
+      waits.get(node)?.delete();
+      waits.delete(node);
     },
     waitsForOthers({ watch, server }) {
       const isBlank = server?.marker === undefined && watch.incarnation === undefined;

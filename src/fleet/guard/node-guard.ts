@@ -4,6 +4,7 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
+import type { OpenSession } from "../../mandate/address.ts";
 import type { MandateState } from "../../mandate/authority.ts";
 import { Mandate, type NamedConnection, type WriteRecord } from "../../mandate/mandate.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
@@ -149,6 +150,11 @@ export class NodeGuard {
 
   get name(): string {
     return this.#transport.name;
+  }
+
+  /** For commands on which no vote depends. */
+  get connection(): OpenSession {
+    return this.#transport;
   }
 
   /** P1, by the last reading or a later marker. */

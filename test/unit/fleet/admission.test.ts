@@ -332,6 +332,7 @@ describe("G4: first-use", () => {
 
   async function decided(prepare: (fleet: AdmittingFleet) => void = () => {}) {
     const fleet = new AdmittingFleet(2, TERMS);
+    fleet.listener.waitsForServers = () => fleet.node(1).status.kind === "connecting";
     await fleet.readAt(0, 0);
     expect([fleet.admission.learnWhetherUsed(), fleet.nodes[0].requests]).toEqual([false, []]);
     await fleet.readAt(0, 1);
@@ -382,6 +383,7 @@ describe("G4: first-use", () => {
 
   test("first-use decides only by readings from when the last server had come", async () => {
     const fleet = new AdmittingFleet(2, TERMS);
+    fleet.listener.waitsForServers = () => true;
     await fleet.readAt(0, 0);
     const decisions = [fleet.admission.learnWhetherUsed()];
     for (const [at, index] of [

@@ -1,0 +1,216 @@
+/** L6: processes that follow one another get a lock where one long-lived process would. Each knows only what the servers tell it. */
+import { describe, expect, test } from "vitest";
+
+import type { Locker } from "../../src/index.ts";
+import { Recorder } from "../../src/lab/sim/recorder.ts";
+import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
+import type { SimServer } from "../../src/lab/sim/server.ts";
+import type { HostOptions } from "../../src/lab/sim/simulation.ts";
+import { planOf } from "../../src/lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../src/lab/sim/topologies/cluster.ts";
+import { storeWaits } from "./support/stored-waits.ts";
+import { KEY, Site } from "./support/site.ts";
+
+const TTL_MS = 16_000;
+/** Z, with a clock window. */
+const QUARANTINE_MS = 16_400;
+/** G4 */
+const WAIT_MS = QUARANTINE_MS / 4;
+/** P4, behind an address. */
+const HAND_OVER_MS = 7_500;
+/** No wait or quarantine ends while a job lives. */
+const EVERY_MS = 10_000;
+
+interface Job {
+  /** Resolves to whether it had the lock. The process ends then, without closing its locker. */
+  readonly run: (locker: Locker) => Promise<boolean>;
+  /** The process is killed after this time. */
+  readonly livesMs: number;
+}
+
+const waits = (locker: Locker) => locker.using(KEY, () => true);
+const JOBS = {
+  "a single try": { run: async (locker) => (await locker.tryAcquire(KEY)) !== undefined, livesMs: 3_000 },
+  oncePer: { run: async (locker) => (await locker.oncePer(10_000, KEY, () => {})).ran, livesMs: 3_000 },
+  // A first attempt waits 50 ms for a server that hangs.
+  "a wait that is killed after 75 ms": { run: waits, livesMs: 75 },
+  "a wait that is killed after 3 s": { run: waits, livesMs: 3_000 },
+} satisfies Record<string, Job>;
+
+function siteOf(nodes: number, options: HostOptions) {
+  const site = new Site(nodes, { ttlMs: TTL_MS, ...options });
+  return Object.assign(site, { waits: site.simulation.servers.map(storeWaits) });
+}
+
+async function runOnce(site: Site, { run, livesMs }: Job, options?: HostOptions): Promise<boolean> {
+  const client = site.start(`job at ${site.simulation.clock.now()}`, options);
+  const ends = [run(client.locker).catch(() => false), client.process.sleep(livesMs).then(() => false)];
+  const hadLock = await site.simulation.run(Promise.race(ends));
+  client.crash();
+  return hadLock;
+}
+
+/** When the first job began that had the lock, counted from the first job. Infinity if none of 6 had it. */
+async function firstLockMs(site: Site, job: Job, everyMs = EVERY_MS): Promise<number> {
+  const began = site.simulation.clock.now();
+  for (let runs = 0; runs < 6; runs++) {
+    await site.until(began + runs * everyMs);
+    if (await runOnce(site, job)) return runs * everyMs;
+  }
+  return Infinity;
+}
+
+/** The time from one job to the first that begins at least `ms` later. */
+const nextJobAfter = (ms: number) => Math.ceil(ms / EVERY_MS) * EVERY_MS;
+
+async function use(site: Site): Promise<void> {
+  (await site.open("operator")).crash();
+  await site.simulation.pass(100);
+}
+
+function restart(server: SimServer): void {
+  server.kill();
+  server.start("nothing");
+}
+
+const OUTAGES = {
+  "refuses connections": (server: SimServer) => server.kill(),
+  hangs: (server: SimServer) => server.pause(),
+};
+
+describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" }, (_, job) => {
+  describe.each(["strict", "first-use", "trust"] as const)("under %s", (restartGuard) => {
+    const guarded = (ms: number) => (restartGuard === "trust" ? 0 : nextJobAfter(ms));
+
+    test.each([1, 3])("on %i new servers", async (nodes) => {
+      const site = siteOf(nodes, { restartGuard, mode: nodes === 1 ? "single" : "quorum" });
+      expect(await firstLockMs(site, job)).toBe(restartGuard === "strict" ? guarded(QUARANTINE_MS) : 0);
+    });
+
+    describe.each(Object.entries(OUTAGES))("while one of three servers %s", (_, fail) => {
+      // The second has the options of holdfast/redlock.
+      test.each([{}, { clockWindowMs: 0, nodeTimeoutMs: 2_000, connectTimeoutMs: 2_000 }])(
+        "and all are new, with %j",
+        async (options) => {
+          const site = siteOf(3, { restartGuard, ...options });
+          fail(site.servers[2]);
+          const waitMs = restartGuard === "first-use" ? nextJobAfter(WAIT_MS) : 0;
+          expect(await firstLockMs(site, job)).toBe(waitMs + guarded(QUARANTINE_MS));
+        },
+      );
+
+      test("and another has lost its data", async () => {
+        const site = siteOf(3, { restartGuard });
+        await use(site);
+        fail(site.servers[2]);
+        restart(site.servers[1]);
+        expect(await firstLockMs(site, job)).toBe(guarded(QUARANTINE_MS));
+      });
+    });
+
+    test.each([
+      [SimReplicaSet.BY_SENTINEL, 2_000],
+      [SimReplicaSet.BY_ADDRESS, HAND_OVER_MS],
+    ])("after a failover behind the %s, while a Sentinel hangs", async (name, extraMs) => {
+      const site = siteOf(3, { restartGuard, mode: "single", knows: [name] });
+      const set = new SimReplicaSet(site.simulation);
+      await use(site);
+      const [old, next] = site.servers;
+      old.kill();
+      next.promote();
+      // Otherwise `first-use` finds it new.
+      await runOnce(site, JOBS["a single try"], { restartGuard: "trust", knows: ["n2"], keyPrefix: "other" });
+      set.addressed = next;
+      for (const sentinel of set.sentinels) sentinel.switchTo(next, 1);
+      set.sentinels[0]?.pause();
+      expect(await firstLockMs(site, job)).toBe(guarded(QUARANTINE_MS + extraMs));
+    });
+  });
+
+  describe.each(["strict", "trust"] as const)("in a cluster under %s", (restartGuard) => {
+    test.each(["that is new", "after a failover"])("%s", async (history) => {
+      const site = siteOf(6, { restartGuard, mode: "cluster", knows: ["n1:6379", "n2:6379"] });
+      const { simulation } = site;
+      const plan = planOf("modes", ["cluster"]);
+      const run = { plan, simulation, recorder: new Recorder(simulation) };
+      const cluster = new ClusterDeployment(plan.topology!, run, simulation.prng);
+      cluster.begin();
+      if (history === "after a failover") {
+        await use(site);
+        site.servers[0].pause();
+        await simulation.pass(10_000);
+        expect(cluster.primaries[0]?.name).toBe("n4");
+      }
+      expect(await firstLockMs(site, job)).toBe(restartGuard === "trust" ? 0 : nextJobAfter(TTL_MS + 2_200));
+    });
+  });
+});
+
+test("G3: if no process lives long enough to store `forgot`, a quarantine ends after `maxTtlMs`", async () => {
+  const site = siteOf(3, { quarantineTtlMs: TTL_MS, maxTtlMs: 45_000 });
+  await use(site);
+  restart(site.servers[1]);
+  expect(await runOnce(site, JOBS["a single try"], { keyPrefix: "other" })).toBe(true);
+  site.servers[2].kill();
+  expect(await firstLockMs(site, JOBS["a single try"])).toBe(50_000);
+});
+
+describe("G4: the stored wait for the last servers", () => {
+  const job = JOBS["a single try"];
+
+  function withOneDown() {
+    const site = siteOf(3, { restartGuard: "first-use" });
+    site.servers[2].kill();
+    return site;
+  }
+
+  test("a server that starts during it spares all the quarantine, and the wait is deleted", async () => {
+    const site = withOneDown();
+    expect(await runOnce(site, job)).toBe(false);
+    expect(site.waits.map(({ value }) => value !== undefined)).toEqual([true, true, false]);
+    await site.until(WAIT_MS - 200);
+    expect(await runOnce(site, job)).toBe(false);
+    site.servers[2].start("nothing");
+    expect(await runOnce(site, job)).toBe(true);
+    expect(site.waits.map(({ value }) => value)).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("it begins only with a quorum", async () => {
+    const site = withOneDown();
+    site.servers[1].kill();
+    expect(await firstLockMs(site, job)).toBe(Infinity);
+    site.servers[1].start("nothing");
+    expect(await runOnce(site, job)).toBe(false);
+    site.servers[2].start("nothing");
+    expect(await runOnce(site, job)).toBe(true);
+  });
+
+  test("of jobs that are a month apart, the third has the lock", async () => {
+    const monthMs = 31 * 86_400_000;
+    expect(await firstLockMs(withOneDown(), job, monthMs)).toBe(2 * monthMs);
+  });
+
+  test("clocks that are set back don't prolong it", async () => {
+    const site = withOneDown();
+    await runOnce(site, job);
+    for (const server of site.servers) server.stepClock(-3_600_000);
+    expect(await firstLockMs(site, job)).toBe(nextJobAfter(QUARANTINE_MS));
+  });
+
+  test("a client that only reads doesn't begin it", async () => {
+    const site = withOneDown();
+    site.start("reader", { readOnly: true });
+    await site.simulation.pass(1_000);
+    expect(site.waits.map(({ value }) => value)).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("if the servers refuse to store it, a process counts from its own first reading", async () => {
+    const site = withOneDown();
+    for (const wait of site.waits) wait.isRefused = true;
+    const { locker } = site.start("service");
+    await site.until(WAIT_MS - 200);
+    expect(locker.nodes()[0]?.state).toBe("unadmitted");
+    await site.until(WAIT_MS + 5_000);
+    expect(locker.nodes()[0]?.state).toBe("quarantined");
+  });
+});
