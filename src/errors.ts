@@ -94,7 +94,7 @@ export function isHoldfastError(
   return typeof error === "object" && error !== null && ERROR_BRAND in error;
 }
 
-/** Other clients held the key, or contenders split the votes, for all of `waitMs`. */
+/** Other clients held the key, and the call did not get it within `waitMs`. */
 export class AcquireTimeoutError extends HoldfastError {
   override readonly name: string = "AcquireTimeoutError";
   readonly code = "ACQUIRE_TIMEOUT" as const;
@@ -240,7 +240,7 @@ const Aggregate: new (
   // oxlint-disable-next-line typescript/no-explicit-any -- Matches the standard declaration.
 ) => Error & { errors: any[] } = AggregateError;
 
-/** Too few nodes could vote in time: they are down, hung, excluded or quarantined. */
+/** It is unknown whether the key is held. Too few nodes could vote in time, or their votes showed no holder and no winner. */
 export class QuorumUnreachableError extends Aggregate {
   override readonly name: string = "QuorumUnreachableError";
   /** Stable code for programs; the message ends with it. */

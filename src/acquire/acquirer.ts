@@ -13,13 +13,14 @@ import { failedByClock } from "../lease/rounds.ts";
 import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
+import { despiteHiccups } from "../node/hiccups.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptLimit } from "../protocol/attempt-limit.ts";
-import type { AttemptRequest, Denial, DetachedLock, LockProtocol } from "../protocol/contract.ts";
+import type { AttemptRequest, DetachedLock, LockProtocol } from "../protocol/contract.ts";
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
 import { reportsOfTally } from "../protocol/report.ts";
+import { type CallEvent, type CallState, NEW_CALL } from "./call-step.ts";
 import { type AcquireCall, isSingleTry } from "./call.ts";
-import { RecentClaims } from "./claim.ts";
 import { deadlineOf } from "./deadline.ts";
 import type { AcquireFailure } from "./failures.ts";
 import { HandOver } from "./hand-over.ts";
@@ -27,7 +28,7 @@ import { KeptLocks } from "./kept-locks.ts";
 import { LocalQueue } from "./local-queue.ts";
 import { AttemptPace } from "./pace.ts";
 import { ReleaseNotices } from "./release-notices.ts";
-import { RetryLoop } from "./retry-loop.ts";
+import { RunningCall } from "./running-call.ts";
 import { Ticket } from "./ticket.ts";
 
 export interface AcquirerContext {
@@ -36,9 +37,7 @@ export interface AcquirerContext {
   readonly releaseLimit: AttemptLimit;
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
-  readonly fleet: Pick<Fleet, "isOut" | "ready" | "activity" | "pause" | "partFor">;
-  /** Waits while the nodes of the key replace connections that they have just lost. False if there was nothing to wait for. */
-  readonly reconnected?: (nodeKey: string, signal: AbortSignal | undefined) => Promise<boolean>;
+  readonly fleet: Pick<Fleet, "outlook" | "recovery" | "ready" | "activity" | "pause" | "partFor">;
   /** Undefined in a cluster, where each node has its own time. */
   readonly nodeTime?: Pick<NodeTime, "estimateUs">;
   readonly clock: Clock;
@@ -56,7 +55,6 @@ export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition
   readonly clock: Clock & Partial<Paced>;
   readonly queue: LocalQueue<Acquisition>;
   readonly pace: AttemptPace;
-  readonly recentClaims: RecentClaims;
   readonly notices: ReleaseNotices | undefined;
   /** Calls and releases that `close` waits for. */
   readonly open: OpenCalls;
@@ -73,7 +71,7 @@ export class Acquisition extends Ticket implements LeaseTerms {
   readonly call: AcquireCall;
   readonly home: AcquireParts;
   attempts = 0;
-  denial: Denial | undefined;
+  state: CallState = NEW_CALL;
   /** Set by a hand-over, before the call wakes. */
   grant: Grant | undefined;
   lease: Lease | undefined;
@@ -118,10 +116,10 @@ export class Acquirer {
       queue,
       notices: this.notices,
       pace: new AttemptPace(clock),
-      recentClaims: new RecentClaims(),
       open: new OpenCalls(),
       beats: new Beats(clock, context.protocol, settings.ttlMs),
       checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
+      despiteHiccups: (question) => despiteHiccups(context, context.fleet, question),
       finish: this.#finish.bind(this),
       releaseLock: this.#releaseLock.bind(this),
       unlist: this.#unlist.bind(this),
@@ -132,19 +130,18 @@ export class Acquirer {
 
   /** Never rejects. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    const { open, pace, protocol, queue, recentClaims } = this.#parts;
+    const { open, pace, protocol, queue } = this.#parts;
     const acquisition = new Acquisition(call, this.#parts);
     if (queue.isIdle(call.nodeKeys)) queue.join(acquisition);
     else if (!isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
     const holdBackMs = pace.holdBackMs(call.nodeKeys);
-    const mayLose = holdBackMs > 0 || recentClaims.has(call.nodeKeys);
-    if (call.signal !== undefined || mayLose || open.count > DIRECT_CALLS_MAX)
-      return this.#start(acquisition, holdBackMs);
-    // Most first attempts are granted. Without a retry loop, 200 locks in flight take 7 % less CPU.
+    if (call.signal !== undefined || holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
+      return this.#start(acquisition, { type: "began", holdBackMs });
+    // Most first attempts are granted. Without a `RunningCall`, 200 locks in flight take 7 % less CPU.
     return protocol.attempt(call).then((first) => {
       if (first.kind === "denied")
-        return new Promise((resolve) => new RetryLoop(acquisition, resolve).onOutcome(first));
+        return new Promise((resolve) => new RunningCall(acquisition, resolve).onOutcome(first));
       acquisition.attempts = 1;
       return this.#finish(acquisition, first);
     });
@@ -182,8 +179,8 @@ export class Acquirer {
     this.notices?.close();
   }
 
-  #start(acquisition: Acquisition, holdBackMs: number): Promise<Lease | AcquireFailure> {
-    return new Promise((resolve) => new RetryLoop(acquisition, resolve).start(holdBackMs));
+  #start(acquisition: Acquisition, event: CallEvent): Promise<Lease | AcquireFailure> {
+    return new Promise((resolve) => new RunningCall(acquisition, resolve).on(event));
   }
 
   #waitForTurn(acquisition: Acquisition): Promise<Lease | AcquireFailure> {
@@ -194,7 +191,8 @@ export class Acquirer {
     open.begin();
     queue.join(acquisition);
     // It need not wait if it is a reader beside other readers, or overtakes a blocked call.
-    if (acquisition.isActive) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
+    if (acquisition.isActive)
+      return this.#start(acquisition, { type: "began", holdBackMs: pace.holdBackMs(nodeKeys) });
     if (events.isHeard) this.#emitWanted(acquisition);
     const deadline = () => deadlineOf(acquisition.call, fleet, settings);
     return queue.turn(acquisition, { deadline, signal, closing }).then(
@@ -206,10 +204,9 @@ export class Acquirer {
             before: queue.before(acquisition),
             attempts: 0,
           });
-        // C9: while the key is rate-limited, the call continues from the denial of the call before it.
-        const known = pace.last(nodeKeys);
-        if (known === undefined) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
-        return new Promise((resolve) => new RetryLoop(acquisition, resolve).retryAfter(known));
+        const denial = pace.last(nodeKeys);
+        if (denial !== undefined) return this.#start(acquisition, { type: "inherited", denial });
+        return this.#start(acquisition, { type: "began", holdBackMs: pace.holdBackMs(nodeKeys) });
       },
       (error: unknown) => this.#finish(acquisition, { kind: "given-up", error }),
     );
@@ -252,7 +249,7 @@ export class Acquirer {
     if (acquisition.call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
     const control = new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
-    acquisition.denial = undefined;
+    acquisition.state = NEW_CALL;
     acquisition.index = this.#held.push(acquisition) - 1;
     queue.noteLocked(acquisition);
     pace.noteGrant(acquisition.nodeKeys);
@@ -297,7 +294,13 @@ export class Acquirer {
   async #adopt(acquisition: Acquisition, detached: DetachedLock): Promise<Lease> {
     const { closing, queue, protocol, quorum } = this.#parts;
     const { keys, nodeKeys, ttlMs, minValidityMs, signal } = acquisition.call;
-    const adopt = () => protocol.adopt(detached, ttlMs, minValidityMs);
+    const adopt = () =>
+      this.#parts.despiteHiccups({
+        nodeKeys,
+        signal,
+        ask: () => protocol.adopt(detached, ttlMs, minValidityMs),
+        isDecided: ({ kind }) => kind === "granted" || kind === "lost",
+      });
     const throwIfCancelled = () => {
       signal?.throwIfAborted();
       if (closing.aborted) throw new LockerClosedError();

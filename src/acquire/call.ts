@@ -2,7 +2,7 @@
  * Checks the keys and options of one call, before any node is asked.
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
  */
-import type { Clock } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
@@ -26,10 +26,12 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   readonly holdAtLeastMs: number;
   /** One try, without joining a queue. */
   readonly once: boolean;
+  /** The try is one step of a semaphore's call that may wait, and so has hardly any patience of its own. */
+  readonly isBrief?: boolean;
   /** Another process may end the lock, so later calls ask the nodes instead of waiting for the lease in the local queue. */
   readonly leavesQueue?: boolean;
-  /** Q9: a semaphore's call for one of several slots that would do. It claims only once it has been overtaken. */
-  readonly isSpare?: boolean;
+  /** Q9: for a call made on behalf of another, when that one began. */
+  readonly waitingSince?: Instant | undefined;
   readonly signal: AbortSignal | undefined;
   readonly retry: RetryFunction | undefined;
   /** For a call made on behalf of another: emits `acquired` in that call's async context. */
@@ -39,6 +41,11 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
 /** A single try bypasses the local queue. */
 export function isSingleTry({ once, waitMs }: AcquireCall): boolean {
   return once || waitMs === 0;
+}
+
+/** One try on behalf of a call, which is the call itself if that doesn't wait. */
+export function tryOf(call: AcquireCall): AcquireCall {
+  return isSingleTry(call) ? call : { ...call, once: true, isBrief: true };
 }
 
 export const NO_OPTIONS: AcquireOptions = {};
@@ -97,7 +104,9 @@ const NO_KEYS = new LockKeys([], NO_OPTIONS, { keyPrefix: "" });
 /** Lists every field: a spread takes 0.1 µs, but 15 µs if it adds one (Node 20). */
 function callTemplate(options: UsingOptions, terms: CallTerms, settings: Settings): AcquireCall {
   if (options.within !== undefined && !terms.runsBody)
-    throw new ConfigError("within is an option of using; acquire always creates a lease of its own");
+    throw new ConfigError(
+      "within is an option of using and tryUsing; acquire always creates a lease of its own",
+    );
   const askedTtlMs = options.ttlMs ?? settings.ttlMs;
   checkTtl(settings, askedTtlMs);
   const maxHoldMs = number("maxHoldMs", options.maxHoldMs, Infinity, AT_LEAST_1);
@@ -123,8 +132,9 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     maxHoldMs,
     holdAtLeastMs: holdAtLeastOf(options, settings),
     once: terms.once,
+    isBrief: false,
     leavesQueue: false,
-    isSpare: false,
+    waitingSince: undefined,
     signal: options.signal,
     began: 0,
     retry: undefined,

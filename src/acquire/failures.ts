@@ -1,4 +1,4 @@
-/** Errors and events of failed calls. Only this file decides whether a denial means "held" or "unknown". */
+/** Errors and events of failed calls. call-step.ts has decided whether the key is held. */
 import { within } from "../clock/latch.ts";
 import {
   ableToVote,
@@ -16,30 +16,36 @@ import type { Denial } from "../protocol/contract.ts";
 import { reportsOfStates } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
 import type { AcquirerContext, Acquisition } from "./acquirer.ts";
+import { answerOf } from "./call-step.ts";
 import type { AcquireCall } from "./call.ts";
 
 /** The outcome of one attempt. */
 export type Attempt =
   | { readonly outcome: "acquired"; readonly owner: string; readonly lease: Lease }
   | {
-      /** Another client holds a key. `owner` is undefined if contenders split the votes. */
+      /** Another client holds a key. `owner` is undefined if the nodes name several equally often. */
       readonly outcome: "held";
       readonly owner: string | undefined;
       readonly holder: string | undefined;
       /** The longest remaining time that a node reports, in ms; Infinity for a key without a ttl. */
       readonly remainingMs: number;
     }
-  /** Too few nodes could vote in time: it is unknown whether the key is held. `acquire` then rejects with the same error. */
+  /** Too few nodes could vote in time, or their votes showed no holder and no winner. `acquire` then rejects with the same error. */
   | { readonly outcome: "unknown"; readonly error: QuorumUnreachableError };
 
-type Diagnosis = Pick<Denial, "why">;
 type AcquireError = AcquireTimeoutError | QuorumUnreachableError;
-type Meaning = "held" | "unknown";
 type FailedAttempt = Exclude<Attempt, { readonly outcome: "acquired" }>;
+
+interface Denied {
+  readonly kind: "denied";
+  readonly denial: Denial;
+  readonly isHeld: boolean;
+  readonly attempts: number;
+}
 
 /** Why a call has no lease. */
 export type AcquireFailure =
-  | { readonly kind: "denied"; readonly denial: Denial; readonly attempts: number }
+  | Denied
   /** The deadline came before the call's turn. */
   | { readonly kind: "queued"; readonly before: readonly Acquisition[]; readonly attempts: 0 }
   /** The caller's signal aborted (`error` is its reason), the locker closed, or the local queue was full. */
@@ -77,8 +83,7 @@ export class Failures {
 
   /** The result of a single try without a lease. Failures other than "held" and "unknown" are thrown. */
   async attempt(failure: AcquireFailure, call: AcquireCall): Promise<FailedAttempt> {
-    const isHeld = failure.kind === "denied" && (await this.meaningOf(failure.denial)) === "held";
-    if (isHeld && !this.#context.closing.aborted) {
+    if (failure.kind === "denied" && failure.isHeld && !this.#context.closing.aborted) {
       const nodes = failure.denial.reports();
       this.#emit(call, "CONTENDED", failure.attempts, nodes);
       return { outcome: "held", ...holderIn(nodes) };
@@ -86,13 +91,6 @@ export class Failures {
     const error = await this.error(failure, call);
     if (error instanceof QuorumUnreachableError) return { outcome: "unknown", error };
     throw error;
-  }
-
-  /** Waits briefly for late votes if they could show that too few nodes can vote. */
-  async meaningOf(denial: Denial): Promise<Meaning> {
-    const { quorum } = this.#context;
-    if (dependsOnLateVotes(denial, denial.reports(), quorum)) await this.#awaitStragglers(denial);
-    return meaningOf(denial, denial.reports(), quorum);
   }
 
   #emit({ keys, began }: AcquireCall, code: string, attempts: number, nodes: readonly NodeReport[]): void {
@@ -115,19 +113,19 @@ export class Failures {
     const before = failure.kind === "queued" ? failure.before : [];
     const facts = { keys, attempts: failure.attempts, waitedMs, ahead: before.length };
     const holder = before.find(({ lease }) => lease?.isHeld() === true)?.lease;
-    const earlier = before.find((each) => each.denial !== undefined)?.denial;
-    const denial = failure.kind === "denied" ? failure.denial : earlier;
-    if (holder !== undefined || denial === undefined) {
+    const found = failure.kind === "denied" ? failure : foundBy(before);
+    if (holder !== undefined || found === undefined) {
       const isHeldAround = before.some(({ lease }) => lease !== undefined && around.includes(lease));
       const outage = holder === undefined ? this.#outageError(call) : undefined;
       return outage ?? new AcquireTimeoutError({ ...facts, nodes: [], holder, isHeldAround });
     }
-    const nodes = denial.reports();
-    if (meaningOf(denial, nodes, this.#context.quorum) === "unknown") {
-      const failed = `could not be acquired${denial.isLasting ? ", and waiting will not help" : ""}`;
-      const what = denial.why === "slow" ? "was granted with too little validity left" : failed;
-      return new QuorumUnreachableError(`${quoted(keys)} ${what}`, this.#context.quorum, nodes);
-    }
+    const nodes = found.denial.reports();
+    if (!found.isHeld)
+      return new QuorumUnreachableError(
+        `${quoted(keys)} ${whyUndecided(found.denial)}`,
+        this.#context.quorum,
+        nodes,
+      );
     const isHeldAround = around.some(
       (lease) =>
         nodeKeys.some((key) => isShared(controlOf(lease).lock.sharedKeys, key)) ||
@@ -150,16 +148,22 @@ export function isFinal(failure: AcquireFailure): boolean {
   return failure.kind !== "denied" || failure.denial.isLasting;
 }
 
-/** `held` needs a quorum that can vote, silent nodes included: a holder on a minority may be a leftover. */
-export function meaningOf({ why }: Diagnosis, nodes: readonly NodeReport[], quorum: number): Meaning {
-  const isOthers = why !== "unreachable" && why !== "slow";
-  return isOthers && ableToVote(nodes) >= quorum ? "held" : "unknown";
+/** Whether a quorum voted, and other clients had its votes: holders, or rivals that have yet to win. */
+export function isByRivals(outcome: Lease | AcquireFailure): outcome is Denied {
+  return "denial" in outcome && outcome.denial.why !== "unreachable" && outcome.denial.why !== "slow";
 }
 
-/** A late vote can only show that its node cannot vote. */
-export function dependsOnLateVotes(denial: Diagnosis, nodes: readonly NodeReport[], quorum: number): boolean {
-  const answered = nodes.filter(({ verdict }) => verdict !== "unanswered");
-  return meaningOf(denial, nodes, quorum) !== meaningOf(denial, answered, quorum);
+/** What the first of these calls has learnt that has asked the nodes. */
+function foundBy(calls: readonly Acquisition[]): Pick<Denied, "denial" | "isHeld"> | undefined {
+  const state = calls.find((each) => each.state.reported !== undefined)?.state;
+  return state?.reported && { denial: state.reported, isHeld: answerOf(state) === "held" };
+}
+
+function whyUndecided({ why, isLasting }: Denial): string {
+  if (why === "slow") return "was granted with too little validity left";
+  if (why !== "unreachable")
+    return "could not be acquired, and it is unknown whether another client holds it";
+  return `could not be acquired${isLasting ? ", and waiting will not help" : ""}`;
 }
 
 /** The holder that most nodes name; undefined on a tie. A value without `#` comes from another library and counts as the owner. */

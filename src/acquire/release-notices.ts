@@ -9,8 +9,7 @@ import type { NoticeSource } from "../node/fleet.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
 import type { Denial, QueuePlace } from "../protocol/contract.ts";
 import type { AcquirerContext } from "./acquirer.ts";
-import type { Situation } from "./backoff.ts";
-import type { Claim } from "./claim.ts";
+import type { Claim, QueueFacts } from "./claim.ts";
 import { QueueWatch } from "./queue-watch.ts";
 import { addTo, removeFrom } from "./rows.ts";
 
@@ -27,6 +26,7 @@ interface NoticeTerms extends Pick<AcquirerContext, Shared> {
 
 /** C8: how many notified calls are woken at a time. More would only wait for the limit, which doubled the garbage collector's work. */
 const AWAKE_MAX = 256;
+const NO_KEYS: readonly string[] = [];
 
 export class ReleaseNotices {
   readonly terms: NoticeTerms;
@@ -74,15 +74,18 @@ export class ReleaseNotices {
       source.listen(this.terms.waiter, (key) => this.#onNotice(source, key), onListening);
   }
 
-  /** Q4: the locker stays in the nodes' queue of a key for which another call waits. */
-  remove(subscription: NoticeSubscription, leavesQueues: boolean): void {
-    const { clock, background, idleMs, noticeSources } = this.terms;
+  remove(subscription: NoticeSubscription): void {
+    const { clock, background, idleMs } = this.terms;
     this.#open.delete(subscription);
     this.watch.delete(subscription);
     for (const key of subscription.keys) removeFrom(this.#byKey, key, subscription);
-    const left = leavesQueues ? subscription.keys.filter((key) => !this.#byKey.has(key)) : [];
-    if (left.length > 0) for (const source of noticeSources) this.#leave(source, left);
     if (this.#open.size === 0) this.#idle = background.at(clock.coarseNow() + idleMs, () => this.close());
+  }
+
+  /** Q4: the locker stays in the nodes' queue of a key for which another call waits. */
+  leaveQueues({ keys }: NoticeSubscription): void {
+    const left = keys.filter((key) => !this.isShared([key]));
+    if (left.length > 0) for (const source of this.terms.noticeSources) this.#leave(source, left);
   }
 
   /** Whether several calls wait for one of these keys. */
@@ -115,7 +118,7 @@ export class ReleaseNotices {
 
   #onNotice(source: NoticeSource, key: string): void {
     const subscriptions = this.#byKey.get(key);
-    if (subscriptions !== undefined) for (const subscription of subscriptions) subscription.notify();
+    if (subscriptions !== undefined) for (const subscription of subscriptions) subscription.notify(key);
     else if (!this.terms.isInUse(key)) this.#leave(source, [key]); // Q4: passes the notice on.
   }
 }
@@ -128,8 +131,8 @@ export class NoticeSubscription {
   since: Instant | undefined;
   /** Undefined during an attempt. */
   latch: Latch | undefined;
-  /** Whether a notice has arrived since the last attempt began. */
-  isNotified = false;
+  /** The keys for which a notice has arrived since the last attempt began. */
+  freed: readonly string[] = NO_KEYS;
   /** Whether any attempt asked for a place in the nodes' queues. */
   hasJoined = false;
   #lastAttemptJoined = false;
@@ -139,6 +142,10 @@ export class NoticeSubscription {
     this.keys = keys;
     this.isReader = isReader;
     this.#notices = notices;
+  }
+
+  get isNotified(): boolean {
+    return this.freed.length > 0;
   }
 
   /** Whether a notice would arrive. */
@@ -166,9 +173,11 @@ export class NoticeSubscription {
     return this.hasJoined;
   }
 
-  placeAfter({ ahead }: Denial): Situation["place"] {
-    if (!this.#lastAttemptJoined) return this.canJoin ? "can join" : "not listening";
-    return ahead !== undefined && this.#notices.watch.add(this) ? "watched" : "asked";
+  /** After a denial that gave it a place, the watch takes the call if it can (Q5). */
+  factsAfter(denial: Denial | undefined): QueueFacts {
+    const { calls, isListening, watch } = this.#notices;
+    if (!this.#lastAttemptJoined) return { place: isListening ? "can join" : "not listening", calls };
+    return { place: denial?.ahead !== undefined && watch.add(this) ? "watched" : "asked", calls };
   }
 
   open(): void {
@@ -181,13 +190,18 @@ export class NoticeSubscription {
   close({ isGranted }: { readonly isGranted: boolean }): void {
     this.beginAttempt();
     this.#notices.noteAsleep(this);
-    if (this.since !== undefined) this.#notices.remove(this, this.hasJoined && !isGranted);
+    if (!isGranted) this.leaveQueues();
+    if (this.since !== undefined) this.#notices.remove(this);
     this.since = undefined;
+  }
+
+  leaveQueues(): void {
+    if (this.since !== undefined && this.hasJoined) this.#notices.leaveQueues(this);
   }
 
   /** Earlier notices no longer count. */
   beginAttempt(): void {
-    this.isNotified = false;
+    this.freed = NO_KEYS;
     this.latch = undefined;
   }
 
@@ -202,8 +216,8 @@ export class NoticeSubscription {
   }
 
   /** One node's notice is enough: the release went to all nodes at once, ahead of any attempt made now. */
-  notify(): void {
-    this.isNotified = true;
+  notify(key: string = this.keys[0] ?? ""): void {
+    if (!this.freed.includes(key)) this.freed = this.keys.length === 1 ? this.keys : [...this.freed, key];
     if (this.latch !== undefined) this.#notices.wake(this);
   }
 }

@@ -67,12 +67,15 @@ export class Ticket {
     return true;
   }
 
-  /** Overtakers' keys come last, because a node reports only the first held key. */
+  /**
+   * A node reports only the first held key, and queues the call there. So the keys that it waits for come first, and it stays behind a long
+   * holder instead of joining the queue of a busy key. Overtakers' keys come last.
+   */
   keysInAskingOrder(): readonly string[] {
-    const overtakers = this.#overtakers;
-    if (overtakers === undefined || overtakers.size === 0) return this.nodeKeys;
-    const isTaken = (key: string) => [...overtakers.keys()].some(({ nodeKeys }) => nodeKeys.includes(key));
-    return [...this.nodeKeys.filter((key) => !isTaken(key)), ...this.nodeKeys.filter(isTaken)];
+    if (this.blockedOn.length === 0 && !this.wasOvertaken) return this.nodeKeys;
+    const taken = new Set([...(this.#overtakers?.keys() ?? [])].flatMap(({ nodeKeys }) => nodeKeys));
+    const rankOf = (key: string) => (taken.has(key) ? 2 : this.blockedOn.includes(key) ? 0 : 1);
+    return this.nodeKeys.toSorted((a, b) => rankOf(a) - rankOf(b));
   }
 
   stopOvertaking(clock: Clock, onAllowed: () => void): void {

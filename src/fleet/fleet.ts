@@ -5,7 +5,7 @@ import type { NodeTime } from "../clock/node-time.ts";
 import { ConfigError } from "../errors.ts";
 import { type Events, watchable } from "../events.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
-import type { Fleet, FleetNodeState, Pause } from "../node/fleet.ts";
+import type { Fleet, FleetNodeState, Outlook, Pause } from "../node/fleet.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
 import { quorumOf } from "../node/quorum.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
@@ -22,7 +22,8 @@ import { Schedule } from "./schedule/schedule.ts";
 import { type WarningTerms, warnAbout } from "./guard/server-warnings.ts";
 import { pauseAfter, type Standing } from "./standing.ts";
 
-export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs" | "idleMs"> {
+export interface FleetTerms
+  extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs" | "idleMs" | "hiccupMs"> {
   readonly safety: SafetyTerms;
   readonly learnFloor: (floor: number) => void;
   readonly times: ConnectionTimes;
@@ -93,6 +94,7 @@ export class RedisFleet implements Fleet {
       nodeTime,
       forgetAfterMs,
       idleMs: terms.idleMs,
+      hiccupMs: terms.hiccupMs,
     };
     this.nodes = connections.map(
       (connection, index) => new RedisNode(connection, { ...nodeTerms, index }, clock, nodeEvents),
@@ -144,14 +146,18 @@ export class RedisFleet implements Fleet {
     }
   }
 
-  /** Undefined unless a quorum depends on nodes that are recovering. Otherwise settles when it no longer does, for better or worse. */
   recovery(): Promise<void> | undefined {
     if (!this.#awaitsRecovery()) return undefined;
     return (this.#recovery ??= this.#recovered().finally(() => (this.#recovery = undefined)));
   }
 
-  get isOut(): boolean {
-    return this.#count(({ kind }) => kind === "votes") < this.#quorum;
+  get outlook(): Outlook {
+    if (this.#awaitsRecovery()) {
+      // A first connection has had its time by now.
+      if (this.#openedAt === undefined) return "out";
+      return this.#count(({ isSilent }) => isSilent === true) > 0 ? "silent" : "recovering";
+    }
+    return this.#count(isGranting) >= this.#quorum ? "votes" : "out";
   }
 
   get pause(): Pause | undefined {

@@ -5,7 +5,7 @@
  * (docs/audit.md).
  */
 import type { Cause } from "../cause.ts";
-import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
+import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
 import type { IdleMs } from "../clock/idle-time.ts";
 import { MandateRenewal } from "../mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
@@ -55,6 +55,8 @@ export interface RedisNodeTerms extends NodeTerms {
   readonly forgetAfterMs: number;
   /** Absent in a simulation, whose processes take no time. */
   readonly idleMs?: IdleMs | undefined;
+  /** L10: for how long a server that has stopped replying is not yet out. By default only until its connection is dropped. */
+  readonly hiccupMs?: number | undefined;
 }
 
 /** What the node asked in the greeting of a new session (G12). */
@@ -90,6 +92,7 @@ export class RedisNode implements LockNode {
   /** Why the last script of an admission failed. */
   #admissionCause: Cause | undefined;
   #unsentInTurn = 0;
+  #hiccupEnd: Timer | undefined;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     const { safety, ownKeys, forgetAfterMs } = terms;
@@ -235,12 +238,16 @@ export class RedisNode implements LockNode {
         this.guard.mandate.fault = undefined;
         void this.reread(first?.greeting === greeting ? first : undefined);
       },
-      down: ({ detail }) => this.guard.become({ kind: "unreachable", detail }),
+      down: ({ detail }) => {
+        this.guard.become({ kind: "unreachable", detail });
+        this.#reportHiccupEnd();
+      },
     });
   }
 
   async close(): Promise<void> {
     const { server } = this.#connection;
+    this.#hiccupEnd?.cancel();
     this.#pendingReleases.close((request) => server && this.#handReleaseTo(server, request));
     await this.#spent.close();
     this.#connection.server?.queue.drain(this.#sender);
@@ -370,6 +377,7 @@ export class RedisNode implements LockNode {
     return {
       phase,
       lastError,
+      isInHiccup: this.#hiccupLeftMs > 0,
       hasLoggedIn: this.scripts.hasLoggedIn,
       heardAt: guard.watch.askedAt,
       status: guard.status,
@@ -390,6 +398,21 @@ export class RedisNode implements LockNode {
       severalServers: this.#severalServers.detailAt(now),
       address: () => this.#primaryAddress ?? this.name,
     };
+  }
+
+  get #hiccupLeftMs(): number {
+    return (this.#terms.hiccupMs ?? 0) - (this.#connection.server?.connection.silentForMs ?? Infinity);
+  }
+
+  /** Nothing else happens at the moment when a silent server becomes one that is out. */
+  #reportHiccupEnd(): void {
+    const leftMs = this.#hiccupLeftMs;
+    this.#hiccupEnd?.cancel();
+    if (leftMs <= 0) return;
+    this.#hiccupEnd = this.#clock.at(this.#clock.coarseNow() + leftMs + 1, () => {
+      this.#events.changed();
+      this.#reportHiccupEnd();
+    });
   }
 
   /** Where the Sentinels have led the connection; undefined without Sentinels. */

@@ -24,6 +24,8 @@ export interface NodeFacts {
   readonly phase: ConnectionPhase;
   /** Why the last session ended, or the last dial failed. */
   readonly lastError: Trouble;
+  /** L10: the server has no session, and has been silent for so short a time that it may only be stalled. */
+  readonly isInHiccup?: boolean;
   /** Whether the server has accepted the credentials before. */
   readonly hasLoggedIn: boolean;
   /** When the server was last asked something that it has answered. */
@@ -67,6 +69,8 @@ export interface Standing {
   readonly cause?: Cause | undefined;
   /** The reason with which a request for a lock fails without being sent. Undefined if it is sent. */
   readonly withholds?: Faulted["reason"] | "quarantined";
+  /** It is `recovering` from what may be a hiccup. */
+  readonly isSilent?: boolean;
   /** It is asked like any node that votes, but refuses each request as late. */
   readonly isTooFar?: boolean;
   /** Waiting will not help. */
@@ -109,12 +113,19 @@ export function standingOfSeed(
 
 /** Step 1: is there a session? */
 export function standingOfConnection(
-  { phase, lastError, hasLoggedIn }: Pick<NodeFacts, "phase" | "lastError" | "hasLoggedIn">,
+  {
+    phase,
+    lastError,
+    hasLoggedIn,
+    isInHiccup,
+  }: Pick<NodeFacts, "phase" | "lastError" | "hasLoggedIn" | "isInHiccup">,
   wasIdle: boolean,
 ): Standing | undefined {
   if (phase === "connecting") return recovering("unreachable", { detail: lastError.detail }, "connecting");
   if (phase === "reconnecting")
     return recovering("unreachable", explained(lastError), wasIdle ? undefined : "unreachable");
+  if (phase === "down" && isInHiccup === true)
+    return { ...recovering("unreachable", explained(lastError)), isSilent: true };
   if (phase !== "down" && phase !== "closed") return undefined;
   const needsOperator = isLasting(lastError.cause, hasLoggedIn) && lastError.isOutdated?.() !== true;
   return out("unreachable", "unreachable", explained(lastError), needsOperator);

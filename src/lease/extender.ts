@@ -39,10 +39,12 @@ export class Extender {
   async extendBy(ttlMs: number = this.ttlMs): Promise<void> {
     const { control } = this;
     this.#home.checkTtl(ttlMs);
-    let renewal = await this.#renew(ttlMs);
-    if (failedByClock(renewal, control.lock) && (await mayRetry(renewal, control.lock, this.#home)))
-      renewal = await this.#renew(ttlMs);
-    const { kind, tally } = renewal;
+    const { kind, tally } = await this.#home.despiteHiccups({
+      nodeKeys: control.lock.nodeKeys,
+      until: control.grantedUntil,
+      ask: () => this.#renewOnTime(ttlMs),
+      isDecided: (renewal) => renewal.kind !== "unknown" || !control.isOpen,
+    });
     if (kind !== "renewed") {
       control.throwIfEnded();
       const what = `extension of ${quoted(control.lease.keys)} not confirmed`;
@@ -138,6 +140,14 @@ export class Extender {
       ask,
       needsAnother: mayRestoreMore,
     });
+  }
+
+  /** C6: a request that came late is repeated once. */
+  async #renewOnTime(ttlMs: number): Promise<Renewal> {
+    const { lock } = this.control;
+    const renewal = await this.#renew(ttlMs);
+    const wasLate = failedByClock(renewal, lock) && (await mayRetry(renewal, lock, this.#home));
+    return wasLate ? this.#renew(ttlMs) : renewal;
   }
 
   /** One round. Only a first one that fails enters the loop of rounds: on one server, that makes extensions about 7% faster. */

@@ -20,7 +20,7 @@ export function ownLease(lease: Lease, call: Pick<LeaseLimits, "asked">): Lease 
   return lease;
 }
 
-/** A lock that was acquired. Made by `acquire`, `tryAcquire` and `using`. */
+/** A lock that was acquired. Made by `acquire`, `tryAcquire`, `using` and `tryUsing`. */
 export class Lease implements AsyncDisposable {
   readonly #control: LeaseControl;
 
@@ -133,7 +133,14 @@ export class Lease implements AsyncDisposable {
   /** Asks the nodes: a quorum of them (or the clock) proves `held` and `lost`; any other outcome is `unknown`. Changes nothing. */
   async verify(): Promise<"held" | "lost" | "unknown"> {
     const isValid = () => this.#control.isOpen && this.isHeld();
-    const finding = isValid() ? await this.#control.lock.verify() : "lost";
+    if (!isValid()) return "lost";
+    const { grantedUntil, lock, terms } = this.#control;
+    const finding = await terms.home.despiteHiccups({
+      nodeKeys: lock.nodeKeys,
+      until: grantedUntil,
+      ask: () => lock.verify(),
+      isDecided: (found) => found !== "unknown" || !isValid(),
+    });
     return isValid() ? finding : "lost"; // K8
   }
 

@@ -1,6 +1,7 @@
 /** What a lease needs from the rest of the library, and its public types. */
 import type { Clock } from "../clock/clock.ts";
 import type { Events } from "../events.ts";
+import type { Question } from "../node/hiccups.ts";
 import type { ReleaseReport } from "../protocol/held-lock.ts";
 import type { Beats } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
@@ -34,6 +35,7 @@ export interface LeaseServices<Call> {
   readonly quorum: number;
   readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
   checkTtl(ttlMs: number): void;
+  despiteHiccups<T>(question: Question<T>): Promise<T>;
   /** Never rejects. */
   releaseLock(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
   /** Removes the lease from `locker.leases()`; idempotent. */

@@ -10,6 +10,7 @@ import { FORGET_AFTER_MS } from "../fleet/schedule/spent-records.ts";
 import { clientName } from "../node/client-name.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
+import { hiccupMsOf } from "../node/hiccups.ts";
 import type { LockNode } from "../node/lock-node.ts";
 import { memoryFleet } from "../node/memory/memory-fleet.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
@@ -163,7 +164,8 @@ function fleetTermsOf({
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
   const warningTerms = { hasChosenGuard, isQuorum: settings.mode === "quorum", warn };
-  return { safety, servers: servers(), times, forgetAfterMs: keptMs, idleMs, watchSchedule, ...warningTerms };
+  const nodeTerms = { forgetAfterMs: keptMs, idleMs, hiccupMs: hiccupMsOf(settings) };
+  return { safety, servers: servers(), times, watchSchedule, ...nodeTerms, ...warningTerms };
 }
 
 /** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */

@@ -106,8 +106,8 @@ export class Locker implements AsyncDisposable {
   }
 
   /**
-   * Makes one attempt, bypassing this locker's queue. Resolves to the lease, or to undefined if a key is held. Rejects with
-   * `QuorumUnreachableError` if too few nodes can vote.
+   * Waits for no holder, and bypasses this locker's queue. Resolves to the lease, or to undefined if a key is held. Rejects with
+   * `QuorumUnreachableError` if that is unknown. A split vote or a stall of up to 2 s only delays it.
    *
    * @example
    * const lease = await locker.tryAcquire("report");
@@ -284,7 +284,8 @@ export class Locker implements AsyncDisposable {
    * after `ttlMs` (capped at half the period, but not below 2 s). If a second run is harmful, send `lease.fence` with every write and
    * record the period in the same transaction.
    *
-   * Without a quorum, the call retries for up to 5 % of the period, then rejects with `QuorumUnreachableError`. A hung job loses its lock
+   * Without a quorum, the call retries for up to 5 % of the period, then rejects with `QuorumUnreachableError`. Stalls can delay
+   * the job by a few seconds, however short the period. A hung job loses its lock
    * after `maxHoldMs`, and its call rejects with `LeaseLostError` if the job ever ends.
    *
    * @example

@@ -7,17 +7,15 @@ import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
 import { adviceOnQuarantined, doesRedisRun, QuorumUnreachableError } from "../errors.ts";
-import { RedisFleet } from "../fleet/fleet.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
+import { contactMsOf } from "../node/hiccups.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../protocol/report.ts";
 import { printable } from "../text.ts";
 import { type Backend, createBackend, type ShardContext } from "./build.ts";
 import { leasesAround } from "./using.ts";
 
-/** Login, loading, INFO and admission may each take one connect timeout. */
-const FIRST_CONTACT_STEPS = 4;
 /** A shorter time would warn of an ordinary failover; a longer one would let the default wait end first. */
 const EXCLUDED_MS = 8_000;
 
@@ -35,17 +33,12 @@ export class Shard {
   readonly #contactMs: number;
 
   constructor({ name, nodes }: ShardSettings, context: ShardContext) {
-    const { nodeTimeoutMs, connectTimeoutMs } = context.settings;
     this.name = name;
     this.#context = context;
-    this.#contactMs = Math.max(nodeTimeoutMs, FIRST_CONTACT_STEPS * connectTimeoutMs);
+    this.#contactMs = contactMsOf(context.settings);
     this.backend = createBackend({ name, nodes }, context);
     this.fleet = this.backend.fleet;
-    this.acquirer = new Acquirer({
-      ...context,
-      ...this.backend,
-      reconnected: (nodeKey, signal) => this.#reconnected(nodeKey, signal),
-    });
+    this.acquirer = new Acquirer({ ...context, ...this.backend });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
     this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
     this.fleet.onNodeReturn = () => nextMicrotask(() => this.#restoreLocks());
@@ -83,16 +76,6 @@ export class Shard {
     if (this.fleet.misconfigured() === undefined) this.#checkStates();
     for (const caller of this.#callers.splice(0)) caller.settle();
     void this.#warnIfStillExcluded();
-  }
-
-  /** A new connection gets as much time as the first one. */
-  async #reconnected(nodeKey: string, signal: AbortSignal | undefined): Promise<boolean> {
-    const { clock, closing } = this.#context;
-    // Does not wait for a hash slot that was never reached: its first attempt has done that.
-    const fleet = await within(clock, 0, this.backend.fleetOf(nodeKey));
-    const recovery = fleet instanceof RedisFleet ? fleet.recovery() : undefined;
-    if (recovery !== undefined) await within(clock, this.#contactMs, recovery, [signal, closing]);
-    return recovery !== undefined;
   }
 
   #restoreLocks(): void {
@@ -157,9 +140,10 @@ export class Shard {
   async #warnIfStillExcluded(): Promise<void> {
     const { background, closing, settings, warn } = this.#context;
     const excluded = () => this.fleet.state().filter(({ state }) => state === "excluded");
-    if (settings.readOnly || this.fleet.isOut !== true || excluded().length === 0) return;
+    const isOut = () => (this.fleet.outlook ?? "votes") !== "votes";
+    if (settings.readOnly || !isOut() || excluded().length === 0) return;
     await sleep(background, EXCLUDED_MS, [closing]);
-    if (closing.aborted || !this.fleet.isOut || !this.acquirer.isBusy) return;
+    if (closing.aborted || !isOut() || !this.acquirer.isBusy) return;
     const details = excluded().map(({ node, detail }) => printable(`${node} cannot vote: ${detail}`));
     if (details.length > 0)
       warn("HOLDFAST_UNREACHABLE", `no lock can be acquired yet: ${details.join("; ")}`);

@@ -9,14 +9,18 @@ import { Lease, ownLease } from "../lease/lease.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
+import { despiteHiccups } from "../node/hiccups.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
-import type { NodeSnapshot } from "../node/lock-node.ts";
+import type { LockNode, NodeSnapshot } from "../node/lock-node.ts";
 import { isHeldBy } from "../node/memory/readers.ts";
+import { quorumOf } from "../node/quorum.ts";
 import type { DetachedLock } from "../protocol/contract.ts";
 import { shownName } from "../text.ts";
 import type { ShardContext } from "./build.ts";
 import { rendezvous } from "./rendezvous.ts";
 import { Shard } from "./shard.ts";
+
+type Verified = "held" | "gone" | "unknown";
 
 /** Between two attempts of `claim`. */
 const CLAIM_AGAIN_MS = 100;
@@ -93,19 +97,34 @@ export class Shards {
     const { clock, settings } = this.#context;
     const nodeKey = nodeKeyOf(key, settings);
     const { quorum, fleetOf } = (await this.opened([nodeKey])).backend;
-    return inspectAll(key, nodeKey, await fleetOf(nodeKey), quorum, settings.nodeTimeoutMs, clock);
+    const fleet = await fleetOf(nodeKey);
+    return despiteHiccups(this.#context, fleet, {
+      nodeKeys: [nodeKey],
+      ask: () => inspectAll(key, nodeKey, fleet, quorum, settings.nodeTimeoutMs, clock),
+      isDecided: ({ state }) => state !== "unknown",
+    });
   }
 
-  /** `held` and `gone` need a quorum. K8: a reply counts only until its lock would expire. */
-  async verify(token: Pick<LeaseToken, "keys" | "holder">): Promise<"held" | "gone" | "unknown"> {
-    const { clock, settings } = this.#context;
+  async verify(token: Pick<LeaseToken, "keys" | "holder">): Promise<Verified> {
+    const { settings } = this.#context;
     const { keys, holder } = token ?? {};
     if (typeof holder !== "string" || holder === "")
       throw new OptionRangeError("token", "have the keys and the holder of a lease", token);
     checkKeys(keys, settings.nodePrefixes);
     const { nodeKeys } = new LockKeys(keys, {}, settings);
-    const { quorum, fleetOf } = (await this.opened(nodeKeys)).backend;
-    const { nodes } = await fleetOf(nodeKeys[0] ?? "");
+    const fleet = await (await this.opened(nodeKeys)).backend.fleetOf(nodeKeys[0] ?? "");
+    const ask = () => this.#readHolder(fleet.nodes, nodeKeys, holder);
+    return despiteHiccups(this.#context, fleet, { nodeKeys, ask, isDecided: (found) => found !== "unknown" });
+  }
+
+  /** `held` and `gone` need a quorum. K8: a reply counts only until its lock would expire. */
+  async #readHolder(
+    nodes: readonly LockNode[],
+    nodeKeys: readonly string[],
+    holder: string,
+  ): Promise<Verified> {
+    const { clock, settings } = this.#context;
+    const quorum = quorumOf(nodes.length);
     const askedAt = clock.now();
     const heldUntil: Instant[] = [];
     let gone = 0;

@@ -6,6 +6,7 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { Latch, sleep } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
+import { despiteHiccups } from "../node/hiccups.ts";
 import { holderOf } from "../node/holder.ts";
 import { isReservation, scoreOf } from "../node/memory/claims.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
@@ -65,13 +66,41 @@ export class FreeWaits {
     if (settings.readOnly) throw new ConfigError("whenFree needs a locker without the option readOnly");
     const nodeKey = nodeKeyOf(key, settings);
     signal?.throwIfAborted();
+    shards.throwIfClosed();
     const isDefaultWait = options.waitMs === undefined && !settings.hasWait;
     const wait = { began: clock.coarseNow(), waitMs, isDefaultWait, nodeKeys: [nodeKey] };
-    return (await this.wait(nodeKey, () => shards.deadlineOf(wait), signal)).isFree;
+    const ask = () => this.#stateBy(nodeKey, () => shards.deadlineOf(wait), signal);
+    // A positive `waitMs` is strict.
+    const isDecided = (state: KeyState | undefined) => waitMs > 0 || state?.isKnown === true;
+    const { nodeKeys } = wait;
+    const state = await despiteHiccups(this.#parts, shards.of(nodeKeys).fleet, {
+      nodeKeys,
+      signal,
+      ask,
+      isDecided,
+    });
+    if (state?.isKnown !== true) signal?.throwIfAborted();
+    return this.#known(nodeKey, state).isFree;
   }
 
   /** Resolves when the key is free, or at the deadline. Rejects like `Locker.whenFree`. */
   async wait(nodeKey: string, deadline: () => Instant, signal: AbortSignal | undefined): Promise<KeyState> {
+    return this.#known(nodeKey, await this.#stateBy(nodeKey, deadline, signal));
+  }
+
+  #known(nodeKey: string, state: KeyState | undefined): KeyState {
+    if (state?.isKnown === true) return state;
+    const { shards } = this.#parts;
+    shards.throwIfClosed();
+    const { quorum } = shards.of([nodeKey]).backend;
+    throw new QuorumUnreachableError("it is unknown whether the key is free", quorum, state?.nodes ?? []);
+  }
+
+  async #stateBy(
+    nodeKey: string,
+    deadline: () => Instant,
+    signal?: AbortSignal,
+  ): Promise<KeyState | undefined> {
     const { shards } = this.#parts;
     shards.throwIfClosed();
     const shard = shards.of([nodeKey]);
@@ -81,10 +110,7 @@ export class FreeWaits {
     if (state?.isFree === true) return state;
     signal?.throwIfAborted();
     shards.throwIfClosed();
-    if (deadline() > until) return this.wait(nodeKey, deadline, signal);
-    if (state?.isKnown === true) return state;
-    const { quorum } = shard.backend;
-    throw new QuorumUnreachableError("it is unknown whether the key is free", quorum, state?.nodes ?? []);
+    return deadline() > until ? this.#stateBy(nodeKey, deadline, signal) : state;
   }
 
   async #join(shard: Shard, nodeKey: string, deadline: Instant, signal?: AbortSignal): Promise<Caller> {

@@ -26,6 +26,12 @@ export interface FleetActivity {
   wasWakingAt(instant: Instant): boolean;
 }
 
+/**
+ * Whether a quorum can vote. `recovering`: it depends on a new connection or a check that is under way. `silent`: it depends on a server that
+ * has stopped replying, for no longer than a hiccup so far. `out`: it can't.
+ */
+export type Outlook = "votes" | "recovering" | "silent" | "out";
+
 export interface Fleet {
   readonly nodes: readonly LockNode[];
   /** Absent if the fleet sends nothing by itself. */
@@ -36,8 +42,10 @@ export interface Fleet {
   opened(): Promise<void>;
   /** True once a quorum may vote; false at the deadline, on abort, or if waiting cannot help. May reject with a ConfigError. */
   ready(deadline: Instant, signal?: AbortSignal): Promise<boolean>;
-  /** Whether too few nodes may vote now. */
-  readonly isOut?: boolean;
+  /** Absent in memory, and for a whole cluster. */
+  readonly outlook?: Outlook;
+  /** Undefined unless the outlook is `recovering` or `silent`. Otherwise settles when it no longer is, for better or worse. */
+  recovery?(): Promise<void> | undefined;
   /** The last quarantine that left too few nodes to vote. */
   readonly pause?: Pause | undefined;
   /** In a cluster: the hash slot of this key, if this client has used it. */

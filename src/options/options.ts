@@ -10,7 +10,10 @@ interface CommonOptions {
   readonly ttlMs?: number | undefined;
   /** The longest ttl a call may request. Integer, `ttlMs` … 2^52; default `ttlMs`. */
   readonly maxTtlMs?: number | undefined;
-  /** How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, clamped to 20 … 250. */
+  /**
+   * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, clamped to 20 … 250. If you set it, a single try
+   * also fails after that much silence, and doesn't wait out a stall of up to 2 s.
+   */
   readonly nodeTimeoutMs?: number | undefined;
   /**
    * How much slower this client's clock may run than the nodes' clocks. Every validity is shortened by this fraction of the ttl. 0 … 0.25;
@@ -184,7 +187,7 @@ export interface AcquireOptions {
   readonly shared?: boolean | readonly string[] | undefined;
   /** The ttl of the lock. Integer, 500 … the locker's `maxTtlMs`; default the locker's option. */
   readonly ttlMs?: number | undefined;
-  /** How long to wait for a held key; ignored by `tryAcquire`. At least 0, which makes one attempt; default the locker's option. */
+  /** How long to wait for a held key; in `tryAcquire`, only for silent servers. At least 0, which makes a single try; default the locker's option. */
   readonly waitMs?: number | undefined;
   /** Aborts the call with the signal's reason, leaving no lock behind, except that `adopt` leaves the token's lock. Default none. */
   readonly signal?: AbortSignal | undefined;

@@ -10,6 +10,7 @@ import { shown } from "../text.ts";
 import type { Observer } from "../events.ts";
 import { MANDATE_MS } from "../mandate/authority.ts";
 import type { Configured, SafetyValues } from "../node/configuration.ts";
+import { CONNECT_TIMEOUT_MS } from "../node/hiccups.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";
 import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
@@ -30,6 +31,8 @@ export interface Settings extends Filled, SafetyValues, Configured {
   readonly hasFenceTtl: boolean;
   /** Whether the user set `waitMs`. The default wait starts over when a quarantine ends. */
   readonly hasWait: boolean;
+  /** Whether the user set `nodeTimeoutMs`, which is then also how long a single try waits for silent nodes (L10). */
+  readonly hasNodeTimeout: boolean;
   readonly hasChosenGuard: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
   readonly nodePrefixes: readonly string[];
@@ -114,9 +117,13 @@ export function resolveOptions(options: LockerOptions): Settings {
     owner: checkOwner(given.owner ?? `${hostname()}:${process.pid}`),
     hasFenceTtl: given.fenceTtlMs !== undefined,
     hasWait: given.waitMs !== undefined,
+    hasNodeTimeout: given.nodeTimeoutMs !== undefined,
     hasChosenGuard: given.restartGuard !== undefined,
     unref: flag("unref", given.unref, false),
-    connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, 1_000, { least: 1, most: DAY_MS }),
+    connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, CONNECT_TIMEOUT_MS, {
+      least: 1,
+      most: DAY_MS,
+    }),
     observer: given.observer as Observer | undefined,
     notify: flag("notify", given.notify, true),
     awaitRelease: flag("awaitRelease", given.awaitRelease, true),

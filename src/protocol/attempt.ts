@@ -49,7 +49,6 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
     // C5: undo, also on silent nodes, which may still grant. Waiters are notified if a quorum may have granted.
     const denial = plan.deny(tally, round > 1);
     lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
-    plan.queueing?.onUndone(tally);
 
     // C6: the refusals carried the right fence or time, so try once more.
     if (denial.why !== "stale" || round === ROUNDS_MAX) return denial;
@@ -71,7 +70,6 @@ export interface AttemptRequest {
 /** The parts of an attempt that cannot affect safety: timeouts, queueing, and the diagnosis of a failure. */
 export interface AttemptPlan<Denial> extends Poll {
   readonly waiter: Waiter | undefined;
-  readonly queueing?: { onUndone(tally: Tally): void } | undefined;
   deny(tally: Tally, isRepeat: boolean): Denial;
 }
 

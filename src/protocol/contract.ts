@@ -46,6 +46,14 @@ export interface QueuePlace {
 export interface Denial {
   readonly kind: "denied";
   readonly why: RefusalKind;
+  /** C10: a quorum of nodes has one value under a key, and it is no reservation. */
+  readonly showsHolder?: boolean;
+  /** C10: the values that split the votes, without reservations. Undefined if a node was silent. */
+  readonly rivals?: readonly string[] | undefined;
+  /** C7: the probed node is held, so the others were not asked. */
+  readonly isLostProbe?: boolean;
+  /** What left too few nodes to vote, if the next attempt need not meet it: nodes that were silent, or only things that have passed. */
+  readonly hindrance?: "silence" | "passing" | undefined;
   /** Keys that others hold; each node names only the first. Empty for an attempt on one key. */
   readonly heldNodeKeys: readonly string[];
   /** When the locks on a quorum will have expired, if known. */

@@ -1,12 +1,23 @@
 /** Diagnoses a failed attempt from its votes, for the next attempt and for the final error. */
 import { medianOf } from "../clock/node-time.ts";
+import { leadMs } from "../clock/validity.ts";
 import { canVote } from "../errors.ts";
 import { ownerIn } from "../node/holder-parts.ts";
 import type { Vote } from "../node/lock-node.ts";
+import { isReservation } from "../node/memory/claims.ts";
 import type { RefusalKind } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";
 import type { Denial } from "./contract.ts";
-import { type Ballot, isHeldVote, outOfReachMs, reportsForAll, reportsOfTally, termsOf } from "./report.ts";
+import {
+  AWAITS_ADMISSION,
+  type Ballot,
+  isClockVote,
+  isHeldVote,
+  outOfReachMs,
+  reportsForAll,
+  reportsOfTally,
+  termsOf,
+} from "./report.ts";
 import { quorumOf } from "../node/quorum.ts";
 import type { Tally } from "./tally.ts";
 
@@ -23,11 +34,18 @@ export function denialOf(
   const quorum = quorumOf(votes.length);
   const latencies = votes.flatMap((vote) => (vote?.kind === "faulted" ? [] : (vote?.tookMs ?? [])));
   const lasting = votes.filter((vote) => vote?.kind === "faulted" && vote.isLasting === true);
+  const why = reasonOf(tally, clockWindowMs, isRepeat);
+  const isComplete = why === "split" && !votes.some((vote) => vote === undefined || isTimeout(vote));
   return {
     kind: "denied",
-    why: reasonOf(tally, clockWindowMs, isRepeat),
+    why,
+    showsHolder: valuesOn(quorum, votes).some(isLock),
+    rivals: isComplete ? valuesOn(1, votes).filter(isLock) : undefined,
+    isLostProbe: isLostProbe(tally),
+    hindrance:
+      why === "unreachable" ? hindranceOf(tally, clockWindowMs, clock.coarseNow() - tally.t0) : undefined,
     isLasting: lasting.length > Math.max(0, votes.length - quorum),
-    isSilent: votes.every((vote) => vote?.kind === "faulted" && vote.reason === "timeout"),
+    isSilent: votes.every(isTimeout),
     freeInMs: freeInMs(tally, quorum),
     roundTripMs: Math.min(medianOf(latencies) ?? 1, nodeTimeoutMs), // C7: longer means a paused process.
     ahead: placeInQueue(tally),
@@ -43,6 +61,7 @@ export function queuedDenial({ rules, voters }: ClientContext): Denial {
   return {
     kind: "denied",
     why: "held",
+    showsHolder: true,
     isLasting: false,
     freeInMs: undefined,
     roundTripMs: rules.nodeTimeoutMs / 4,
@@ -52,7 +71,8 @@ export function queuedDenial({ rules, voters }: ClientContext): Denial {
   };
 }
 
-function reasonOf({ won, votes }: Ballot, clockWindowMs: number, isRepeat: boolean): RefusalKind {
+function reasonOf(ballot: Ballot, clockWindowMs: number, isRepeat: boolean): RefusalKind {
+  const { won, votes } = ballot;
   const quorum = quorumOf(votes.length);
   if (won) return "slow";
   // C4: the clocks of the nodes that granted do not agree.
@@ -62,10 +82,44 @@ function reasonOf({ won, votes }: Ballot, clockWindowMs: number, isRepeat: boole
   if (behind > 0 && behind + open >= quorum) return "stale";
   if (votes.filter((vote) => canVote(termsOf(vote, true, clockWindowMs))).length < quorum)
     return "unreachable";
-  const holders = votes.filter(isHeldVote).map(({ holder }) => holder);
-  if (holders.some((holder) => holders.filter((each) => each === holder).length >= quorum)) return "held";
-  // No grant and only one holder in sight: that holder has the lock.
-  return new Set(holders).size === 1 && !votes.some((vote) => vote?.kind === "granted") ? "held" : "split";
+  return valuesOn(quorum, votes).length > 0 || isLostProbe(ballot) ? "held" : "split";
+}
+
+/** The values that at least `count` nodes have under a key. */
+export function valuesOn(count: number, votes: Ballot["votes"]): string[] {
+  const values = votes.filter(isHeldVote).map(({ holder }) => holder);
+  return values.filter((value) => values.filter((each) => each === value).length >= count);
+}
+
+function isLock(value: string): boolean {
+  return !isReservation(value);
+}
+
+function isLostProbe({ votes, asked }: Ballot): boolean {
+  return votes.some(isHeldVote) && votes.some((vote, index) => vote === undefined && asked[index] !== true);
+}
+
+function isTimeout(vote: Vote | undefined): boolean {
+  return vote?.kind === "faulted" && vote.reason === "timeout";
+}
+
+/** `ageMs`: how long ago the attempt began. */
+function hindranceOf({ votes, tauUs }: Tally, clockWindowMs: number, ageMs: number): Denial["hindrance"] {
+  const quorum = quorumOf(votes.length);
+  // C4: one grant came too long after the others, or their clocks differ.
+  if (votes.filter((vote) => vote?.kind === "granted").length >= quorum)
+    return ageMs > clockWindowMs / 2 ? "passing" : undefined;
+  const mayVoteNext = (vote: Vote | undefined): boolean => {
+    const terms = termsOf(vote, true, clockWindowMs);
+    if (canVote(terms) || AWAITS_ADMISSION.includes(terms.reason)) return true;
+    if (vote?.kind === "faulted") return vote.reason === "unreachable" && vote.sent; // Its connection ended.
+    if (isClockVote(vote)) return Math.abs(vote.nowUs - tauUs) / 1_000 <= clockWindowMs + ageMs; // It was late.
+    // R2: the release of a proposal that was too far ahead leaves a fence that is just out of reach.
+    return (outOfReachMs(vote, clockWindowMs) ?? Infinity) < 2 * leadMs(clockWindowMs);
+  };
+  const able = votes.filter(mayVoteNext).length;
+  if (able >= quorum) return "passing";
+  return able + votes.filter(isTimeout).length >= quorum ? "silence" : undefined;
 }
 
 /** C6: whether a larger fence or a better τ would win this vote. A node that refuses τ twice has a wrong clock. */

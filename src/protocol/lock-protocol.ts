@@ -125,7 +125,7 @@ class Plan implements AttemptPlan<Denial> {
     const longerMs = options?.timeoutsInARow ? attemptTimeoutMs(nodeTimeoutMs, options.timeoutsInARow) : 0;
     this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.patienceMs));
     const place = options?.queuePlace?.();
-    this.queueing = place && new Queueing(context, call, place, options);
+    this.queueing = place && new Queueing(context, call, place);
     this.waiter = this.queueing?.waiter;
     this.#context = context;
     this.#nodeKeys = call.nodeKeys;

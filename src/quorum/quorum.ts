@@ -7,6 +7,8 @@ import type { Clock, Instant } from "../clock/clock.ts";
 import { deadline } from "../clock/deadline.ts";
 import type { LockNode, Vote } from "../node/lock-node.ts";
 import type { Poll, Voters } from "../protocol/context.ts";
+import { valuesOn } from "../protocol/denial.ts";
+import { isHeldVote } from "../protocol/report.ts";
 import { Round } from "../protocol/round.ts";
 import { NodePatience, type RoundTrips } from "../protocol/silence.ts";
 import { quorumOf } from "../node/quorum.ts";
@@ -53,9 +55,17 @@ class QuorumRound extends Round<NodePatience> {
     if (this.tally.asked[index] === true) this.patience.late.delete(index);
     if (this.hasEnded) return;
     if (vote.kind === "refused" && isContention(vote)) this.#contested++;
-    if (this.#contested > 0 && !this.tally.won) this.#shortenWait();
-    if (this.tally.isClosed) this.end();
+    const isOver = this.tally.isClosed && !this.#mayShowHolder();
+    if (this.#contested > 0 && !this.tally.won) this.#shortenWait(isOver);
+    if (isOver) this.end();
   };
+
+  /** C10: a lost attempt still listens if the missing votes can tell a holder from a rival's attempt. */
+  #mayShowHolder(): boolean {
+    const { votes, won } = this.tally;
+    if (won || this.poll.isAttempt !== true || !votes.some(isHeldVote)) return false;
+    return valuesOn(quorumOf(votes.length), votes).length === 0 && this.tally.silentNodes().length > 0;
+  }
 
   /** C7: only the winner at the first node asks the others. A node that is slow or cannot vote is skipped. */
   probe([index, ...others]: readonly number[]): void {
@@ -80,12 +90,12 @@ class QuorumRound extends Round<NodePatience> {
   }
 
   /** C3: once the silent nodes are not needed, an attempt gives them only a few round trips. */
-  #shortenWait(): void {
+  #shortenWait(isOver: boolean): void {
     const { clock, tally } = this;
     if (!canDecideWithoutTheSilent(tally.grants(), this.#contested, quorumOf(tally.votes.length))) return;
     const tookMs = (this.#quorumTookMs ??= clock.coarseNow() - this.#askedAt);
     this.patience.quorumTookMs = tookMs;
-    if (tally.isClosed || this.poll.isAttempt !== true) return;
+    if (isOver || this.poll.isAttempt !== true) return;
     const waitMs = Math.max(
       0,
       ...tally.silentNodes().map((index) => this.patience.patienceMs(index, tookMs)),

@@ -7,9 +7,12 @@ import { extent } from "../harness/extent.ts";
 
 const TTL_MS = 2_000;
 
-async function world(seed: string, nodes = 3) {
+/** A silent server fails a call at once, and not after the lock has expired. */
+const STRICT = { nodeTimeoutMs: 100 };
+
+async function world(seed: string, nodes = 3, options = {}) {
   const simulation = new Simulation({ seed, nodes });
-  const [a, b, c] = ["a", "b", "c"].map((name) => simulation.start(name, { ttlMs: TTL_MS })) as [
+  const [a, b, c] = ["a", "b", "c"].map((name) => simulation.start(name, { ttlMs: TTL_MS, ...options })) as [
     Client,
     Client,
     Client,
@@ -82,7 +85,7 @@ test("adopt() fails if only a minority has the lock, and doesn't restore it on t
 });
 
 test("adopt() doesn't count nodes on which the lock has already expired", async () => {
-  const { simulation, a, b } = await world("put back");
+  const { simulation, a, b } = await world("put back", 3, STRICT);
   const lease = await simulation.run(a.locker.acquire("k"));
   await simulation.pass(500);
   // An extension reaches one node only: there the lock outlives the others'.
@@ -99,7 +102,7 @@ test("adopt() doesn't count nodes on which the lock has already expired", async 
 });
 
 test("adopt() fails without a reachable quorum, but keeps the lock for a later retry", async () => {
-  const { simulation, a, b } = await world("unreachable");
+  const { simulation, a, b } = await world("unreachable", 3, STRICT);
   const lease = await simulation.run(a.locker.acquire("k"));
   const token = await simulation.run(lease.detach());
   simulation.servers[0]?.pause();

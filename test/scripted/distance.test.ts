@@ -82,8 +82,15 @@ test("a server just within the window is not named", async () => {
   expect(locker.nodes().map(({ detail }) => detail)).toEqual(["may vote", "may vote", "may vote"]);
 });
 
-test("a server beyond only the node timeout votes, but not in a single try", async () => {
-  const { simulation, locker, said, states } = await quorumAt([1, 400, 420], { clockWindowMs: 300 });
+test("a server beyond only the default node timeout votes when a single try is repeated", async () => {
+  const { locker, said } = await quorumAt([1, 400, 420], { clockWindowMs: 300 });
+  expect(await said(locker.ready())).toBe("works");
+  expect(await said(locker.using("k", { waitMs: 0 }, () => {}))).toBe("works");
+});
+
+test("a server beyond only the user's node timeout votes, but not in a single try", async () => {
+  const options = { clockWindowMs: 300, nodeTimeoutMs: 250 };
+  const { simulation, locker, said, states } = await quorumAt([1, 400, 420], options);
   expect([await said(locker.ready()), await said(locker.using("k", () => {}))]).toEqual(["works", "works"]);
   await simulation.pass(3_000);
   expect(states()).toEqual(["admitted", "admitted", "admitted"]);

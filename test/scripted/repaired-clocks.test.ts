@@ -8,14 +8,10 @@ const STEP_MS = 1.5 * TTL_MS;
 /** An idle locker makes its last two check-ups after about 5 s and 9 s. */
 const BETWEEN_CHECKUPS_MS = 7_000;
 
-test.each([
-  // The first attempt is granted, but the advance has used up its validity.
-  { clockRate: 1, attempts: 2 },
-  // A fast clock also leaves a fence ahead of the servers' time. The second attempt corrects τ, and then proposes a smaller one.
-  { clockRate: 1.001, attempts: 3 },
-])(
-  "L5: with a clock rate of $clockRate, it gets a free key in $attempts attempts",
-  async ({ clockRate, attempts }) => {
+// The first attempt is granted, but the advance has used up its validity. A fast clock also leaves a fence ahead of the servers' time.
+test.each([1, 1.001])(
+  "L5: with a clock rate of %d, it gets a free key by repeating its attempt",
+  async (clockRate) => {
     const events: HoldfastEvent[] = [];
     const here = await world("alice", { clockRate, observer: (event) => void events.push(event) }, 3);
     const { simulation } = here;
@@ -37,7 +33,7 @@ test.each([
     expect(lease.isHeld()).toBe(true);
     expect(events.filter(({ type }) => type === "clock-rate" || type === "acquired")).toMatchObject([
       { type: "clock-rate" },
-      { type: "acquired", attempts },
+      { type: "acquired", attempts: 2 },
     ]);
   },
 );

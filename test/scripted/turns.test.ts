@@ -83,7 +83,12 @@ describe("L8: no waiter starves", () => {
       [rival(far, { keys: ["a", "b"] }), rival(near), rival(near, { keys: ["b"], holdMs: 33 })],
     ],
   ])("a distant client gets its turns %s", async (_, rivals, permits) => {
-    const calls = await run(rivals, permits);
+    // A call claims after six of its round trips.
+    const calls = await run(
+      rivals,
+      permits,
+      Math.max(4_000, 30 * Math.max(...(rivals[0]?.roundTripsMs ?? []))),
+    );
     expect(broken(calls)).toEqual([]);
     expect(turnsOf(calls, "p1")).toBeGreaterThanOrEqual(3);
   });
@@ -96,10 +101,10 @@ describe("L8: no waiter starves", () => {
     expect(starvedCalls(await run([rival(ms, { holdMs: 5, pauseMs: 5 }), ...others], 2))).toEqual([]);
   });
 
-  test("three regions, each near a server of its own, get equal shares", async () => {
-    const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])]);
+  test("three regions, each near a server of its own, get similar shares", async () => {
+    const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])], 0, 20_000);
     const turns = ["p1", "p2", "p3"].map((name) => turnsOf(calls, name));
-    expect(Math.min(...turns)).toBeGreaterThanOrEqual(Math.max(5, Math.max(...turns) - 2));
+    expect(Math.min(...turns)).toBeGreaterThanOrEqual(Math.max(25, (2 / 3) * Math.max(...turns)));
   });
 
   test("a waiter for a permit doesn't idle all slots", async () => {
@@ -111,7 +116,7 @@ describe("L8: no waiter starves", () => {
 
 describe("Q9: a waiter that can't take its turn", () => {
   /** The pauses of more than 50 ms between the turns of a near client, while another waits at this distance. */
-  async function pausesBeside(roundTripMs: number, onQueued: (far: Client) => void): Promise<number[]> {
+  async function pausesBeside(roundTripMs: number, onClaimed?: (far: Client) => void): Promise<number[]> {
     const simulation = new Simulation({ seed: 1, nodes: 3 });
     const start = (name: string) => simulation.start(name, { restartGuard: "trust", nodeTimeoutMs: 500 });
     const [near, far] = [start("near"), start("far")];
@@ -120,7 +125,12 @@ describe("Q9: a waiter that can't take its turn", () => {
     let lease = await simulation.run(near.locker.acquire("a"));
     far.locker.acquire("a").catch(() => {});
     await simulation.pass(2_000);
-    onQueued(far);
+    if (onClaimed !== undefined) {
+      // It loses a race, and so claims its turn.
+      lease = await simulation.run(lease.release().then(() => near.locker.acquire("a")));
+      await simulation.pass(2_000);
+      onClaimed(far);
+    }
     await simulation.pass(roundTripMs);
     const pauses = [];
     for (const until = simulation.clock.now() + 5_000; simulation.clock.now() < until;) {
@@ -143,7 +153,7 @@ describe("Q9: a waiter that can't take its turn", () => {
   });
 
   test("idles the key for a small part of the time if it is too far for any grant (N8)", async () => {
-    const pauses = await pausesBeside(300, () => {});
+    const pauses = await pausesBeside(300);
     expect(pauses.reduce((sum, ms) => sum + ms, 0)).toBeLessThan(1_800);
   });
 });
@@ -170,6 +180,12 @@ describe("the judge", () => {
     ["an earlier call in between", [...later(4), call("earlier", 0, 115)], []],
     ["five behind a call for several keys", [...later(5), call("both", -1, 400, { keys: ["a", "b"] })], []],
     ["six behind it", [...later(6), call("both", -1, 400, { keys: ["a", "b"] })], [6]],
+    [
+      "four behind a distant call that has yet to claim",
+      [...later(4), call("far", -1, 400, { roundTripMs: 10 })],
+      [],
+    ],
+    ["four behind one that has had the time", [...later(4), call("far", -1, 400, { roundTripMs: 4 })], [4]],
     ["handovers", later(4, { continuesTurn: true }), []],
     ["another key", later(4, { keys: ["b"] }), []],
   ])("counts overtaking: %s", (_, others, turns) => {

@@ -25,13 +25,13 @@ export interface Starved {
   readonly turns: number;
 }
 
-/** A call is in the nodes' queues after this many round trips, and this time. */
+/** A call is in the nodes' queues, and claims its turn once it is overtaken, after this many round trips and this time (Q9). */
 const QUEUED = { roundTrips: 10, extraMs: 50 };
 /** Later calls may get this many turns in a row, or as many as fit into these round trips, which need not be adjacent. */
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
-/** A semaphore adds these, since most of its bids claim only after up to three lost races (Q9). */
+/** A semaphore adds these, since each of its bids loses its own races (Q9). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
-/** An earlier call for several keys loses its two races too, and may then not take the turn that would end the run. */
+/** An earlier call for several keys loses its races too, and may then not take the turn that would end the run. */
 const TURNS_PER_SEVERAL_KEYS = 2;
 /** A wanted key goes to some call within these round trips, and one timer of Q5. */
 const IDLE = { roundTrips: 8, extraMs: 750 };
@@ -43,15 +43,12 @@ export function starvedCalls(calls: readonly TimedCall[]): Starved[] {
     .sort((a, b) => a.ended - b.ended);
   return calls
     .filter(({ isCovered }) => isCovered)
-    .map((call) => ({ call, turns: longestRun(call, turns) }))
+    .map((call) => ({ call, turns: longestRun(call, queuedAt(call, calls), turns) }))
     .filter((each) => each.turns > 0 && each.turns > turnsAllowed(each.call, calls));
 }
 
 function turnsAllowed(call: TimedCall, calls: readonly TimedCall[]): number {
-  const ahead = calls.filter(
-    (other) =>
-      other.keys.length > 1 && other.began < call.began && other.ended > call.began && conflict(call, other),
-  );
+  const ahead = calls.filter((other) => other.keys.length > 1 && isAheadOf(call, other));
   return IN_A_ROW.turns + SPARE.turnsPerPermit * call.permits + TURNS_PER_SEVERAL_KEYS * ahead.length;
 }
 
@@ -70,9 +67,21 @@ export function stalledCalls(calls: readonly TimedCall[], holdMs: number): Timed
   });
 }
 
+/** A call ahead that has yet to claim gets the notices, and loses the key to later calls. */
+function queuedAt(call: TimedCall, calls: readonly TimedCall[]): number {
+  const ownOf = ({ began, roundTripMs }: TimedCall) =>
+    began + QUEUED.roundTrips * roundTripMs + QUEUED.extraMs;
+  if (call.ended <= ownOf(call)) return Infinity;
+  const ahead = calls.filter((other) => isAheadOf(call, other));
+  return Math.max(ownOf(call), ...ahead.map((other) => Math.min(other.ended, ownOf(other))));
+}
+
+function isAheadOf(call: TimedCall, other: TimedCall): boolean {
+  return other.began < call.began && other.ended > call.began && conflict(call, other);
+}
+
 /** Runs that fit into the round trips don't count. */
-function longestRun(call: TimedCall, turns: readonly TimedCall[]): number {
-  const queuedBy = call.began + QUEUED.roundTrips * call.roundTripMs + QUEUED.extraMs;
+function longestRun(call: TimedCall, queuedBy: number, turns: readonly TimedCall[]): number {
   if (call.ended <= queuedBy) return 0;
   const roundTrips = IN_A_ROW.roundTrips + (call.permits > 0 ? SPARE.roundTrips : 0);
   let [longest, length, spans, spanEnd] = [0, 0, 0, 0];

@@ -4,8 +4,8 @@
  *
  * S12 depends on none of this. The caller gets only the single lock, which the nodes grant for all its slots or for none.
  */
-import { type AcquireCall, isSingleTry } from "../../acquire/call.ts";
-import { type AcquireFailure, isFinal } from "../../acquire/failures.ts";
+import { type AcquireCall, isSingleTry, tryOf } from "../../acquire/call.ts";
+import { type AcquireFailure, isByRivals, isFinal } from "../../acquire/failures.ts";
 import { Latch } from "../../clock/latch.ts";
 import { Lease } from "../../lease/lease.ts";
 import { gateKey, slotKey } from "../../node/slot-names.ts";
@@ -25,8 +25,6 @@ interface CollectorContext extends LockerParts {
   readonly acquire: (call: AcquireCall, keys: readonly string[]) => Promise<Outcome>;
   readonly deadlineOf: (call: AcquireCall) => Instant;
   readonly freeSlots: () => Promise<readonly number[]>;
-  /** Whether holders, and not an outage, caused this outcome. */
-  readonly isTaken: (outcome: Outcome) => Promise<boolean>;
 }
 
 /**
@@ -93,14 +91,14 @@ export class Collector {
 
   /** One lock on KEYS_MAX slots, since other processes may count more permits. Its fence is ordered against every permit's. */
   #tryAll(call: AcquireCall): Promise<Outcome> {
-    return this.#context.acquire({ ...call, once: true }, this.#slotKeys(KEYS_MAX));
+    return this.#context.acquire(tryOf(call), this.#slotKeys(KEYS_MAX));
   }
 
   /** Tries the most likely slots, then slots that appear free. */
   async #tryFreeSlots(call: AcquireCall, count: number): Promise<Outcome> {
-    const { entropy, freeSlots, isTaken, slots } = this.#context;
+    const { entropy, freeSlots, slots } = this.#context;
     let outcome = await this.#trySlots(call, slots.likeliest(count));
-    for (let reads = 0; reads < READS_MAX && (await isTaken(outcome)); reads++) {
+    for (let reads = 0; reads < READS_MAX && isByRivals(outcome); reads++) {
       const free = (await freeSlots()).filter((slot) => !slots.isInUse(slot));
       if (free.length < count) break;
       outcome = await this.#trySlots(call, rotated(free, entropy.random()).slice(0, count));
@@ -112,7 +110,7 @@ export class Collector {
     const { acquire, key, slots } = this.#context;
     const keys = wanted.toSorted((a, b) => a - b).map((slot) => slotKey(key, slot));
     for (const slot of wanted) slots.requested.add(slot);
-    const outcome = await acquire({ ...call, once: true }, keys);
+    const outcome = await acquire(tryOf(call), keys);
     for (const slot of wanted) slots.requested.delete(slot);
     return outcome;
   }

@@ -5,9 +5,10 @@ import {
   checkKey,
   isSingleTry,
   PERMITS_MAX,
+  tryOf,
   withKeys,
 } from "../../acquire/call.ts";
-import { type AcquireFailure, type Attempt, isFinal } from "../../acquire/failures.ts";
+import { type AcquireFailure, type Attempt, isByRivals, isFinal } from "../../acquire/failures.ts";
 import { assert } from "../../assert.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";
@@ -119,7 +120,6 @@ export class Semaphore {
       waiting: this.#waiting,
       acquire: (call, keys) => this.#acquire(call, keys),
       freeSlots: () => this.#freeSlots(),
-      isTaken: (outcome) => this.#isTaken(outcome),
     });
   }
 
@@ -212,7 +212,13 @@ export class Semaphore {
     return permitOf(result, count);
   }
 
-  #takePermits(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
+  /** A call that has waited has lost to other clients all that time, whether or not its last try shows a holder. */
+  async #takePermits(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
+    const outcome = await this.#take(call, count);
+    return isByRivals(outcome) && !isSingleTry(call) ? { ...outcome, isHeld: true } : outcome;
+  }
+
+  #take(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
     if (count === "all") return this.#collector.takeAll(call);
     return count === 1 ? this.#takeOne(call) : this.#collector.take(call, count);
   }
@@ -228,26 +234,24 @@ export class Semaphore {
   /** Tries the most likely slot, then every slot that appears free. A call that `mayWait` stops after `TRYING_MS`. */
   async #tryFreeSlots(call: AcquireCall, mayWait = false): Promise<Lease | AcquireFailure> {
     const first = this.#slots.next() ?? 0;
-    let outcome = await this.#trySlot(call, first, mayWait);
-    if (!(await this.#isTaken(outcome)) || this.permits === 1) return outcome;
+    const tried = await this.#trySlot(call, first);
+    if (!isByRivals(tried) || this.permits === 1) return tried;
+    let failure = tried;
     const free = (await this.#freeSlots()).filter((slot) => slot !== first);
     for (const slot of rotated(free, this.#parts.entropy.random())) {
       if (this.#slots.isInUse(slot)) continue;
-      outcome = await this.#trySlot(call, slot, mayWait);
-      if (!(await this.#isTaken(outcome))) break;
+      const outcome = await this.#trySlot(call, slot);
+      if (!isByRivals(outcome)) return outcome;
+      // One undecided slot leaves the whole call undecided.
+      if (failure.isHeld) failure = outcome;
       if (mayWait && this.#parts.clock.coarseNow() - call.began > TRYING_MS) break;
     }
-    return outcome;
+    return failure;
   }
 
-  async #isTaken(outcome: Lease | AcquireFailure): Promise<boolean> {
-    if (outcome instanceof Lease || outcome.kind !== "denied") return false;
-    return (await this.#shard.failures.meaningOf(outcome.denial)) === "held";
-  }
-
-  async #trySlot(call: AcquireCall, slot: number, mayWait: boolean): Promise<Lease | AcquireFailure> {
+  async #trySlot(call: AcquireCall, slot: number): Promise<Lease | AcquireFailure> {
     this.#slots.requested.add(slot);
-    const outcome = await this.#acquireSlot({ ...call, once: true, isSpare: mayWait }, slot);
+    const outcome = await this.#acquireSlot(tryOf(call), slot);
     this.#slots.requested.delete(slot);
     return outcome;
   }
@@ -278,7 +282,7 @@ export class Semaphore {
     return keys.map((key) => this.#parts.settings.keyPrefix + key);
   }
 
-  /** A hint only: the slots that are free in most of the first quorum of replies. */
+  /** A hint only: the slots that are free in most of the first quorum of replies. Without a quorum, any slot may be. */
   async #freeSlots(): Promise<number[]> {
     const { settings, clock } = this.#parts;
     const nodeKeys = this.#nodeKeys(this.#slotKeys());
@@ -290,6 +294,7 @@ export class Semaphore {
       return snapshots.length >= quorum;
     });
     const isFree = (slot: number) =>
+      snapshots.length < quorum ||
       2 * snapshots.filter(({ keys }) => keys[slot]?.holder === undefined).length > snapshots.length;
     return [...nodeKeys.keys()].filter(isFree);
   }

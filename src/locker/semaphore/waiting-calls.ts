@@ -44,8 +44,6 @@ export class WaitingCalls {
   readonly #context: WaitingCallsContext;
   readonly #waiters = new Set<Waiter>();
   readonly #bids = new Map<number, AbortController>();
-  /** Q9: the one bid that claims its slot like a call for a lock. The others are spare. */
-  #mainBid: AbortController | undefined;
   /** The call whose options the bids use. */
   #biddingFor: AcquireCall | undefined;
   /** Includes cancelled bids until they settle. */
@@ -121,24 +119,22 @@ export class WaitingCalls {
   }
 
   async #bidFor(slot: number, wanted: AcquireCall): Promise<void> {
-    const { acquire, clock, slots } = this.#context;
+    const { acquire, clock } = this.#context;
     const bid = new AbortController();
     this.#bids.set(slot, bid);
-    if (!slots.isHeld(slot)) this.#mainBid ??= bid;
     const inCallerContext = (send: () => void): void => this.#emitInContextOfNextCall(send, wanted);
     const { signal } = bid;
     const call = {
       ...wanted,
       began: clock.coarseNow(),
       waitMs: Infinity,
-      isSpare: bid !== this.#mainBid,
+      waitingSince: wanted.began,
       signal,
       retry: undefined,
       inCallerContext,
     };
     const outcome = await acquire(call, slot);
     if (this.#bids.get(slot) === bid) this.#bids.delete(slot);
-    if (this.#mainBid === bid) this.#mainBid = undefined;
     const isQueueFull = "error" in outcome && outcome.error instanceof QueueFullError;
     // The locker's queue is full, but the bids already in it are enough.
     if (isQueueFull && !signal.aborted && this.#bids.size > 0) return;
@@ -174,7 +170,6 @@ export class WaitingCalls {
   #cancelBids(): void {
     for (const bid of this.#bids.values()) bid.abort(NOT_WANTED);
     this.#bids.clear();
-    this.#mainBid = undefined;
     this.#biddingFor = undefined;
   }
 

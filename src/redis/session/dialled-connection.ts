@@ -8,6 +8,7 @@ import type { Cause } from "../../cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
+import { TIMED_OUT } from "../../node/hiccups.ts";
 import { argumentsOf } from "../../node/wire/commands.ts";
 import type { Wire } from "../../node/wire/wire.ts";
 import {
@@ -58,6 +59,7 @@ export interface DialTimes extends ConnectionTimes {
 
 /** One session, from its dial to its end. */
 interface Dial {
+  readonly beganAt: Instant;
   readonly life: AbortController;
   readonly health: Health;
   session?: Session;
@@ -94,6 +96,7 @@ export class DialledConnection {
   /** Why the last dial failed; undefined if it succeeded. */
   #dialFault: Cause | undefined;
   #failedAt: Instant = -Infinity;
+  #silentSince: Instant;
   /** `doubted` is not stored: it depends on the time. */
   #phase: Exclude<ConnectionPhase, "doubted"> = "connecting";
   #isNamingRefused = false;
@@ -103,6 +106,7 @@ export class DialledConnection {
     this.#times = times;
     this.#clock = clock;
     this.#events = events;
+    this.#silentSince = clock.coarseNow();
     this.#diagnosis = new Diagnosis(clock, times);
   }
 
@@ -113,6 +117,11 @@ export class DialledConnection {
   get phase(): ConnectionPhase {
     const dial = this.isReady ? this.#current : undefined;
     return dial?.isBroken === true || dial?.health.mayBeDropped === true ? "doubted" : this.#phase;
+  }
+
+  /** Since the first dial, or the last reply of a session that ended in silence. Infinity once a dial has been answered or refused. */
+  get silentForMs(): number {
+    return this.#clock.coarseNow() - this.#silentSince;
   }
 
   get health(): Health | undefined {
@@ -208,7 +217,7 @@ export class DialledConnection {
     const ended = (reason: unknown): void => fail(troubleOf(reason));
     const died = (detail: string): void => fail(otherTrouble(detail));
     const health = new Health(this.#clock, silenceMs, died, { ...stall, stalled: () => this.#check(dial) });
-    const dial: Dial = { life: new AbortController(), health, checks };
+    const dial: Dial = { beganAt: this.#clock.coarseNow(), life: new AbortController(), health, checks };
     const { signal } = dial.life;
     this.#next = dial;
     let stage: Trouble = { cause: "connect-timeout", detail: "connect timed out" };
@@ -297,6 +306,7 @@ export class DialledConnection {
     this.session++;
     this.#phase = "open";
     this.#dialFault = undefined;
+    this.#silentSince = -Infinity;
     this.#events.up(dial.greeting);
   }
 
@@ -335,17 +345,30 @@ export class DialledConnection {
     end(dial, new ConnectionEndedError());
     if (this.#phase === "closed" || dial === this.#former) return;
     if (dial === this.#current) {
-      this.#current = undefined;
-      // A check that is just as silent may have begun in an outage that is over by now.
-      if (dial.health.isDead && this.#next?.checks === dial) this.#giveUp(this.#next);
-      this.#phase = dial.health.isDead && !dial.health.mayBeDropped ? "down" : "reconnecting";
+      this.#lose(dial);
     } else {
       this.#next = undefined;
       this.#dialFault = trouble.cause;
+      if (!this.#wasUnanswered(dial, trouble)) this.#silentSince = -Infinity;
       this.#phase = this.#current === undefined ? "down" : "open";
     }
     this.#planDial(this.#failures + 1);
     if (this.#current === undefined) this.#events.down(trouble);
+  }
+
+  #lose(current: Dial): void {
+    const { isDead, mayBeDropped, quietForMs } = current.health;
+    this.#current = undefined;
+    if (isDead) this.#silentSince = this.#clock.coarseNow() - quietForMs;
+    // A check that is just as silent may have begun in an outage that is over by now.
+    if (isDead && this.#next?.checks === current) this.#giveUp(this.#next);
+    this.#phase = isDead && !mayBeDropped ? "down" : "reconnecting";
+  }
+
+  /** A refusal may be slow, and `other` may be an error of the user's own function. */
+  #wasUnanswered({ beganAt }: Dial, { cause }: Trouble): boolean {
+    const hasTimedOut = this.#clock.coarseNow() - beganAt >= TIMED_OUT * this.#times.connectTimeoutMs;
+    return hasTimedOut && (cause === "connect-timeout" || cause === "other");
   }
 
   /** Jitter takes up to half off the backoff, since all processes lose a server at once. */

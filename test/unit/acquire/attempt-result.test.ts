@@ -1,9 +1,8 @@
-/** The result of a single try: acquired, held or unknown. */
-import { describe, expect, test } from "vitest";
+/** The holder that a single try names. */
+import { expect, test } from "vitest";
 
-import { holderIn, dependsOnLateVotes, meaningOf } from "../../../src/acquire/failures.ts";
+import { holderIn } from "../../../src/acquire/failures.ts";
 import type { NodeReport } from "../../../src/errors.ts";
-import type { RefusalKind } from "../../../src/protocol/contract.ts";
 
 /** One word per node: the holder and its remaining ms; `-` for no holder. */
 function reportsOf(picture: string): NodeReport[] {
@@ -46,45 +45,3 @@ test.each<[string, string | undefined, string | undefined, number, string]>([
     expect(holderIn(reportsOf(picture))).toEqual({ owner, holder, remainingMs });
   },
 );
-
-/** `g` granted, `h` held, `s` stale, `f` faulted, `q` in quarantine, `-` has not answered. */
-const SAID: Readonly<Record<string, Pick<NodeReport, "verdict" | "reason">>> = {
-  g: { verdict: "granted", reason: "granted" },
-  h: { verdict: "refused", reason: "held" },
-  s: { verdict: "refused", reason: "stale" },
-  f: { verdict: "faulted", reason: "timeout" },
-  q: { verdict: "refused", reason: "quarantined" },
-  "-": { verdict: "unanswered", reason: "pending" },
-};
-
-function answersOf(picture: string): NodeReport[] {
-  return picture.split("").map((letter) => {
-    const said = SAID[letter];
-    if (said === undefined) throw new Error(`no answer is drawn as ${letter}`);
-    return { node: "n", detail: "", latencyMs: undefined, ...said };
-  });
-}
-
-describe("interpreting a denial with a quorum of two out of three", () => {
-  test.each<[RefusalKind, string, "held" | "unknown", boolean, string]>([
-    ["held", "hhh", "held", false, "another client has it"],
-    ["split", "ghh", "held", false, "contenders split the votes"],
-    ["stale", "sss", "held", false, "others were granted larger fences"],
-    ["held", "hhf", "held", false, "a quorum can vote"],
-    ["held", "hh-", "held", false, "the third reply doesn't matter"],
-    ["held", "h--", "held", true, "the two pending nodes may fail"],
-    ["held", "hf-", "held", true, "the pending node may fail"],
-    ["held", "hff", "unknown", false, "a holder on a minority, and no quorum can vote"],
-    ["held", "hqf", "unknown", false, "one node is quarantined, so no quorum can vote"],
-    ["unreachable", "ffh", "unknown", false, "no quorum can vote"],
-    ["unreachable", "f--", "unknown", false, "pending replies don't change the denial"],
-    ["slow", "ggg", "unknown", false, "it was granted too late, so no other client has it"],
-    ["slow", "gg-", "unknown", false, "it was granted too late, and one reply is pending"],
-  ])(
-    "a '%s' denial with replies %s reports the key as %s (may still change: %s): %s",
-    (why, picture, meaning, changes) => {
-      expect(meaningOf({ why }, answersOf(picture), 2)).toBe(meaning);
-      expect(dependsOnLateVotes({ why }, answersOf(picture), 2)).toBe(changes);
-    },
-  );
-});

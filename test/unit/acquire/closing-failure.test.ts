@@ -15,7 +15,9 @@ test("a failed call that waits for late votes needs no timer to settle once its 
   const denial = { roundTripMs: 1_000, tally: { complete: () => new Promise(() => {}) } } as Denial;
   let error: unknown;
   const call = { keys: ["k"], began: 0 } as unknown as AcquireCall;
-  void failures.error({ kind: "denied", denial, attempts: 1 }, call).then((found) => (error = found));
+  void failures
+    .error({ kind: "denied", denial, isHeld: false, attempts: 1 }, call)
+    .then((found) => (error = found));
   closing.abort();
   await clock.advance(0);
   expect(error).toBeInstanceOf(LockerClosedError);

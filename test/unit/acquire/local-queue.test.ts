@@ -186,8 +186,16 @@ describe("an overtaken call", () => {
     const a = join("a");
     a.hold();
     expect(ab.keysInAskingOrder()).toEqual(["b", "a"]);
+    ab.stuck(["a"]);
+    expect(ab.keysInAskingOrder()).toEqual(["b", "a"]);
     a.leave();
-    expect(ab.keysInAskingOrder()).toBe(ab.nodeKeys);
+    expect(ab.keysInAskingOrder()).toEqual(["a", "b"]);
+  });
+
+  test("a call lists the key that it waits for first, so that it stays in that key's queue", () => {
+    const abc = setUp().join("a", "b", "c");
+    abc.stuck(["c"]);
+    expect(abc.keysInAskingOrder()).toEqual(["c", "a", "b"]);
   });
 
   test("an overtaken call leaves no timer or reservation behind when it gives up", async () => {

@@ -46,7 +46,9 @@ function nodeOver(
     close: () => Promise.resolve(),
   };
   const replicas = new ReplicaWaits(whole, new VirtualClock());
-  Object.assign(whole, { server: { queue: new RequestQueue(), replicas, identify: () => {} } });
+  Object.assign(whole, {
+    server: { queue: new RequestQueue(), replicas, identify: () => {}, connection: {} },
+  });
   return new RedisNode(
     // Accessors stay what they are.
     Object.defineProperties(whole, Object.getOwnPropertyDescriptors(connection)),

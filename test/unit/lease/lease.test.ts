@@ -102,6 +102,7 @@ function leasedAt(
     beats: new Beats(clock, {}, 10_000),
     closing: new AbortController().signal,
     quorum: 1,
+    despiteHiccups: <T>({ ask }: { ask: () => Promise<T> }) => ask(),
     checkTtl: () => {},
     releaseLock: async (_: unknown, { extension }: LeaseControl) => {
       await extension;

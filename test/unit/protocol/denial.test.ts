@@ -29,12 +29,12 @@ describe("why a first attempt failed", () => {
     ["u h h", "held", "a node that lost its data blocks no contender"],
     ["q h h", "held", "a quarantined node blocks no contender"],
     ["F h h", "held", "a node with a far-future fence blocks no contender"],
-    ["h - -", "held", "the only reply names a holder"],
-    ["h f -", "held", "the silent node may be the second voter"],
-    ["h h - -", "held", "one holder has half the nodes, and the rest are silent"],
     ["h h h g g", "held", "three of five have one holder"],
-    ["h m m", "held", "nodes that say they lack the key can vote"],
 
+    ["h - -", "split", "the only reply may name a rival's attempt"],
+    ["h f -", "split", "the silent node may be the second voter"],
+    ["h h - -", "split", "one value has half the nodes, and the rest are silent"],
+    ["h m m", "split", "nodes that say they lack the key can vote"],
     ["h i -", "split", "two holders, and neither has a quorum"],
     ["g h -", "split", "this attempt has one node, one holder another"],
     ["g h i", "split", "three contenders have a node each"],
@@ -88,6 +88,60 @@ describe("why a retried attempt failed", () => {
     ["s s s", "stale", "contenders raised the fence, so a larger proposal may win"],
   ])("on a retry, classifies the votes '%s' as %s: %s", (picture, why) => {
     expect(read(picture, { isRepeat: true }).why).toBe(why);
+  });
+});
+
+describe("what the votes show of a holder (C10)", () => {
+  test.each<[string, boolean, string[] | undefined]>([
+    ["h", true, undefined],
+    ["h h -", true, undefined],
+    ["x x n", true, undefined],
+    ["r r g", false, undefined],
+    ["h g n", false, ["ann#1"]],
+    ["h i g", false, ["ann#1", "bob#2"]],
+    ["h r g", false, ["ann#1"]],
+    ["h g -", false, undefined],
+    ["h g t", false, undefined],
+    ["h f f", false, undefined],
+  ])("the votes '%s' show one: %s, or else these rivals: %j", (picture, showsHolder, rivals) => {
+    expect(read(picture)).toMatchObject({ showsHolder, rivals, isLostProbe: false });
+  });
+
+  test("a lost probe makes a call wait for its winner, and shows no holder", () => {
+    const denial = classify(ballotOf(votesOf("h - -"), { asked: [true, false, false] }));
+    expect(denial).toMatchObject({ why: "held", isLostProbe: true, showsHolder: false });
+  });
+});
+
+describe("whether what left too few nodes to vote may pass (L10)", () => {
+  /** The nodes' clocks are `aheadMs` past τ, and the attempt began `ageMs` ago. */
+  function hindranceOf(votes: (Vote | undefined)[], aheadMs = 0, ageMs = 0) {
+    const tally = { ...ballotOf(votes), t0: -ageMs, tauUs: NODE_US - 1_000 * aheadMs };
+    return classify(tally, true).hindrance;
+  }
+
+  test.each<[string, Denial["hindrance"], number?, number?]>([
+    ["t t t", "silence"],
+    ["g t n", "silence"],
+    ["e t n", "silence"],
+    ["t n n", undefined],
+    ["g e n", "passing"],
+    ["u u h", "passing"],
+    ["g f n", undefined],
+    ["g q t", "silence"],
+    ["g q q", undefined],
+    ["F F F", "passing"],
+    ["c c c", "passing", 400, 300],
+    ["c c c", undefined, 401, 300],
+    ["c c c", undefined, -101, 0],
+    ["g g n", "passing", 0, 51],
+    ["g g n", undefined, 0, 50],
+  ])("the votes '%s' mean %s (%s ms ahead of τ after %s ms)", (picture, hindrance, aheadMs, ageMs) => {
+    expect(hindranceOf(votesOf(picture), aheadMs, ageMs)).toBe(hindrance);
+  });
+
+  test("a fence that is two windows ahead doesn't pass", () => {
+    expect(hindranceOf([{ ...voteOf("F"), fence: NODE_US + 2_000 * WINDOW_MS } as Vote])).toBeUndefined();
   });
 });
 

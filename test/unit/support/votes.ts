@@ -20,6 +20,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
   h: { ...HELD, holder: "ann#1" },
   i: { ...HELD, holder: "bob#2" },
   x: { ...HELD, holder: "a stranger's value" },
+  r: { ...HELD, holder: "eve#1++64" },
   s: { ...REFUSED, reason: "stale", fence: NODE_US + 1 },
   F: { ...REFUSED, reason: "stale", fence: NODE_US + 1_000 * WINDOW_MS },
   c: { ...REFUSED, reason: "clock" },
@@ -31,6 +32,8 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
   m: { ...REFUSED, reason: "missing", key: 0, holder: undefined },
   f: FAULT,
   n: { kind: "faulted", reason: "unreachable", detail: "not connected", sent: false },
+  e: { kind: "faulted", reason: "unreachable", detail: "the connection ended", sent: true },
+  t: { kind: "faulted", reason: "timeout", detail: "no answer", sent: true },
   L: { ...FAULT, isLasting: true },
   "-": undefined,
 };
@@ -39,10 +42,11 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
  * Parses one word:
  * - `g`: granted.
  * - `h`, `i`, `x`: held by ann, by bob, by another library. `h9` has 9 ms left, `h-1` has no ttl, `h:2` has two waiters ahead.
+ * - `r`: reserved for a waiter.
  * - `s`: stale. `F`: stale, with a fence too far ahead for any proposal.
  * - `c`: clock. `u`: unadmitted. `q`: quarantined. `m`: missing.
  * - `G`, `C`, `M`: granted, clock or missing, from a node in quarantine.
- * - `f`: faulted. `n`: faulted before the request was sent. `L`: faulted permanently.
+ * - `f`: faulted. `n`: faulted before the request was sent. `e`: its connection ended. `t`: timed out. `L`: faulted permanently.
  * - `-`: no reply yet.
  */
 export function voteOf(word: string): Vote | undefined {

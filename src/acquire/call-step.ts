@@ -1,0 +1,295 @@
+/**
+ * The life of one call that asks the nodes: from its state and an event to its next step, which is to send, wait or settle. Pure:
+ * running-call.ts gathers the facts and takes the step. No grant rests on this file, since protocol/attempt.ts alone makes one.
+ */
+import type { Instant } from "../clock/clock.ts";
+import type { Outlook } from "../node/fleet.ts";
+import type { RetryFunction } from "../options/retry-strategies.ts";
+import type { Denial } from "../protocol/contract.ts";
+import { type Claim, claimAfter, gathering, NO_CLAIM, type QueueFacts, settlesByAge } from "./claim.ts";
+import { type Evidence, evidenceAfter, NO_EVIDENCE } from "./evidence.ts";
+import * as pauses from "./pauses.ts";
+
+/** `held` needs evidence of a holder. Whatever else keeps a call from its lock is `undecided`. */
+export type Answer = "granted" | "held" | "undecided";
+
+/** What stays the same throughout a call. */
+export interface CallTerms {
+  readonly waitingSince: Instant;
+  /** It waits for no holder, and never queues. */
+  readonly isSingleTry: boolean;
+  /** For how long after its first denial a single try is repeated while it is undecided. */
+  readonly patienceMs: number;
+  /** Until when a single try waits for nodes that are silent. */
+  readonly bearsSilenceUntil: Instant;
+  /** How long a single try waits for a new connection. */
+  readonly contactMs: number;
+  /** G13: it may meet a dropped connection, or an outdated estimate of the nodes' time. */
+  readonly followsQuietTime: boolean;
+  readonly retry: RetryFunction | undefined;
+}
+
+export type CallEvent =
+  /** Q6: `holdBackMs` is the time that a waiter gets first, which this locker's own release has notified. */
+  | { readonly type: "began"; readonly holdBackMs: number }
+  /** C9: its turn has come while the key is rate-limited. It goes on from the denial of the call before it. */
+  | { readonly type: "inherited"; readonly denial: Denial }
+  | { readonly type: "granted" }
+  | { readonly type: "denied"; readonly denial: Denial; readonly tookMs: number }
+  /** The attempt did not end within the time that its step allowed. */
+  | { readonly type: "overdue" }
+  /** The wait has ended. `freed`: the keys for which a notice has come since the last attempt began. */
+  | { readonly type: "woke"; readonly freed: readonly string[] };
+
+/** What is true at the time of an event. */
+export interface CallFacts {
+  readonly now: Instant;
+  /** The end of `waitMs`, which a quarantine may move. */
+  readonly deadline: Instant;
+  /** Its signal has aborted, or its locker closes. */
+  readonly isCancelled: boolean;
+  readonly outlook: Outlook;
+  /** Undefined without notices. */
+  readonly queue: QueueFacts | undefined;
+  /** C9: the least pause that the rate limit allows. */
+  readonly paceMs: number;
+  /** Uniform in [0, 1). */
+  readonly chance: number;
+}
+
+export interface Send {
+  readonly do: "send";
+  /** C7: one node must grant before the others are asked. */
+  readonly probeFirst: boolean;
+  readonly isNotified: boolean;
+  readonly withinMs: number;
+}
+
+/** Lasts from `notBeforeMs` to `afterMs`, and ends in between on a notice, once a quorum can vote, or when a reconnect has ended either way. */
+export interface Wait {
+  readonly do: "wait";
+  readonly on: "timer" | "notice" | "quorum" | "reconnect";
+  readonly afterMs: number;
+  readonly notBeforeMs: number;
+}
+
+export type Step = Send | Wait | { readonly do: "settle"; readonly answer: Answer };
+
+export interface CallState {
+  readonly step: Step | undefined;
+  readonly attempts: number;
+  readonly last: Denial | undefined;
+  /** The denial that an error describes: the last one, unless that only lost a probe. */
+  readonly reported: Denial | undefined;
+  /** Denials in a row for the same reason, and in which no node replied. */
+  readonly failures: number;
+  readonly timeoutsInARow: number;
+  readonly evidence: Evidence;
+  readonly claim: Claim;
+  /** Not from the call's start: a wait for the limit (C8) or for the first connection must not use up its patience. */
+  readonly patientUntil: Instant;
+  /** By when the next attempt must have ended. Undefined if the present wait has no room for one, and only a notice brings another. */
+  readonly attemptEndsBy: Instant | undefined;
+  /** The deadline when the present wait began. */
+  readonly deadline: Instant;
+}
+
+type Stepped = CallState & { readonly step: Step };
+
+export const NEW_CALL: CallState = {
+  step: undefined,
+  attempts: 0,
+  last: undefined,
+  reported: undefined,
+  failures: 0,
+  timeoutsInARow: 0,
+  evidence: NO_EVIDENCE,
+  claim: NO_CLAIM,
+  patientUntil: Infinity,
+  attemptEndsBy: Infinity,
+  deadline: Infinity,
+};
+
+/** A first attempt may outlast any deadline, or a call with a short one could never succeed. */
+const FIRST_ATTEMPT: Send = { do: "send", probeFirst: false, isNotified: false, withinMs: Infinity };
+const GRANTED: Step = { do: "settle", answer: "granted" };
+/** The last attempt starts this far before the deadline. */
+const LAST_ATTEMPT_ROUND_TRIPS = 4;
+/** So many grants in a row with too little validity are no hiccup. */
+const SLOW_GRANTS_MAX = 4;
+/** C7: every eighth attempt asks all nodes, in case the probed node is the problem. */
+const PROBES_IN_A_ROW_MAX = 8;
+
+/** Throws what the user's retry strategy throws. */
+export function nextStep(state: CallState, event: CallEvent, terms: CallTerms, facts: CallFacts): Stepped {
+  switch (event.type) {
+    case "began":
+      return facts.isCancelled ? settled(state) : begun(state, event.holdBackMs, facts);
+    case "woke":
+      return facts.isCancelled ? settled(state) : woken(state, event.freed, facts);
+    case "granted":
+      return { ...state, attempts: state.attempts + 1, step: GRANTED };
+    case "overdue":
+      return settled({ ...state, attempts: state.attempts + 1 });
+    case "denied":
+    case "inherited": {
+      const known = afterDenial(state, event, terms, facts.now);
+      return nextWait(known, event.denial, terms, facts) ?? settled(known);
+    }
+  }
+}
+
+/** Undefined if the call ends with this denial. */
+function nextWait(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
+  if (facts.isCancelled || denial.isLasting) return undefined;
+  if (terms.isSingleTry) return repeated(state, denial, terms, facts);
+  // The first attempt after a quiet time may only have shown what has changed, so any call repeats it as a single try would.
+  const wasOutdated =
+    terms.followsQuietTime && state.attempts === 1 && denial.why !== "held" && denial.why !== "split";
+  return (
+    (wasOutdated ? repeated(state, denial, terms, facts) : undefined) ?? waiting(state, denial, terms, facts)
+  );
+}
+
+/** What a call without a grant would say now. A holder that it once saw doesn't hide that too few nodes vote. */
+export function answerOf({ evidence, reported }: CallState): Exclude<Answer, "granted"> {
+  const couldVote = reported?.why !== "unreachable" && reported?.why !== "slow";
+  return evidence.showsHolder && couldVote ? "held" : "undecided";
+}
+
+function settled(state: CallState): Stepped {
+  return { ...state, step: { do: "settle", answer: answerOf(state) } };
+}
+
+function begun(state: CallState, holdBackMs: number, { now, deadline }: CallFacts): Stepped {
+  const afterMs = Math.min(holdBackMs, deadline - now);
+  return {
+    ...state,
+    step: afterMs > 0 ? { do: "wait", on: "timer", afterMs, notBeforeMs: 0 } : FIRST_ATTEMPT,
+  };
+}
+
+function afterDenial(
+  state: CallState,
+  event: Extract<CallEvent, { denial: Denial }>,
+  terms: CallTerms,
+  now: Instant,
+): CallState {
+  const { denial } = event;
+  const isNotified = state.step?.do === "send" && state.step.isNotified;
+  const loss = event.type === "denied" && {
+    tookMs: event.tookMs,
+    isNotified,
+    waitedMs: now - terms.waitingSince,
+  };
+  return {
+    ...state,
+    attempts: state.attempts + (loss ? 1 : 0),
+    last: denial,
+    reported: denial.isLostProbe === true ? (state.reported ?? denial) : denial,
+    failures: denial.why === state.last?.why ? state.failures + 1 : 1,
+    timeoutsInARow: denial.isSilent === true ? state.timeoutsInARow + 1 : 0,
+    evidence: evidenceAfter(state.evidence, denial, now),
+    claim: loss && !terms.isSingleTry ? claimAfter(state.claim, denial, loss, now) : state.claim,
+    patientUntil: Math.min(state.patientUntil, now + terms.patienceMs),
+  };
+}
+
+/** C10: a single try is repeated while it is undecided, and the next attempt may decide it. */
+function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
+  const { now, paceMs } = facts;
+  if (answerOf(state) === "held" || now + denial.roundTripMs >= state.patientUntil) return undefined;
+  const pause = beforeRepeat(state, denial, terms, facts);
+  const attemptEndsBy = pause?.isForSilence === true ? terms.bearsSilenceUntil : Infinity;
+  if (pause === undefined || attemptEndsBy <= now) return undefined;
+  const afterMs = Math.min(Math.max(pause.ms, paceMs), attemptEndsBy - now);
+  const step = { do: "wait", on: pause.on, afterMs, notBeforeMs: Math.min(paceMs, afterMs) } as const;
+  return { ...state, attemptEndsBy, step };
+}
+
+/** Undefined if the next attempt would fail in the same way. */
+function beforeRepeat(
+  { attempts, failures }: CallState,
+  denial: Denial,
+  { contactMs }: CallTerms,
+  { chance, outlook }: CallFacts,
+): { readonly on: Wait["on"]; readonly ms: number; readonly isForSilence?: boolean } | undefined {
+  const { hindrance, why } = denial;
+  if (why === "slow" && failures >= SLOW_GRANTS_MAX) return undefined;
+  if (why !== "unreachable") return { on: "timer", ms: pauses.afterRivals(denial, attempts, chance) };
+  if (outlook === "out") return undefined;
+  if (outlook !== "votes") return { on: "reconnect", ms: contactMs, isForSilence: outlook === "silent" };
+  if (hindrance === undefined) return undefined;
+  return { on: "timer", ms: pauses.withoutQuorum(failures, chance), isForSilence: hindrance === "silence" };
+}
+
+/** A call that may wait goes on until its deadline, or until the user's retry strategy gives up. */
+function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
+  const { now, deadline, paceMs } = facts;
+  const { on, ms } =
+    denial.why === "unreachable" ? forQuorum(state, terms, facts) : forKey(state, denial, terms, facts);
+  if (ms === undefined) return undefined;
+  const leftMs = Math.max(0, deadline - now);
+  const roomMs = leftMs - LAST_ATTEMPT_ROUND_TRIPS * pauses.roundTripMs(denial);
+  const hasRoom = ms === 0 ? leftMs > paceMs : roomMs >= Math.max(pauses.ROUND_TRIP_MS_MIN, paceMs);
+  const afterMs = hasRoom ? Math.max(Math.min(ms, roomMs), paceMs) : leftMs;
+  const notBeforeMs = Math.min(afterMs, paceMs);
+  const step = { do: "wait", on: on === "quorum" && !hasRoom ? "timer" : on, afterMs, notBeforeMs } as const;
+  return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, step };
+}
+
+/** `ms` is undefined if the user's retry strategy gives up. */
+type Pause = { readonly on: Wait["on"]; readonly ms: number | undefined };
+
+function forQuorum({ failures }: CallState, { retry }: CallTerms, { chance, outlook }: CallFacts): Pause {
+  if (outlook !== "votes" && retry === undefined) return { on: "quorum", ms: pauses.inOutage(chance) };
+  const usualMs = pauses.withoutQuorum(failures, chance);
+  return { on: "timer", ms: pauses.chosen(retry, { failures, why: "unreachable", chance }, usualMs) };
+}
+
+function forKey(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Pause {
+  const { claim, failures } = state;
+  const { chance, queue } = facts;
+  const isBehindHolder = pauses.waitsForHolder(denial, failures);
+  const on = queue !== undefined && (isBehindHolder || claim.ms > 0) ? "notice" : "timer";
+  // Q1: only an attempt can join the queue.
+  if (on === "notice" && queue?.place === "can join") return { on, ms: 0 };
+  if (isBehindHolder) return { on, ms: behindHolderMs(state, denial, terms, facts) };
+  return {
+    on,
+    ms: settlesByAge(claim, queue)
+      ? pauses.byAge(denial, chance)
+      : pauses.afterSplit(denial, failures, chance),
+  };
+}
+
+function behindHolderMs(
+  { claim, failures }: CallState,
+  denial: Denial,
+  { retry }: CallTerms,
+  { chance, queue }: CallFacts,
+): number | undefined {
+  if (queue === undefined || denial.ahead === undefined)
+    return pauses.chosen(retry, { failures, why: "held", chance }, pauses.polling(denial, queue, chance));
+  const queuedMs = pauses.inQueue(denial, queue, chance);
+  return denial.isLostProbe === true
+    ? Math.min(queuedMs, pauses.afterProbe(denial, claim, chance))
+    : queuedMs;
+}
+
+function woken(state: CallState, freed: readonly string[], { now, deadline, queue }: CallFacts): Stepped {
+  const { attemptEndsBy, last, failures } = state;
+  if (last === undefined) return { ...state, step: FIRST_ATTEMPT };
+  const isNotified = freed.length > 0;
+  const endsBy =
+    deadline > state.deadline || (isNotified && attemptEndsBy === undefined) ? deadline : attemptEndsBy;
+  if (endsBy === undefined) return settled(state);
+  const claim = gathering(state.claim, freed);
+  const wasSplit = last.why === "split" || last.why === "stale";
+  const probeFirst = wasSplit && !settlesByAge(claim, queue) && failures % PROBES_IN_A_ROW_MAX !== 0;
+  return {
+    ...state,
+    claim,
+    step: { do: "send", probeFirst, isNotified, withinMs: Math.max(0, endsBy - now) },
+  };
+}

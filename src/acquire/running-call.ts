@@ -1,0 +1,210 @@
+/**
+ * Takes the steps that call-step.ts decides on, and decides nothing itself. Written with callbacks, because a suspended async function
+ * would add to the memory of each waiting call.
+ */
+import { assert } from "../assert.ts";
+import type { Instant } from "../clock/clock.ts";
+import { type Ends, hasAborted, sleep, within } from "../clock/latch.ts";
+import { LockerClosedError } from "../errors.ts";
+import { votersOf } from "../node/fleet.ts";
+import { contactMsOf, PATIENCE_MS } from "../node/hiccups.ts";
+import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
+import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
+import {
+  type CallEvent,
+  type CallFacts,
+  type CallTerms,
+  nextStep,
+  type Send,
+  type Wait,
+} from "./call-step.ts";
+import { isSingleTry } from "./call.ts";
+import { deadlineOf } from "./deadline.ts";
+import type { AcquireFailure } from "./failures.ts";
+import type { NoticeSubscription } from "./release-notices.ts";
+
+/** The retry interval while the nodes need an operator. */
+const REPAIR_POLL_MS = 2_000;
+/** Enough for near rivals to settle a split vote. A distant client would lose the repeats too, and queue many round trips later (L8). */
+const BRIEF_PATIENCE_MS = 10;
+const NO_KEYS: readonly string[] = [];
+
+function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
+  const { began, isBrief, isDefaultWait, retry, waitMs } = call;
+  const bearsSilence = isSingleTry(call) && isBrief !== true && !settings.hasNodeTimeout;
+  const strictEnd = isDefaultWait || waitMs === 0 ? Infinity : began + waitMs;
+  return {
+    waitingSince: call.waitingSince ?? began,
+    isSingleTry: isSingleTry(call),
+    patienceMs: isBrief === true ? BRIEF_PATIENCE_MS : PATIENCE_MS,
+    bearsSilenceUntil: bearsSilence ? strictEnd : -Infinity,
+    contactMs: contactMsOf(settings),
+    followsQuietTime: fleet.activity?.wasWakingAt(began) === true,
+    retry,
+  };
+}
+
+export class RunningCall implements AttemptOptions {
+  hasEnded = false;
+  readonly #acquisition: Acquisition;
+  readonly #parts: AcquireParts;
+  readonly #resolve: (result: AcquireResult) => void;
+  readonly #subscription: NoticeSubscription | undefined;
+  #repairPollAt: Instant | undefined;
+
+  constructor(acquisition: Acquisition, resolve: (result: AcquireResult) => void) {
+    const { call, home } = acquisition;
+    this.#acquisition = acquisition;
+    this.#parts = home;
+    this.#resolve = resolve;
+    if (!isSingleTry(call)) this.#subscription = home.notices?.subscribe(call.nodeKeys, call.sharedKeys);
+  }
+
+  on(event: CallEvent, grant?: Grant): void {
+    const acquisition = this.#acquisition;
+    let state;
+    try {
+      state = nextStep(acquisition.state, event, termsOf(acquisition), this.#facts(event));
+    } catch (error) {
+      return this.#end({ kind: "given-up", error }); // From the user's retry strategy.
+    }
+    // Q9: the nodes would go on reserving keys for a claim that the call has given up.
+    if (acquisition.state.claim.ms > 0 && state.claim.ms === 0) this.#subscription?.leaveQueues();
+    acquisition.state = state;
+    acquisition.attempts = state.attempts;
+    const { step } = state;
+    if (step.do === "send") this.#send(step);
+    else if (step.do === "settle") this.#end(grant ?? this.#failure(step.answer === "held"));
+    else
+      void this.#wait(step).then(() =>
+        this.on({ type: "woke", freed: this.#subscription?.freed ?? NO_KEYS }),
+      );
+  }
+
+  onOutcome(outcome: Grant | Denial): void {
+    const { clock, notices, pace, queue, settings } = this.#parts;
+    if (this.#isFirstAttempt) notices?.watch.noteFirstAttempt(outcome.kind === "granted");
+    if (outcome.kind === "granted") return this.on({ type: "granted" }, outcome);
+    queue.noteBlocked(this.#acquisition, outcome.heldNodeKeys);
+    pace.noteFailure(this.#acquisition.nodeKeys, outcome);
+    const ageMs = outcome.tally === undefined ? 0 : clock.coarseNow() - outcome.tally.t0;
+    // C7: longer means a paused process.
+    this.on({ type: "denied", denial: outcome, tookMs: Math.min(ageMs, settings.nodeTimeoutMs) });
+  }
+
+  get probeFirst(): boolean {
+    const { step } = this.#acquisition.state;
+    return step?.do === "send" && step.probeFirst;
+  }
+
+  get bypassesLimit(): boolean {
+    const { step } = this.#acquisition.state;
+    return step?.do === "send" && step.isNotified;
+  }
+
+  get timeoutsInARow(): number {
+    return this.#acquisition.state.timeoutsInARow;
+  }
+
+  startsInQueue(onJoined: () => void): boolean {
+    if (!this.#isFirstAttempt || this.#parts.notices?.watch.expectsToWait !== true) return false;
+    return this.#subscription?.startInQueue(this.#deadline - this.#parts.clock.now(), onJoined) === true;
+  }
+
+  queuePlace(): QueuePlace | undefined {
+    return this.#subscription?.join(this.#acquisition.state.claim);
+  }
+
+  get #isFirstAttempt(): boolean {
+    return this.#acquisition.state.last === undefined;
+  }
+
+  get #deadline(): Instant {
+    return deadlineOf(this.#acquisition.call, this.#parts.fleet, this.#parts.settings);
+  }
+
+  get #ends(): Ends {
+    return [this.#acquisition.call.signal, this.#parts.closing];
+  }
+
+  #facts(event: CallEvent): CallFacts {
+    const { clock, entropy, fleet, pace } = this.#parts;
+    const { nodeKeys } = this.#acquisition;
+    const denial = "denial" in event ? event.denial : undefined;
+    return {
+      now: clock.now(),
+      deadline: this.#deadline,
+      isCancelled: hasAborted(this.#ends),
+      outlook: (denial?.why === "unreachable" ? votersOf(fleet, nodeKeys).outlook : undefined) ?? "votes",
+      queue: this.#subscription?.factsAfter(denial),
+      paceMs: pace.delayMs(nodeKeys),
+      chance: denial === undefined ? 0 : entropy.random(),
+    };
+  }
+
+  #send({ isNotified, withinMs }: Send): void {
+    const { call, request } = this.#acquisition;
+    const { signal } = call;
+    this.#subscription?.beginAttempt();
+    const attempt = this.#parts.protocol.attempt(request, this);
+    const fail = (error: unknown) => this.#end({ kind: "given-up", error });
+    // A notified call bypasses the limit, so its attempt takes two ttls at most (C6).
+    const endsInTime = withinMs === Infinity || (isNotified && withinMs > 2 * call.ttlMs);
+    if (signal === undefined && endsInTime)
+      return void attempt.then((outcome) => this.onOutcome(outcome), fail);
+    within(this.#parts.clock, withinMs, attempt, [signal]).then((outcome) => {
+      if (outcome !== undefined && signal?.aborted !== true) return this.onOutcome(outcome);
+      void attempt.then((late) => (late.kind === "granted" ? late.lock.release() : undefined)); // C5
+      this.on({ type: "overdue" });
+    }, fail);
+  }
+
+  #wait({ on, afterMs, notBeforeMs }: Wait): Promise<unknown> {
+    const { clock, fleet, notices } = this.#parts;
+    const subscription = this.#subscription;
+    if (subscription !== undefined) notices?.noteAsleep(subscription);
+    // Q6: a call that holds back will meet the waiter's lock, so it subscribes meanwhile.
+    if (on === "notice" || this.#isFirstAttempt) subscription?.open();
+    if (afterMs === 0) return Promise.resolve();
+    if (on === "timer") return sleep(clock, afterMs, this.#ends);
+    if (on === "quorum") return this.#awaitQuorum(afterMs, notBeforeMs);
+    const { call, nodeKeys } = this.#acquisition;
+    const restMs = afterMs - notBeforeMs;
+    const awaitEvent = () =>
+      on === "notice" && subscription !== undefined
+        ? subscription.sleep(restMs, call.signal)
+        : within(clock, restMs, Promise.resolve(votersOf(fleet, nodeKeys).recovery?.()), this.#ends);
+    return notBeforeMs > 0 ? sleep(clock, notBeforeMs, this.#ends).then(awaitEvent) : awaitEvent();
+  }
+
+  /** `ready` fails as soon as the nodes need an operator. The next attempt reports that (T1), and must not become a busy loop (C9). */
+  #awaitQuorum(withinMs: number, notBeforeMs: number): Promise<unknown> {
+    const { clock, fleet } = this.#parts;
+    const until = clock.now() + withinMs;
+    const recovered = votersOf(fleet, this.#acquisition.nodeKeys)
+      .ready(until)
+      .catch(() => false);
+    return within(clock, withinMs, recovered, this.#ends).then((isBack) => {
+      if (isBack) return sleep(clock, notBeforeMs, this.#ends);
+      const now = clock.now();
+      const at = Math.min(until, Math.max(now + notBeforeMs, this.#repairPollAt ?? now));
+      this.#repairPollAt = at + REPAIR_POLL_MS;
+      return sleep(clock, at - now, this.#ends);
+    });
+  }
+
+  #failure(isHeld: boolean): AcquireFailure {
+    const { call, state } = this.#acquisition;
+    if (call.signal?.aborted === true) return { kind: "given-up", error: call.signal.reason };
+    if (state.reported !== undefined)
+      return { kind: "denied", denial: state.reported, isHeld, attempts: state.attempts };
+    assert(this.#parts.closing.aborted, "a call gave up without an attempt");
+    return { kind: "given-up", error: new LockerClosedError() };
+  }
+
+  #end(outcome: Grant | AcquireFailure): void {
+    this.hasEnded = true;
+    this.#subscription?.close({ isGranted: outcome.kind === "granted" });
+    this.#resolve(this.#parts.finish(this.#acquisition, outcome));
+  }
+}

@@ -1,0 +1,70 @@
+/** L10: a hiccup is a silence of up to 2 s, as from a slow command, a fork or a lost packet. By default it delays a call, and fails none. */
+import type { Clock, Instant } from "../clock/clock.ts";
+import { hasAborted, sleep, within } from "../clock/latch.ts";
+import { type Fleet, votersOf } from "./fleet.ts";
+
+/** A hiccup, and the time to reconnect after it. A server that is silent for longer is out. */
+const HICCUP_MS = 2_500;
+/** How long an undecided call goes on while a quorum is not out. Late packets can follow one another, so one hiccup would be too short. */
+export const PATIENCE_MS: number = 2 * HICCUP_MS;
+/** The default of `connectTimeoutMs`. */
+export const CONNECT_TIMEOUT_MS = 1_000;
+/** Login, loading, INFO and admission may each take one connect timeout. */
+const CONTACT_STEPS = 4;
+/** Keeps a request that fails at once from becoming a busy loop. */
+const PAUSE_MS = 10;
+/** What took this part of its timeout has met a silent server. Timers may be a little early. */
+export const TIMED_OUT = 0.9;
+
+interface Timeouts {
+  readonly nodeTimeoutMs: number;
+  readonly connectTimeoutMs: number;
+  readonly hasNodeTimeout: boolean;
+}
+
+/** For how long a silent server is not yet out. A user who has chosen shorter timeouts wants to know sooner. */
+export function hiccupMsOf({ connectTimeoutMs, hasNodeTimeout }: Timeouts): number {
+  return hasNodeTimeout ? 0 : HICCUP_MS * Math.min(1, connectTimeoutMs / CONNECT_TIMEOUT_MS);
+}
+
+/** How long a call waits for a new connection. */
+export function contactMsOf({ nodeTimeoutMs, connectTimeoutMs }: Timeouts): number {
+  return Math.max(nodeTimeoutMs, CONTACT_STEPS * connectTimeoutMs);
+}
+
+interface HiccupContext {
+  readonly clock: Clock;
+  readonly closing: AbortSignal;
+  readonly settings: Timeouts;
+}
+
+/** A request other than an attempt, such as a read or an extension. */
+export interface Question<T> {
+  readonly nodeKeys: readonly string[];
+  readonly ask: () => Promise<T>;
+  readonly isDecided: (result: T) => boolean;
+  readonly signal?: AbortSignal | undefined;
+  /** After this, no answer would be of use. */
+  readonly until?: Instant;
+}
+
+/** Repeats a question while nodes that are silent or reconnecting leave it undecided. Resolves to the last result. */
+export async function despiteHiccups<T>(
+  { clock, closing, settings }: HiccupContext,
+  fleet: Pick<Fleet, "outlook" | "recovery" | "partFor">,
+  { nodeKeys, ask, isDecided, signal, until = Infinity }: Question<T>,
+): Promise<T> {
+  for (let endsAt = until; ;) {
+    const askedAt = clock.coarseNow();
+    const result = await ask();
+    if (isDecided(result) || settings.hasNodeTimeout) return result;
+    const [now, voters, ends] = [clock.now(), votersOf(fleet, nodeKeys), [signal, closing]];
+    const { outlook = "votes" } = voters;
+    const hasTimedOut = now - askedAt >= TIMED_OUT * settings.nodeTimeoutMs;
+    endsAt = Math.min(endsAt, now + PATIENCE_MS);
+    if (outlook === "out" || (outlook === "votes" && !hasTimedOut)) return result;
+    await sleep(clock, PAUSE_MS, ends);
+    await within(clock, Math.max(0, endsAt - clock.now()), Promise.resolve(voters.recovery?.()), ends);
+    if (hasAborted(ends) || clock.now() >= endsAt) return result;
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * L9: two single tries on three servers, in every order. A server's vote depends on which request reaches it first, and a call's steps on
+ * the order of its replies. So there are 2³ × 3!² orders, which the delays of the paths bring about.
+ */
+import { describe, expect, test } from "vitest";
+
+import type { Attempt } from "../../src/index.ts";
+import { client, type World, world } from "../unit/support/sim-world.ts";
+
+const CALLERS = ["a", "b"];
+
+function permutationsOf(items: readonly number[]): number[][] {
+  if (items.length <= 1) return [[...items]];
+  return items.flatMap((item) =>
+    permutationsOf(items.filter((each) => each !== item)).map((rest) => [item, ...rest]),
+  );
+}
+
+interface Order {
+  /** By server: the caller whose request arrives first. */
+  readonly firsts: readonly number[];
+  /** By caller: the servers, in the order of their replies. */
+  readonly replies: readonly (readonly number[])[];
+}
+
+function ordersOf(servers: number): Order[] {
+  const indices = Array.from({ length: servers }, (_, index) => index);
+  const permutations = permutationsOf(indices);
+  return Array.from({ length: 2 ** servers }, (_, bits) =>
+    indices.map((index) => (bits >> index) & 1),
+  ).flatMap((firsts) => permutations.flatMap((a) => permutations.map((b) => ({ firsts, replies: [a, b] }))));
+}
+
+/** A request takes 0 or 1 ms, and its reply arrives 2, 3 or 4 ms after the call began. Later attempts meet the same delays. */
+async function play(here: World, key: string, { firsts, replies }: Order): Promise<Attempt[]> {
+  const { network } = here.simulation;
+  CALLERS.forEach((name, caller) =>
+    firsts.forEach((first, server) => {
+      const requestMs = first === caller ? 0 : 1;
+      network.path(name, `n${server + 1}`).delayMs = requestMs;
+      network.path(`n${server + 1}`, name).delayMs = 2 + (replies[caller]?.indexOf(server) ?? 0) - requestMs;
+    }),
+  );
+  const attempts = await here.simulation.run(
+    Promise.all(CALLERS.map((_, index) => client(here, index).locker.attempt(key))),
+  );
+  await here.simulation.pass(10);
+  return attempts;
+}
+
+type Harm = (here: World) => void;
+const refuses: Harm = ({ simulation }) => {
+  simulation.server("n3").resetConnections();
+  simulation.server("n3").kill();
+};
+const hangs: Harm = ({ simulation }) => simulation.server("n3").pause();
+
+async function start(): Promise<World> {
+  const here = await world("a b holder", { ttlMs: 600_000 }, 3);
+  await here.simulation.pass(200); // The floor of a new incarnation is ahead of its clock (A2).
+  return here;
+}
+
+describe("of two callers of a free key, one wins, and the other names it", () => {
+  test.each<[string, number, number, Harm]>([
+    ["on three servers", 3, 288, () => {}],
+    ["while the third refuses connections", 2, 16, refuses],
+    ["while the third hangs", 2, 16, hangs],
+  ])("%s", async (_, voters, count, harm) => {
+    const here = await start();
+    harm(here);
+    const orders = ordersOf(voters);
+    expect(orders).toHaveLength(count);
+    for (const [index, order] of orders.entries()) {
+      const attempts = await play(here, `k${index}`, order);
+      const winner = attempts.find((attempt) => attempt.outcome === "acquired");
+      const loser = attempts.find((attempt) => attempt !== winner);
+      expect({ ...order, winner: winner?.outcome, loser }).toMatchObject({
+        winner: "acquired",
+        loser: { outcome: "held", holder: winner?.lease.holder },
+      });
+    }
+  });
+});
+
+test("both name a holder that only one of the two servers that answer knows", async () => {
+  const here = await start();
+  const { simulation } = here;
+  const orders = ordersOf(2);
+  simulation.network.cut("holder", "n2");
+  const holders = [];
+  for (const index of orders.keys())
+    holders.push((await simulation.run(client(here, 2).locker.acquire(`k${index}`))).holder);
+  refuses(here);
+  for (const [index, order] of orders.entries()) {
+    const outcomes = (await play(here, `k${index}`, order)).map(({ outcome }) => outcome);
+    expect({ ...order, outcomes }).toMatchObject({ outcomes: ["held", "held"] });
+    expect(simulation.servers.slice(0, 2).map((server) => server.holderOf(`k${index}`))).toEqual([
+      holders[index],
+      undefined,
+    ]);
+  }
+});
