@@ -1,14 +1,17 @@
 #!/usr/bin/env node
-/** `npm run sim`: see `npm run sim -- --help`. */
+/** `npm run sim`: see `npm run sim -- --help` and `npm run sim -- --days --help`. */
 import { handleBrokenPipes } from "../../src/cli/output/broken-pipe.ts";
 import { simCommand } from "../../src/lab/sim/command.ts";
+import { daysCommand } from "./days.ts";
 
 handleBrokenPipes();
 const args = process.argv.slice(2);
 // Many runs cover every topology. One run is replayed with the variants that its failure names.
 const hasChosen = args.some((arg) => /^--(with|seed)(=|$)/.test(arg));
-process.exitCode = await simCommand(hasChosen ? args : [...args, "--with", "any"], {
-  line: (text) => console.log(text),
-  error: (text) => console.error(text),
-  name: "npm run sim --",
-});
+process.exitCode = args.includes("--days")
+  ? await daysCommand(args)
+  : await simCommand(hasChosen ? args : [...args, "--with", "any"], {
+      line: (text) => console.log(text),
+      error: (text) => console.error(text),
+      name: "npm run sim --",
+    });

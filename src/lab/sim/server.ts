@@ -9,6 +9,7 @@ import { noticeChannel } from "../../node/key-names.ts";
 import type { Marker, Request, Vote } from "../../node/lock-node.ts";
 import { keptRecord, type MandateRecord, mandateText, recordMandate } from "../../mandate/record.ts";
 import { markerText } from "../../node/marker-text.ts";
+import { scoreOf } from "../../node/memory/claims.ts";
 import { type ServerFacts } from "../../node/memory/node-admission.ts";
 import type { NodeState, NodeTerms, WriteRefusal } from "../../node/memory/node-state.ts";
 import { isHeldBy } from "../../node/memory/readers.ts";
@@ -154,6 +155,8 @@ export class SimServer {
   mayEvict = false;
   /** How long each script request blocks the server, in ms. Default 0. */
   requestMs = 0;
+  /** @internal The keys for which the server ignores all claims (Q9), as release 0.5.0 does. */
+  ignoresClaimsOn: (key: string) => boolean = () => false;
   readonly #channels: Channels;
   readonly #clock: VirtualClock;
   readonly #prng: Prng;
@@ -308,11 +311,20 @@ export class SimServer {
     const held = [...this.#locks].filter((key) => this.holderOf(key) !== undefined);
     const victim = held[this.#prng.int(0, held.length - 1)];
     if (victim === undefined) return;
-    const holder = this.holderOf(victim) ?? "";
-    // A release removes a lock as an eviction does; without a proposal it leaves no tombstone.
-    const release = { op: "release", keys: [victim], holder, proposal: 0, wakes: false } as const;
-    this.#data.of(victim).apply(release, NO_TERMS, this.nowUs());
+    this.deleteIfEqual(victim, this.holderOf(victim) ?? "");
     Object.assign(this.#facts, { evictedKeys: this.#facts.evictedKeys + 1 });
+  }
+
+  /** @internal `SET <key> <value> NX PX <ttl>` of another library. Returns whether the key has that value now. */
+  setIfAbsent(key: string, value: string, ttlMs: number): boolean {
+    this.#data.of(key).setIfAbsent(key, value, ttlMs, this.nowUs());
+    return this.holderOf(key) === value;
+  }
+
+  /** @internal Removes a lock as an eviction or another library does: without a tombstone or a notice. */
+  deleteIfEqual(key: string, holder: string): void {
+    const release = { op: "release", keys: [key], holder, proposal: 0, wakes: false } as const;
+    this.#data.of(key).apply(release, NO_TERMS, this.nowUs());
   }
 
   /** The number of connected subscribers, over all channels. */
@@ -579,7 +591,8 @@ export class SimServer {
     for (const key of request.keys) this.#locks.add(key);
     const data = this.#data.of(request.keys[0] ?? "");
     data.refuses = this.#refuses;
-    const applied = data.apply(request, terms, nowUs);
+    const obeyed = request.keys.some(this.ignoresClaimsOn) ? withoutClaim(request) : request;
+    const applied = data.apply(obeyed, terms, nowUs);
     const vote = applied.kind === "faulted" && this.isReplica ? failed(READ_ONLY) : applied;
     if (!("holder" in request)) return vote;
     const after = vote.kind === "granted" ? this.#holdersFor(request, nowUs) : before;
@@ -654,4 +667,12 @@ const NO_TERMS: NodeTerms = {
 /** J7: the key is reserved for a waiting writer, and has no holder. */
 function isKeptForWriter(holder: string | undefined): boolean {
   return holder !== undefined && ownerIn(holder) !== undefined && fenceIn(holder) === undefined;
+}
+
+function withoutClaim(request: Request): Request {
+  if (request.op === "acquire" && request.waiter !== undefined)
+    return { ...request, waiter: { ...request.waiter, sinceUs: scoreOf(request.waiter.sinceUs) } };
+  if (request.op === "stay" && request.sinceUs !== undefined)
+    return { ...request, sinceUs: scoreOf(request.sinceUs) };
+  return request;
 }

@@ -14,12 +14,14 @@ import { Probes } from "./probes.ts";
 import { SentinelDeployment } from "./sentinels.ts";
 import { documentedTimesOf, type Topology } from "./topology.ts";
 
-const DEPLOYMENTS = {
+type DeploymentClass = new (topology: Topology, run: RunContext, prng: Prng) => Deployment;
+
+export const DEPLOYMENTS: Readonly<Record<Topology["kind"], DeploymentClass>> = {
   standalone: Standalone,
   sentinel: SentinelDeployment,
   address: AddressDeployment,
   cluster: ClusterDeployment,
-} as const;
+};
 
 /** Far above any recovery: work that takes longer hangs. */
 const LIMIT_MS = 3_600_000;
