@@ -151,10 +151,13 @@ function nextWait(state: CallState, denial: Denial, terms: CallTerms, facts: Cal
   );
 }
 
-/** What a call without a grant would say now. A holder that it once saw doesn't hide that too few nodes vote. */
+/**
+ * What a call without a grant says if it ends now. A holder that it once saw doesn't hide that too few nodes vote. Without time for a
+ * second attempt, one that found no node free must do.
+ */
 export function answerOf({ evidence, reported }: CallState): Exclude<Answer, "granted"> {
   const couldVote = reported?.why !== "unreachable" && reported?.why !== "slow";
-  return evidence.showsHolder && couldVote ? "held" : "undecided";
+  return (evidence.showsHolder || evidence.shutOutBy.length > 0) && couldVote ? "held" : "undecided";
 }
 
 function settled(state: CallState): Stepped {
@@ -198,7 +201,7 @@ function afterDenial(
 /** C10: a single try is repeated while it is undecided, and the next attempt may decide it. */
 function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   const { now, paceMs } = facts;
-  if (answerOf(state) === "held" || now + denial.roundTripMs >= state.patientUntil) return undefined;
+  if (state.evidence.showsHolder || now + denial.roundTripMs >= state.patientUntil) return undefined;
   const pause = beforeRepeat(state, denial, terms, facts);
   const attemptEndsBy = pause?.isForSilence === true ? terms.bearsSilenceUntil : Infinity;
   if (pause === undefined || attemptEndsBy <= now) return undefined;

@@ -24,6 +24,8 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   /** Without prefix, in the order of `nodeKeys`. */
   readonly keys: readonly string[];
   readonly holdAtLeastMs: number;
+  /** Shortens that time for a lease that is handed out at this instant. */
+  readonly holdMsAt?: ((handedOutAt: Instant) => number) | undefined;
   /** One try, without joining a queue. */
   readonly once: boolean;
   /** The try is one step of a semaphore's call that may wait, and so has hardly any patience of its own. */

@@ -1,9 +1,6 @@
-/**
- * C10: whether a call has seen a holder, and not only a rival's attempt. One value on a quorum is a holder. So is a value that stays for
- * longer than an attempt lasts: a holder's other nodes may be down, or missing from this client's list. Pure.
- */
+/** C10: whether a call has seen a holder, and not only a rival's attempt. Pure. */
 import type { Instant } from "../clock/clock.ts";
-import type { Denial } from "../protocol/contract.ts";
+import type { Denial, Split } from "../protocol/contract.ts";
 
 export interface Evidence {
   readonly showsHolder: boolean;
@@ -11,9 +8,20 @@ export interface Evidence {
   readonly staying: readonly string[];
   readonly since: Instant;
   readonly sightings: number;
+  /** The nodes that have granted an attempt of this call, and have not replied since. */
+  readonly ownVotes: readonly number[];
+  /** The values of the last attempt that found no node free. Empty if there was none. */
+  readonly shutOutBy: readonly string[];
 }
 
-export const NO_EVIDENCE: Evidence = { showsHolder: false, staying: [], since: 0, sightings: 0 };
+export const NO_EVIDENCE: Evidence = {
+  showsHolder: false,
+  staying: [],
+  since: 0,
+  sightings: 0,
+  ownVotes: [],
+  shutOutBy: [],
+};
 const HOLDER: Evidence = { ...NO_EVIDENCE, showsHolder: true };
 
 /** A rival undoes a lost attempt within three of its round trips, or the default node timeout. */
@@ -22,13 +30,39 @@ const ATTEMPT_LIFETIME = { ms: 250, roundTrips: 4 } as const;
 const SIGHTINGS_MIN = 3;
 
 export function evidenceAfter(evidence: Evidence, denial: Denial, now: Instant): Evidence {
-  const { showsHolder, isLostProbe, rivals = [], roundTripMs } = denial;
+  const { showsHolder, isLostProbe, split, roundTripMs } = denial;
   if (evidence.showsHolder || showsHolder === true) return HOLDER;
   if (isLostProbe === true) return evidence;
-  const staying = evidence.staying.filter((value) => rivals.includes(value));
-  if (staying.length === 0) return { showsHolder: false, staying: rivals, since: now, sightings: 1 };
-  const sightings = evidence.sightings + 1;
+  if (split === undefined) return { ...evidence, staying: [] };
+  const known = afterSplit(evidence, split, now);
   const lifetimeMs = Math.max(ATTEMPT_LIFETIME.ms, ATTEMPT_LIFETIME.roundTrips * roundTripMs);
-  const hasStayed = sightings >= SIGHTINGS_MIN && now - evidence.since > lifetimeMs;
-  return hasStayed ? HOLDER : { ...evidence, staying, sightings };
+  const hasStayed = known.sightings >= SIGHTINGS_MIN && now - known.since > lifetimeMs;
+  return hasStayed || hasChangedHands(evidence, split) ? HOLDER : known;
+}
+
+/** A holder's other nodes may be down, or missing from this client's list. So a value that outlasts an attempt counts as one. */
+function afterSplit(
+  evidence: Evidence,
+  { rivals, granted, silent, isShutOut }: Split,
+  now: Instant,
+): Evidence {
+  // While its own release is on its way, a rival may be taking this call's vote for a holder, and must not be taken for one too.
+  const unreleased = evidence.ownVotes.filter((node) => silent.includes(node));
+  const staying = unreleased.length > 0 ? [] : evidence.staying.filter((value) => rivals.includes(value));
+  return {
+    showsHolder: false,
+    ...(staying.length > 0
+      ? { staying, since: evidence.since, sightings: evidence.sightings + 1 }
+      : { staying: rivals, since: now, sightings: 1 }),
+    ownVotes: [...unreleased, ...granted],
+    shutOutBy: isShutOut ? rivals : evidence.shutOutBy,
+  };
+}
+
+/**
+ * If holds are shorter than the differences between its round trips, a call finds another holder on each node. It may give way without a
+ * quorum's word, since it has no vote that keeps another call from winning, and whoever has one goes on.
+ */
+function hasChangedHands({ shutOutBy }: Evidence, { rivals, isShutOut }: Split): boolean {
+  return isShutOut && shutOutBy.length > 0 && !rivals.some((value) => shutOutBy.includes(value));
 }

@@ -59,7 +59,8 @@ export class KeptLocks {
     const { clock, closing, queue } = this.#parts;
     const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
     await extension;
-    const until = acquisition.handedOutAt + acquisition.call.holdAtLeastMs;
+    const { call, handedOutAt } = acquisition;
+    const until = handedOutAt + Math.min(call.holdAtLeastMs, call.holdMsAt?.(handedOutAt) ?? Infinity);
     const now = clock.now();
     if (now >= until || now >= lock.validUntil) return free();
     const first = lastsUntil(until, lock) ? "renewed" : (await lock.extend(Math.ceil(until - now))).kind;

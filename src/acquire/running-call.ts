@@ -27,17 +27,20 @@ import type { NoticeSubscription } from "./release-notices.ts";
 const REPAIR_POLL_MS = 2_000;
 /** Enough for near rivals to settle a split vote. A distant client would lose the repeats too, and queue many round trips later (L8). */
 const BRIEF_PATIENCE_MS = 10;
+/** However short its `waitMs`, a single try gets the time to tell a holder from a rival (C10). */
+const PATIENCE_MS_MIN = 500;
 const NO_KEYS: readonly string[] = [];
 
 function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
   const { began, isBrief, isDefaultWait, retry, waitMs } = call;
   const bearsSilence = isSingleTry(call) && isBrief !== true && !settings.hasNodeTimeout;
-  const strictEnd = isDefaultWait || waitMs === 0 ? Infinity : began + waitMs;
+  const strictMs = isDefaultWait || waitMs === 0 ? Infinity : waitMs;
   return {
     waitingSince: call.waitingSince ?? began,
     isSingleTry: isSingleTry(call),
-    patienceMs: isBrief === true ? BRIEF_PATIENCE_MS : PATIENCE_MS,
-    bearsSilenceUntil: bearsSilence ? strictEnd : -Infinity,
+    patienceMs:
+      isBrief === true ? BRIEF_PATIENCE_MS : Math.min(PATIENCE_MS, Math.max(strictMs, PATIENCE_MS_MIN)),
+    bearsSilenceUntil: bearsSilence ? began + strictMs : -Infinity,
     contactMs: contactMsOf(settings),
     followsQuietTime: fleet.activity?.wasWakingAt(began) === true,
     retry,

@@ -263,7 +263,9 @@ export class RedisFleet implements Fleet {
   }
 
   #isOpen(): boolean {
-    const known = this.#count((standing) => standing.kind !== "out" && !isUndecided(standing));
+    const known = this.#count(
+      (standing) => standing.kind !== "out" && standing.isSilent !== true && !isUndecided(standing),
+    );
     return known >= this.#quorum || this.#count(isUndecided) === 0 || this.#needsOperator();
   }
 
@@ -340,7 +342,7 @@ function hasReturned(former: FleetNodeState | undefined, { state }: FleetNodeSta
   return former?.state === "quarantined" ? state === "admitted" : state === "quarantined";
 }
 
-/** A request would be withheld now, and may be sent in a moment. */
-function isUndecided({ kind, withholds }: Standing): boolean {
-  return kind === "recovering" && withholds !== undefined;
+/** A request would be withheld now, and may be sent in a moment. Whether to wait for a silent server is up to each call. */
+function isUndecided({ kind, withholds, isSilent }: Standing): boolean {
+  return kind === "recovering" && withholds !== undefined && isSilent !== true;
 }

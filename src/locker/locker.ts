@@ -284,8 +284,8 @@ export class Locker implements AsyncDisposable {
    * after `ttlMs` (capped at half the period, but not below 2 s). If a second run is harmful, send `lease.fence` with every write and
    * record the period in the same transaction.
    *
-   * Without a quorum, the call retries for up to 5 % of the period, then rejects with `QuorumUnreachableError`. Stalls can delay
-   * the job by a few seconds, however short the period. A hung job loses its lock
+   * Without a quorum, the call retries for up to 5 % of the period, then rejects with `QuorumUnreachableError`. If a stall delays
+   * the job by more, its lock ends that much sooner, but lasts at least 0.5 s. A hung job loses its lock
    * after `maxHoldMs`, and its call rejects with `LeaseLostError` if the job ever ends.
    *
    * @example

@@ -48,8 +48,7 @@ export interface Denial {
   readonly why: RefusalKind;
   /** C10: a quorum of nodes has one value under a key, and it is no reservation. */
   readonly showsHolder?: boolean;
-  /** C10: the values that split the votes, without reservations. Undefined if a node was silent. */
-  readonly rivals?: readonly string[] | undefined;
+  readonly split?: Split | undefined;
   /** C7: the probed node is held, so the others were not asked. */
   readonly isLostProbe?: boolean;
   /** What left too few nodes to vote, if the next attempt need not meet it: nodes that were silent, or only things that have passed. */
@@ -69,6 +68,17 @@ export interface Denial {
   readonly tally?: Tally;
   /** By node, late votes included. */
   reports(): NodeReport[];
+}
+
+/** C10: the votes of a quorum that show no holder and no winner. */
+export interface Split {
+  /** The values that the nodes have, without reservations. */
+  readonly rivals: readonly string[];
+  /** Indices of nodes. */
+  readonly granted: readonly number[];
+  readonly silent: readonly number[];
+  /** A quorum has rivals' locks, and no node that replied was free. */
+  readonly isShutOut: boolean;
 }
 
 export interface HandOver {

@@ -7,7 +7,7 @@ import type { Vote } from "../node/lock-node.ts";
 import { isReservation } from "../node/memory/claims.ts";
 import type { RefusalKind } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";
-import type { Denial } from "./contract.ts";
+import type { Denial, Split } from "./contract.ts";
 import {
   AWAITS_ADMISSION,
   type Ballot,
@@ -35,12 +35,11 @@ export function denialOf(
   const latencies = votes.flatMap((vote) => (vote?.kind === "faulted" ? [] : (vote?.tookMs ?? [])));
   const lasting = votes.filter((vote) => vote?.kind === "faulted" && vote.isLasting === true);
   const why = reasonOf(tally, clockWindowMs, isRepeat);
-  const isComplete = why === "split" && !votes.some((vote) => vote === undefined || isTimeout(vote));
   return {
     kind: "denied",
     why,
     showsHolder: valuesOn(quorum, votes).some(isLock),
-    rivals: isComplete ? valuesOn(1, votes).filter(isLock) : undefined,
+    split: why === "split" ? splitOf(tally) : undefined,
     isLostProbe: isLostProbe(tally),
     hindrance:
       why === "unreachable" ? hindranceOf(tally, clockWindowMs, clock.coarseNow() - tally.t0) : undefined,
@@ -89,6 +88,21 @@ function reasonOf(ballot: Ballot, clockWindowMs: number, isRepeat: boolean): Ref
 export function valuesOn(count: number, votes: Ballot["votes"]): string[] {
   const values = votes.filter(isHeldVote).map(({ holder }) => holder);
   return values.filter((value) => values.filter((each) => each === value).length >= count);
+}
+
+function splitOf({ votes }: Ballot): Split {
+  const nodesWith = (is: (vote: Vote | undefined) => boolean) =>
+    [...votes.keys()].filter((index) => is(votes[index]));
+  const rivals = valuesOn(1, votes).filter(isLock);
+  const granted = nodesWith((vote) => vote?.kind === "granted");
+  const hasFreeNode =
+    granted.length > 0 || votes.some((vote) => vote?.kind === "refused" && vote.reason === "stale");
+  return {
+    rivals,
+    granted,
+    silent: nodesWith((vote) => vote === undefined || isTimeout(vote)),
+    isShutOut: !hasFreeNode && rivals.length >= quorumOf(votes.length),
+  };
 }
 
 function isLock(value: string): boolean {

@@ -7,7 +7,7 @@
  */
 import { realPause } from "../clock/machine-clocks.ts";
 import { monotonicMs } from "../clock/machine-time.ts";
-import { canVote, type NodeReport, QuorumUnreachableError } from "../errors.ts";
+import { ableToVote, canVote, type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
 import { quorumOf } from "../node/quorum.ts";
 import { AWAITS_ADMISSION } from "../protocol/report.ts";
@@ -66,6 +66,9 @@ export class Patience {
     const isTransient = ({ reason }: NodeReport) =>
       AWAITS_ADMISSION.includes(reason) || (this.#waitsForSlowServers && MAY_BE_SLOW.includes(reason));
     const { nodes } = error;
+    // A quorum voted, and rivals had its votes.
+    if (ableToVote(nodes) >= quorumOf(nodes.length) && nodes.some(({ reason }) => reason === "held"))
+      return false;
     const expected = nodes.filter((node) => isTransient(node) || canVote(node));
     return nodes.some(isTransient) && expected.length >= quorumOf(nodes.length);
   }

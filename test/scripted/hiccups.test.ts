@@ -158,3 +158,21 @@ test("a semaphore whose reading of the slots meets a stall doesn't call its free
   simulation.server("n1").executed = ({ vote }) => void (vote.kind === "refused" && stall(600));
   expect((await simulation.run(semaphore.attempt())).outcome).toBe("acquired");
 });
+
+test.each([
+  [10_000, 1_500],
+  [1_000, 300],
+])(
+  "with a period of %d ms, a job that a stall of %d ms delays runs once, and so does the next",
+  async (periodMs, stallMs) => {
+    const { simulation, locker, stall } = await start("quorum", 3);
+    const other = simulation.start("b").locker;
+    await simulation.run(other.ready());
+    const tick = () => Promise.all([locker, other].map((each) => each.oncePer(periodMs, "job", () => {})));
+    stall(stallMs);
+    const first = tick();
+    await simulation.pass(periodMs);
+    const ticks = await simulation.run(Promise.all([first, tick()]));
+    expect(ticks.map((results) => results.filter(({ ran }) => ran).length)).toEqual([1, 1]);
+  },
+);

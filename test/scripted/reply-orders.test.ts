@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 
 import type { Attempt } from "../../src/index.ts";
-import { client, type World, world } from "../unit/support/sim-world.ts";
+import { client, timed, type World, world } from "../unit/support/sim-world.ts";
 
 const CALLERS = ["a", "b"];
 
@@ -83,7 +83,10 @@ describe("of two callers of a free key, one wins, and the other names it", () =>
   });
 });
 
-test("both name a holder that only one of the two servers that answer knows", async () => {
+test.each([
+  ["refuses connections", refuses],
+  ["hangs", hangs],
+])("both name a holder that only one server knows while the third %s", async (_, harm) => {
   const here = await start();
   const { simulation } = here;
   const orders = ordersOf(2);
@@ -91,13 +94,32 @@ test("both name a holder that only one of the two servers that answer knows", as
   const holders = [];
   for (const index of orders.keys())
     holders.push((await simulation.run(client(here, 2).locker.acquire(`k${index}`))).holder);
-  refuses(here);
+  harm(here);
   for (const [index, order] of orders.entries()) {
+    const began = here.now();
     const outcomes = (await play(here, `k${index}`, order)).map(({ outcome }) => outcome);
     expect({ ...order, outcomes }).toMatchObject({ outcomes: ["held", "held"] });
-    expect(simulation.servers.slice(0, 2).map((server) => server.holderOf(`k${index}`))).toEqual([
-      holders[index],
-      undefined,
-    ]);
+    expect(here.now() - began).toBeLessThan(800);
+    const left = simulation.servers.slice(0, 2).map((server) => server.holderOf(`k${index}`));
+    expect(left).toEqual([holders[index], undefined]);
   }
+});
+
+test("a single try says held if the key changes hands between its requests to any two servers", async () => {
+  const here = await start();
+  const { simulation } = here;
+  const [asker, busy] = [client(here, 0), client(here, 2)];
+  for (const [server, ms] of [1, 15, 35].entries())
+    simulation.network.path("a", `n${server + 1}`).delayMs = ms;
+  let isOver = false;
+  const work = async () => {
+    while (!isOver) await busy.locker.using("k", () => busy.process.sleep(5));
+  };
+  const working = Promise.all([work(), work()]);
+  for (let turn = 0; turn < 3; turn++) {
+    const { value, tookMs } = await timed(here, asker.locker.attempt("k"));
+    expect([value.outcome, tookMs < 400]).toEqual(["held", true]);
+  }
+  isOver = true;
+  await simulation.run(working);
 });

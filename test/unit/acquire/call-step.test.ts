@@ -135,103 +135,42 @@ describe("a single try (C10, L10)", () => {
     expect(stepAfter(denial, { ...ONCE, ...more })).toEqual(step);
   });
 
-  /** Attempts at these instants. A probe is lost, and any other attempt meets the values of its row. */
-  function answerAfter(...attempts: [now: number, rivals: string[] | "silent" | "probe"][]) {
+  /** Each attempt is drawn by node: a rival's letter, `+` for a grant, `-` for silence, `.` for a node that is down. */
+  function answerAfter(attempts: Record<number, string>) {
     let state = NEW_CALL;
-    for (const [now, seen] of attempts) {
+    for (const [at, picture] of Object.entries(attempts)) {
+      const nodesWith = (letter: string) => [0, 1, 2].filter((node) => picture[node] === letter);
+      const rivals = picture.match(/[a-z]/g) ?? [];
+      const split = {
+        rivals,
+        granted: nodesWith("+"),
+        silent: nodesWith("-"),
+        isShutOut: !picture.includes("+"),
+      };
       const probed = denied("held", { showsHolder: false, isLostProbe: true });
-      const denial =
-        seen === "probe" ? probed : denied("split", { rivals: seen === "silent" ? undefined : seen });
-      state = advance(state, { type: "denied", denial, tookMs: 1 }, { ...ONCE, now });
+      const denial = { PROBE: probed, "---": silent }[picture] ?? denied("split", { split });
+      state = advance(state, { type: "denied", denial, tookMs: 1 }, { ...ONCE, now: Number(at) });
     }
     return state.step?.do === "settle" ? state.step.answer : "goes on";
   }
 
-  test.each<[string, Parameters<typeof answerAfter>, string]>([
-    [
-      "one value stays for 251 ms",
-      [
-        [0, ["a"]],
-        [9, ["a"]],
-        [251, ["a"]],
-      ],
-      "held",
-    ],
-    [
-      "it stays beside changing rivals",
-      [
-        [0, ["a", "b"]],
-        [9, ["c", "a"]],
-        [251, ["a"]],
-      ],
-      "held",
-    ],
-    [
-      "it stays while the call loses a probe",
-      [
-        [0, ["a"]],
-        [9, ["a"]],
-        [99, "probe"],
-        [251, ["a"]],
-      ],
-      "held",
-    ],
-    [
-      "it has stayed for 250 ms",
-      [
-        [0, ["a"]],
-        [9, ["a"]],
-        [250, ["a"]],
-      ],
-      "goes on",
-    ],
-    [
-      "it was seen only twice",
-      [
-        [0, ["a"]],
-        [900, ["a"]],
-      ],
-      "goes on",
-    ],
-    [
-      "a node was silent in between",
-      [
-        [0, ["a"]],
-        [9, ["a"]],
-        [250, "silent"],
-        [300, ["a"]],
-      ],
-      "goes on",
-    ],
-    [
-      "the values change",
-      [
-        [0, ["a"]],
-        [200, ["b"]],
-        [400, ["c"]],
-        [600, ["a"]],
-      ],
-      "goes on",
-    ],
-    [
-      "they change for all its patience after the first denial",
-      [
-        [9_000, ["a"]],
-        [11_400, ["b"]],
-        [11_500, ["c"]],
-      ],
-      "undecided",
-    ],
-    [
-      "they change for less",
-      [
-        [9_000, ["a"]],
-        [11_400, ["b"]],
-      ],
-      "goes on",
-    ],
-  ])("on a minority, if %s", (_, attempts, answer) => {
-    expect(answerAfter(...attempts)).toBe(answer);
+  test.each<[string, Record<number, string>, string]>([
+    ["one value stays for 251 ms", { 0: "a+.", 9: "a+.", 251: "a+." }, "held"],
+    ["it stays beside a hung node", { 0: "a+-", 9: "a+-", 251: "a+-" }, "held"],
+    ["it stays beside changing rivals", { 0: "ab+", 9: "ac+", 251: "a+." }, "held"],
+    ["it stays while the call loses a probe", { 0: "a+.", 9: "a+.", 99: "PROBE", 251: "a+." }, "held"],
+    ["it has stayed for 250 ms", { 0: "a+.", 9: "a+.", 250: "a+." }, "goes on"],
+    ["it was seen only twice", { 0: "a+.", 900: "a+." }, "goes on"],
+    ["all nodes stalled in between", { 0: "a+.", 9: "a+.", 250: "---", 300: "a+." }, "goes on"],
+    ["the release of its own vote is late", { 0: "a+b", 9: "a-+", 99: "a-+", 300: "a-+" }, "goes on"],
+    ["the values change", { 0: "a+.", 200: "b+.", 400: "c+.", 600: "a+." }, "goes on"],
+    ["they change for all its patience", { 9_000: "a+.", 11_400: "b+.", 11_500: "c+." }, "undecided"],
+    ["they change for less", { 9_000: "a+.", 11_400: "b+." }, "goes on"],
+    ["no node is free, twice with other values", { 0: "abc", 9: "d+e", 20: "fgh" }, "held"],
+    ["no node is free, but one value is the same", { 0: "abc", 9: "aef" }, "goes on"],
+    ["no node was free once, and its patience ends", { 0: "abc", 2_500: "d+e" }, "held"],
+  ])("without a value on a quorum, if %s", (_, attempts, answer) => {
+    expect(answerAfter(attempts)).toBe(answer);
   });
 });
 

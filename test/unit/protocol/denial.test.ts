@@ -92,20 +92,31 @@ describe("why a retried attempt failed", () => {
 });
 
 describe("what the votes show of a holder (C10)", () => {
-  test.each<[string, boolean, string[] | undefined]>([
-    ["h", true, undefined],
-    ["h h -", true, undefined],
-    ["x x n", true, undefined],
-    ["r r g", false, undefined],
-    ["h g n", false, ["ann#1"]],
-    ["h i g", false, ["ann#1", "bob#2"]],
-    ["h r g", false, ["ann#1"]],
-    ["h g -", false, undefined],
-    ["h g t", false, undefined],
-    ["h f f", false, undefined],
-  ])("the votes '%s' show one: %s, or else these rivals: %j", (picture, showsHolder, rivals) => {
-    expect(read(picture)).toMatchObject({ showsHolder, rivals, isLostProbe: false });
+  test.each<[string, boolean]>([
+    ["h", true],
+    ["h h -", true],
+    ["x x n", true],
+    ["r r g", false],
+    ["h f f", false],
+  ])("the votes '%s' show one: %s", (picture, showsHolder) => {
+    expect(read(picture)).toMatchObject({ showsHolder, split: undefined, isLostProbe: false });
   });
+
+  test.each<[string, string[], number[], number[], boolean]>([
+    ["h g n", ["ann#1"], [1], [], false],
+    ["h i g", ["ann#1", "bob#2"], [2], [], false],
+    ["h i s", ["ann#1", "bob#2"], [], [], false],
+    ["h i -", ["ann#1", "bob#2"], [], [2], true],
+    ["h r t", ["ann#1"], [], [2], false],
+  ])(
+    "the votes '%s' are split between %j, grants %j and silence %j",
+    (picture, rivals, granted, silent, isShutOut) => {
+      expect(read(picture)).toMatchObject({
+        showsHolder: false,
+        split: { rivals, granted, silent, isShutOut },
+      });
+    },
+  );
 
   test("a lost probe makes a call wait for its winner, and shows no holder", () => {
     const denial = classify(ballotOf(votesOf("h - -"), { asked: [true, false, false] }));
