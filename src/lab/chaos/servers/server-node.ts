@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { finished } from "node:stream/promises";
 
 import type { Redis } from "ioredis";
 
@@ -233,7 +234,11 @@ export class ServerNode {
     while (!(await this.#isAnsweredBy(child, deadline - performance.now()))) {
       // Killed during start-up.
       if (child.killed && child.signalCode === "SIGKILL") return;
-      if (hasEnded(child)) throw new Error(`redis-server on port ${this.port} ended at once:\n${this.#log}`);
+      if (hasEnded(child)) {
+        // The exit may be reported before the output, which says whether another port would help.
+        if (child.stdout !== null) await finished(child.stdout).catch(() => {});
+        throw new Error(`redis-server on port ${this.port} ended at once:\n${this.#log}`);
+      }
       if (performance.now() > deadline) {
         await this.kill();
         throw new Error(
