@@ -204,8 +204,8 @@ export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" |
 export class ConnectionEndedError extends TroubleError {
   override readonly name = "ConnectionEndedError";
 
-  constructor() {
-    super({ cause: "session-ended", detail: "the connection ended before its answer" });
+  constructor(detail = "the connection ended before its answer") {
+    super({ cause: "session-ended", detail });
   }
 }
 

@@ -99,14 +99,19 @@ test.each<[string, number[], Kind, Kind]>([
   expect(Math.max(...(overtaken as number[]))).toBeLessThan(nearKind === permit ? 3 * TURNS_MAX : TURNS_MAX);
 });
 
-test("Q9: a reservation shows as no holder, and keeps other clients out", async () => {
+test("Q9: a reservation shows as no holder, and a single try waits for its end", async () => {
   await start(1);
   const locker = lockerOn(fleet.urls);
   const reservation = reservationFor(waiterName("far", "1"), scoreOf(1_000 * Date.now(), 100));
   await fleet.nodes[0]?.cli("SET", "reserved", reservation?.value ?? "", "PX", "600000");
   expect(await locker.inspect("reserved")).toMatchObject({ state: "free", holder: undefined });
   expect(await locker.whenFree("reserved", { waitMs: 0 })).toBe(true);
-  expect(await locker.tryAcquire("reserved")).toBeUndefined();
+  const trying = locker.attempt("reserved");
+  // This reply comes after that to the first attempt, which the same connection has carried.
+  expect(await locker.inspect("reserved")).toMatchObject({ state: "free" });
+  expect(await fleet.nodes[0]?.cli("GET", "reserved")).toBe(reservation?.value);
+  await fleet.nodes[0]?.cli("DEL", "reserved");
+  expect(await trying).toMatchObject({ outcome: "acquired" });
 });
 
 test("Q9: a hung waiter loses its turn, and gets the lock when it goes on", async () => {

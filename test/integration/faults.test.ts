@@ -167,8 +167,7 @@ describe("nodes that die or hang", () => {
 
   test.each([
     { first: "pause", code: "QUORUM_UNREACHABLE", reasons: ["timeout", "timeout", "held"] },
-    // Two nodes deny the attempt, so it ends before the hung one is known to hang.
-    { first: "kill", code: "ACQUIRE_TIMEOUT", reasons: ["unreachable", "pending", "held"] },
+    { first: "kill", code: "QUORUM_UNREACHABLE", reasons: ["unreachable", "timeout", "held"] },
   ] as const)(
     "if only the third node replies, and has the lock, acquire fails with $code: $reasons",
     async ({ first, code, reasons }) => {

@@ -97,6 +97,7 @@ export class DialledConnection {
   #dialFault: Cause | undefined;
   #failedAt: Instant = -Infinity;
   #silentSince: Instant;
+  #usedAt: Instant = -Infinity;
   /** `doubted` is not stored: it depends on the time. */
   #phase: Exclude<ConnectionPhase, "doubted"> = "connecting";
   #isNamingRefused = false;
@@ -119,9 +120,9 @@ export class DialledConnection {
     return dial?.isBroken === true || dial?.health.mayBeDropped === true ? "doubted" : this.#phase;
   }
 
-  /** Since the first dial, or the last reply of a session that ended in silence. Infinity once a dial has been answered or refused. */
+  /** Since the first dial, or the last reply of a session that ended in silence. Infinity with a session, or after a refusal. */
   get silentForMs(): number {
-    return this.#clock.coarseNow() - this.#silentSince;
+    return this.#current === undefined ? this.#clock.coarseNow() - this.#silentSince : Infinity;
   }
 
   get health(): Health | undefined {
@@ -306,7 +307,7 @@ export class DialledConnection {
     this.session++;
     this.#phase = "open";
     this.#dialFault = undefined;
-    this.#silentSince = -Infinity;
+    this.#usedAt = this.#clock.coarseNow();
     this.#events.up(dial.greeting);
   }
 
@@ -359,7 +360,11 @@ export class DialledConnection {
   #lose(current: Dial): void {
     const { isDead, mayBeDropped, quietForMs } = current.health;
     this.#current = undefined;
-    if (isDead) this.#silentSince = this.#clock.coarseNow() - quietForMs;
+    const heardAt = this.#clock.coarseNow() - quietForMs;
+    // A server that answers each greeting and then stalls, as under CLIENT PAUSE WRITE, has one long silence.
+    const isRelapse = heardAt - this.#usedAt < this.#times.silenceMs / 4 && this.#silentSince > -Infinity;
+    if (!isDead) this.#silentSince = -Infinity;
+    else if (!isRelapse) this.#silentSince = heardAt;
     // A check that is just as silent may have begun in an outage that is over by now.
     if (isDead && this.#next?.checks === current) this.#giveUp(this.#next);
     this.#phase = isDead && !mayBeDropped ? "down" : "reconnecting";
@@ -397,6 +402,8 @@ async function ask<T>(dial: Dial | undefined, send: (session: Session) => Promis
 /** Client libraries differ in what they throw for the open requests of an ended session. */
 function errorOf(dial: Dial, error: unknown): unknown {
   if (error instanceof ConnectionEndedError) dial.isBroken = true;
+  if (dial.health.isDead)
+    return new ConnectionEndedError("no answer before its silent connection was dropped");
   return dial.life.signal.aborted ? new ConnectionEndedError() : error;
 }
 
