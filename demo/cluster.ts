@@ -13,6 +13,8 @@ import { createLocker, type Lease, type Locker } from "../src/index.ts";
 
 const KEY = "invoice:42";
 const TTL_MS = 2_000;
+/** A lease can't be extended while its slot moves, which takes seconds on a busy machine. In KEY's slot, this ttl would prolong the quarantine. */
+const MOVED = { key: "invoice:41", ttlMs: 60_000 };
 const TIMEOUT_MS = 30_000;
 
 const obstacle = serversUnavailable();
@@ -35,30 +37,35 @@ try {
 }
 process.exitCode = timeline.finish() ? 0 : 1;
 
-async function openLocker(owner: string, restartGuard: "trust" | "strict"): Promise<Locker> {
-  const locker = createLocker({ mode: "cluster", nodes: cluster.urls, owner, restartGuard, ttlMs: TTL_MS });
+async function openLocker(owner: string, restartGuard: "trust" | "strict", ttlMs = TTL_MS): Promise<Locker> {
+  const locker = createLocker({ mode: "cluster", nodes: cluster.urls, owner, restartGuard, ttlMs });
   lockers.push(locker);
   await locker.ready();
   return locker;
 }
 
-async function masterOfKey(servers: RedisCluster): Promise<ServerNode> {
-  const owner = await servers.ownerOf(slotOf(KEY));
+async function masterOf(key: string, servers: RedisCluster): Promise<ServerNode> {
+  const owner = await servers.ownerOf(slotOf(key));
   if (owner === undefined) throw new Error("no server serves the key");
   return owner;
 }
 
 async function followsItsSlot(servers: RedisCluster): Promise<void> {
-  const lease = await (await openLocker("holder", "trust")).acquire(KEY, { autoExtend: true });
-  const from = await masterOfKey(servers);
-  timeline.say("holder", `acquires "${KEY}" on port ${from.port}: fence ${lease.fence}`);
+  const lease = await (await openLocker("holder", "trust", MOVED.ttlMs)).acquire(MOVED.key);
+  const from = await masterOf(MOVED.key, servers);
+  timeline.say("holder", `acquires "${MOVED.key}" on port ${from.port}: fence ${lease.fence}`);
   const to = servers.nodes.slice(0, 3).find((node) => node !== from);
   if (to === undefined) throw new Error("there is no other master");
-  await servers.moveSlot(slotOf(KEY), to);
+  await servers.moveSlot(slotOf(MOVED.key), to);
   timeline.say("operator", `moves the hash slot of the key to port ${to.port}`);
-  await new Promise((resolve) => setTimeout(resolve, 1.5 * TTL_MS));
+  const extend = () =>
+    lease.extend().then(
+      () => true,
+      () => (lease.isHeld() ? undefined : false),
+    );
+  const isExtended = await waitForValue(extend, { what: "the holder finds the slot", timeoutMs: TIMEOUT_MS });
   timeline.say("holder", `has the lock for ${Math.round(lease.remainingMs())} ms more`);
-  timeline.claim(lease.isHeld(), "the lock follows its slot and is extended there");
+  timeline.claim(isExtended, "the lock follows its slot and is extended there");
   await lease.release();
 }
 
@@ -68,7 +75,7 @@ async function staysExclusiveInFailover(servers: RedisCluster): Promise<void> {
   const [holder, contender] = [await openLocker("holder", "strict"), await openLocker("contender", "strict")];
   const lease = await holder.acquire(KEY, { autoExtend: true, waitMs: TIMEOUT_MS });
   timeline.say("holder", `acquires "${KEY}" with restartGuard "strict": fence ${lease.fence}`);
-  const master = await masterOfKey(servers);
+  const master = await masterOf(KEY, servers);
   await master.kill();
   timeline.say("chaos", `kills the master of the key, on port ${master.port} (SIGKILL)`);
   const next = await contend(contender, lease);

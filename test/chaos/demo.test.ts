@@ -66,7 +66,9 @@ describe("without a server", () => {
 });
 
 test("npm run demo:cluster passes all its checks", async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [CLUSTER_DEMO]);
+  const { stdout } = await promisify(execFile)(process.execPath, [CLUSTER_DEMO]).catch(
+    (error: Error & { stdout: string }) => expect.fail(`${error.message}\n${error.stdout}`),
+  );
   expect(stdout).toContain("4 claims, every one held.");
 });
 
