@@ -1,7 +1,7 @@
 /** L10: a hiccup is a silence of up to 2 s, as from a slow command, a fork or a lost packet. By default it delays a call, and fails none. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { hasAborted, sleep, within } from "../clock/latch.ts";
-import { type Fleet, votersOf } from "./fleet.ts";
+import { type Fleet, type Outlook, votersOf } from "./fleet.ts";
 
 /** A hiccup, and the time to reconnect after it. A server that is silent for longer is out. */
 const HICCUP_MS = 2_500;
@@ -38,6 +38,11 @@ interface HiccupContext {
   readonly settings: Timeouts;
 }
 
+interface Reply<T> {
+  readonly askedAt: Instant;
+  readonly result: T;
+}
+
 /** A request other than an attempt, such as a read or an extension. */
 export interface Question<T> {
   readonly nodeKeys: readonly string[];
@@ -46,25 +51,28 @@ export interface Question<T> {
   readonly signal?: AbortSignal | undefined;
   /** After this, no answer would be of use. */
   readonly until?: Instant;
+  /** If the caller has asked once already. */
+  readonly first?: Reply<T>;
 }
 
 /** Repeats a question while nodes that are silent or reconnecting leave it undecided. Resolves to the last result. */
 export async function despiteHiccups<T>(
   { clock, closing, settings }: HiccupContext,
   fleet: Pick<Fleet, "outlook" | "recovery" | "partFor">,
-  { nodeKeys, ask, isDecided, signal, until = Infinity }: Question<T>,
+  { nodeKeys, ask, isDecided, signal, until = Infinity, first }: Question<T>,
 ): Promise<T> {
-  for (let endsAt = until; ;) {
-    const askedAt = clock.coarseNow();
-    const result = await ask();
+  for (let [endsAt, known] = [until, first]; ; known = undefined) {
+    const { askedAt, result } = known ?? { askedAt: clock.coarseNow(), result: await ask() };
     if (isDecided(result) || settings.hasNodeTimeout) return result;
     const [now, voters, ends] = [clock.now(), votersOf(fleet, nodeKeys), [signal, closing]];
-    const { outlook = "votes" } = voters;
-    const hasTimedOut = now - askedAt >= TIMED_OUT * settings.nodeTimeoutMs;
     endsAt = Math.min(endsAt, now + PATIENCE_MS);
-    if (outlook === "out" || (outlook === "votes" && !hasTimedOut)) return result;
+    if (!mayPass(voters.outlook, now - askedAt, settings)) return result;
     await sleep(clock, PAUSE_MS, ends);
     await within(clock, Math.max(0, endsAt - clock.now()), Promise.resolve(voters.recovery?.()), ends);
     if (hasAborted(ends) || clock.now() >= endsAt) return result;
   }
+}
+
+function mayPass(outlook: Outlook = "votes", tookMs: number, { nodeTimeoutMs }: Timeouts): boolean {
+  return outlook === "votes" ? tookMs >= TIMED_OUT * nodeTimeoutMs : outlook !== "out";
 }

@@ -5,6 +5,7 @@ import type { Instant } from "../../../src/clock/clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { LeaseLostError } from "../../../src/errors.ts";
 import { Events } from "../../../src/events.ts";
+import type { Question } from "../../../src/node/hiccups.ts";
 import type { Grant, ReleaseReport } from "../../../src/protocol/contract.ts";
 import type { Renewal } from "../../../src/protocol/extend.ts";
 import { Beats } from "../../../src/lease/beats.ts";
@@ -102,7 +103,7 @@ function leasedAt(
     beats: new Beats(clock, {}, 10_000),
     closing: new AbortController().signal,
     quorum: 1,
-    despiteHiccups: <T>({ ask }: { ask: () => Promise<T> }) => ask(),
+    despiteHiccups: async <T>({ ask, first }: Question<T>) => first?.result ?? ask(),
     checkTtl: () => {},
     releaseLock: async (_: unknown, { extension }: LeaseControl) => {
       await extension;
