@@ -85,6 +85,25 @@ test.each([
   expect(isSettled).toBe(true);
 });
 
+test.each([
+  ["a lost attempt listens for a vote that could show a holder", true, "bob#2", false],
+  ["it doesn't once a quorum names one", true, "ann#1", true],
+  ["a lost extension never does", false, "bob#2", true],
+])("C10: %s", async (_, isAttempt, second, endsAtOnce) => {
+  const { list, answer } = nodes("a", "b", "c");
+  const clock = new VirtualClock();
+  let isSettled = false;
+  void pollOf(new Quorum(list, clock, { roundTripMs: () => 1 }), { isAttempt }).then(
+    () => (isSettled = true),
+  );
+  for (const [index, holder] of ["ann#1", second].entries())
+    answer(index, { kind: "refused", reason: "held", key: 0, holder, remainingMs: 9, fence: 1, nowUs: 0 });
+  await clock.advance(0);
+  expect(isSettled).toBe(endsAtOnce);
+  await clock.advance(5); // Three round trips.
+  expect(isSettled).toBe(true);
+});
+
 test.each<[string, Vote, boolean]>([
   ["skips a node that can't vote", { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 }, true],
   ["stops at a node that refuses the key", { kind: "refused", reason: "stale", fence: 1, nowUs: 0 }, false],
