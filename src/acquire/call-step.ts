@@ -6,6 +6,7 @@ import type { Instant } from "../clock/clock.ts";
 import type { Outlook } from "../node/fleet.ts";
 import type { RetryFunction } from "../options/retry-strategies.ts";
 import type { Denial } from "../protocol/contract.ts";
+import { hadQuorum } from "../protocol/denial.ts";
 import { type Claim, claimAfter, gathering, NO_CLAIM, type QueueFacts, settlesByAge } from "./claim.ts";
 import { type Evidence, evidenceAfter, NO_EVIDENCE } from "./evidence.ts";
 import * as pauses from "./pauses.ts";
@@ -156,7 +157,7 @@ function nextWait(state: CallState, denial: Denial, terms: CallTerms, facts: Cal
  * second attempt, one that found no node free must do.
  */
 export function answerOf({ evidence, reported }: CallState): Exclude<Answer, "granted"> {
-  const couldVote = reported?.why !== "unreachable" && reported?.why !== "slow";
+  const couldVote = reported !== undefined && hadQuorum(reported);
   return (evidence.showsHolder || evidence.shutOutBy.length > 0) && couldVote ? "held" : "undecided";
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import type { Denial } from "../protocol/contract.ts";
+import { hadQuorum } from "../protocol/denial.ts";
 
 export interface QueueFacts {
   /** In the nodes' queues. `asked`: the last attempt asked for a place. `watched`: queue-watch.ts polls for this call. */
@@ -61,9 +62,8 @@ const STALE_IN_A_ROW_MAX = 3;
 const GATHERING_MS = 200;
 
 export function claimAfter(claim: Claim, denial: Denial, loss: Loss, now: Instant): Claim {
-  const { why } = denial;
-  const staleInARow = why === "stale" && claim.ms > 0 ? claim.staleInARow + 1 : 0;
-  if (why !== "unreachable" && why !== "slow" && staleInARow <= STALE_IN_A_ROW_MAX)
+  const staleInARow = denial.why === "stale" && claim.ms > 0 ? claim.staleInARow + 1 : 0;
+  if (hadQuorum(denial) && staleInARow <= STALE_IN_A_ROW_MAX)
     return afterLoss({ ...claim, isGathering: false, staleInARow }, denial, loss, now);
   const suspendedUntil = Math.max(claim.suspendedUntil, now + SUSPENDED_RESERVATIONS * claim.ms);
   return { ...claim, ms: 0, isGathering: false, staleInARow, suspendedUntil };

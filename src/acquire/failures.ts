@@ -13,6 +13,7 @@ import { type Fleet, votersOf } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder-parts.ts";
 import { isShared } from "../node/memory/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
+import { hadQuorum } from "../protocol/denial.ts";
 import { reportsOfStates } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
 import type { AcquirerContext, Acquisition } from "./acquirer.ts";
@@ -150,7 +151,7 @@ export function isFinal(failure: AcquireFailure): boolean {
 
 /** Whether a quorum voted, and other clients had its votes: holders, or rivals that have yet to win. */
 export function isByRivals(outcome: Lease | AcquireFailure): outcome is Denied {
-  return "denial" in outcome && outcome.denial.why !== "unreachable" && outcome.denial.why !== "slow";
+  return "denial" in outcome && hadQuorum(outcome.denial);
 }
 
 /** What the first of these calls has learnt that has asked the nodes. */

@@ -66,7 +66,6 @@ export class FreeWaits {
     if (settings.readOnly) throw new ConfigError("whenFree needs a locker without the option readOnly");
     const nodeKey = nodeKeyOf(key, settings);
     signal?.throwIfAborted();
-    shards.throwIfClosed();
     const isDefaultWait = options.waitMs === undefined && !settings.hasWait;
     const wait = { began: clock.coarseNow(), waitMs, isDefaultWait, nodeKeys: [nodeKey] };
     const ask = () => this.#stateBy(nodeKey, () => shards.deadlineOf(wait), signal);

@@ -84,6 +84,11 @@ function reasonOf(ballot: Ballot, clockWindowMs: number, isRepeat: boolean): Ref
   return valuesOn(quorum, votes).length > 0 || isLostProbe(ballot) ? "held" : "split";
 }
 
+/** Whether a quorum voted in time, so that other clients stood in the way, and not the nodes. */
+export function hadQuorum({ why }: Denial): boolean {
+  return why !== "unreachable" && why !== "slow";
+}
+
 /** The values that at least `count` nodes have under a key. */
 export function valuesOn(count: number, votes: Ballot["votes"]): string[] {
   const values = votes.filter(isHeldVote).map(({ holder }) => holder);

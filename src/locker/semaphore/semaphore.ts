@@ -158,9 +158,7 @@ export class Semaphore {
   using<T>(options: PermitOptions, body: (lease: Permit) => T | Promise<T>): Promise<T>;
   async using<T>(first: PermitOptions | Body<T, Permit>, second?: Body<T, Permit>): Promise<T> {
     const [options, body] = usingArguments<PermitOptions, Body<T, Permit>>(first, second);
-    const lease = await this.#acquireOrThrow(options, this.#parts.kinds.using);
-    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
-    return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease);
+    return this.#workUnder(await this.#acquireOrThrow(options, this.#parts.kinds.using), options, body);
   }
 
   /** Like `locker.tryUsing`, under a permit: skips `body` if none is free. A nested call takes another permit. */
@@ -178,12 +176,7 @@ export class Semaphore {
       );
     const result = await this.#takePermits(call, count);
     if (!(result instanceof Lease)) return skipIfHeld(this.#shard, result, call);
-    const lease = permitOf(result, count);
-    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
-    return {
-      ran: true,
-      value: await workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease),
-    };
+    return { ran: true, value: await this.#workUnder(permitOf(result, count), options, body) };
   }
 
   /** The holders of the permits on each node. For diagnosis, never for decisions. */
@@ -192,6 +185,11 @@ export class Semaphore {
     const slots = await Promise.all(this.#slotKeys().map((name) => this.#parts.shards.inspect(name)));
     const count = (state: Inspection["state"]) => slots.filter((slot) => slot.state === state).length;
     return { key, permits, held: count("held"), free: count("free"), unknown: count("unknown"), slots };
+  }
+
+  #workUnder<T>(lease: Permit, options: PermitOptions, body: Body<T, Permit>): Promise<T> {
+    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
+    return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease);
   }
 
   #checkCall(given: Omit<PermitOptions, "retry" | "shared">, kind: CallKind) {
