@@ -164,18 +164,21 @@ export class RedisFleet implements Fleet {
     return this.#pause;
   }
 
-  async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
+  async examined(): Promise<void> {
     const waking = this.#wake();
     if (waking !== undefined) await waking;
-    const decided = () => this.#allDecided(2 * this.#terms.times.connectTimeoutMs);
-    await decided();
+    await this.#allDecided(2 * this.#terms.times.connectTimeoutMs);
     await this.#readForDeclaration();
+  }
+
+  async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
+    await this.examined();
     await declareAll({
       nodes: this.nodes,
       terms: this.#terms.safety,
       clock: this.#clock,
       closing: this.#closing.signal,
-      decided,
+      decided: () => this.#allDecided(2 * this.#terms.times.connectTimeoutMs),
       declare: async ({ guard }, wanted) => {
         while (guard.isAdmitting) await this.#nextChange();
         this.#admission.learnWhetherUsed(false);
