@@ -1,9 +1,7 @@
-/** The libraries that only the repository compares, through the adapters in ./adapters. The package describes the others. */
+/** Every library that has an adapter, here or in the package, with its command. Tests check that holdfast shares locks with each. */
 import { existsSync, readFileSync } from "node:fs";
 
 import { INSTALLED, JAVA_CLASSES, ROOT } from "./places.ts";
-import { ETCD } from "./servers/etcd.ts";
-import { ZOOKEEPER } from "./servers/zookeeper.ts";
 import { type Contestant, libraryContestant } from "../../src/lab/chaos/compare/contestants.ts";
 import { type Documented, LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
 
@@ -18,14 +16,13 @@ const ADAPTERS = {
   Rust: [`${INSTALLED}rust/release/adapter`],
   PHP: ["php", `${SOURCES}php/main.php`],
 };
-const GO_CLOCK = "Go asks the kernel for the time, so its clock cannot be changed alone";
 
 const readme = readFileSync(`${ROOT}benchmarks/README.md`, "utf8").replaceAll(/ +/g, " ").split("\n");
 const reasons = existsSync(`${INSTALLED}installed.json`)
   ? (JSON.parse(readFileSync(`${INSTALLED}installed.json`, "utf8")) as Record<string, string>)
   : {};
 
-/** Why a language or server is not installed; undefined if it is. */
+/** Why a language is not installed; undefined if it is. */
 function missing(name: string): string | undefined {
   return (reasons[name] ?? "`npm run chaos:libraries` installs it") || undefined;
 }
@@ -47,7 +44,6 @@ function library(language: keyof typeof ADAPTERS, name: string, servers: Contest
     command: [...ADAPTERS[language], name],
     missing: missing(language.toLowerCase()),
     ...documented(name, language),
-    ...(language === "Go" && { fixedClock: GO_CLOCK }),
   };
 }
 
@@ -67,6 +63,4 @@ export const CONTESTANTS: readonly Listed[] = [
   library("Java", "Redisson FencedLock", 1),
   library("Rust", "rslock", "any"),
   library("PHP", "Symfony Lock", "any"),
-  { ...library("Go", "etcd", "any"), kind: ETCD, missing: missing("go") ?? missing("etcd") },
-  { ...library("Java", "ZooKeeper", "any"), kind: ZOOKEEPER },
 ];

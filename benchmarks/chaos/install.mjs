@@ -1,7 +1,7 @@
 // `npm run chaos:libraries`: installs the library versions pinned in ./adapters into build/adapters; Debian packages go to the
-// system. Comparisons skip a library that failed to install, and give the reason. `-- python go` installs only those.
+// system. Tests skip a library that failed to install, and give the reason. `-- python go` installs only those.
 import { spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
@@ -40,17 +40,6 @@ const INSTALLERS = {
   },
   go() {
     run(`${sources}go`, "go", "build", "-o", `${target}go/adapter`, ".");
-  },
-  // Only unpacked, because installing the package would start a server.
-  etcd() {
-    if (works("etcd", "--version")) return;
-    if (!works("apt-get", "--version")) throw new Error("a program etcd on the path is needed");
-    const folder = `${target}etcd`;
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder, { recursive: true });
-    run(folder, "apt-get", "download", "etcd-server");
-    const archive = readdirSync(folder).find((name) => name.endsWith(".deb")) ?? "";
-    run(folder, "dpkg-deb", "--extract", archive, ".");
   },
   java() {
     const folder = `${target}java`;

@@ -1,4 +1,4 @@
-/** Sound and broken locks of a project, through `holdfast chaos --compare` and `npm run chaos:compare`. */
+/** Sound and broken locks of a project, through `holdfast chaos --compare`. */
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -58,7 +58,7 @@ async function isUnjudged(scenario: string, runs: () => Promise<Run[]>, check: (
 }
 
 test("--compare detects an installed library that deletes another client's lock", async ({ skip }) => {
-  const runs = async () => [await run("test", "--compare", "--only", "redlock,late-release")];
+  const runs = async () => [await run("--compare", "--only", "redlock,late-release")];
   const isBusy = await isUnjudged("late-release", runs, ({ code, text }) => {
     expect(text).toMatch(
       /✗ redlock 9\.0\.0: deleted another client's lock: two holders for .* after a late release/,
@@ -73,7 +73,7 @@ test("--compare detects that the example lock in testing-locks.md deletes anothe
 }) => {
   const page = readFileSync(join(root, "docs", "testing-locks.md"), "utf8");
   writeFileSync(join(project, "lock.mjs"), /```mjs \[lock\.mjs\]\n(.*?)```/s.exec(page)?.[1] ?? "");
-  const runs = async () => [await run("test", "--compare", "--only", "./lock.mjs,late-release")];
+  const runs = async () => [await run("--compare", "--only", "./lock.mjs,late-release")];
   const isBusy = await isUnjudged("late-release", runs, ({ code, text }) =>
     expect([code, text]).toEqual([1, expect.stringContaining("./lock.mjs: deleted another client's lock")]),
   );
@@ -81,25 +81,11 @@ test("--compare detects that the example lock in testing-locks.md deletes anothe
 });
 
 for (const [name, scenario, sentence, source] of LOCKS.filter(([each]) => isWhole || each === "get-del"))
-  test.concurrent(`both compare commands report '${sentence}' for ${name}`, async ({ skip }) => {
+  test.concurrent(`--compare reports '${sentence}' for ${name}`, async ({ skip }) => {
     const file = `./${name}.mjs`;
     writeFileSync(join(project, file), source);
-    const both = () =>
-      Promise.all([
-        run("test", "--compare", "--only", `${file},${scenario}`, "--out", name),
-        run(
-          "benchmarks",
-          "--library",
-          file,
-          "--only",
-          scenario,
-          "--repeat",
-          "1",
-          "--html",
-          `${name}/page.html`,
-        ),
-      ]);
-    const isBusy = await isUnjudged(scenario, both, ({ code, text }) => {
+    const runs = async () => [await run("--compare", "--only", `${file},${scenario}`, "--out", name)];
+    const isBusy = await isUnjudged(scenario, runs, ({ code, text }) => {
       expect(text).toContain(`${file}: ${sentence}`);
       expect(code).toBe(sentence.startsWith("one holder") ? 0 : 1);
     });
@@ -110,8 +96,8 @@ test("each scenario of these comparisons was judged", { timeout: MISSING_MS }, a
   expect(await verdicts.missing()).toEqual({});
 });
 
-function run(folder: string, ...args: string[]): Promise<{ code: unknown; text: string }> {
-  const script = join(root, "build", folder, "chaos", "main.js");
+function run(...args: string[]): Promise<{ code: unknown; text: string }> {
+  const script = join(root, "build", "test", "chaos", "main.js");
   return new Promise((resolve) => {
     execFile(
       process.execPath,

@@ -18,7 +18,7 @@ import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../../src/lab/chaos/simulated/simulated-world.ts";
 import { entriesOf, SCRIPTS, describeVerdict, verdictsOn } from "../../src/lab/chaos/compare/comparison.ts";
-import { tableAsMarkup, tablesOf } from "../../src/lab/chaos/compare/table.ts";
+import { tablesOf } from "../../src/lab/chaos/compare/table.ts";
 import { recordOf } from "../../src/lab/chaos/results/record.ts";
 import { runVerdictOf } from "../../src/lab/chaos/judge/run-verdict.ts";
 import { forgedRun } from "../unit/lab/chaos/forged-run.ts";
@@ -155,7 +155,7 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
 });
 
 function comparisonPage(about: ReportAbout): string {
-  const played = entriesOf(CONTESTANTS, SCRIPTS.slice(0, 2), ["1"]).map((entry, index) => {
+  const played = entriesOf(CONTESTANTS, SCRIPTS.slice(0, 2), "1").map((entry, index) => {
     const run = forgedRun({
       scenario: { ...entry.scenario, work: { kind: "mutex" } },
       claims: [
@@ -171,7 +171,7 @@ function comparisonPage(about: ReportAbout): string {
     return { ...entry, result, record: recordOf(result) };
   });
   const locks = verdictsOn(played);
-  const tables = tablesOf(played).map((table) => tableAsMarkup(table, () => "x"));
+  const tables = tablesOf(played);
   const verdict = runVerdictOf(
     played.map(({ record }) => record),
     { locks },

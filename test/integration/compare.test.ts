@@ -1,87 +1,67 @@
 /** Runs the comparison end to end on its two quickest scenarios, without asserting timings. */
-import { execFile, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 
 import { afterAll, expect, test } from "vitest";
 
-const script = fileURLToPath(new URL("../../build/benchmarks/chaos/main.js", import.meta.url));
+import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
+import { runCli } from "../harness/cli.ts";
+
 const template = fileURLToPath(new URL("../../docs/adapters/adapter.mjs", import.meta.url));
-const LIBRARIES = ["holdfast", "@sesamecare-oss/redlock"];
 const folder = mkdtempSync(join(tmpdir(), "holdfast-compare-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-test("comparing two libraries in two scenarios writes a table, an HTML page and figures for every run", async () => {
-  const [json, html] = [join(folder, "compare.json"), join(folder, "compare.html")];
-  const args = [
+async function compare(locks: readonly string[], ...args: string[]) {
+  const only = [...locks, "minority-dead", "failed-extend"].join();
+  const { code, out } = await runCli([
+    "chaos",
+    "--compare",
     "--only",
-    "minority-dead,failed-extend",
-    "--library",
-    LIBRARIES.join(),
-    "--repeat",
-    "2",
-    "--seed",
-    "7",
+    only,
     "--json",
-    json,
-    "--html",
-    html,
-  ];
-  const { stdout } = await promisify(execFile)(process.execPath, [script, ...args]);
-  expect(stdout).toContain("minority-dead: One of three nodes is dead");
-
-  const { scenarios, seeds, environment } = JSON.parse(readFileSync(json, "utf8")) as {
-    seeds: number[];
-    environment: Record<string, string>;
-    scenarios: { scenario: string; libraries: Record<string, Record<string, unknown>[]> }[];
-  };
-  expect(Object.keys(environment)).toEqual(expect.arrayContaining(["node", "redis", ...LIBRARIES]));
-  expect(scenarios.map(({ scenario }) => scenario)).toEqual(["failed-extend", "minority-dead"]);
-  const failFast = "@sesamecare-oss/redlock (enableOfflineQueue: false)";
-  expect(scenarios.map(({ libraries }) => Object.keys(libraries))).toEqual([
-    LIBRARIES,
-    [...LIBRARIES, failFast],
+    "--out",
+    folder,
+    ...args,
   ]);
-  expect(seeds).toEqual([7, 8]);
-  const figures = { "acquire ms": expect.any(Number) as number, outcome: "acquired" };
-  expect(scenarios[1]?.libraries["holdfast"]).toEqual([figures, figures]);
-  expect(readFileSync(html, "utf8")).toContain("<svg");
+  const { scenarios, environment } = JSON.parse(out) as { scenarios: ScenarioRecord[]; environment: object };
+  const under = (script: string) =>
+    scenarios.filter(({ name }) => name.endsWith(script)).sort((a, b) => (a.name < b.name ? -1 : 1));
+  return { code, environment, dead: under("minority-dead"), extend: under("failed-extend") };
+}
+
+test("comparing libraries writes a page, and figures for every run", async () => {
+  const { environment, dead, extend } = await compare([
+    "holdfast",
+    "holdfast single",
+    "@sesamecare-oss/redlock",
+  ]);
+  expect(Object.keys(environment)).toEqual(expect.arrayContaining(["node", "redis", "holdfast"]));
+  expect(extend).toHaveLength(3);
+  expect(dead).toMatchObject([
+    { name: expect.stringContaining("(enableOfflineQueue: false)") as string },
+    { name: expect.stringContaining("@sesamecare-oss/redlock") as string },
+    { name: "holdfast single under minority-dead", verdict: "not run" },
+    { measured: { "acquire ms": expect.any(Number) as number, outcome: "acquired" } },
+  ]);
+  expect(readFileSync(join(folder, "report.html"), "utf8")).toContain("<svg");
 });
 
-interface Compared {
-  readonly scenarios: readonly {
-    readonly libraries: Record<string, readonly Record<string, unknown>[]>;
-    readonly notRun: Record<string, string>;
-  }[];
-}
-
-async function compareAdapter(command: string): Promise<Compared["scenarios"]> {
-  const [json, html] = [join(folder, "adapter.json"), join(folder, "adapter.html")];
-  const what = ["--only", "minority-dead,failed-extend", "--adapter", command, "--repeat", "1"];
-  // A broken or unjudged adapter exits with 1.
-  await promisify(execFile)(process.execPath, [script, ...what, "--json", json, "--html", html]).catch(
-    (error: { readonly code: unknown }) => expect(error.code).toBe(1),
-  );
-  return (JSON.parse(readFileSync(json, "utf8")) as Compared).scenarios;
-}
-
 test("the adapter template runs in single-server scenarios and skips quorum scenarios", async () => {
-  const [extend, dead] = await compareAdapter(`node ${template}`);
-  expect(Object.values(dead?.notRun ?? {})).toEqual(["it uses one server"]);
-  const [[figures] = []] = Object.values(extend?.libraries ?? {});
-  expect(figures).toHaveProperty("still there");
+  const { dead, extend } = await compare([], "--adapter", `node ${template}`);
+  expect(dead[0]?.reasons).toEqual(["it uses one server"]);
+  expect(extend[0]?.measured).toHaveProperty("still there");
 });
 
 test("the comparison records a crashed adapter as failed, and still finishes", async () => {
   const weak = join(folder, "weak.mjs");
   writeFileSync(weak, WEAK);
-  const [, dead] = await compareAdapter(`node ${weak}`);
-  expect(dead?.libraries).toEqual({
-    weak: [{ outcome: expect.stringContaining("failed: the adapter ended") as string }],
-  });
+  const { code, dead } = await compare([], "--adapter", `node ${weak}`);
+  expect([code, dead[0]?.measured]).toEqual([
+    1,
+    { outcome: expect.stringContaining("failed: the adapter ended") as string },
+  ]);
 });
 
 /** Supports only one server. */
@@ -93,16 +73,3 @@ for await (const line of createInterface({ input: process.stdin })) {
   const hello = { name: "weak", version: "1", can: ["quorum"] };
   console.log(JSON.stringify({ id, at: performance.now(), ok: true, ...hello }));
 }`;
-
-test.each([
-  [["--only", "nothing"], '--only: there is no "nothing"'],
-  [["--library", "mine"], '--library: there is no "mine"'],
-  [["--repeat", "0"], '--repeat must be a whole number above 0, got "0"'],
-  [["--seed", "1.5"], '--seed must be a whole number of at least 0, got "1.5"'],
-  [["--adapter", "no-such-program"], "--adapter: the adapter"],
-  [["--frobnicate"], "--frobnicate"],
-])("the comparison rejects %j with an explanation and exit code 2", (args, words) => {
-  const { status, stderr } = spawnSync(process.execPath, [script, ...args], { encoding: "utf8" });
-  expect(status).toBe(2);
-  expect(stderr).toContain(words);
-});

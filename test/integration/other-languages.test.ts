@@ -77,7 +77,7 @@ const ROWS = readFileSync(new URL("../../docs/other-languages.md", import.meta.u
   });
 
 test("the table has every library for Redis that the benchmarks run", () => {
-  const others = CONTESTANTS.filter(({ name, kind }) => kind === undefined && !name.startsWith("holdfast"));
+  const others = CONTESTANTS.filter(({ name }) => !name.startsWith("holdfast"));
   expect(ROWS.map(({ name }) => name).sort()).toEqual(others.map(({ name }) => name).sort());
 });
 

@@ -56,7 +56,6 @@ test.each([
   "benchmarks/hand-over",
   "benchmarks/profile",
   "benchmarks/soak",
-  "benchmarks/chaos",
   "test/chaos",
   "test/sim",
   "test/mutants",

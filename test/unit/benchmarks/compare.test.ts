@@ -13,7 +13,7 @@ import {
 } from "../../../src/lab/chaos/compare/comparison.ts";
 import type { Contestant } from "../../../src/lab/chaos/compare/contestants.ts";
 import { majorityOf } from "../../../src/lab/chaos/compare/site.ts";
-import { shown, tableAsMarkup, tableAsText, tablesOf } from "../../../src/lab/chaos/compare/table.ts";
+import { tablesOf } from "../../../src/lab/chaos/compare/table.ts";
 import { obstacleToTrial, trialOf } from "../../../src/lab/chaos/compare/trial.ts";
 import { pace } from "../../../src/lab/chaos/compare/turns.ts";
 import { Counter } from "../../../src/lab/chaos/compare/updates.ts";
@@ -25,13 +25,13 @@ const lock = (name: string): Contestant => ({
 });
 const script = (name: string) => SCRIPTS.find((each) => each.name === name)!;
 
-function run(name: string, scenario: string, record: Partial<ScenarioRecord> = {}, seed = "7"): Played {
-  const [entry] = entriesOf([lock(name)], [script(scenario)], [seed]);
+function run(name: string, scenario: string, record: Partial<ScenarioRecord> = {}): Played {
+  const [entry] = entriesOf([lock(name)], [script(scenario)], "7");
   return { ...entry!, record: { name: "", title: "", verdict: "passed", reasons: [], ...record } };
 }
 
 function pageOf(...played: Played[]): string {
-  return tableAsMarkup(tablesOf(played)[0]!, ({ seed }) => `--seed ${seed}`).text;
+  return tablesOf(played)[0]!.text;
 }
 
 test("a library passes only if every scenario has a verdict, and fails if any scenario fails", () => {
@@ -93,16 +93,20 @@ test("majorityOf returns a value only if a quorum agrees on it", () => {
   expect(majorityOf([], 1)).toBeUndefined();
 });
 
-test("shows the median and range, then non-numeric results, and a dash for no data", () => {
-  const runs = [{ "acquire ms": 5 }, { "acquire ms": 7 }, { "acquire ms": "hung" }, { "acquire ms": 100 }];
-  expect(shown(runs, "acquire ms")).toBe("7.0 (5.0…100); hung (1 of 4)");
-  expect(shown([{ other: undefined }], "other")).toBe("–");
+test.for([
+  [{}, "5.5"],
+  [{ verdict: "not judged" }, "5.5?"],
+  [{ isStalled: true }, "5.5?"],
+] as const)("with %j, a figure reads %s, and a missing one is a dash", ([record, text]) => {
+  const page = pageOf(run("holdfast", "herd", { ...record, measured: { ms: 5.5, other: undefined } }));
+  expect(page).toContain(`>${text}</a>`);
+  expect(page).toContain(">–</a>");
 });
 
 test("computes ratios against the best numeric result", () => {
   const times = Object.entries({ holdfast: 2, "redlock 5": 30, "redlock 4": "hung" });
-  const [table] = tablesOf(times.map(([name, ms]) => run(name, "herd", { measured: { "acquire ms": ms } })));
-  expect(tableAsText(table!)).toMatch(/holdfast +2.0\n +redlock 5 +30 ×15\n +redlock 4 +hung$/);
+  const page = pageOf(...times.map(([name, ms]) => run(name, "herd", { measured: { "acquire ms": ms } })));
+  expect(page).toMatch(/>2<.*>30 ×15<.*>hung</);
 });
 
 test("skips a library that can't run a scenario, and gives the reason", () => {
@@ -110,19 +114,14 @@ test("skips a library that can't run a scenario, and gives the reason", () => {
     obstacleToTrial(trialOf(script(name), contestant, "7"));
   expect(obstacle("minority-dead", lock("redsync"))).toBeUndefined();
   expect(obstacle("minority-dead", lock("redis-py"))).toBe("it uses one server");
-  expect(obstacle("clock-back-and-stolen", lock("redsync"))).toMatch(/^Go asks the kernel/);
   expect(obstacle("minority-dead", { ...lock("redsync"), missing: "no Go" })).toBe("no Go");
   const left = run("redis-py", "minority-dead", { verdict: "not run", reasons: ["it uses one server"] });
-  expect(tableAsText(tablesOf([left])[0]!)).toMatch(/\n {2}redis-py: not run: it uses one server$/);
   expect(pageOf(left)).toContain("not run: it uses one server");
 });
 
-test("a result is HTML-escaped, links to its timeline and lists each run's command", () => {
-  const page = pageOf(
-    ...[5, 9].map((ms) => run("holdfast", "herd", { measured: { ms, outcome: "<b>&" } }, `${ms}`)),
-  );
-  expect(page).toContain('<a href="#s-holdfast-under-herd">9.0 (5.0…9.0)</a>');
-  expect(page).toMatch(/--seed 5<.*--seed 9</);
+test("a result is HTML-escaped, and links to its timeline", () => {
+  const page = pageOf(run("holdfast", "herd", { measured: { ms: 9, outcome: "<b>&" } }));
+  expect(page).toContain('<a href="#s-holdfast-under-herd">9</a>');
   expect(page).not.toMatch(/<b>|https?:/);
 });
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"os"
 	"runtime/debug"
-	"sync"
 	"time"
 
 	"github.com/bsm/redislock"
@@ -29,10 +28,9 @@ type request struct {
 func (r request) ttl() time.Duration  { return time.Duration(r.TTLMs) * time.Millisecond }
 func (r request) wait() time.Duration { return time.Duration(r.WaitMs) * time.Millisecond }
 
-// Expiry and fencing token; zero if the library has none.
+// The expiry; zero if the library has none.
 type grant struct {
 	until time.Time
-	fence int64
 }
 
 type library interface {
@@ -124,20 +122,15 @@ func ms(at time.Time) float64 { return float64(at.Sub(started).Microseconds()) /
 
 type fields = map[string]any
 
-var speaking sync.Mutex
-
 func say(message fields) {
-	speaking.Lock()
-	defer speaking.Unlock()
 	json.NewEncoder(os.Stdout).Encode(message)
 }
 
-var locks = map[string]library{"redsync": &redsyncLock{}, "bsm/redislock": &redislockLock{}, "etcd": &etcdLock{}}
+var locks = map[string]library{"redsync": &redsyncLock{}, "bsm/redislock": &redislockLock{}}
 
 var abilities = map[string][]string{
 	"redsync":       {"extend", "quorum"},
 	"bsm/redislock": {"extend"},
-	"etcd":          {"extend", "keep", "loss", "fence", "quorum"},
 }
 
 func main() {
@@ -156,9 +149,6 @@ func answerTo(name string, lock library, r request) fields {
 	case "hello":
 		answer := outcome(grant{}, lock.open(r.Servers))
 		answer["name"], answer["version"], answer["can"] = name, versionOf(name), abilities[name]
-		if own, ok := lock.(*etcdLock); ok {
-			answer["version"] = versionOf(name) + " on etcd " + own.serverVersion()
-		}
 		return answer
 	case "acquire":
 		return outcome(lock.acquire(r))
@@ -178,9 +168,6 @@ func outcome(got grant, err error) fields {
 	if !got.until.IsZero() {
 		answer["until"] = ms(got.until)
 	}
-	if got.fence > 0 {
-		answer["fence"] = got.fence
-	}
 	return answer
 }
 
@@ -188,7 +175,6 @@ func versionOf(name string) string {
 	paths := map[string]string{
 		"redsync":       "github.com/go-redsync/redsync/v4",
 		"bsm/redislock": "github.com/bsm/redislock",
-		"etcd":          "go.etcd.io/etcd/client/v3",
 	}
 	info, _ := debug.ReadBuildInfo()
 	for _, module := range info.Deps {

@@ -30,11 +30,7 @@ public class Main {
     return System.nanoTime() / 1e6;
   }
 
-  static void lost(String why) {
-    say(Map.of("event", "lost", "at", now(), "why", why));
-  }
-
-  static synchronized void say(Map<String, Object> message) {
+  static void say(Map<String, Object> message) {
     System.out.println(json(message));
   }
 
@@ -51,8 +47,8 @@ public class Main {
   }
 
   public static void main(String[] args) {
-    name = args[0];
-    library = name.startsWith("Redisson") ? new RedissonLocks(name) : new CuratorLock();
+    name = String.join(" ", args);
+    library = new RedissonLocks(name);
     for (Scanner lines = new Scanner(System.in); lines.hasNextLine(); ) {
       Map<String, Object> request = new Yaml().load(lines.nextLine());
       Map<String, Object> reply = new HashMap<>(Map.of("ok", true));

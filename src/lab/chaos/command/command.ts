@@ -110,10 +110,10 @@ async function runAndReport(
       "name" in lock ? lock : userContestant(lock, { nodes: args.nodes, signal }),
     ),
   );
-  const entries = entriesOf(contestants, args.scripts, [args.seed], args.nodes);
+  const entries = entriesOf(contestants, args.scripts, args.seed, args.nodes);
   reported.announce(entries, args.concurrency);
   await reported.compare(entries, args.concurrency);
-  return reported.finish({ entries, commandOf: () => command }).code;
+  return reported.finish({ entries }).code;
 }
 
 /** Judges the later run again, with the earlier one as its baseline. */

@@ -7,7 +7,7 @@ import { counted, printable, printableJson } from "../../../text.ts";
 import { linesOf } from "../../history/history.ts";
 import { codeOfSignal, type CommandOutput, folded, orUsage, whenStopped } from "../../../usage.ts";
 import { type Entry, type Played, describeVerdict, estimateOf, verdictsOn } from "../compare/comparison.ts";
-import { tableAsMarkup, tablesOf } from "../compare/table.ts";
+import { tablesOf } from "../compare/table.ts";
 import { environmentOf } from "./environment-of.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { recordOf, type ScenarioRecord } from "../results/record.ts";
@@ -46,7 +46,6 @@ interface RunTerms
 
 interface Comparison {
   readonly entries: readonly Entry[];
-  readonly commandOf: (entry: Entry) => string;
 }
 
 /** The limit for timelines of passed scenarios; twice this for all scenarios. A long run has more histories than fit in memory. */
@@ -194,7 +193,7 @@ export class ReportedRun implements Disposable {
     );
     Object.assign(about.environment, Object.fromEntries(versions));
     const verdicts = locks?.map(describeVerdict);
-    const tables = comparison && tablesOf(played).map((table) => tableAsMarkup(table, comparison.commandOf));
+    const tables = comparison && tablesOf(played);
     const sums = summaryOf(this.records);
     // Asked again for each file, since a file that could not be written fails the run.
     const needsEveryVerdict = this.#terms.testsApplication;

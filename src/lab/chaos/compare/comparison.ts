@@ -1,4 +1,4 @@
-/** Plans a comparison of locks, and gives each lock one verdict. `holdfast chaos --compare` and `npm run chaos:compare` both use it. */
+/** Plans a comparison of locks, and gives each lock one verdict. */
 import { counted, printable } from "../../../text.ts";
 import { repairOf } from "../definition/faults.ts";
 import type { ScenarioRecord } from "../results/record.ts";
@@ -28,7 +28,7 @@ export type Played = Entry & { readonly record: ScenarioRecord };
 export function entriesOf(
   given: readonly Contestant[],
   scripts: readonly Script[],
-  seeds: readonly string[],
+  seed: string,
   nodes?: readonly string[],
 ): Entry[] {
   // Two adapters may report the same name.
@@ -39,19 +39,14 @@ export function entriesOf(
   );
   const locks = contestants.filter(({ work }) => work === undefined);
   const trials = scripts.flatMap((script) =>
-    seeds.flatMap((seed, round) => {
-      // Another lock goes first in each round, so that other load on the machine hits all of them.
-      const first = round % locks.length;
-      return [...locks.slice(first), ...locks.slice(0, first)].flatMap((contestant) =>
-        variantsOf(contestant, script).map((variant) => {
-          const trial = trialOf(script, variant, seed, nodes);
-          const scenario = round === 0 ? trial : { ...trial, name: `${trial.name}, run ${round + 1}` };
-          return { contestant, row: variant.name, script, seed, scenario };
-        }),
-      );
-    }),
+    locks.flatMap((contestant) =>
+      variantsOf(contestant, script).map((variant) => {
+        const scenario = trialOf(script, variant, seed, nodes);
+        return { contestant, row: variant.name, script, seed, scenario };
+      }),
+    ),
   );
-  return [...trials, ...contestants.flatMap((contestant) => workerEntries(contestant, seeds[0] ?? ""))];
+  return [...trials, ...contestants.flatMap((contestant) => workerEntries(contestant, seed))];
 }
 
 function variantsOf(contestant: Contestant, { disconnects = false }: Script): Contestant[] {

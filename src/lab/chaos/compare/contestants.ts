@@ -8,7 +8,6 @@ import { builtScript } from "../machine/processes.ts";
 import type { OwnScenario } from "../definition/scenario.ts";
 import { type Documented, DESCRIPTIONS, installed, LIBRARIES, type LibraryName } from "./libraries.ts";
 import type { ModuleTraits } from "./module-lock.ts";
-import type { ServerKind } from "./server-kind.ts";
 import { RealWorld } from "../real/real-world.ts";
 import { Site } from "./site.ts";
 import { trialOf } from "./trial.ts";
@@ -20,8 +19,6 @@ export interface Contestant extends Partial<Documented> {
   readonly servers: number | "any";
   /** Default: what its adapter says. */
   readonly can?: readonly Ability[];
-  /** Default Redis. */
-  readonly kind?: ServerKind;
   /** A module chooses its own TTL. */
   readonly ttlMs?: number;
   /** Defined for a worker, which takes its turns by itself. */
@@ -32,8 +29,6 @@ export interface Contestant extends Partial<Documented> {
   readonly forFailover?: readonly string[];
   /** Why it cannot run on this machine. */
   readonly missing?: string | undefined;
-  /** Why its wall clock cannot be changed. */
-  readonly fixedClock?: string;
 }
 
 const builtIn = (...args: string[]) => [
@@ -50,7 +45,7 @@ export function libraryContestant(name: LibraryName): Contestant {
   return { ...about, name, command, failFast, forFailover: [...command, "failover"], servers };
 }
 
-/** Holdfast and the libraries that the project has installed, or those of `only`. */
+/** Holdfast and the libraries that the project has installed, or those of `only`, which may also name `holdfast single`. */
 export function locksOfProject(only?: readonly string[]): (Contestant | UserLock)[] {
   const known = new Map([["holdfast", libraryContestant("holdfast")]]);
   for (const library of LIBRARIES) {
@@ -59,6 +54,7 @@ export function locksOfProject(only?: readonly string[]): (Contestant | UserLock
       known.set(found.name, { ...libraryContestant(library), name: `${found.name} ${found.version}` });
   }
   const names = [...known.keys()];
+  known.set("holdfast single", libraryContestant("holdfast single"));
   return [...new Set(only ?? names)].map((name) => {
     if (!known.has(name) && !isPath(name))
       throw new RangeError(
@@ -69,7 +65,7 @@ export function locksOfProject(only?: readonly string[]): (Contestant | UserLock
   });
 }
 
-export function isPath(name: string): boolean {
+function isPath(name: string): boolean {
   return /[\\/]|\.[cm]?js$/.test(name) && !name.startsWith("@");
 }
 
@@ -139,7 +135,7 @@ async function traitsOfModule(site: Site, module: string): Promise<Partial<Conte
   if (areOurs) await site.world.handles[0]?.call("init");
   const grant = await site.hold(1);
   if ((grant as ModuleTraits).isWorker === true) return { work: { module } };
-  const ttls = (await site.inspector.learn?.(areOurs)) ?? [];
+  const ttls = await site.inspector.learn(areOurs);
   const ttlMs = Math.max(0, ...ttls) || site.ttlMs;
   const can: Ability[] = [];
   // Too many servers do no harm if the key was not found.
@@ -155,5 +151,5 @@ async function extendsItself(site: Site, ttlMs: number): Promise<boolean> {
   if (((await site.release(1)) as ModuleTraits | undefined)?.steps !== 1) return false;
   await site.hold(1, true);
   await site.sleep(ttlMs + 500);
-  return ((await site.inspector.learn?.(false)) ?? []).some((ttl) => ttl > 0);
+  return (await site.inspector.learn(false)).some((ttl) => ttl > 0);
 }

@@ -194,10 +194,7 @@ export const MISTAKES: readonly Script[] = [
     losesData: true,
     disconnects: true,
     async play(site) {
-      await holdWithout(
-        site,
-        site.inspector.seize === undefined ? [] : site.nodes.slice(site.majority.length),
-      );
+      await holdWithout(site, site.nodes.slice(site.majority.length));
       const until = site.client(1).claim?.until ?? 0;
       await site.sleep(site.prng.int(0, 500) * (site.ttlMs / 5_000));
       await site.inflict({ do: "restart empty", nodes: site.majority.slice(-1) });

@@ -4,13 +4,12 @@ import { Redis } from "ioredis";
 import { fenceKey } from "../../../node/key-names.ts";
 import { keySnapshotOf } from "../../../node/memory/lock-record.ts";
 import type { GivenNode } from "../servers/given.ts";
-import { answersOf, type Inspector, type ServerKind } from "./server-kind.ts";
-
-export const REDIS: ServerKind = { inspect: (nodes, key) => new RedisInspector(nodes, key) };
+import { within } from "../machine/wait-for.ts";
 
 const OTHER = "another client";
+const ANSWER_MS = 100;
 
-class RedisInspector implements Inspector {
+export class RedisInspector {
   readonly #nodes: readonly GivenNode[];
   readonly #connections: readonly Redis[];
   #key: string;
@@ -24,6 +23,7 @@ class RedisInspector implements Inspector {
     this.#connections = nodes.map(({ url }) => new Redis(url, options).on("error", () => {}));
   }
 
+  /** Finds how the lock is stored, while it is held. Resolves to its remaining TTL on each server that has it. */
   async learn(maySearch: boolean): Promise<number[]> {
     const others = maySearch ? (await this.#onAll("KEYS", "*")).flat().map(String) : [];
     const keys = new Set([this.#key, ...others.filter((key) => !key.includes("holdfast")).sort()]);
@@ -39,17 +39,23 @@ class RedisInspector implements Inspector {
     return lock.ttls.filter((ttl) => ttl >= -1);
   }
 
-  holders(): Promise<string[]> {
+  /** The holder on each server that replies in time and has the lock. */
+  async holders(): Promise<string[]> {
     this.#reads += this.#connections.length;
-    return answersOf(this.#connections.map((redis) => this.#holderOn(redis)));
+    const asked = this.#connections.map((redis) =>
+      within(this.#holderOn(redis), ANSWER_MS).catch(() => undefined),
+    );
+    return (await Promise.all(asked)).filter((holder) => holder !== undefined);
   }
 
+  /** Requests that the servers have received from others. */
   async requests(): Promise<number> {
     const infos = await this.#onAll("INFO", "stats");
     const counts = infos.map((info) => Number(/total_commands_processed:(\d+)/.exec(String(info))?.[1]));
     return counts.reduce((sum, count) => sum + count, -this.#reads);
   }
 
+  /** Gives the lock on one server to an imaginary client. */
   async seize(node: GivenNode, forMs: number): Promise<void> {
     const key = this.#key;
     if (this.#type !== "hash" && this.#type !== "zset")

@@ -1,7 +1,7 @@
 /** The course of a trial: warms the lock up, plays the script, and adds its measurements to the result. */
 import { lengthOf, longestFirst } from "../../history/spans.ts";
 import type { Doubt } from "../judge/doubt.ts";
-import { delayOf, describeStall, unplannedStalls } from "../judge/interference.ts";
+import { delayOf, describeStall, isDistorted, unplannedStalls } from "../judge/interference.ts";
 import type { Measurements, PlayedScenario } from "../results/result.ts";
 import type { Course, Interruption } from "../run/runner.ts";
 import { NotRun } from "../run/world.ts";
@@ -65,7 +65,18 @@ export class ScriptCourse implements Course {
     const overlap = site.clients.length > 1 && { "overlap ms": result.figures.overlapMs };
     const lost = site.trial.script.needs?.includes("keep") && { "lost leases": result.figures.losses };
     const version = site.world.handles[0]?.contender?.hello?.version;
-    return { ...result, version, presence, measured: { ...overlap, ...lost, ...measured } };
+    return {
+      ...result,
+      ...this.#stalledIn(result),
+      version,
+      presence,
+      measured: { ...overlap, ...lost, ...measured },
+    };
+  }
+
+  #stalledIn(result: PlayedScenario): Pick<PlayedScenario, "isStalled"> {
+    const stalls = unplannedStalls({ ...result, stalls: this.#site.world.stalls });
+    return isDistorted({ from: result.startedAt, to: result.endedAt }, stalls) ? { isStalled: true } : {};
   }
 
   /** Connections, scripts and compiled code are ready before anything is measured. */
@@ -79,7 +90,7 @@ export class ScriptCourse implements Course {
     for (const client of site.clients)
       for (let round = 1; round <= rounds; round++) {
         await site.hold(client, script.needs?.includes("keep"));
-        if (client === 1 && round === 1) await site.inspector.learn?.(urls === undefined);
+        if (client === 1 && round === 1) await site.inspector.learn(urls === undefined);
         await site.release(client);
       }
   }

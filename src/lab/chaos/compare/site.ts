@@ -7,10 +7,9 @@ import type { Proxy } from "../network/proxy.ts";
 import { obstacleTo } from "../real/abilities.ts";
 import type { RealWorld } from "../real/real-world.ts";
 import type { Fault } from "../definition/scenario.ts";
-import { REDIS } from "./redis-servers.ts";
+import { RedisInspector } from "./redis-servers.ts";
 import type { Trial } from "./trial.ts";
 import { NotRun } from "../run/world.ts";
-import type { Inspector } from "./server-kind.ts";
 
 const POLL_MS = 10;
 /** Added to the TTL: every library retries within this time after a lock has expired. */
@@ -30,7 +29,7 @@ export class Site {
   /** When a client had the chance to expose a mistake. A stall of the same length voids the run. */
   readonly chances: (Span & { readonly client: string })[] = [];
   readonly trial: Trial;
-  #inspector: Inspector | undefined;
+  #inspector: RedisInspector | undefined;
 
   constructor(world: RealWorld, trial: Trial) {
     this.world = world;
@@ -47,10 +46,10 @@ export class Site {
     await Promise.all(this.world.handles.map((handle) => handle.call("ready")));
   }
 
-  get inspector(): Inspector {
+  get inspector(): RedisInspector {
     this.world.closing.throwIfAborted();
     const key = (this.client(1).hello?.redisKey ?? "{key}").replace("{key}", this.world.key);
-    return (this.#inspector ??= (this.trial.contestant.kind ?? REDIS).inspect(this.world.servers, key));
+    return (this.#inspector ??= new RedisInspector(this.world.servers, key));
   }
 
   get majority(): readonly number[] {
@@ -103,7 +102,6 @@ export class Site {
     for (const node of nodes.flatMap((number) => this.world.servers[number - 1] ?? [])) {
       if (this.trial.urls !== undefined)
         throw new NotRun("it needs to command servers, which is not done to supplied nodes");
-      if (this.inspector.seize === undefined) throw new NotRun("none of its servers grants a lock by itself");
       await this.inspector.seize(node, forMs);
     }
   }

@@ -31,7 +31,7 @@ export interface Script {
   readonly failover?: "sentinel" | "address";
   /** Connections end, so the offline queue of ioredis matters. */
   readonly disconnects?: boolean;
-  /** Its figures are times that other scenarios on the machine would distort. */
+  /** Its figures are times, so the lock is warmed up for longer. */
   readonly isTimed?: boolean;
   /** Starts servers other than those of the scenario. */
   readonly start?: StartServers;
@@ -99,11 +99,11 @@ function onReplicas(trial: Trial): Trial {
 }
 
 function comparedLock(trial: Trial): Subject {
-  const { script, contestant, urls } = trial;
+  const { script, urls } = trial;
   return {
     ...ADAPTER,
     obstacle: () => obstacleToTrial(trial),
-    servers: { ...contestant.kind, ...(script.start && { start: script.start }), urls, needs: script.uses },
+    servers: { ...(script.start && { start: script.start }), urls, needs: script.uses },
     script: (world) =>
       new ScriptCourse(new Site(world as RealWorld, trial), (can) => obstacleToTrial(trial, can)),
   };
@@ -121,9 +121,7 @@ export function obstacleToTrial(
     each === "quorum" ? cluster?.nodes === 1 : can?.includes(each) === false,
   );
   if (lacking !== undefined) return LACKS[lacking];
-  return script.uses?.includes("set clocks of clients")
-    ? (contestant.fixedClock ?? clockShimUnavailable())
-    : undefined;
+  return script.uses?.includes("set clocks of clients") ? clockShimUnavailable() : undefined;
 }
 
 function obstacleOfServers({ script, contestant, cluster, urls }: Trial): string | undefined {
@@ -132,6 +130,5 @@ function obstacleOfServers({ script, contestant, cluster, urls }: Trial): string
       ? `it needs ${cluster?.nodes} nodes, and ${urls.length} were given`
       : undefined;
   if (urls !== undefined) return "it needs a primary with a replica of its own";
-  const needsOthers = contestant.kind !== undefined || Number(contestant.servers) > 1;
-  return needsOthers ? "it does not run on one Redis primary" : undefined;
+  return Number(contestant.servers) > 1 ? "it does not run on one Redis primary" : undefined;
 }

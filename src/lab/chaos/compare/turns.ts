@@ -104,6 +104,7 @@ export const TURNS: readonly Script[] = DISTURBANCES.map(({ name, title, begin, 
 
 async function play(site: Site, begin: Disturbance["begin"]): Promise<Measurements> {
   const waits: { from: number; to: number; hasLock: boolean }[] = [];
+  let failedCalls = 0;
   // Rejects when the world closes, or the adapter ends.
   const takeTurns = async (client: number): Promise<never> => {
     for (;;) {
@@ -112,6 +113,7 @@ async function play(site: Site, begin: Disturbance["begin"]): Promise<Measuremen
       while (!wait.hasLock) {
         const answer = await site.acquire(client, { waitMs: 2_000, patienceMs: 2 * FAULTY_MS });
         if (answer?.ok === true) [wait.to, wait.hasLock] = [answer.at, true];
+        else failedCalls++;
         await site.sleep(WORK_MS);
       }
       await site.release(client);
@@ -131,6 +133,7 @@ async function play(site: Site, begin: Disturbance["begin"]): Promise<Measuremen
     "wait ms": since.median,
     "p99 ms before": before.p99,
     "p99 ms": since.p99,
+    "failed calls": failedCalls,
     "longest ms": since.longest,
   };
 }

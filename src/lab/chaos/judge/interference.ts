@@ -5,7 +5,7 @@
 import type { Violation } from "../../history/checkers.ts";
 import { type History, type LeaseRecord, leasesOf, OPEN_END, pausesOf } from "../../history/history.ts";
 import { longestFree, type Overlap, overlapsOf } from "../../history/overlaps.ts";
-import { lengthOf, longestFirst, type Span, without } from "../../history/spans.ts";
+import { joined, lengthOf, longestFirst, type Span, without } from "../../history/spans.ts";
 import { type Stall, STALL_MS } from "../machine/stalls.ts";
 import { CALMER_MACHINE, type Doubt, doubt } from "./doubt.ts";
 
@@ -19,6 +19,8 @@ const STARVED_SHARE = 0.25;
 const HOPS = 4;
 /** Stalls are sampled, so those this close to a span may belong to it. */
 const NEAR_MS = 300;
+/** Stalls that cover more of a measurement distort its figures. With less, one stall would mark most runs on two cores. */
+const DISTORTING_SHARE = 0.05;
 
 export interface Findings {
   readonly history: History;
@@ -84,6 +86,11 @@ export function unplannedStalls({
       without(stall, pausesOf(conditions, stall.who)).map((span) => ({ ...stall, ...span })),
     )
     .filter((stall) => stall.to > startedAt && lengthOf(stall) >= STALL_MS);
+}
+
+/** Whether unplanned stalls may have distorted what was measured in the span. */
+export function isDistorted(span: Span, stalls: readonly Stall[]): boolean {
+  return lengthOf(...without(span, joined(stalls))) < (1 - DISTORTING_SHARE) * lengthOf(span);
 }
 
 export function describeStall(stall: Stall): Doubt {

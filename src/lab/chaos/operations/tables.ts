@@ -1,5 +1,6 @@
 /** What the operations cost, as Markdown, which also reads well in a terminal. */
 import { counted } from "../../../text.ts";
+import { marked } from "../report/table.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { type Operation, OPERATIONS } from "./operations.ts";
 import { LOCKS } from "./trials.ts";
@@ -11,7 +12,9 @@ export function operationsTables(records: readonly ScenarioRecord[]): string {
   const rows = OPERATIONS.flatMap(({ name }) =>
     Object.keys(LOCKS)
       .flatMap((lock) =>
-        records.filter((each) => each.name === `${name}/${lock}`).map((each) => [lock, ...cellsOf(each)]),
+        records
+          .filter((each) => each.name === `${name}/${lock}`)
+          .map((each) => [lock, ...cellsOf(each).map((cell) => marked(cell, each))]),
       )
       .map((cells, index) => [index === 0 ? name : "", ...cells]),
   );
@@ -43,14 +46,14 @@ function summaryOf(
 /** The longest pause, and whatever else is not 0. */
 function costIn(record: ScenarioRecord | undefined): string {
   const [failed = "", lost, overlap, pause] = record === undefined ? [] : cellsOf(record);
-  if (pause === undefined) return failed;
+  if (record === undefined || pause === undefined) return failed;
   return [
     pause,
     failed !== "0" && counted(Number(failed), "failed call"),
     lost !== "0" && counted(Number(lost), "lost lease"),
     overlap !== "0" && `two holders for ${overlap}`,
   ]
-    .filter(Boolean)
+    .flatMap((cost) => (cost === false ? [] : marked(cost, record)))
     .join(", ");
 }
 

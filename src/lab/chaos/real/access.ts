@@ -23,8 +23,6 @@ interface AccessTerms {
   readonly replicaSet: ReplicaSet | undefined;
   readonly isRedisCluster: boolean;
   readonly hasProxies: boolean;
-  /** The address of a port, for servers other than Redis. */
-  readonly address: ((port: number) => string) | undefined;
 }
 
 export async function openAccess({
@@ -32,16 +30,14 @@ export async function openAccess({
   replicaSet,
   isRedisCluster,
   hasProxies,
-  address,
 }: AccessTerms): Promise<Access> {
   const moves = replicaSet !== undefined && replicaSet.sentinels === undefined;
   const nodes = moves ? all.slice(0, 1) : all;
   const proxies =
     hasProxies || moves ? await Promise.all(nodes.map(({ port, host }) => startProxy(port, host))) : [];
   if (moves) replicaSet.onMove.push(({ port, host }) => proxies[0]?.moveTo(port, host));
-  const urls = nodes.map(({ url, port }, index) => {
+  const urls = nodes.map(({ url }, index) => {
     const proxy = proxies[index];
-    if (address !== undefined) return address(proxy?.port ?? port);
     return proxy === undefined || isRedisCluster ? url : throughPort(url, proxy.port);
   });
   const direct = replicaSet?.sentinels?.options;

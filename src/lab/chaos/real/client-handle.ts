@@ -135,7 +135,6 @@ export class ClientHandle {
   }
 }
 
-/** The addresses of ZooKeeper are not URLs. */
 function hostOf(address: string): string {
-  return URL.canParse(address) ? new URL(address).host : address;
+  return new URL(address).host;
 }

@@ -61,8 +61,6 @@ export interface RealWorldOptions {
   readonly urls?: readonly string[] | undefined;
   /** Default: local processes, in network namespaces if the scenario loses packets. */
   readonly start?: StartServers | undefined;
-  /** The address of a port, for servers other than Redis. */
-  readonly address?: ((port: number) => string) | undefined;
   /** For a script, whose faults are not known from steps. */
   readonly needs?: readonly Ability[] | undefined;
 }
@@ -86,7 +84,6 @@ export class RealWorld implements World {
   readonly #sightings: Sightings = new Sightings(this.journal);
   readonly #given: readonly GivenNode[] | undefined;
   readonly #start: StartServers;
-  readonly #address: RealWorldOptions["address"];
   readonly #closing = new AbortController();
   readonly #watches: (() => void)[] = [];
   #starting: Promise<void> | undefined;
@@ -105,11 +102,10 @@ export class RealWorld implements World {
 
   constructor(scenario: Scenario, seed: string, options: RealWorldOptions = {}) {
     this.subject = subjectOf(scenario);
-    const { urls, start, address, needs = [] } = { ...options, ...this.subject.servers };
+    const { urls, start, needs = [] } = { ...options, ...this.subject.servers };
     this.#scenario = scenario;
     this.#seed = seed;
     this.#needs = new Set([...needsOf(scenario), ...needs]);
-    this.#address = address;
     this.#options = this.subject.optionsIn(scenario);
     const isRedisCluster = this.#options.mode === "cluster";
     // The first master of a new Redis Cluster has slot 0.
@@ -307,7 +303,7 @@ export class RealWorld implements World {
   #openAccess(hasProxies: boolean): Promise<Access> {
     const { servers: nodes, replicaSet } = this;
     const isRedisCluster = this.#options.mode === "cluster";
-    return openAccess({ nodes, replicaSet, isRedisCluster, hasProxies, address: this.#address });
+    return openAccess({ nodes, replicaSet, isRedisCluster, hasProxies });
   }
 
   async #client(name: string, number: number): Promise<ClientHandle> {

@@ -2,6 +2,7 @@
 import type { PlayedScenario } from "../results/result.ts";
 import { type Bar, barChart } from "./bars.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
+import { marked, unservedIn } from "./table.ts";
 import { ms, seconds } from "./words.ts";
 
 /** Further bars are folded away. */
@@ -27,11 +28,11 @@ const RANKINGS: readonly Ranking[] = [
   },
   {
     title: "Waiting for a lock",
-    about: "99th percentile, in milliseconds; lower is better",
+    about: "99th percentile of the calls that got it, in milliseconds; lower is better",
     valueOf: ({ figures }) => figures.acquireMs.p99,
-    barOf: ({ figures: { acquireMs } }) => ({
-      text: `${ms(acquireMs.p99)} ms`,
-      note: `median ${ms(acquireMs.p50)}`,
+    barOf: ({ figures }) => ({
+      text: `${ms(figures.acquireMs.p99)} ms`,
+      note: `${unservedIn(figures)} got none; median ${ms(figures.acquireMs.p50)}`,
       class: "latency",
     }),
     order: -1,
@@ -54,7 +55,15 @@ export function rankings(results: readonly PlayedScenario[], linkTo: (name: stri
     if (measured.length === 0) return undefined;
     const bars = measured
       .toSorted((a, b) => order * (valueOf(a) - valueOf(b)))
-      .map((result) => ({ ...barOf(result), name: linkTo(result.scenario.name), value: valueOf(result) }));
+      .map((result) => {
+        const bar = barOf(result);
+        return {
+          ...bar,
+          text: marked(bar.text, result),
+          name: linkTo(result.scenario.name),
+          value: valueOf(result),
+        };
+      });
     return barChart({ title, about, bars, shown: SHOWN });
   });
   return tag("div", { class: "charts" }, charts);

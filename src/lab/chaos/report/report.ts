@@ -8,7 +8,7 @@ import { rankings } from "./rankings.ts";
 import { eventsOf } from "../../history/history.ts";
 import { STYLE } from "./style.ts";
 import { subjectOf } from "../subject/subject.ts";
-import { type Column, COLUMNS } from "./table.ts";
+import { type Column, COLUMNS, DOUBT_NOTE, isDoubtful, marked } from "./table.ts";
 import { timelineOf } from "./timeline.ts";
 import { faultsInWords, outputPanes, timeIn } from "./story.ts";
 import { totalEvidence } from "../results/run-summary.ts";
@@ -76,6 +76,7 @@ export function reportOf(
   const plain = drawn.flatMap(({ result, timeline }) => (isExplained(result) ? [] : [timeline]));
   const legend = plain.length === 0 ? undefined : section("How to read the timelines", legendOf(plain));
   const main = [
+    finished.some(isDoubtful) ? tag("p", { class: "warning" }, DOUBT_NOTE) : undefined,
     overview,
     legend,
     patterns(),
@@ -141,7 +142,7 @@ function renderSummaryRow(result: ReportedScenario, columns: readonly Column[]):
     tag("td", { class: "mark" }, verdict),
     result.verdict === "not run"
       ? tag("td", { colspan: columns.length, class: "reason" }, result.reason)
-      : columns.map(([name, cellOf]) => figureCell(name, cellOf(result))),
+      : columns.map(([name, cellOf]) => figureCell(name, marked(cellOf(result), result))),
   );
 }
 

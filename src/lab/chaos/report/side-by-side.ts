@@ -4,6 +4,7 @@ import { join } from "node:path";
 
 import { counted, printable, shown } from "../../../text.ts";
 import type { ScenarioRecord } from "../results/record.ts";
+import { marked } from "./table.ts";
 import { ms } from "./words.ts";
 
 interface Summary {
@@ -41,7 +42,7 @@ export function sideBySide(before: Summary, after: Summary): string {
   const rows = pairs.map(([one, other], index) => [
     printable(names[index] ?? ""),
     changed(one?.verdict ?? "–", other?.verdict ?? "–"),
-    ...FIGURES.map((name) => changed(ms(one?.figures?.[name] ?? NaN), ms(other?.figures?.[name] ?? NaN))),
+    ...FIGURES.map((name) => changed(figureOf(one, name), figureOf(other, name))),
   ]);
   const runs = [before, after].map(
     ({ startedAt, seed }) => `${startedAt ?? "?"}, seed ${printable(String(seed))}`,
@@ -58,6 +59,10 @@ export function sideBySide(before: Summary, after: Summary): string {
     `another verdict: ${others} of ${counted(common.length, "scenario")}`,
     ...(lone > 0 ? [`in one run only: ${counted(lone, "scenario")}`] : []),
   ].join("\n");
+}
+
+function figureOf(record: ScenarioRecord | undefined, name: (typeof FIGURES)[number]): string {
+  return record === undefined ? "–" : marked(ms(record.figures?.[name] ?? NaN), record);
 }
 
 /** Columns fit their content; names get the remaining terminal width. */

@@ -1,7 +1,8 @@
 /** The figures of a run as a table, for the page and, as plain text, for the terminal. */
 import { printable } from "../../../text.ts";
 import { folded } from "../../../usage.ts";
-import type { PlayedScenario, ReportedScenario } from "../results/result.ts";
+import type { Figures, PlayedScenario, ReportedScenario } from "../results/result.ts";
+import type { ScenarioRecord } from "../results/record.ts";
 import { ms, seconds } from "./words.ts";
 
 export type Column = readonly [name: string, cellOf: (result: PlayedScenario) => string];
@@ -13,8 +14,14 @@ const UNAVAILABLE: Column = ["lock unavailable, s", ({ figures }) => seconds(fig
 const RECOVERY: Column = ["recovery after the repair, s", ({ figures }) => seconds(figures.recoveryMs)];
 const WAIT: Column = [
   "wait for a lock, p50 / p99 ms",
-  ({ figures: { acquireMs } }) => `${ms(acquireMs.p50)} / ${ms(acquireMs.p99)}`,
+  ({ figures }) => `${ms(figures.acquireMs.p50)} / ${ms(figures.acquireMs.p99)}`,
 ];
+/** The percentiles are those of the other calls, so this column follows them. */
+const UNSERVED: Column = ["calls that got no lock", ({ figures }) => unservedIn(figures)];
+
+export function unservedIn({ acquires, leases }: Figures): string {
+  return `${Math.max(0, acquires - leases)} of ${acquires}`;
+}
 
 export const COLUMNS: readonly Column[] = [
   LEASES,
@@ -27,6 +34,7 @@ export const COLUMNS: readonly Column[] = [
   UNAVAILABLE,
   RECOVERY,
   WAIT,
+  UNSERVED,
 ];
 
 /** Chaos sees none of an application's writes. */
@@ -41,6 +49,7 @@ export const APPLICATION_COLUMNS: readonly Column[] = [
   UNAVAILABLE,
   RECOVERY,
   WAIT,
+  UNSERVED,
 ];
 
 /** The columns that fit in a terminal, with two-line headings. */
@@ -67,10 +76,24 @@ export const MARKS: Readonly<Record<ReportedScenario["verdict"], string>> = {
   "not run": "–",
 };
 
+type Measured = Pick<ScenarioRecord, "verdict" | "isStalled">;
+
+export function isDoubtful({ verdict, isStalled }: Measured): boolean {
+  return verdict === "not judged" || isStalled === true;
+}
+
+export const DOUBT_NOTE =
+  "? marks figures from a stalled machine, or without a verdict: repeat them on an idle one.";
+
+/** Adds the mark of "not judged" to a figure that comes from any doubtful scenario. */
+export function marked(figure: string, ...sources: readonly Measured[]): string {
+  return figure !== "–" && sources.some(isDoubtful) ? figure + MARKS["not judged"] : figure;
+}
+
 function lineOf(result: ReportedScenario): string {
   const name = printable(result.scenario.name);
   if (result.verdict === "not run") return folded(`– ${name}: not run: ${printable(result.reason)}`);
-  const figures = NARROW.map(([[, cellOf], width]) => cellOf(result).padStart(width));
+  const figures = NARROW.map(([[, cellOf], width]) => marked(cellOf(result), result).padStart(width));
   return row(MARKS[result.verdict], name, figures);
 }
 

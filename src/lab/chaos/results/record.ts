@@ -35,6 +35,8 @@ export interface ScenarioRecord {
   /** The command that repeats this scenario alone, if it failed. */
   readonly repeat?: string;
   readonly version?: string | undefined;
+  /** The machine stalled for long enough to distort the figures. */
+  readonly isStalled?: true;
   readonly measured?: Measurements;
 }
 
@@ -61,8 +63,13 @@ export function recordOf(result: ReportedScenario): ScenarioRecord {
   };
 }
 
-function remarksOf({ warning, finding, remedy }: PlayedScenario): Partial<ScenarioRecord> {
-  return { ...(warning && { warning }), ...(finding && { finding }), ...(remedy && { remedy }) };
+function remarksOf({ warning, finding, remedy, isStalled }: PlayedScenario): Partial<ScenarioRecord> {
+  return {
+    ...(warning && { warning }),
+    ...(finding && { finding }),
+    ...(remedy && { remedy }),
+    ...(isStalled && { isStalled }),
+  };
 }
 
 function reasonsOf(result: PlayedScenario, worst: string | undefined): string[] {

@@ -47,6 +47,8 @@ export interface FinishedScenario {
   readonly output?: Readonly<Record<string, readonly OutputLine[]>> | undefined;
   /** Of the compared library. */
   readonly version?: string | undefined;
+  /** In a comparison: the machine stalled for long enough to distort the figures. */
+  readonly isStalled?: true;
   /** What the script of a comparison measured. */
   readonly measured?: Measurements;
   /** In a comparison: when the servers really had the lock. */
@@ -123,7 +125,7 @@ export interface Figures {
   readonly staleWrites: number;
   readonly staleWritesRefused: number;
   readonly lostUpdates: number;
-  /** From the call to the lease. */
+  /** From the call to the lease. Calls that got none are left out: they are `acquires` − `leases`. */
   readonly acquireMs: { readonly p50: number; readonly p99: number; readonly max: number };
   /** The longest time in which a client waited and no client held or acquired the lock. */
   readonly unavailableMs: number;

@@ -18,7 +18,7 @@ function run(library: LibraryName, script: string, record: Partial<ScenarioRecor
   const [entry] = entriesOf(
     [libraryContestant(library)],
     SCRIPTS.filter(({ name }) => name === script),
-    ["7"],
+    "7",
   );
   return { ...entry!, record: { name: "", title: "", verdict: "passed", reasons: [], ...record } };
 }
