@@ -29,7 +29,7 @@ function parseJson(json: string): unknown {
 }
 
 /** Drops a byte-order mark. Rejects other encodings, because a wrong guess would corrupt passwords. */
-function decodeText(bytes: Uint8Array): string {
+export function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
   const lenient = new TextDecoder(encoding).decode(bytes);
   if (lenient.includes("\0")) throw new Error("it is binary, or in another encoding than UTF-8 or UTF-16");

@@ -1,4 +1,5 @@
 /** A user's program or worker as the subject of a run: the built-in scenarios for its topology, or those of a file. */
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 
 import { shownName } from "../../../text.ts";
@@ -101,14 +102,21 @@ export function withCheck(scenario: Scenario, check: string | undefined): Scenar
   return { ...scenario, expect: { ...scenario.expect, check: checkIn(check) } };
 }
 
-/** A mistyped path must not look like damaged data. */
+/** A mistyped path must not look like damaged data. A first word with shell syntax, such as `PGHOST=db`, is left to the shell. */
 function checkIn(text: string): string | string[] {
   if (/\.[cm]?[jt]s$/.test(text) && existsSync(text)) return text;
   const [word = ""] = text.trim().split(/\s+/);
-  const isPath = word.includes("/") || /\.[cm]?[jt]s$/.test(word);
-  const isCommand = isPath ? existsSync(word) : word !== "" && (word !== text || onPath(word) !== undefined);
-  if (!isCommand) throw new UsageError(`--check: there is no file or program ${shownName(word)}`);
+  if (!SHELL_SYNTAX.test(word) && !isKnownToShell(word, text))
+    throw new UsageError(`--check: there is no file or program ${shownName(word)}`);
   return ["sh", "-c", text];
+}
+
+const SHELL_SYNTAX = /[=$`"'\\~*?[(){};&|<>#]/;
+
+function isKnownToShell(word: string, text: string): boolean {
+  if (word === "" || word.includes("/") || /\.[cm]?[jt]s$/.test(word)) return existsSync(word);
+  // A longer command may define its first word, as a function.
+  return word !== text || spawnSync("sh", ["-c", 'command -v -- "$1"', "sh", word]).status === 0;
 }
 
 function refuseOwnServers({ name, cluster }: Scenario, hasServers: boolean, topology: Topology): void {

@@ -1,8 +1,9 @@
 /** Compares two runs, scenario by scenario. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { counted, printable, shown } from "../../../text.ts";
+import { decodeText } from "../../../options/data-file.ts";
+import { counted, messageOf, printable, shown } from "../../../text.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { marked } from "./table.ts";
 import { ms } from "./words.ts";
@@ -16,15 +17,19 @@ interface Summary {
 /** `path`: the folder of a run, or its `summary.json`. */
 export function summaryIn(path: string): Summary {
   const file = path.endsWith(".json") ? path : join(path, "summary.json");
-  let summary: Partial<Summary>;
-  try {
-    summary = JSON.parse(readFileSync(file, "utf8")) as Partial<Summary>;
-  } catch {
+  if (!existsSync(file))
     throw new RangeError(
       `${shown(path)} is not the folder of a run: there is no summary.json that can be read`,
     );
+  let summary: Partial<Summary> | null;
+  try {
+    summary = JSON.parse(decodeText(readFileSync(file))) as typeof summary;
+  } catch (error) {
+    // The parser's message quotes the file.
+    const why = error instanceof SyntaxError ? "it is not JSON" : messageOf(error);
+    throw new RangeError(`${shown(file)} cannot be read: ${why}`, { cause: error });
   }
-  if (!Array.isArray(summary.scenarios)) throw new RangeError(`${shown(file)} has no list of scenarios`);
+  if (!Array.isArray(summary?.scenarios)) throw new RangeError(`${shown(file)} has no list of scenarios`);
   return summary as Summary;
 }
 
