@@ -325,3 +325,19 @@ test("list and inspect group the permits of a semaphore under its name", async (
     "permits must be an integer",
   );
 });
+
+test("inspect names the last holder of a free key, and of a free permit", async () => {
+  const { urls } = await fleet();
+  const locker = await lockerOf(urls, "billing-7");
+  const fence = await locker.using("invoice", { note: "job 4711" }, (lease) => lease.fence);
+  await locker.semaphore("api", { permits: 1 }).using(() => {});
+  await locker.close();
+  const inspect = async (...args: string[]) => (await holdfast(urls, "inspect", ...args)).out;
+  expect(await inspect("invoice")).toContain("last held by billing-7 (job 4711) from ");
+  expect(JSON.parse(await inspect("invoice", "--json"))).toMatchObject({
+    holder: null,
+    lastHolder: { owner: "billing-7", fence, expiredAt: null, isConfirmed: true },
+  });
+  expect(await inspect("api", "--permits", "1")).toContain("permit 0 was last held by billing-7");
+  expect(await inspect("unused")).not.toContain("last");
+});

@@ -57,6 +57,25 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     return page;
   }
 
+  test("a page that is opened after an incident shows the outage and the former holder, as text", async () => {
+    const { cluster, locker } = await fleet();
+    const lease = await locker.acquire("<b>job</b>", { owner: "billing-7", autoExtend: true });
+    const { url } = await serve(cluster.urls);
+    const untilServed = (what: string) =>
+      waitFor(async () => (await (await fetch(`${url}fleet.json`)).text()).includes(what), { what });
+    await untilServed('"state":"held"');
+    await lease.release();
+    await untilServed("was held by");
+    await cluster.nodes[0]?.kill();
+    await untilServed("does not answer");
+    await cluster.nodes[0]?.restart();
+    const page = await tab();
+    await page.goto(url);
+    await page.locator("#events li").first().waitFor();
+    expect(await page.locator("#events").textContent()).toContain("does not answer");
+    expect(await page.locator("#holders").textContent()).toContain("<b>job</b> was held by billing-7");
+  });
+
   test("a cross-site link opens the dashboard with its token or cookie, and two dashboards keep separate cookies", async () => {
     const dead = ["redis://127.0.0.1:1"];
     const tokens = ["the-token-of-console-one", "the-token-of-console-two"];

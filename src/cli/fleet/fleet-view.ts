@@ -17,6 +17,9 @@ export interface KeyReading {
   readonly remainingMs: number;
   /** The largest accepted proposal; 0 if the node has none. */
   readonly fence: number;
+  /** The last lock in the key's record. `isStored`: no release has deleted it, though it may have expired. */
+  readonly lastLock?:
+    { readonly holder: string; readonly untilMs: number; readonly isStored: boolean } | undefined;
   /** Undefined unless the lock is shared. */
   readonly readers?: readonly string[];
   /** The length of the queue. */
@@ -143,7 +146,7 @@ function mayHoldLock({ state }: State, reading: KeyReading | undefined): boolean
   return reading === undefined || (reading.holder === undefined && state !== "admitted");
 }
 
-function mostCommonHolder(holders: readonly (string | undefined)[]): string | undefined {
+export function mostCommonHolder(holders: readonly (string | undefined)[]): string | undefined {
   const counts = new Map<string, number>();
   for (const holder of holders) if (holder !== undefined) counts.set(holder, (counts.get(holder) ?? 0) + 1);
   return [...counts].sort(([, a], [, b]) => b - a)[0]?.[0];

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeInput } from "../../index.ts";
 import { fenceKey, readersKey } from "../../node/key-names.ts";
 import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX, queueKey } from "../../node/key-scan.ts";
-import { keySnapshotOf, OTHER_TYPE } from "../../node/memory/lock-record.ts";
+import { keySnapshotOf, OTHER_TYPE, parseRecord } from "../../node/memory/lock-record.ts";
 import { READERS } from "../../node/memory/readers.ts";
 import { NOT_CONNECTED_YET } from "../../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../../redis/remedies.ts";
@@ -353,9 +353,11 @@ function parseReading(
   fence: unknown,
   [pttl, length, queue]: readonly unknown[],
 ): KeyReading {
+  const lock = typeof fence === "string" ? parseRecord(fence)?.lock : undefined;
   return {
     nowUs,
     ...keySnapshotOf(holder, pttl, fence, nowUs),
+    lastLock: lock && { ...lock, isStored: lock.holder === holder },
     waiting: typeof length === "number" ? length : 0,
     queue: parseScores(queue),
   };

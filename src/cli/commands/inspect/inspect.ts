@@ -14,13 +14,15 @@ import { NODE_FLAGS, requireOneKey, parsedFlags, formatDuration, withLocker } fr
 import { inspectWithLateNodes } from "../../fleet/opening.ts";
 import { fits, printable, printableKey, table, wrapText } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { readKey } from "./key-report.ts";
+import { readKey, readLastHolders } from "./key-report.ts";
+import { describeLastHolder } from "./last-holder.ts";
 import { renderQueue, queueToJson } from "./wait-queue.ts";
 
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
 
 Shows for each node the holder of the key, the rest of its ttl and the largest
 fence that the node has accepted, then the waiting clients. Changes nothing.
+For a free key, names the last holder while the nodes keep its record.
 
   held      a majority of the nodes names the same holder
   free      no client holds the lock on a majority of the nodes
@@ -31,7 +33,7 @@ If all nodes answer and none names a holder, the key is free, even if they lost
 their data: they look like new ones. Its holder may then still be working.
 
 The largest fence of a node includes failed attempts, so it can exceed the fence
-of the holder. In JSON: state, fence, largestFence.
+of the holder. In JSON: state, fence, largestFence, lastHolder.
 
   --permits N   KEY is a semaphore of N permits: shows the holder of each
 
@@ -50,16 +52,25 @@ export const inspectCommand: Command = {
         () => semaphore.inspect(),
         ({ unknown }) => unknown > 0,
       );
-      if (values.json)
-        out.line(printableJson({ ...inspection, slots: inspection.slots.map(inspectionToJson) }));
-      else out.line(renderPermits(inspection, out));
+      const lastHolders = await readLastHolders(inspection, locker, options);
+      const slots = inspection.slots.map((slot, index) => ({
+        ...inspectionToJson(slot),
+        lastHolder: lastHolders[index],
+      }));
+      const past = lastHolders.flatMap((last, slot) =>
+        last ? wrapText(`  permit ${slot} was ${describeLastHolder(last)}`, out.columns) : [],
+      );
+      if (values.json) out.line(printableJson({ ...inspection, slots }));
+      else out.line([renderPermits(inspection, out), ...past].join("\n"));
       return inspection.unknown > 0 ? EXIT.unreachable : EXIT.ok;
     };
     const inspectKey = async (locker: Locker, options: LockerOptions) => {
-      const { inspection, queue } = await readKey(key, locker, options);
+      const { inspection, queue, lastHolder } = await readKey(key, locker, options);
+      const past = lastHolder ? [`  ${describeLastHolder(lastHolder)}`] : [];
       const text = (): string =>
-        [renderInspection(inspection, out, out.columns), ...renderQueue(queue, out)].join("\n");
-      if (values.json) out.line(printableJson({ ...inspectionToJson(inspection), ...queueToJson(queue) }));
+        [renderInspection(inspection, out, out.columns), ...past, ...renderQueue(queue, out)].join("\n");
+      if (values.json)
+        out.line(printableJson({ ...inspectionToJson(inspection), ...queueToJson(queue), lastHolder }));
       else out.line(wrapText(text(), out.columns).join("\n"));
       return inspection.state === "unknown" ? EXIT.unreachable : EXIT.ok;
     };

@@ -21,6 +21,8 @@ export function renderPage(nonce: string): string {
 <main>
 <h2>Nodes</h2>
 <table id="nodes"><thead><tr><th>node<th class="w8">state<th class="w6">latency<th class="w6">clock<th class="half">remark</tr></thead><tbody></tbody></table>
+<h2>Recent events</h2>
+<ol id="events" class="events" tabindex="0"></ol>
 <h2>Locks</h2>
 <p class="tools">
 <label>filter <input id="filter" type="search" placeholder="key or owner" autocomplete="off" spellcheck="false"></label>
@@ -28,6 +30,8 @@ export function renderPage(nonce: string): string {
 </p>
 <table id="locks"><thead><tr><th>key<th class="quarter">owner<th class="w6">age<th class="w6">expires in<th class="w11">fence<th class="w5">waiting</tr></thead><tbody></tbody></table>
 <p id="none" hidden></p>
+<h2>Recent holders</h2>
+<ol id="holders" class="events" tabindex="0"></ol>
 </main>
 <script nonce="${nonce}">${SCRIPT}</script>
 </body>
@@ -60,6 +64,9 @@ button[aria-expanded="false"] { display: -webkit-box; -webkit-box-orient: vertic
 .fair { color: var(--fair); }
 .bad { color: var(--bad); }
 .soft { color: var(--soft); }
+.events { list-style: none; margin: 0; padding: 0; max-height: 11rem; overflow-y: auto; overflow-wrap: anywhere; font-variant-numeric: tabular-nums; }
+.events time { color: var(--soft); margin-right: .5rem; }
+.events:empty::before { content: "None since holdfast serve started."; color: var(--soft); }
 pre { margin: 0 0 .4rem; padding: .5rem .7rem; background: var(--tint); white-space: pre-wrap; overflow-wrap: anywhere; font: 13px/1.4 ui-monospace, monospace; }
 @media (max-width: 40rem) {
   thead { display: none; }
@@ -165,6 +172,15 @@ function details(lock) {
   ].join("\\n");
 }
 
+function eventItem({ time, level, text }) {
+  const when = document.createElement("time");
+  when.textContent = time.slice(0, 19).replace("T", " ") + " UTC ";
+  const item = document.createElement("li");
+  item.className = { good: "", warning: "fair", bad: "bad" }[level];
+  item.append(when, text);
+  return item;
+}
+
 function render() {
   if (!fleet) return;
   const voters = fleet.nodes.filter((node) => node.votes).length;
@@ -174,6 +190,8 @@ function render() {
     plural(fleet.lockCount, "lock") + (fleet.complete ? "" : " or more") + ", " + fleet.waiting + " waiting, " + fleet.time.slice(11, 19) + " UTC";
   $("summary").className = fleet.verdict.canLock ? "" : "bad";
   $("nodes").tBodies[0].replaceChildren(...fleet.nodes.map(nodeRow));
+  $("events").replaceChildren(...fleet.events.nodes.map(eventItem));
+  $("holders").replaceChildren(...fleet.events.locks.map(eventItem));
   const focused = document.activeElement?.closest?.("#locks button")?.textContent;
   $("locks").tBodies[0].replaceChildren(...fleet.locks.flatMap(lockRows));
   if (focused !== undefined)

@@ -21,6 +21,7 @@ import { FleetWatch } from "../../fleet/fleet-watch.ts";
 import { type Gate, isLoopback, checkAccess } from "./gate.ts";
 import { renderMetrics } from "./metrics.ts";
 import { renderPage } from "./page.ts";
+import { RecentEvents } from "./recent-events.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { withTrials } from "../../fleet/trial-rounds.ts";
 import { fleetVerdict } from "../../fleet/verdict.ts";
@@ -32,6 +33,7 @@ const HELP = `usage: holdfast serve [--port 7379] [--host 127.0.0.1] [--name NAM
 Shows nodes and locks live on a read-only web page. /fleet.json has the same as
 JSON, /metrics is for Prometheus. Takes a test lock on each node every 3 s. With
 a read-only user it takes none, and reports what it can read. Ctrl-C ends it.
+The page keeps the last 100 changes of nodes, and the last 100 former holders.
 
   --port 7379    port; 0 for any free one (default 7379)
   --host ADDR    address to listen on (default 127.0.0.1: only this machine)
@@ -113,6 +115,7 @@ class FleetServer {
   readonly #out: Terminal;
   readonly #streams = new Set<ServerResponse>();
   readonly #responseCache = new Map<string, string>();
+  readonly #events = new RecentEvents();
   #view: FleetView | undefined;
   #everyMs = 0;
 
@@ -149,6 +152,7 @@ class FleetServer {
 
   #publish(view: FleetView): void {
     this.#view = view;
+    this.#events.add(view);
     this.#responseCache.clear();
     if (this.#streams.size === 0) return;
     const event = renderEvent(view);
@@ -188,7 +192,12 @@ class FleetServer {
     if (view === undefined)
       return sendText(response, 503, "the first poll of the nodes has not finished: retry in a second\n");
     if (path === "/metrics") return sendText(response, 200, renderMetrics(view), "text/plain; version=0.0.4");
-    sendText(response, 200, `${JSON.stringify(fleetToJson(view))}\n`, JSON_TYPE);
+    sendText(
+      response,
+      200,
+      `${JSON.stringify({ ...fleetToJson(view), events: this.#events.lists })}\n`,
+      JSON_TYPE,
+    );
   }
 
   /** The page polls instead of streaming: a browser's six connections per host would allow only six tabs. */
@@ -198,7 +207,8 @@ class FleetServer {
     const lockQuery = parseLockQuery(query);
     const name = JSON.stringify(lockQuery);
     const answer =
-      this.#responseCache.get(name) ?? renderSnapshot(view, lockQuery, { everyMs: this.#everyMs });
+      this.#responseCache.get(name) ??
+      renderSnapshot(view, lockQuery, { everyMs: this.#everyMs, events: this.#events.lists });
     if (this.#responseCache.size < CACHED_RESPONSES_MAX) this.#responseCache.set(name, answer);
     sendText(response, 200, answer, JSON_TYPE);
   }
