@@ -18,7 +18,7 @@ const ADDRESS_MOVE_MS = 5_000;
 // oxlint-disable-next-line complexity -- One default for each option reads best as one list.
 export function safetyValuesOf(given: SafetyOptions): SafetyValues {
   const { mode, ttlMs = TTL_MS, maxTtlMs = ttlMs } = given;
-  const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs));
+  const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs, given.quarantineTtlMs));
   const clockWindowMs = given.clockWindowMs ?? (mode === "quorum" ? 100 : 0);
   return {
     ttlMs,
@@ -43,6 +43,6 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
 }
 
 /** A fence must outlive its lock: a release may arrive before its acquire, and an unused key must keep its last fence. */
-export function leastFenceTtlMs(maxTtlMs: number): number {
-  return 2 * Math.min(maxTtlMs, DAY_MS);
+export function leastFenceTtlMs(maxTtlMs: number, quarantineTtlMs: number = maxTtlMs): number {
+  return 2 * Math.min(maxTtlMs, quarantineTtlMs, DAY_MS);
 }

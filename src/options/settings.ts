@@ -27,7 +27,7 @@ export interface Settings extends Filled, SafetyValues, Configured {
   /** At least one. */
   readonly shards: readonly ShardSettings[];
   readonly minValidityMs: number | undefined;
-  /** Whether the user set `fenceTtlMs`, which then applies to released keys too (N11). */
+  /** Whether the user set `fenceTtlMs`, which then applies to every record, however many there are (N11). */
   readonly hasFenceTtl: boolean;
   /** Whether the user set `waitMs`. The default wait starts over when a quarantine ends. */
   readonly hasWait: boolean;
@@ -159,7 +159,10 @@ function checkedSafetyValues(given: Given, ttlMs: number, maxTtlMs: number): Saf
   number("staleAfterMs", terms.staleAfterMs, 0, { least: 0, most: DAY_MS });
   integer("addressMoveMs", terms.addressMoveMs, 0, { least: 0, most: DAY_MS });
   integer("quarantineTtlMs", terms.quarantineTtlMs, 0, { least: ttlMs, most: longestMs });
-  integer("fenceTtlMs", terms.fenceTtlMs, 0, { least: leastFenceTtlMs(maxTtlMs), most: 366 * DAY_MS });
+  integer("fenceTtlMs", terms.fenceTtlMs, 0, {
+    least: leastFenceTtlMs(maxTtlMs, terms.quarantineTtlMs),
+    most: 366 * DAY_MS,
+  });
   integer("waitReplicas", terms.waitReplicas, 0, { least: 0, most: REPLICAS_MAX });
   for (const name of ["redlockClients", "allowEviction", "infoInScripts", "reentrant"] as const)
     flag(name, given[name], false);

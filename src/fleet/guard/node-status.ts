@@ -27,6 +27,8 @@ export interface ServerInfo extends MarkerReading, Replication {
   readonly product?: string | undefined;
   readonly version: string;
   readonly maxMemory: number;
+  /** The bytes that count toward `maxMemory`; undefined if INFO hides them or the limit. No vote depends on it. */
+  readonly usedMemory?: number | undefined;
   readonly maxMemoryPolicy: string;
   /** Why INFO does not show whether the server may evict keys. */
   readonly evictionDoubt?: string | undefined;
