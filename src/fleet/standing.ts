@@ -54,6 +54,8 @@ export interface NodeFacts {
   readonly shortage: { readonly acknowledged: number; readonly wanted: number } | undefined;
   /** The error with which the server last refused to vote. */
   readonly refusal: Trouble | undefined;
+  /** Whether the server is at `maxmemory`. */
+  readonly isFull?: boolean;
   readonly distance?: Pick<Distance, "tooFar" | "mayRefuseAll"> | undefined;
   /** Set if the node's name leads to several servers. */
   readonly severalServers?: string | undefined;
@@ -91,6 +93,13 @@ const IDLE_MS = 1_000;
 const VOTES: Standing = { kind: "votes", state: "admitted", detail: "may vote" };
 /** The request goes with the check, and its vote waits for the result. */
 const CHECKING: Standing = { ...VOTES, kind: "recovering", cause: "being-checked" };
+/** Requests are still sent, since a full server extends and releases its locks. */
+const FULL: Standing = {
+  kind: "out",
+  state: "excluded",
+  cause: "out-of-memory",
+  detail: "its memory is full (OOM), so it grants no new lock: raise maxmemory, or move other data away",
+};
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
   const unconnected = standingOfConnection(facts, now - facts.heardAt > IDLE_MS);
@@ -172,6 +181,7 @@ function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
     const detail = `answers no request for a vote: ${withRemedy(refusal)}`;
     return { kind: "out", state: "excluded", detail, cause: refusal.cause };
   }
+  if (facts.isFull === true) return FULL;
   return isBeingChecked(facts) ? CHECKING : undefined;
 }
 
