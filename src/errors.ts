@@ -258,7 +258,7 @@ export class QuorumUnreachableError extends Aggregate {
     nodes: readonly NodeReport[],
     options?: { readonly cause?: unknown },
   ) {
-    const message = `${what}: ${describeShortage(quorum, nodes)}${listed(nodes)}${quorumAdvice(nodes)}`;
+    const message = `${what}: ${describeShortage(quorum, nodes)}${listed(nodes)}${quorumAdvice(nodes, quorum)}`;
     super(errorsPerNode(what, nodes), withCode("QUORUM_UNREACHABLE", message), options);
     this.nodes = nodes;
     this.quorum = quorum;
@@ -283,16 +283,21 @@ function describeShortage(quorum: number, nodes: readonly NodeReport[]): string 
   return able < quorum ? `${needed} and ${able} can:` : `${needed} for it in time:`;
 }
 
-function quorumAdvice(nodes: readonly NodeReport[]): string {
-  return [doesRedisRun(nodes), adviceOnQuarantined(nodes)].map((advice) => advice && `\n${advice}`).join("");
+function quorumAdvice(nodes: readonly NodeReport[], quorum: number): string {
+  return [doesRedisRun(nodes), adviceOnQuarantined(nodes, quorum)]
+    .map((advice) => advice && `\n${advice}`)
+    .join("");
 }
 
 /** Empty unless a quarantine will end by itself, which it doesn't where a name leads to several servers. */
-export function adviceOnQuarantined(nodes: readonly NodeReport[]): string {
+export function adviceOnQuarantined(nodes: readonly NodeReport[], quorum = 0): string {
   const causes = nodes.flatMap(({ reason, cause, quarantineCause = "data-loss" }) =>
     reason === "quarantined" && cause !== "several-servers" ? [quarantineCause] : [],
   );
-  return causes.length > 0 ? quarantineAdvice(causes) : "";
+  if (causes.length === 0) return "";
+  if (ableToVote(nodes) + causes.length < quorum)
+    return "Too few nodes can vote even after the quarantine, so see to the others above.";
+  return quarantineAdvice(causes, nodes.length);
 }
 
 /** A hint to append to an error if connections were refused; otherwise empty. */
@@ -304,13 +309,13 @@ export function doesRedisRun(nodes: readonly { readonly cause?: Cause | undefine
   return refused.length === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
 }
 
-/** Offers `init` only if nothing shows that a server has been in use: it would end the quarantine that protects running holders. */
-export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][]): string {
+/** Offers `init` only if all `nodes` look new. Beside one that votes or doesn't reply, a server that looks new has probably restarted. */
+export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][], nodes: number): string {
   const wait =
     "Locks return by themselves. A call waits for them, unless it tries only once or its waitMs ends first. The default wait covers only the locker's own maxTtlMs.";
   if (causes.includes("failover"))
     return `After a failover, the new primary grants no lock until those of the old primary have expired. ${wait}`;
-  if (causes.includes("data-loss"))
+  if (causes.includes("data-loss") || causes.length < nodes)
     return `A node that restarted or lost its data has no vote until every lock that it may have forgotten has expired. ${wait}`;
   return QUARANTINE_ADVICE;
 }

@@ -202,5 +202,5 @@ function formatLatency({ latencyMs }: NodeReply): string {
 
 export const QUARANTINE_ADVICE: string =
   "A node that is new, or that lost its data, has no vote until every lock that it may have forgotten has expired. " +
-  "If the fleet is new, or no lock can be outstanding for another reason, `holdfast init` with the same nodes (or `await locker.init()`) ends the " +
+  "If these servers have been in use, wait. If they never have, one run of `holdfast init` by hand, with the same nodes, ends the " +
   'quarantine. With restartGuard "first-use", a new fleet needs that only if one of its servers starts long after the others.';

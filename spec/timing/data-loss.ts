@@ -11,6 +11,8 @@ export const ACCEPT = {
     "node.mandate.extraQuarantineMs(marker)": "extra",
     "node.watch.quarantineMs": "runningQuarantine",
     "_.provisionalQuarantineMs()": "anyProvisional",
+    "this.#hasReadQuorum()": "isQuorumRead",
+    "this.#recordedTtlMs()": "recordedTtl",
   },
 };
 
@@ -51,6 +53,18 @@ export const DATA_LOSS: Model = {
     },
     /** Z, and the addition of P4. */
     "quarantineWith(extra)": { ...ACCEPT, value: "{ silenceMs: it }" },
+    /** Z while no marker says what the node has forgotten. */
+    "quarantineByRecord()": {
+      ...ACCEPT,
+      where: {
+        ...ACCEPT.where,
+        marker: "{ ...marker, forgotTtlMs: undefined }",
+        "node.mandate.extraQuarantineMs(marker)": "0",
+        "this.#notedTtlMs()": "0",
+        "this.#hasReadQuorum()": "false",
+      },
+      value: "{ silenceMs: it }",
+    },
   },
   claims: [
     {
@@ -62,6 +76,18 @@ export const DATA_LOSS: Model = {
         ...KNOWN_TTL,
         "the node loses her lock before that check": "aSentAt <= checkAt",
         "it grants Bob after its quarantine (N2)": "bNow >= since + quarantineWith(0)",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title: "S1, G15: the same holds whatever Bob's own TTLs are, if a client has recorded Alice's",
+      given: {
+        ...BOB,
+        ...ALICES_CLOCK,
+        ...checkedStart("since"),
+        "the recorded TTL is as long as Alice's": "recordedTtl >= aTtl",
+        "the node loses her lock before that check": "aSentAt <= checkAt",
+        "it grants Bob after its quarantine (N2)": "bNow >= since + quarantineByRecord()",
       },
       proves: ONE_HOLDER,
     },

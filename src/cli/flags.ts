@@ -60,7 +60,9 @@ export function requireOneKey(positionals: readonly string[]): string {
 }
 
 /** Flags override the environment, which overrides the config file. */
-export function lockerOptions({ nodes, mode, ttl, config }: NodeFlags): LockerOptions {
+export function lockerOptions(flags: NodeFlags): LockerOptions {
+  const { nodes, ttl, config } = flags;
+  const mode = guessedMode(flags) ?? flags.mode;
   const env: Record<string, string | undefined> = { ...process.env };
   if (nodes !== undefined) {
     env["HOLDFAST_NODES"] = nodes;
@@ -68,7 +70,10 @@ export function lockerOptions({ nodes, mode, ttl, config }: NodeFlags): LockerOp
   }
   if (mode !== undefined) env["HOLDFAST_MODE"] = mode;
   const ttlMs = ttl === undefined ? undefined : parseDuration("--ttl", ttl);
-  const sources = { file: config, env: withInferredMode(env, nodes !== undefined, config !== undefined) };
+  const names = ["HOLDFAST_NODES", "HOLDFAST_SHARDS", "HOLDFAST_CONFIG"];
+  if (config === undefined && names.every((name) => variable(name, env) === undefined))
+    throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
+  const sources = { file: config, env };
   const options = ttlMs === undefined ? loadConfig(sources) : loadConfigWithTtl(sources, ttlMs);
   // An application's `unref` would let the command exit before its work is done.
   return options.unref === true ? { ...options, unref: false } : options;
@@ -94,16 +99,14 @@ function loadConfigWithTtl(
   return options;
 }
 
-/** Infers the mode from the number of nodes if none is given. */
-function withInferredMode(env: Variables, hasNodesFlag: boolean, hasConfigFlag: boolean): Variables {
-  const hasFile = hasConfigFlag || variable("HOLDFAST_CONFIG", env) !== undefined;
-  const nodeList = variable("HOLDFAST_NODES", env);
-  if (nodeList === undefined && variable("HOLDFAST_SHARDS", env) === undefined && !hasFile)
-    throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
+/** The mode that the number of nodes implies. Undefined if the user gave one. */
+export function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | undefined {
+  const given = (name: string, flag?: string) => variable(name, { [name]: flag ?? process.env[name] });
+  const nodeList = given("HOLDFAST_NODES", nodes);
   // The mode in a config file does not apply to the nodes of --nodes.
-  const mayGuess = variable("HOLDFAST_MODE", env) === undefined && (hasNodesFlag || !hasFile);
-  if (nodeList === undefined || !mayGuess) return env;
-  return { ...env, HOLDFAST_MODE: addressesIn(nodeList).length > 1 ? "quorum" : "single" };
+  const isInFile = nodes === undefined && (config ?? given("HOLDFAST_CONFIG")) !== undefined;
+  if (nodeList === undefined || isInFile || given("HOLDFAST_MODE", mode) !== undefined) return undefined;
+  return addressesIn(nodeList).length > 1 ? "quorum" : "single";
 }
 
 /** A locker whose warnings name the options as a command line gives them. */

@@ -12,6 +12,7 @@ import { incarnationOf } from "../fleet/guard/node-status.ts";
 import { type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
 import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
+import { ownKeysOf } from "../node/reserved-names.ts";
 import { withCause } from "../node/with-cause.ts";
 import type {
   Adoption,
@@ -167,9 +168,19 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return ready.every(Boolean);
   }
 
-  async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
+  async examined(): Promise<void> {
     const { clock, terms } = this.#context;
     await within(clock, 2 * terms.times.connectTimeoutMs, this.opened());
+    await Promise.all(this.#reporters.map(({ fleet }) => fleet.examined()));
+  }
+
+  markerKeysOf(index: number): readonly string[] {
+    const link = this.links[index];
+    return (link ? this.#topology.slotsOf(link) : []).map((slot) => ownKeysOf(tagOf(slot)).marker);
+  }
+
+  async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
+    await this.examined();
     const reporting = this.#reporters.map(({ number }) => number);
     await Promise.all(this.#reporters.map(({ fleet }) => fleet.init(resetsFences)));
     await this.#declareAllBut(reporting, resetsFences);

@@ -397,18 +397,24 @@ export class Locker implements AsyncDisposable {
   }
 
   /**
-   * Ends all quarantines by declaring that no lock is outstanding, and resolves to each node's state. Call it once on a new fleet: calling
-   * it while locks are held breaks their exclusion. It repeats late declarations for up to 5 s. Check the states: a node isn't declared
+   * Declares new servers, which ends their first quarantine, and resolves to each node's state. If any server shows that locks are in use,
+   * it changes nothing, and warns if a quarantine remains (`HOLDFAST_INIT`). It can't see a holder that has reached no server since they
+   * all lost their data, so call it once and not at every start.
+   *
+   * It repeats late declarations for up to 5 s. Check the states: a node isn't declared
    * if it's unreachable, has a wrong clock, or needs a repeat and may have lost its data meanwhile.
    *
    * `resetFences` unblocks keys whose fences lie in the future because a clock was ahead. Fences then go backwards, so also clear the fence
    * stored in each resource, or it will reject every write.
    */
   async init(options: InitOptions = {}): Promise<readonly FleetNodeState[]> {
-    const { resetFences } = namedOptions(options, { resetFences: true });
-    const resets = flag("resetFences", resetFences, false);
+    const { resetFences, force } = namedOptions(options, { resetFences: true, force: true });
+    const terms = {
+      resetsFences: flag("resetFences", resetFences, false),
+      isForced: flag("force", force, false),
+    };
     const { awake, settings } = this.#parts;
-    return awake(settings.configuration.duringInit(resets, () => this.#shards.init(resets)));
+    return awake(settings.configuration.duringInit(terms.resetsFences, () => this.#shards.init(terms)));
   }
 
   /**

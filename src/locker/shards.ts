@@ -17,6 +17,7 @@ import { quorumOf } from "../node/quorum.ts";
 import type { DetachedLock } from "../protocol/contract.ts";
 import { shownName } from "../text.ts";
 import type { ShardContext } from "./build.ts";
+import { heldTtlMs, init, type InitTerms } from "./init.ts";
 import { rendezvous } from "./rendezvous.ts";
 import { Shard } from "./shard.ts";
 
@@ -40,6 +41,7 @@ export class Shards {
       throw error;
     }
     this.#shardOf = rendezvous(this.all);
+    for (const shard of this.all) if (shard.fleet.lists) shard.fleet.lists.heldTtlMs = () => heldTtlMs(shard);
   }
 
   of(nodeKeys: readonly string[]): Shard {
@@ -140,16 +142,16 @@ export class Shards {
     return heldUntil.filter((until) => until > now).length >= quorum ? "held" : "unknown";
   }
 
-  async init(resetsFences: boolean): Promise<readonly FleetNodeState[]> {
+  async init(terms: InitTerms): Promise<readonly FleetNodeState[]> {
     this.throwIfClosed();
     if (this.#context.settings.readOnly)
       throw new ConfigError("init needs a locker without the option readOnly");
-    const states = await Promise.all(this.all.map(({ fleet }) => fleet.init(resetsFences)));
+    const states = await init(this.all, terms, this.#context);
     for (const { fleet } of this.all) {
       const fault = fleet.misconfigured();
       if (fault !== undefined) throw fault;
     }
-    return states.flat();
+    return states;
   }
 
   async ready(wait: Pick<Wait, "waitMs" | "isDefaultWait">, signal: AbortSignal | undefined): Promise<void> {

@@ -50,6 +50,12 @@ export interface Fleet {
   readonly pause?: Pause | undefined;
   /** In a cluster: the hash slot of this key, if this client has used it. */
   partFor?(nodeKey: string): Fleet | undefined;
+  /** Absent in memory and in a cluster. Its owner says how long its leases last, for a note on quarantined servers (G16). */
+  readonly lists?: { heldTtlMs: () => number } | undefined;
+  /** Settles when every server has been read just now, or has failed. Absent in memory. */
+  examined?(): Promise<void>;
+  /** In a cluster: the markers of all slots of the master at this index of `state()`. */
+  markerKeysOf?(index: number): readonly string[];
   /** G4: declares that no lock is outstanding, which ends all quarantines. `resetsFences` lowers future fences, and gives up S2. */
   init(resetsFences?: boolean): Promise<readonly FleetNodeState[]>;
   state(): readonly FleetNodeState[];
@@ -92,7 +98,7 @@ export interface FleetNodeState {
   readonly quarantine?: {
     /**
      * `failover`: it was promoted. `data-loss`: it has been in use, and was restarted or flushed. `new`: nothing shows that it has been in
-     * use, though it may have been. Never call `init` for the first two while locks may be held.
+     * use, though it may have been.
      */
     readonly cause: "failover" | "data-loss" | "new";
     /** The time until it may vote, in ms. */

@@ -312,4 +312,6 @@ export interface CloseOptions {
 export interface InitOptions {
   /** Whether to reset fences that are ahead of the nodes' clocks. Later fences may then be smaller. Default false. */
   readonly resetFences?: boolean | undefined;
+  /** Whether to end quarantines although a server shows that locks are in use. A held lock can then get a second holder. Default false. */
+  readonly force?: boolean | undefined;
 }

@@ -151,7 +151,7 @@ function checkedSafetyValues(given: Given, ttlMs: number, maxTtlMs: number): Saf
   oneOf("restartGuard", terms.restartGuard, ["strict", "first-use", "trust"]);
   if (given.mode === "cluster" && terms.restartGuard === "first-use")
     throw new ConfigError(
-      'restartGuard "first-use" is not supported in cluster mode, where each of 16384 hash slots would count as new by itself: give "strict", and run holdfast init once',
+      'restartGuard "first-use" is not supported in cluster mode, where each of 16384 hash slots would count as new by itself: give "strict", and run holdfast init once if the cluster is new',
     );
   const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
   number("driftFactor", terms.driftFactor, 0, { least: 0, most: 0.25 });

@@ -138,7 +138,8 @@ test("warns about the node list of a 0.3.0 client until an operator runs init --
   expect(next.warnings[0]).toContain("fleet of 1 node, and you named 3: if clients with that list still run");
 
   await Promise.all([old.close(), next.locker.close()]);
-  const init = await runCli(["init", "--yes", "--these-are-all", "--nodes", urls.join(",")]);
+  // --force stands for the wait of one TTL.
+  const init = await runCli(["init", "--yes", "--force", "--these-are-all", "--nodes", urls.join(",")]);
   expect(init).toMatchObject({ code: 0, err: "" });
   const later = client(urls, { keyPrefix: "later:" });
   await entered(cluster, 3, "later:");

@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 
 import { describe, expect, test } from "vitest";
 
-import { RECENT_US } from "../../src/fleet/lists/other-lists.ts";
+import { RECENT_US } from "../../src/fleet/guard/recorded-ttls.ts";
 import { createLocker, type HoldfastEvent } from "../../src/index.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../src/lab/chaos/servers/redis-binary.ts";

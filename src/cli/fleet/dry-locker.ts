@@ -8,6 +8,7 @@ import { Slot } from "../../cluster/slot-node.ts";
 import { RedisNode } from "../../fleet/redis-node.ts";
 import type { FleetNodeState, LockerOptions } from "../../index.ts";
 import { type LockerParts, machine, partsOf } from "../../locker/environment.ts";
+import { findUse, type Use } from "../../locker/init.ts";
 import type { Shard } from "../../locker/shard.ts";
 import type { LockNode, Marker } from "../../node/lock-node.ts";
 import type { Settings } from "../../options/settings.ts";
@@ -73,6 +74,11 @@ export class CommandLocker implements AsyncDisposable {
         ];
       });
     });
+  }
+
+  /** G16: what `init` would find. */
+  findUse(): Promise<Use> {
+    return findUse(this.#parts.shards.all, this.#parts);
   }
 
   /** Resolves once `members` names the servers. Only a cluster has to be asked for them. */

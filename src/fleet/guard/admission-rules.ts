@@ -84,6 +84,11 @@ export function provisionalQuarantineMs(isKnown: boolean, nodes: number, terms: 
   return quarantineMs(Math.min(terms.maxTtlMs, QUARANTINE_TTL_MS_MAX), terms);
 }
 
+/** G15: the same, by the longest ttl that other clients have recorded. */
+export function recordedQuarantineMs(isKnown: boolean, ttlMs: number, terms: GuardTerms): number {
+  return terms.restartGuard === "strict" && !isKnown ? quarantineMs(ttlMs, terms) : 0;
+}
+
 /** N3, G3: the longest ttl among the unexpired locks that a node may have granted or forgotten. */
 export function outstandingTtlMs(marker: Marker, nowUs: number): number {
   const { sinceUs, forgotTtlMs = 0, ttlMs, earlierTtlMs, turnUs } = marker;

@@ -18,6 +18,7 @@ import {
 import * as rules from "./admission-rules.ts";
 import type { NodeGuard } from "./node-guard.ts";
 import { incarnationOf, type ServerInfo } from "./node-status.ts";
+import { isLeaseNoted, recordedTtlMs } from "./recorded-ttls.ts";
 import { objection } from "./server-info.ts";
 
 /** Events and texts. It can exclude or delay a server, but never admit one. */
@@ -269,7 +270,10 @@ export class Admission {
     this.#context.learnFloor(marker.floor);
     const wantedMs = rules.quarantineOf(declared, forgotTtlMs ?? this.#notedTtlMs(node), terms);
     const isKnown = forgotTtlMs !== undefined || this.#hasReadQuorum(node);
-    const provisionalMs = rules.provisionalQuarantineMs(isKnown, nodes.length, terms);
+    const provisionalMs = Math.max(
+      rules.provisionalQuarantineMs(isKnown, nodes.length, terms),
+      rules.recordedQuarantineMs(isKnown, this.#recordedTtlMs(node, server, marker), terms),
+    );
     const silenceMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
     const votesFrom = silenceMs === 0 || declared === "init" ? -Infinity : watch.oldEnoughAt(silenceMs);
     const votesUntil = rules.votesUntil(server, marker, terms.staleAfterMs);
@@ -305,11 +309,17 @@ export class Admission {
     const { nodes, terms, quorum, nodeTime, clock } = this.#context;
     if (nodeTime.known(clock.now()) < quorum) return false;
     // Nodes that lost their data together know nothing of each other's locks.
-    const isRead = ({ status, watch }: NodeGuard) =>
-      status.kind === "admitted" &&
-      node.watch.isSettled(status.server.askedAt, terms.clockWindowMs) &&
-      (watch.hasLeftQuarantine || status.marker.forgotTtlMs !== undefined);
-    return nodes.filter((other) => other !== node && isRead(other)).length >= quorum;
+    const isRead = ({ status }: NodeGuard) =>
+      status.kind === "admitted" && node.watch.isSettled(status.server.askedAt, terms.clockWindowMs);
+    return nodes.filter((other) => other !== node && isRead(other) && remembers(other)).length >= quorum;
+  }
+
+  /** G15: 0 while at least half of the reachable nodes remember, so that a minority's restart waits only for the locks in use. */
+  #recordedTtlMs(node: NodeGuard, server: ServerInfo, marker: Marker): number {
+    const others = this.#context.nodes.filter((each) => each !== node && each.status.kind !== "unreachable");
+    if (2 * others.filter(remembers).length > others.length) return 0;
+    const servers = [server, ...others.flatMap(({ status }) => status.server ?? [])];
+    return Math.max(...servers.map((each) => recordedTtlMs(each, marker)));
   }
 
   /** G3: the longest ttl noted by the other nodes, or by this node's earlier incarnations. */
@@ -347,11 +357,16 @@ function askForAdmission({ mandate }: NodeGuard, server: ServerInfo): Promise<Co
     : mandate.confirmAdmission(incarnationOf(server));
 }
 
+/** G3: whether the node's marker accounts for every lock that it has granted. */
+function remembers({ status, watch }: NodeGuard): boolean {
+  return status.kind === "admitted" && (watch.hasLeftQuarantine || status.marker.forgotTtlMs !== undefined);
+}
+
 /** Only messages depend on it. */
 function causeOf({ mandate, watch }: NodeGuard, server: ServerInfo, marker: Marker): QuarantineCause {
   if (server.wasReplica === true) return "failover";
   const wasUsed = mandate.hasPredecessor || watch.hasPredecessor || marker.turnUs + marker.ttlMs > 0;
-  return wasUsed ? "data-loss" : "new";
+  return wasUsed || isLeaseNoted(server, server.nodeUs) ? "data-loss" : "new";
 }
 
 /** Whether this server votes, or waits for its admission, at the node's address. */

@@ -5,8 +5,10 @@
 import type { Cause } from "../../cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { Replication } from "../../mandate/history.ts";
+import { LISTS_KEY } from "../../mandate/record.ts";
+import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker, QuarantineCause } from "../../node/lock-node.ts";
-import { otherVersionOf, parseMarker } from "../../node/marker-text.ts";
+import { otherVersionOf, parseMarker, textOf } from "../../node/marker-text.ts";
 
 export interface MarkerReading {
   readonly nodeUs: number;
@@ -15,6 +17,8 @@ export interface MarkerReading {
   readonly marker: Marker | undefined;
   /** The marker's format version, if this client cannot read it. */
   readonly otherVersion: string | undefined;
+  /** G15: the server's record of its clients, if it has one. */
+  readonly clients?: string | undefined;
 }
 
 /** Adds fields of INFO. The scripts check both ids again (N1). */
@@ -59,11 +63,18 @@ export async function readMarker(read: Read, clock: Clock, markerKey: string): P
   const askedAt = clock.now(); // K6: an idle locker has no timer that would notice a suspend.
   const time = read("TIME").then((reply) => ({ reply, answeredAt: clock.coarseNow() }));
   // MGET treats a key of another type as absent, as the scripts do.
-  const [{ reply, answeredAt }, texts] = await Promise.all([time, read("MGET", markerKey)]);
-  const [text] = Array.isArray(texts) ? (texts as unknown[]) : [];
+  const [{ reply, answeredAt }, texts] = await Promise.all([time, readTexts(read, markerKey)]);
+  const [text, record] = Array.isArray(texts) ? (texts as unknown[]) : [];
   const [seconds, micros] = Array.isArray(reply) ? (reply as unknown[]) : [];
   const nodeUs = Number(seconds) * 1_000_000 + Number(micros);
-  return { nodeUs, askedAt, answeredAt, marker: parseMarker(text), otherVersion: otherVersionOf(text) };
+  const stored = { marker: parseMarker(text), otherVersion: otherVersionOf(text) };
+  return { nodeUs, askedAt, answeredAt, ...stored, clients: textOf(record) || undefined };
+}
+
+/** The record comes with the marker, so that no vote precedes it. A hash slot has none, and an ACL may allow only the marker. */
+function readTexts(read: Read, markerKey: string): Promise<unknown> {
+  const alone = () => read("MGET", markerKey);
+  return markerKey === MARKER_KEY ? read("MGET", markerKey, LISTS_KEY).catch(alone) : alone();
 }
 
 export function incarnationOf({ runId, replicationId }: ServerInfo): string {

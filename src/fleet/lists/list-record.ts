@@ -1,6 +1,6 @@
 /**
  * The lists of nodes that clients use with a server, and notes on how long they quarantine it. A marker describes only the client that
- * admitted it, and its format is fixed (A3), so this is a key of its own. Only warnings and advice depend on its content.
+ * admitted it, and its format is fixed (A3), so this is a key of its own. Its content can only lengthen a quarantine (G15, G16).
  */
 import { LISTS_KEY } from "../../mandate/record.ts";
 import type { Connection } from "../../redis/connection.ts";
@@ -42,6 +42,7 @@ export interface ListEntry extends NodeList {
  * - `guard`: clients with the options in `text` last ran at the time `value`, in µs.
  * - `guess`: the same, inferred from what a client without such a note has left.
  * - `quarantine`: a client quarantines the incarnation `text` for `value` ms, which is longer than its options show.
+ * - `held`: at the time `value`, a client quarantined the server, and held a lease with the ttl in `text`.
  */
 export interface Note {
   readonly kind: (typeof NOTE_KINDS)[number];
@@ -49,7 +50,7 @@ export interface Note {
   readonly value: number;
 }
 
-const NOTE_KINDS = ["guard", "guess", "quarantine"] as const;
+const NOTE_KINDS = ["guard", "guess", "quarantine", "held"] as const;
 
 export interface ListRecord {
   readonly entries: readonly ListEntry[];

@@ -8,6 +8,7 @@ import type { Marker } from "../../node/lock-node.ts";
 import type { Connection, NodeInput, Reading } from "../../redis/connection.ts";
 import { keyPrefixOf } from "../../redis/ioredis/ioredis-dialler.ts";
 import type { NodeGuard } from "../guard/node-guard.ts";
+import { RECENT_US } from "../guard/recorded-ttls.ts";
 import { type ClientGuard, DEFAULT_GUARD, guardText, notesToKeep } from "./client-guards.ts";
 import {
   ENTRIES_MAX,
@@ -53,6 +54,8 @@ const RECORD: Reading<ListRecord> = { name: "lists", ask: readRecord };
 export class ListWatch {
   /** Set by a command that admits servers but is no client: it passes on the notes of others, and leaves nothing of its own. */
   isUnlisted = false;
+  /** The longest ttl of the locker's valid leases; 0 without one. */
+  heldTtlMs: () => number = () => 0;
   readonly #nodes: readonly NodeGuard[];
   readonly #connections: readonly Connection[];
   readonly #terms: ListTerms;
@@ -168,7 +171,18 @@ export class ListWatch {
 
   #ownNotes(index: number, { incarnation }: Marker, sighting: lists.Sighting): Note[] {
     const long: Note = { kind: "quarantine", text: incarnation, value: this.#longQuarantinesMs[index] ?? 0 };
-    return [this.#ownNote(sighting.nowUs), ...(isNews(long, sighting) ? [long] : [])];
+    const { nowUs } = sighting;
+    return [
+      this.#ownNote(nowUs),
+      ...(isNews(long, sighting) ? [long] : []),
+      ...this.#heldNotes(index, nowUs),
+    ];
+  }
+
+  /** G16: a holder can't restore a lock that a quorum has lost (E2), so only this note shows that the quarantine protects one. */
+  #heldNotes(index: number, nowUs: number): Note[] {
+    const ttlMs = this.#nodes[index]?.quarantineLeftMs(this.#clock.coarseNow()) ? this.heldTtlMs() : 0;
+    return ttlMs > 0 ? [{ kind: "held", text: `ttlMs=${Math.ceil(ttlMs)}`, value: nowUs }] : [];
   }
 
   /** A round waits for all nodes, and a short job may end sooner. Readers of the notes assume the default anyway. */
@@ -219,7 +233,7 @@ function needsEntry(own: NodeList, sighting: lists.Sighting): boolean {
   if (last !== undefined) return ageUs(last) > REWRITE_US;
   // With a locker for each of many tenants, the entries would only push each other out.
   const isKnown = entries.some((entry) => idOf({ ...own, nodes: entry.nodes }) === idOf(own));
-  return !isKnown || entries.filter((entry) => ageUs(entry) <= lists.RECENT_US).length < ENTRIES_MAX / 2;
+  return !isKnown || entries.filter((entry) => ageUs(entry) <= RECENT_US).length < ENTRIES_MAX / 2;
 }
 
 function warningOf(other: lists.OtherList, named: number): string {

@@ -7,6 +7,7 @@ import type { Marker } from "../../node/lock-node.ts";
 import { quorumOf } from "../../node/quorum.ts";
 import { counted, printable } from "../../text.ts";
 import { outstandingTtlMs } from "../guard/admission-rules.ts";
+import { RECENT_US } from "../guard/recorded-ttls.ts";
 import { idOf, type ListedNode, type ListEntry, type ListRecord, type NodeList } from "./list-record.ts";
 
 /** What was read from one server. */
@@ -32,8 +33,6 @@ export interface OtherList {
   readonly names: readonly string[] | undefined;
 }
 
-/** A list whose clients run and lock has an entry younger than this: two check-ups, and a margin. */
-export const RECENT_US = 12_000_000;
 /** After this time beside a marker of another size, a change counts as finished. A longer one prolongs a false alarm. */
 const ROLLOUT_US = 3_600_000_000;
 
@@ -69,6 +68,29 @@ export function widerLists(own: OwnList): OtherList[] {
   ];
   return found.filter(({ node }, index) => found.findIndex((other) => other.node === node) === index);
 }
+
+/**
+ * A longer list whose majorities may miss ours, and whose clients still run. An idle client renews no entry, so only its connection tells
+ * it from one that is gone. `connectedMs`: the age of the oldest connection of another client, or "unknown" if the server hides it.
+ */
+export function runningQuorum(own: OwnList, connectedMs: number | "unknown"): OtherList | undefined {
+  const { length } = own.nodes;
+  const isRunning = (entry: ListEntry, { nowUs, entries }: Sighting): boolean => {
+    const ageUs = nowUs - entry.lastUs;
+    if (Math.abs(ageUs) <= Math.min(RECENT_US, entry.maxTtlMs * 1_000)) return true;
+    const later = entries.filter((other) => sharesKeys(entry, other) && other.lastUs > entry.lastUs);
+    if (later.some(({ nodes }) => nodes.length === entry.nodes.length - 1)) return false; // It has shrunk by a step.
+    if (connectedMs === "unknown") return later.length === 0;
+    // A connection that is about as old as the entry may be that of a later list.
+    return connectedMs * 1_000 >= ageUs + (later.length === 0 ? -AGE_ERROR_US : AGE_ERROR_US);
+  };
+  return enteredLists(own, (sighting) => sighting.entries.filter((entry) => isRunning(entry, sighting))).find(
+    ({ size, shared }) => size > length && mayBeDisjoint(size, length, shared),
+  );
+}
+
+/** Redis gives the age of a connection in whole seconds. */
+const AGE_ERROR_US = 1_500_000;
 
 /** As a clause, such as "a:6379 was used in a fleet of 3 nodes, and you named 1". */
 export function describedList({ node, size, names }: OtherList, named: number): string {

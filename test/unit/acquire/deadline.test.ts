@@ -15,6 +15,7 @@ async function outage(options: SimLockerOptions = {}) {
   const here = await world("a", { mode: "single", restartGuard: "strict", ttlMs: 10_000, ...options }, 1);
   const { simulation } = here;
   const server = simulation.server("n1");
+  server.resetConnections(); // A kill alone may go unnoticed.
   server.kill();
   simulation.clock.at(simulation.clock.now() + OUTAGE_MS, () => server.start("nothing"));
   return { here, simulation, server, locker: client(here, 0).locker };

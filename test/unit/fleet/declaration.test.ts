@@ -9,9 +9,10 @@ async function newFleet(runningMs = 100) {
   simulation.network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
   const { locker, process } = simulation.start("operator", { ttlMs: 60_000 });
   await simulation.pass(runningMs);
-  const init = async () => {
+  /** Without `force`, a fault would meet the search for signs of use (G16), and not the declarations. */
+  const init = async (force = true) => {
     const began = simulation.clock.now();
-    const states = (await simulation.run(locker.init(), 30_000)).map(({ state }) => state);
+    const states = (await simulation.run(locker.init({ force }), 30_000)).map(({ state }) => state);
     return { states, tookMs: simulation.clock.now() - began };
   };
   /** Holds the next requests to a server up, and then calls `afterwards` once they have arrived. */
@@ -26,15 +27,28 @@ async function newFleet(runningMs = 100) {
 
 const ALL = ["admitted", "admitted", "admitted"];
 
-test("a prompt init takes one round trip", async () => {
+test("a prompt init takes one round trip, after one to look for signs of use", async () => {
   const { init } = await newFleet();
   expect(await init()).toEqual({ states: ALL, tookMs: 2 });
+  expect(await init(false)).toEqual({ states: ALL, tookMs: 4 });
 });
 
 test.each([200, 900, 3_000])("declarations that arrive %d ms late are repeated", async (ms) => {
   const { init, delay } = await newFleet();
   for (const server of ["n2", "n3"]) delay(server, ms);
   expect((await init()).states).toEqual(ALL);
+});
+
+test.each([200, 900, 3_000])("init waits for servers that are silent for %d ms (G16)", async (ms) => {
+  const { init, delay } = await newFleet();
+  for (const server of ["n2", "n3"]) delay(server, ms);
+  expect((await init(false)).states).toEqual(ALL);
+});
+
+test("init goes on without a server that stays silent (G16)", async () => {
+  const { simulation, init } = await newFleet();
+  simulation.server("n3").pause();
+  expect((await init(false)).states).toEqual(["admitted", "admitted", "unreachable"]);
 });
 
 test("declarations are repeated after a pause of the process that outlasts their time limit", async () => {
@@ -71,7 +85,7 @@ test.each(["flushed", "restarted"])(
 test("a server that was flushed just before the call is declared", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").flush();
-  expect((await init()).states).toEqual(ALL);
+  expect((await init(false)).states).toEqual(ALL);
 });
 
 test(
@@ -84,7 +98,9 @@ test(
         const { simulation, init } = await newFleet(attachedMs);
         simulation.server("n3").renewReplicationId();
         await simulation.pass(laterMs);
-        expect((await init()).states, `attached at ${attachedMs} ms, init ${laterMs} ms later`).toEqual(ALL);
+        expect((await init(false)).states, `attached at ${attachedMs} ms, init ${laterMs} ms later`).toEqual(
+          ALL,
+        );
       }
   },
 );
@@ -95,7 +111,7 @@ test("a hung server doesn't delay the first declarations while another is read a
   const { locker } = simulation.start("operator", { ttlMs: 60_000 });
   await simulation.pass(100);
   simulation.server("n4").pause();
-  void locker.init();
+  void locker.init({ force: true });
   await simulation.pass(50);
   expect(
     locker

@@ -41,6 +41,7 @@ import { checkSentinels, checkTtl } from "./sentinel-checks.ts";
 interface DoctorSettings extends Settings {
   /** Of the nodes of all shards: `init` would end every quarantine, so it is offered only if all are new. */
   readonly quarantineCauses: readonly QuarantineCause[];
+  readonly nodeCount: number;
 }
 
 interface Diagnosis {
@@ -67,9 +68,10 @@ export function diagnoseAll({ settings, shards }: Examination): ShardDiagnosis[]
   const quarantineCauses = shards.flatMap(({ checked }) =>
     checked.flatMap(({ trial }) => trial.quarantine?.cause ?? []),
   );
+  const nodeCount = shards.flatMap(({ checked }) => checked).length;
   return shards.map(({ shard, checked, list }) => ({
     shard,
-    ...diagnose(checked, { ...settings, quarantineCauses }, list),
+    ...diagnose(checked, { ...settings, quarantineCauses, nodeCount }, list),
   }));
 }
 
@@ -459,13 +461,13 @@ function checkAdmission(
   };
 }
 
-function offersInit({ quarantineCauses }: DoctorSettings): boolean {
-  return quarantineCauses.every((cause) => cause === "new");
+function offersInit({ quarantineCauses, nodeCount }: DoctorSettings): boolean {
+  return quarantineCauses.filter((cause) => cause === "new").length === nodeCount;
 }
 
 const FAILOVER_ADVICE =
   "wait: the old primary may have granted locks that this one lacks, and the quarantine lets them expire";
-const END_OF_QUARANTINE = "`holdfast init` ends the quarantine, if no lock can be outstanding";
+const END_OF_QUARANTINE = "`holdfast init` ends the quarantine, if these servers have never been in use";
 
 function checkFleet(
   checked: readonly CheckedNode[],
@@ -519,7 +521,8 @@ function checkVotes(
   if (canLock) return { check: "votes", verdict: "good", detail };
   const isNew = checked.every(({ server }) => server.trouble === undefined && server.marker === undefined);
   const waitAdvice =
-    (isNew && offersInit(settings) ? NEW_SERVERS : "") + quarantineAdvice(settings.quarantineCauses);
+    (isNew && offersInit(settings) ? NEW_SERVERS : "") +
+    quarantineAdvice(settings.quarantineCauses, settings.nodeCount);
   return {
     check: "votes",
     verdict: "bad",

@@ -1,7 +1,7 @@
 /** `holdfast init`: declares a fleet new. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { FleetNodeState, Locker } from "../../../index.ts";
+import type { FleetNodeState, InitOptions, Locker } from "../../../index.ts";
 import { printableJson, shown } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
@@ -17,9 +17,9 @@ const POLL_MS = 5;
 
 async function initAndAwaitAdmission(
   locker: Locker,
-  resetFences: boolean,
+  options: InitOptions,
 ): Promise<readonly FleetNodeState[]> {
-  let states = await locker.init({ resetFences });
+  let states = await locker.init(options);
   for (let i = 0; i < POLLS_MAX && states.some(({ state }) => state === "quarantined"); i++) {
     await sleep(POLL_MS);
     states = locker.nodes();
@@ -31,20 +31,22 @@ const MISSING_NODES_WARNING =
   "If the others are still in use, name them, too: a lock that is held there can get a second holder.";
 
 const HELP = `usage: holdfast init [--yes] [--dry-run] [--reset-fences] [--these-are-all]
-                     [--json] [--nodes ...]
+                     [--force] [--json] [--nodes ...]
 
 Declares that no lock is held on these nodes, which ends their quarantine. Use
 it once for new nodes, or if no lock was held for the longest ttl because all
-clients were stopped. If a client does hold a lock, a second one can acquire it.
-Do not use it after a failover: that quarantine ends by itself, and guards locks
-that only the old primary had.
+clients were stopped. If a node shows that locks are in use, or has just replaced
+a primary that was in use, init changes nothing: the quarantine ends by itself.
+It cannot see a holder that has reached no node since they all lost their data,
+so keep it out of deploy scripts.
 
 Name all nodes of the fleet. If a program with more nodes has used one of them,
 init says so: a lock may be held on the others.
 
   --yes            skip the confirmation
-  --dry-run        change nothing; show the nodes, and the held locks that init
-                   would endanger
+  --dry-run        change nothing; show what init would do, and the held locks
+  --force          end the quarantine although locks seem to be in use. If a
+                   client does hold a lock, a second one can acquire it
   --reset-fences   also reset fences that are in the future, after the clocks of
                    the nodes were ahead. Later fences can then be smaller than
                    earlier ones, and a resource that checks fences rejects them
@@ -61,6 +63,7 @@ export const initCommand: Command = {
     const { values, positionals } = parsedFlags(args, {
       ...NODE_FLAGS,
       yes: { type: "boolean", default: false },
+      force: { type: "boolean", default: false },
       "reset-fences": { type: "boolean", default: false },
       "dry-run": { type: "boolean", default: false },
       "these-are-all": { type: "boolean", default: false },
@@ -82,7 +85,10 @@ export const initCommand: Command = {
     if (!isConfirmed) return EXIT.failed;
     if (values["these-are-all"]) await confirmNodes(options);
     return withLocker(values, async (locker) => {
-      const nodes = await initAndAwaitAdmission(locker, values["reset-fences"]);
+      const nodes = await initAndAwaitAdmission(locker, {
+        resetFences: values["reset-fences"],
+        force: values.force,
+      });
       const rows = nodes.map(({ node, state, detail }) => [
         printable(node),
         state === "admitted" ? out.paint.good(state) : out.paint.bad(state),

@@ -1,0 +1,119 @@
+/**
+ * G15, G16: the production locker on simulated servers. Alice holds a lock, any set of servers restarts empty, and Bob arrives with `init`
+ * or with a shorter ttl. Each rule has a control, in which Bob must become a second holder.
+ */
+import { expect, test } from "vitest";
+
+import type { Lease } from "../../src/index.ts";
+import { Simulation } from "../../src/lab/sim/index.ts";
+import type { SimServer } from "../../src/lab/sim/server.ts";
+import { LISTS_KEY } from "../../src/mandate/record.ts";
+
+const KEY = "invoice";
+const LONG = { ttlMs: 30_000 };
+const SHORT = { ttlMs: 2_000 };
+
+/** Sets of servers have one bit for each. */
+interface Loss {
+  readonly nodes: number;
+  readonly granted: number;
+  readonly restarted: number;
+}
+
+const setsOf = (nodes: number) => Array.from({ length: 2 ** nodes }, (_, set) => set);
+const serversIn = ({ servers }: Simulation, set: number) => servers.filter((_, index) => (set >> index) & 1);
+const isMajority = (set: number, nodes: number) => 2 * set.toString(2).replaceAll("0", "").length > nodes;
+
+/** By symmetry, the lock is on the first servers. */
+function lossesOf(nodes: number): Loss[] {
+  return setsOf(nodes)
+    .filter((set) => isMajority(set, nodes) && (set & (set + 1)) === 0)
+    .flatMap((granted) => setsOf(nodes).map((restarted) => ({ nodes, granted, restarted })));
+}
+
+/** Simulated servers lack the record of their clients (list-record.ts). */
+function storeRecord(server: SimServer): void {
+  const execute = server.execute.bind(server);
+  const lines = new Map<string | undefined, string>();
+  let { starts } = server;
+  const read = (key: string | number) => {
+    if (key === LISTS_KEY) return [...lines.values()].join("\n") || null;
+    return (execute("MGET", [key]) as { value: unknown[] }).value[0];
+  };
+  server.execute = (command, args) => {
+    if (starts !== server.starts) lines.clear();
+    ({ starts } = server);
+    if (!args.includes(LISTS_KEY)) return execute(command, args);
+    if (command === "MGET") return { value: args.map(read) };
+    for (const line of String(args.at(-1)).split("\n").toReversed()) lines.set(line.split("\t")[0], line);
+    return { value: null };
+  };
+}
+
+/** Leaves Alice cut off from all servers. */
+async function afterLoss({ nodes, granted, restarted }: Loss) {
+  const simulation = new Simulation({ seed: "mistakes", nodes });
+  const { network, servers } = simulation;
+  network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
+  servers.forEach(storeRecord);
+  const mode = nodes === 1 ? "single" : "quorum";
+  const start = (name: string, ttl: typeof LONG) =>
+    simulation.start(name, { mode, restartGuard: "strict", ...ttl }).locker;
+  const alice = start("alice", LONG);
+  await simulation.run(alice.init());
+  for (const { name } of serversIn(simulation, ~granted)) network.cut("alice", name);
+  const lease = await simulation.run(alice.acquire(KEY));
+  for (const { name } of servers) network.cut("alice", name);
+  for (const server of serversIn(simulation, restarted)) {
+    server.kill();
+    server.start("nothing");
+  }
+  return { simulation, start, lease };
+}
+
+async function hasTwoAfterInit(loss: Loss, isInTouch: boolean, force: boolean): Promise<boolean> {
+  const { simulation, start, lease } = await afterLoss(loss);
+  if (isInTouch) for (const { name } of simulation.servers) simulation.network.heal("alice", name);
+  await simulation.pass(6_000);
+  const bob = start("bob", LONG);
+  await simulation.run(bob.init({ force }));
+  return (await simulation.run(bob.attempt(KEY))).outcome === "acquired" && lease.isHeld();
+}
+
+test.each([1, 2, 3, 5])(
+  "G16: with %d servers, init is harmless if one has kept the lock or the holder is in touch",
+  async (nodes) => {
+    for (const loss of lossesOf(nodes)) {
+      expect(await hasTwoAfterInit(loss, true, false), JSON.stringify(loss)).toBe(false);
+      const isInvisible = (loss.granted & ~loss.restarted) === 0;
+      expect(await hasTwoAfterInit(loss, false, false), JSON.stringify(loss)).toBe(isInvisible);
+    }
+    const all = 2 ** nodes - 1;
+    expect(await hasTwoAfterInit({ nodes, granted: all, restarted: all }, true, true), "forced").toBe(true);
+  },
+);
+
+/** The clients start 1 s apart, and "wait" outlasts Bob's own quarantine. A sibling has Alice's options, and a peer has Bob's. */
+async function hasTwoWithShortTtl(loss: Loss, order: string): Promise<boolean> {
+  const { simulation, start, lease } = await afterLoss(loss);
+  let second: Lease | undefined;
+  for (const name of order.split(" ")) {
+    const client = name === "wait" ? undefined : start(name, name === "sibling" ? LONG : SHORT);
+    if (client && name === "bob")
+      void client.acquire(KEY, { waitMs: Infinity }).then((got) => (second = got));
+    await simulation.pass(client ? 1_000 : 3_000);
+  }
+  await simulation.pass(4_000);
+  return second !== undefined && lease.isHeld();
+}
+
+test.each([1, 2, 3, 5])(
+  "G15: with %d servers, a client with a short ttl waits for a recorded one",
+  async (nodes) => {
+    for (const loss of lossesOf(nodes))
+      for (const order of ["sibling bob", "bob sibling", "peer sibling wait bob"])
+        expect(await hasTwoWithShortTtl(loss, order), `${JSON.stringify(loss)} ${order}`).toBe(false);
+    const all = 2 ** nodes - 1;
+    expect(await hasTwoWithShortTtl({ nodes, granted: all, restarted: all }, "bob"), "unrecorded").toBe(true);
+  },
+);

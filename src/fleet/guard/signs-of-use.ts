@@ -1,0 +1,96 @@
+/** G16: reads whether one server shows that locks are in use. It can only keep `init` from declaring, so no grant rests on this file. */
+import type { Clock } from "../../clock/clock.ts";
+import type { OpenSession } from "../../mandate/address.ts";
+import type { FleetNodeState } from "../../node/fleet.ts";
+import { FENCE_KEY_PATTERN, isFenceKey } from "../../node/key-scan.ts";
+import { MARKER_KEY } from "../../node/key-names.ts";
+import type { Marker } from "../../node/lock-node.ts";
+import { parseMarker, textOf } from "../../node/marker-text.ts";
+import { parseRecord } from "../../node/memory/lock-record.ts";
+import { troubleOf } from "../../redis/trouble.ts";
+import { readMarker } from "./node-status.ts";
+import { isLeaseNoted, RECENT_US, recordedTtlMs } from "./recorded-ttls.ts";
+
+export interface ServerUse {
+  /** Whether a declaration would end a quarantine, of this client or of one that the server has recorded. */
+  readonly isQuarantined: boolean;
+  /** What shows the use, as a clause about the server. Scans at most `keysMax` keys. */
+  sign(keysMax: number): Promise<string | undefined>;
+}
+
+/** More would delay the locks that share the connection. */
+const KEYS_AT_ONCE = 1_000;
+
+/** Rejects if the server can't be read. `slotMarkers`: only in a cluster. */
+export async function readUse(
+  server: OpenSession,
+  { state }: Pick<FleetNodeState, "state">,
+  clock: Clock,
+  slotMarkers: readonly string[] = [],
+): Promise<ServerUse> {
+  const [first = MARKER_KEY, ...others] = slotMarkers;
+  const [reading, info, texts] = await Promise.all([
+    readMarker((...command) => server.call(...command), clock, first),
+    server.call("INFO"),
+    valuesOf(server, others),
+  ]);
+  const { nodeUs, marker } = reading;
+  const markers = [marker, ...texts.map(parseMarker)].filter((each) => each !== undefined);
+  const isYoung = (each: Marker) => {
+    const ttlMs = each.declared === "init" ? 0 : recordedTtlMs({ ...reading, marker: each }, each);
+    // The margin covers what drift and a failover add.
+    return ttlMs > 0 && nodeUs < each.sinceUs + ttlMs * 1_000 + RECENT_US;
+  };
+  const isWaiting = state === "quarantined" || state === "unadmitted";
+  const isQuarantined = isWaiting || marker === undefined || markers.some(isYoung);
+  const wasPromoted = /^master_replid2:0*[1-9a-f]/m.test(textOf(info));
+  const sign = async (keysMax: number) => {
+    if (isLeaseNoted(reading, nodeUs)) return "has a client that still holds a lease";
+    if (isQuarantined && wasPromoted && markers.some(({ turnUs, ttlMs }) => turnUs + ttlMs > 0))
+      return "has replaced a primary that granted locks";
+    // N3: a noted ttl stays while no client runs, so only the records can show that its locks have ended.
+    const isNoted = markers.some((each) => each.ttlMs > 0 || (each.earlierTtlMs > 0 && nodeUs < each.turnUs));
+    return isNoted ? signInRecords(server, nodeUs, keysMax).catch(() => UNSCANNED) : undefined;
+  };
+  return { isQuarantined, sign };
+}
+
+const UNSCANNED = "has granted locks, and could not be scanned to see whether they have expired";
+
+/** A released lock counts until its ttl has passed: its client is at work, and other servers may have lost its next lock. */
+async function signInRecords(
+  server: OpenSession,
+  nowUs: number,
+  keysMax: number,
+): Promise<string | undefined> {
+  let cursor = "0";
+  for (let scanned = 0; scanned < keysMax; scanned += KEYS_AT_ONCE) {
+    const page = await server.call("SCAN", cursor, "MATCH", FENCE_KEY_PATTERN, "COUNT", KEYS_AT_ONCE);
+    const [next, keys] = page as [unknown, string[]];
+    const records = (await valuesOf(server, keys.filter(isFenceKey))).map(parseRecord);
+    if (records.some((record) => (record?.lock?.untilMs ?? 0) * 1_000 > nowUs))
+      return "has granted a lock whose ttl has not passed yet";
+    cursor = String(next);
+    if (cursor === "0") return undefined;
+  }
+  return UNSCANNED;
+}
+
+/** One command for each key, since they may be in different hash slots. */
+async function valuesOf(server: OpenSession, keys: readonly string[]): Promise<string[]> {
+  const values: string[] = [];
+  for (let from = 0; from < keys.length; from += KEYS_AT_ONCE) {
+    const replies = keys
+      .slice(from, from + KEYS_AT_ONCE)
+      .map((key) => server.call("MGET", key).catch(unlessMoved));
+    values.push(...(await Promise.all(replies)).map((reply) => textOf((reply as unknown[])[0])));
+  }
+  return values;
+}
+
+/** A slot that has left this master takes its keys along. */
+function unlessMoved(error: unknown): unknown[] {
+  const { cause } = troubleOf(error);
+  if (cause === "moved" || cause === "migrating") return [];
+  throw error;
+}

@@ -1,0 +1,137 @@
+/** Usual mistakes on real servers: `init` beside running clients, a command with one address of a quorum, and differing ttls. */
+import { expect, test } from "vitest";
+
+import { createLocker, type Locker } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { LISTS_KEY } from "../../src/mandate/record.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { runCli } from "../harness/cli.ts";
+import { initialize, startServers, untilOnAllNodes } from "../harness/fleet.ts";
+
+const cleanUp = afterEachTest();
+
+async function fleetOf(mode: "single" | "quorum" | "cluster", size: number) {
+  const servers = await startServers(mode, size);
+  cleanUp(() => servers.stop());
+  const open = (ttlMs = 600_000, nodes = servers.urls): Locker => {
+    const locker = createLocker({
+      mode: mode as "quorum",
+      nodes,
+      restartGuard: "strict",
+      ttlMs,
+      nodeTimeoutMs: ttlMs / 2,
+    });
+    cleanUp(() => locker.close({ withinMs: 0 }));
+    return locker;
+  };
+  const nodes = servers.nodes.slice(0, size) as [ServerNode, ...ServerNode[]];
+  return { servers, nodes, open, flags: ["--mode", mode, "--nodes", servers.urls.join(",")] };
+}
+
+const untilRecorded = (node: ServerNode, text: string) =>
+  waitFor(async () => String(await node.cli("GET", LISTS_KEY)).includes(text), {
+    what: `${text} is recorded`,
+  });
+const isDeclared = async (node: ServerNode) =>
+  String(await node.cli("GET", "holdfast:node")).includes("|init|");
+
+test.each([
+  ["quorum", 3],
+  ["single", 1],
+] as const)(
+  "%s: init leaves the quarantine that protects a holder, unless it is forced (G16)",
+  async (mode, size) => {
+    const { nodes, open, flags } = await fleetOf(mode, size);
+    const holder = open();
+    await initialize(holder);
+    await holder.acquire("job");
+    expect(await runCli(["init", "--yes", ...flags])).toMatchObject({ code: 0, err: "" });
+    await Promise.all(nodes.map((node) => node.restartEmpty()));
+    await untilRecorded(nodes[0], '["held",');
+
+    const starting = open();
+    await starting.init();
+    await starting.init({ resetFences: true });
+    const { err } = await runCli(["init", "--yes", "--these-are-all", ...flags]);
+    expect(err).toContain("init has ended no quarantine");
+    expect((await runCli(["init", "--dry-run", ...flags])).out).toContain("init would end no quarantine");
+    expect(await Promise.all(nodes.map(isDeclared))).not.toContain(true);
+    expect(await starting.tryAcquire("job").catch(String)).not.toContain("init");
+
+    await runCli(["init", "--yes", "--force", ...flags]);
+    expect(await isDeclared(nodes[0])).toBe(true);
+  },
+);
+
+test.each(["quorum", "cluster"] as const)(
+  "%s: a lock on another server stops init until it has expired (G16)",
+  async (mode) => {
+    const { servers, nodes, open } = await fleetOf(mode, 3);
+    const holder = open();
+    await initialize(holder);
+    const { fence } = await (await holder.acquire("job")).detach();
+    if (mode === "quorum") await untilOnAllNodes(servers, "job");
+    await holder.close();
+    const keys = await Promise.all(nodes.map((node) => node.cli("KEYS", "job")));
+    const keeper = nodes.find((_, index) => String(keys[index]) === "job");
+    for (const node of nodes) if (node !== keeper) await node.cli("FLUSHALL");
+
+    const operator = open();
+    expect((await operator.init()).filter(({ state }) => state === "admitted").length).toBeLessThan(2);
+    await keeper?.cli("SET", "{job}:fence", `${fence} 1 expired`);
+    await initialize(operator);
+  },
+);
+
+test("a client waits for the quarantine that a later client has recorded (G15)", async () => {
+  const { nodes, open } = await fleetOf("quorum", 3);
+  open(600_000);
+  for (const node of nodes) await untilRecorded(node, "quarantineTtlMs=600000");
+  open(3_600_000);
+  for (const node of nodes) await untilRecorded(node, "quarantineTtlMs=3600000");
+  const short = open(600_000);
+  await waitFor(() => short.nodes().every(({ quarantine }) => quarantine), { what: "all are quarantined" });
+  for (const { quarantine } of short.nodes()) expect(quarantine?.remainingMs).toBeGreaterThan(3_000_000);
+});
+
+test("a user that may not read the record of clients still locks", async () => {
+  const { servers, nodes, open } = await fleetOf("single", 1);
+  const keys = ["~holdfast:node", "~holdfast:waiting", "~holdfast:spent", "~*job*"];
+  await nodes[0].cli("ACL", "SETUSER", "app", "on", ">secret", "+@all", ...keys);
+  const locker = open(
+    600_000,
+    servers.urls.map((url) => url.replace("//", "//app:secret@")),
+  );
+  await initialize(locker);
+  expect(await locker.using("job", () => "done")).toBe("done");
+});
+
+test("a command with one address refuses while a quorum's client is connected, however idle", async () => {
+  const { servers, nodes, open } = await fleetOf("quorum", 3);
+  const application = open(1_000);
+  await initialize(application);
+  await untilRecorded(nodes[0], '"lastUs"');
+  const isOld = async () => {
+    const [, lastUs] = /"lastUs":(\d+)/.exec(String(await nodes[0].cli("GET", LISTS_KEY))) ?? [];
+    return Date.now() - Number(lastUs) / 1_000 > 1_000;
+  };
+  await waitFor(isOld, { what: "the entry is older than its ttl" });
+  const one = ["--quiet", "--nodes", servers.urls[0] ?? ""];
+  const job = [...one, "--key", "job", "--", process.execPath, "-p", "'ran'"];
+  for (const args of [
+    ["run", ...job],
+    ["lead", ...job],
+    ["hold", "job", ...one],
+  ])
+    expect(await runCli(args)).toMatchObject({
+      code: 2,
+      out: "",
+      err: expect.stringContaining("Give all 3 addresses"),
+    });
+
+  await application.close();
+  expect(await runCli(["run", "--wait", "1m", ...job])).toMatchObject({ code: 0, out: "ran\n" });
+  await open().using("other", () => {});
+  expect(await runCli(["run", "--mode", "single", "--wait", "1m", ...job])).toMatchObject({ code: 0 });
+});
