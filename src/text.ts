@@ -51,13 +51,23 @@ export function shownName(name: unknown): string {
   return shortened(printableJson(withoutCredentials(name)));
 }
 
-/** A key may contain a URL or a connection string. Also masks the password of a URL that lacks its host. */
+/** In the address of a data store, a password may have any character, and the host may be missing. */
+const STORE = String.raw`(?:redis|valkey|sentinel|postgres|mysql|mariadb|mongodb|amqp)[a-z\d+-]{0,12}://`;
+const LOGINS = [
+  new RegExp(`(${STORE}).*(?=@)`, "is"),
+  new RegExp(String.raw`(${STORE}[^/:@[]*:)(?!\d{1,5}(?:[/?#,;:\s]|$)).*$`, "is"),
+  // Elsewhere, an `@` after a host and its port belongs to the path.
+  /(:\/\/)[^/:?#[]*:(?!\d{1,5}[/?#]).*(?=@)/s,
+  // A token may stand for the user.
+  /((?:http|ws|nat)s?:\/\/)[^/?#]*(?=@)/gi,
+];
+
+/** A key may contain a URL or a connection string. Many keys only look like one, and must stay distinct. */
 function withoutCredentials(name: string): string {
-  const [start, end] = [name.indexOf("://") + "://".length, name.lastIndexOf("@")];
-  const hasLogin = name.includes("://") && end >= start;
-  return (hasLogin ? `${name.slice(0, start)}***${name.slice(end)}` : name)
-    .replace(/(:\/\/[^/:@[]*:)(?!\d{1,5}(?:[/?#,;:\s]|$)).*$/s, "$1***")
-    .replaceAll(/(password=|[?&,;](?:pass|passwd|pwd|auth|\w{0,20}(?:secret|token))=)[^&\s]*/gi, "$1***");
+  return LOGINS.reduce((text, login) => text.replace(login, "$1***"), name).replaceAll(
+    /(password=|[?&,;](?:pass|passwd|pwd|auth|\w{0,20}(?:secret|(?<!page_?|next_?)token))=)[^&\s]*/gi,
+    "$1***",
+  );
 }
 
 /** Masking a longer text could take seconds, and cutting it first could expose a password. */

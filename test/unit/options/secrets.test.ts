@@ -163,3 +163,23 @@ test("shows a lock key whole, except for the credentials of a URL", () => {
   expect(shownName("order:{a1B2}:7f3c")).toBe('"order:{a1B2}:7f3c"');
   expect(shownName("crawl:https://app:word@host/page")).toBe('"crawl:https://***@host/page"');
 });
+
+test.each([
+  "tenant://acme:invoices",
+  "cache://orders:eu:42",
+  "https://registry.example:4873/@acme/ui",
+  "https://social.example/@alice?pageToken=2",
+  "https://[::1]:8443/?to=bob@example.com",
+  "mail://alice@example.com",
+])("the key %s has no secret, and appears whole", (key) => {
+  expect(shownName(key)).toBe(`"${key}"`);
+});
+
+test.each([
+  "rediss://app:12/word@host",
+  "ftp://app:a/word@host",
+  "https://word@host",
+  "https://a/?b=ftp://c:word@d",
+])("the login in the key %s is masked", (key) => {
+  expect(shownName(key)).not.toContain("word");
+});
