@@ -6,6 +6,7 @@ import { AsyncResource } from "node:async_hooks";
 
 import {
   fromEvent,
+  interval,
   isObservable,
   merge,
   NEVER,
@@ -13,6 +14,7 @@ import {
   of,
   Subject,
   type Subscriber,
+  type Subscription,
   timer,
 } from "rxjs";
 import { map, switchMap, take, takeUntil } from "rxjs/operators";
@@ -23,6 +25,10 @@ import { warnOnce } from "../warn-once.ts";
 
 /** How long a lease waits for the first subscriber. Longer blocks the key for a result that is never used; shorter locks twice more often. */
 const SUBSCRIBER_WAIT_MS = 1_000;
+
+/** An open Subject is reported once a call waits for its key, or after 10 s: a call that only tries never shows as waiting. */
+const BLOCKING_CHECK_MS = 250;
+const BLOCKING_CHECKS = 40;
 
 /** The fake lockers in users' tests pass a partial lease, or none. */
 type GivenLease = Partial<Lease> | undefined;
@@ -51,32 +57,61 @@ export function callLocked({ title, service, run }: MethodCall, lock: Lock): Pro
     /** Its work goes on without a subscriber, and so may outlast the lock. */
     let subject: SubjectLike | undefined;
     const released: Promise<unknown> = lock(async (lease) => {
-      const fields = Object.values(Object.getOwnPropertyDescriptors(service));
+      const fields = fieldsOf(service);
       const result = await run();
       if (!isObservable(result)) return result;
       subject = subjectBehind(result);
-      if (subject !== undefined && fields.some(({ value }) => value === result && value === subject)) {
+      if (subject !== undefined && subject === result && fields.includes(subject)) {
         feed = result;
         return undefined;
       }
       if (lease?.isHeld?.() === false) return undefined; // The call rejects with `LeaseLostError`.
       const first = new FirstSubscription(lease);
       let isFirst = true;
+      let watch: Subscription | undefined;
       const subscribe = async (relay: Relay): Promise<unknown> => {
         if (!isFirst) return lockAgain(title, lock, relay);
         isFirst = false;
         const isInTime = first.begin(relay);
+        if (isInTime && subject) watch = warnIfBlocking(title, lease);
         await released;
         return isInTime ? undefined : lockAgain(title, lock, relay);
       };
       resolve(withSubscriptions(result, subscribe));
-      if (await first.hasCompleted) subject = undefined;
+      if (await first.hasCompleted.finally(() => watch?.unsubscribe())) subject = undefined;
       return undefined;
     });
     released.then((result) => {
       if (subject?.isStopped === false) warnOfOpenSubject(title);
       return resolve(feed ?? result);
     }, reject);
+  });
+}
+
+/** With the static fields of its classes. No code outside a class can read its `#` fields. */
+function fieldsOf(service: object): unknown[] {
+  const owners = [service];
+  for (
+    let each: unknown = service.constructor;
+    typeof each === "function";
+    each = Object.getPrototypeOf(each)
+  )
+    owners.push(each);
+  return owners
+    .flatMap((owner) => Object.values(Object.getOwnPropertyDescriptors(owner)))
+    .map(({ value }): unknown => value);
+}
+
+/** A feed that `fieldsOf` misses looks like the progress of a job, whose lock must stay. So its author is told once it is in the way. */
+function warnIfBlocking(title: string, lease: GivenLease): Subscription {
+  return interval(BLOCKING_CHECK_MS).subscribe((checks) => {
+    if (!lease?.waiters && checks < BLOCKING_CHECKS) return;
+    warnOnce(
+      "HOLDFAST_OPEN_SUBJECT",
+      `${title} keeps its key locked until the Subject that it returned completes, or its subscriber leaves. ` +
+        "If that Subject is a feed that needs no lock, return it inside an object, as in { feed }",
+      title,
+    );
   });
 }
 

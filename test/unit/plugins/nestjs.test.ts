@@ -312,6 +312,24 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(warnings()).toEqual([expect.stringMatching(/^Feeds.locked has released .* \{ feed \}$/)]);
     });
 
+    test("a Subject in a static field is a feed too", async () => {
+      const { locker, service } = await startWithWarnings("StaticFeeds");
+      const { feed } = Object.assign(service.constructor, { feed: new Subject() });
+      expect(await service.locked(() => feed)).toBe(feed);
+      expect(locker.leases()).toEqual([]);
+    });
+
+    test("a feed in no visible field is reported once a call waits for its key", async () => {
+      const { service, warnings } = await startWithWarnings("HiddenFeeds");
+      const feed = new Subject();
+      (await service.locked(() => feed)).subscribe();
+      const second = service.locked(() => "ran");
+      await vi.waitUntil(() => warnings().length > 0, { timeout: 60_000 });
+      expect(warnings()).toEqual([expect.stringContaining("HiddenFeeds.locked keeps its key locked")]);
+      feed.complete();
+      expect(await second).toBe("ran");
+    });
+
     test("a Subject that the call itself puts into a field keeps the lock", async () => {
       const { locker, service } = await start();
       const result = await service.locked(() => Object.assign(service, { job: new Subject() }).job);
