@@ -31,6 +31,8 @@ interface Sample {
   /** So far. Redis counts logins and knocks since 6.2. */
   readonly refusals: Readonly<Record<Refusal, number>>;
   readonly departed: number;
+  /** How many of those were only the second connection of a replica. */
+  readonly secondChannels: number;
   /** The end of the replication stream. */
   readonly offset: number;
   /** For each replica that is online: how much of the stream it has acknowledged. */
@@ -64,6 +66,9 @@ export class RefusedProbes {
   #samples: Sample[] = [];
   /** No replica had been promoted by this instant. */
   #provenAt: Instant = -Infinity;
+
+  /** Of INFO. Valkey's count of departures needs that of its commands, from the same moment. */
+  #sections: readonly string[] = [];
 
   /** `reachedAgoMs`: since the last accepted connection was opened. */
   constructor(session: OpenSession, terms: Terms, clock: Clock, reachedAgoMs: number) {
@@ -138,10 +143,11 @@ export class RefusedProbes {
   async #sample(isDeclared: boolean): Promise<Sample | undefined> {
     const askedAt = this.#clock.now();
     const [info] = await Promise.all([
-      this.#session.call("INFO").catch(() => undefined),
+      this.#session.call("INFO", ...this.#sections).catch(() => undefined),
       this.#session.call("PUBLISH", noticeChannel(""), "").catch(() => undefined),
     ]);
     if (typeof info !== "string") return undefined;
+    if (info.includes("valkey_version:")) this.#sections = ["default", "commandstats"];
     const sample = sampleIn(info, askedAt, this.#clock.now());
     // A replica that has applied a part of the stream was still a replica when that part was written.
     const passed = this.#hasAllReplicas(sample, isDeclared) ? Math.min(...sample.acknowledged) : -Infinity;
@@ -153,9 +159,14 @@ export class RefusedProbes {
   }
 
   /** Without a reading from `#unmovedAt`, the start of the process stands in. A later start hides the replicas of the process before. */
-  #hasAllReplicas({ departed, acknowledged, startedBy }: Sample, isDeclared: boolean): boolean {
+  #hasAllReplicas(
+    { departed, secondChannels, acknowledged, startedBy }: Sample,
+    isDeclared: boolean,
+  ): boolean {
     const sinceStart = isDeclared || startedBy <= this.#unmovedAt ? 0 : undefined;
-    return departed === (this.#departed ?? sinceStart) && acknowledged.length >= this.#online;
+    const before = this.#departed ?? sinceStart;
+    const hasNoneEverLeft = before !== undefined && secondChannels > 0 && departed === secondChannels;
+    return (departed === before || hasNoneEverLeft) && acknowledged.length >= this.#online;
   }
 }
 
@@ -171,6 +182,7 @@ function sampleIn(info: string, askedAt: Instant, answeredAt: Instant): Sample {
       knock: sumIn(info, "errorstat_NOPROTO:count="),
     },
     departed: departedReplicasIn(info),
+    secondChannels: secondChannelsIn(info),
     offset: numberIn(info, "master_repl_offset"),
     acknowledged: [...replicas].map(([, offset]) => Number(offset)),
   };
@@ -179,6 +191,18 @@ function sampleIn(info: string, askedAt: Instant, answeredAt: Instant): Sample {
 /** How often a replica or a backup has connected to this process, and left again. NaN if the server does not say. */
 export function departedReplicasIn(info: string): number {
   return numberIn(info, "sync_full") + numberIn(info, "sync_partial_ok") - numberIn(info, "connected_slaves");
+}
+
+/**
+ * How many dual-channel syncs of Valkey have ended. Each has one PSYNC that the server counts as no sync, and one SYNC on a second
+ * connection, which then leaves. 0 while any sync is under way, since its open connection would hide a departure.
+ */
+export function secondChannelsIn(info: string): number {
+  if (/^slave\d+:.*(?:state=(?!online)|type=(?!replica))/m.test(info)) return 0;
+  const callsOf = (command: string) =>
+    sumIn(info, `cmdstat_${command}:calls=`) - sumIn(info, `cmdstat_${command}:.*failed_calls=`);
+  const uncounted = callsOf("psync") + callsOf("sync") - sumIn(info, "sync_(?:full|partial_ok):");
+  return Math.min(callsOf("sync"), uncounted);
 }
 
 /** 0 without such a line: INFO lists an error only once it has occurred. */

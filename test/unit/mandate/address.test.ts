@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { departedReplicasIn, RefusedProbes } from "../../../src/mandate/address.ts";
+import { departedReplicasIn, RefusedProbes, secondChannelsIn } from "../../../src/mandate/address.ts";
 import type { Confirmation } from "../../../src/mandate/authority.ts";
 
 const REFUSED = { fault: "WRONGPASS", refusal: "knock" } as const;
@@ -17,6 +17,8 @@ function primary(addressMoveMs: number, ...names: string[]) {
     counter: "errorstat_NOPROTO:count=",
     refusals: 0,
     resyncs: 0,
+    /** Set for Valkey. */
+    commandStats: "",
     uptimeS: 3_600,
     isDeclared: false,
     offset: 100,
@@ -34,7 +36,8 @@ function primary(addressMoveMs: number, ...names: string[]) {
       for (const name of server.replicas.keys())
         if (!server.stuck.has(name)) server.replicas.set(name, server.offset);
     }
-    return Promise.resolve(info());
+    const stats = command.join(" ") === "INFO default commandstats" ? server.commandStats : "";
+    return Promise.resolve(server.commandStats ? `valkey_version:8.0.0\r\n${info()}\r\n${stats}` : info());
   };
   const info = () =>
     [
@@ -227,4 +230,26 @@ test("a confirmation waits for replicas that acknowledge a second later", async 
   server.stuck.add("a");
   clock.at(950, () => server.stuck.clear());
   expect([await confirm(), clock.now()]).toEqual([CONFIRMED, 1_100]);
+});
+
+test.each([
+  ["a dual-channel sync", 1, 2, 1, 3_600, CONFIRMED],
+  ["a dual-channel sync and a reconnect", 2, 3, 1, 3_600, MISSING],
+  ["a reconnect", 1, 2, 0, 3_600, MISSING],
+  ["a dual-channel sync just after a restart", 1, 2, 1, 1, MISSING],
+])("Valkey after %s", async (_, resyncs, psyncs, syncs, uptimeS, expected) => {
+  const { server, confirm } = primary(5_000, "a");
+  const commandStats = `cmdstat_psync:calls=${psyncs},failed_calls=0\r\ncmdstat_sync:calls=${syncs},failed_calls=0`;
+  Object.assign(server, { resyncs, commandStats, uptimeS });
+  expect(await confirm()).toEqual(expected);
+});
+
+test.each([
+  [0, "state=online,type=replica", 1],
+  [1, "state=online,type=replica", 0],
+  [0, "state=online,type=rdb-channel", 0],
+  [0, "state=wait_bgsave", 0],
+])("with %d failed PSYNC and a replica with %s, %d second channels have ended", (failed, replica, count) => {
+  const calls = `cmdstat_psync:calls=2,failed_calls=${failed}\ncmdstat_sync:calls=1`;
+  expect(secondChannelsIn(`sync_full:1\nsync_partial_ok:1\nslave0:${replica}\n${calls}`)).toBe(count);
 });
