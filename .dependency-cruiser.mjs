@@ -8,7 +8,7 @@ import { kernelFiles } from "./scripts/kernel.mjs";
 const LAYERS = [
   ["assert.ts", "callbacks.ts", "cause.ts", "text.ts", "variables.ts"],
   ["errors.ts", "warn-once.ts"],
-  ["clock/", "events.ts"],
+  ["clock/", "events.ts", "call-forms.ts"],
   ["node/", "observe/"],
   ["mandate/"],
   ["protocol/", "redis/"],

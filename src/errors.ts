@@ -394,8 +394,8 @@ export class OptionRangeError extends RangeError {
   /** The name of the option or argument. */
   readonly option: string;
 
-  constructor(option: string, rule: string, value: unknown) {
-    super(withCode("OPTION_RANGE", `${option} must ${rule}, got ${shown(value)}`));
+  constructor(option: string, rule: string, value: unknown, advice = "") {
+    super(withCode("OPTION_RANGE", `${option} must ${rule}, got ${shown(value)}${advice && `. ${advice}`}`));
     this.option = option;
   }
 }

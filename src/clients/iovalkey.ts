@@ -3,6 +3,7 @@
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
  * reconnect (docs/audit.md).
  */
+import { warnOfSurplus } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
 import type { ClientAdapter, Dialler, DialTerms, Session } from "../redis/connection.ts";
 import { madeFrom } from "../redis/identity.ts";
@@ -58,6 +59,7 @@ interface IovalkeyOptions extends ServerOptions {
  * await locker.close();
  */
 export function iovalkey(client: IovalkeyClient): ClientAdapter {
+  warnOfSurplus("iovalkey", ["client"], arguments);
   if (!isIovalkeyClient(client))
     throw new ConfigError(`iovalkey must be given a client of iovalkey 0.4 or later, got ${kindOf(client)}`);
   return madeFrom([client], adapterTo(client, {}));

@@ -3,6 +3,7 @@
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
  * reconnect (docs/audit.md).
  */
+import { warnOfSurplus } from "../call-forms.ts";
 import { syncResult } from "../callbacks.ts";
 import type { Clock } from "../clock/clock.ts";
 import { ConfigError } from "../errors.ts";
@@ -60,6 +61,7 @@ interface NodeRedisSession {
  * await locker.close();
  */
 export function nodeRedis(client: NodeRedisClient): ClientAdapter {
+  warnOfSurplus("nodeRedis", ["client"], arguments);
   checkClient(client);
   return madeFrom([client], adapterTo(client, {}));
 }

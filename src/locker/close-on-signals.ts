@@ -1,6 +1,7 @@
 /** Closes lockers on a stop signal, so that their locks are released instead of left to expire. */
 import { constants } from "node:os";
 
+import { warnOfSurplus } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
 import { shown } from "../text.ts";
 import { flag, namedOptions } from "../options/checks.ts";
@@ -49,6 +50,7 @@ export function closeOnSignals(
   lockers: Closable | readonly Closable[],
   options: CloseOnSignalsOptions = {},
 ): () => void {
+  warnOfSurplus("closeOnSignals", ["lockers", "options"], arguments);
   const { signals, exit } = namedOptions(options, { signals: true, exit: true, withinMs: true });
   const withinMs = closeWithinMs({ withinMs: options.withinMs });
   const exits = flag("exit", exit, true);

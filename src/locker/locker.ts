@@ -8,6 +8,7 @@ import { setMaxListeners } from "node:events";
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { assert } from "../assert.ts";
+import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
 import { Lease, ownLease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
@@ -33,9 +34,10 @@ import type {
 } from "../options/options.ts";
 import { Computations } from "./compute-once.ts";
 import { type Environment, type LockerParts, machine, partsOf } from "./environment.ts";
+import { LOCKER_FORMS } from "./forms.ts";
 import { lead, type Term } from "./leader/lead.ts";
 import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
-import { NamedLock } from "./named-lock.ts";
+import { misusedLock, NamedLock } from "./named-lock.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shards.ts";
@@ -56,6 +58,7 @@ import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
  * await locker.close();
  */
 export function createLocker(options: LockerOptions): Locker {
+  warnOfSurplus("createLocker", ["options"], arguments);
   return new Locker(options);
 }
 
@@ -70,6 +73,10 @@ export class Locker implements AsyncDisposable {
   readonly #named = new WeakCache<NamedLock>();
   readonly #semaphores = new WeakCache<Semaphore>();
   #closed: Promise<void> | undefined;
+
+  static {
+    checkCalls<Omit<Locker, "lock">>(this.prototype, LOCKER_FORMS);
+  }
 
   /** @internal See `createLocker`. */
   constructor(options: LockerOptions, environment: Environment = machine) {
@@ -248,10 +255,10 @@ export class Locker implements AsyncDisposable {
     return this.#shards.verify(token);
   }
 
-  /** Returns the lock on `name` as an object to pass around. Callers share one instance while it is referenced. */
+  /** Returns the lock on `name` as an object to pass around, and acquires nothing. Callers share one instance while it is referenced. */
   lock(name: string): NamedLock {
     checkKey(name, this.#parts.settings.nodePrefixes);
-    return this.#named.get(name, () => new NamedLock(name, this));
+    return misusedLock(name, this, arguments) ?? this.#named.get(name, () => new NamedLock(name, this));
   }
 
   /** All named locks that are still referenced. */
@@ -280,7 +287,7 @@ export class Locker implements AsyncDisposable {
    * `key` stays locked for 90 % of `period` from the start of the job, so use it for nothing else. Wall clocks are not compared. A job that
    * throws counts as run; `lease.release({ done: false })` lets the next caller repeat it.
    *
-   * If the process dies or closes, the next caller repeats the job once the lock expires: after `maxTtlMs` if the job was done, otherwise
+   * If the process dies or closes, the next caller repeats the job once the lock expires: after `maxTtlMs` (without it, `ttlMs`) if the job was done, otherwise
    * after `ttlMs` (capped at half the period, but not below 2 s). If a second run is harmful, send `lease.fence` with every write and
    * record the period in the same transaction.
    *

@@ -3,12 +3,36 @@
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
  */
 import type { Attempt } from "../acquire/failures.ts";
+import { checkCalls, surplusOf, warnOfArgument } from "../call-forms.ts";
+import { ConfigError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
+import { shown } from "../text.ts";
+import { NAMED_LOCK_FORMS } from "./forms.ts";
 import { type RunResult, tryUsingArguments } from "./try-using.ts";
 import { type Body, usingArguments } from "./using.ts";
 import type { Workspace } from "./workspace.ts";
+
+/**
+ * Undefined unless `lock` got more than a name, as in libraries where it acquires. A program that goes on to call the result's methods is
+ * still correct. One that awaits the result believes that it holds the lock, so that is refused.
+ */
+export function misusedLock(
+  name: string,
+  locks: Workspace,
+  given: ArrayLike<unknown>,
+): NamedLock | undefined {
+  const surplus = surplusOf(Array.from(given), 1);
+  if (surplus.length === 0) return undefined;
+  const message = `lock(name) only names a lock and acquires nothing, so it cannot use ${shown(surplus[0])}: write using(key, body) or acquire(key, { ttlMs })`;
+  if (surplus.some((each) => typeof each === "function")) throw new ConfigError(message);
+  warnOfArgument(message, "lock");
+  const then: Promise<never>["then"] = (...handlers) =>
+    Promise.reject(new ConfigError(message)).then(...handlers);
+  // oxlint-disable-next-line unicorn/no-thenable -- Only `then` shows that the result is awaited.
+  return Object.assign(new NamedLock(name, locks), { then });
+}
 
 /** A lock with a fixed key, made by `locker.lock(name)`. */
 export class NamedLock {
@@ -16,6 +40,10 @@ export class NamedLock {
   readonly name: string;
   readonly #locks: Workspace;
   #lease: Lease | undefined;
+
+  static {
+    checkCalls(this.prototype, NAMED_LOCK_FORMS);
+  }
 
   /** @internal */
   constructor(name: string, locks: Workspace) {

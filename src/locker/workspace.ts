@@ -1,8 +1,10 @@
 /** A workspace forwards calls to its locker with a tenant's prefix on every key. Only `Locker` declares their signatures. */
 import { checkKey } from "../acquire/call.ts";
+import { checkCalls } from "../call-forms.ts";
 import { isObject } from "../options/checks.ts";
+import { LOCKER_FORMS } from "./forms.ts";
 import type { Locker } from "./locker.ts";
-import { NamedLock } from "./named-lock.ts";
+import { misusedLock, NamedLock } from "./named-lock.ts";
 import { WeakCache } from "./weak-cache.ts";
 
 /** One key, or several that are locked atomically. */
@@ -65,6 +67,10 @@ class PrefixedLocks {
   }
 
   static {
+    checkCalls<Pick<Workspace, "locks" | "workspace">>(this.prototype, {
+      locks: LOCKER_FORMS.locks,
+      workspace: LOCKER_FORMS.workspace,
+    });
     for (const call of KEYED_CALLS) {
       const value = function (this: PrefixedLocks, keys: Keys, ...rest: unknown[]): unknown {
         const args = [this.#prefixed(keys), ...rest.map((each) => this.#withSharedKeys(each))];
@@ -80,7 +86,8 @@ class PrefixedLocks {
 
   lock(name: string) {
     checkKey(name, []);
-    return this.#named.get(name, () => new NamedLock(name, this as unknown as Workspace));
+    const locks = this as unknown as Workspace;
+    return misusedLock(name, locks, arguments) ?? this.#named.get(name, () => new NamedLock(name, locks));
   }
 
   locks() {

@@ -1,6 +1,7 @@
 /** Events as log lines. Their wording is stable across releases, because alerts match it. */
 import { writeSync } from "node:fs";
 
+import { warnOfUnknownOptions } from "../call-forms.ts";
 import { syncResult, warn } from "../callbacks.ts";
 import { wallTime } from "../clock/machine-clocks.ts";
 import type { LossCause, NodeReport } from "../errors.ts";
@@ -25,7 +26,9 @@ export interface LogOptions {
  * const locker = createLocker({ mode: "memory", observer });
  * await locker.close();
  */
-export function logObserver({ write = toStderr, all = false }: LogOptions = {}): Observer {
+export function logObserver(options: LogOptions = {}): Observer {
+  warnOfUnknownOptions("logObserver", options, ["write", "all"]);
+  const { write = toStderr, all = false } = options;
   return (event) => {
     if (!all && !isLoggedByDefault(event)) return;
     const sentenceOf = SENTENCES[event.type] as (event: HoldfastEvent) => string;

@@ -2,6 +2,7 @@
 import { context, metrics, SpanStatusCode, trace } from "@opentelemetry/api";
 import type { Attributes, MeterProvider, Span, Tracer, TracerProvider } from "@opentelemetry/api";
 
+import { warnOfUnknownOptions } from "../call-forms.ts";
 import { warn } from "../callbacks.ts";
 import { wallMs } from "../clock/machine-time.ts";
 import { type Observer, ORDINARY_CODES } from "../events.ts";
@@ -27,10 +28,9 @@ export interface OpenTelemetryOptions {
  * const locker = createLocker({ mode: "memory", observer: openTelemetryObserver() });
  * await locker.close();
  */
-export function openTelemetryObserver({
-  tracerProvider = trace.getTracerProvider(),
-  meterProvider,
-}: OpenTelemetryOptions = {}): Observer {
+export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Observer {
+  warnOfUnknownOptions("openTelemetryObserver", options, ["tracerProvider", "meterProvider"]);
+  const { tracerProvider = trace.getTracerProvider(), meterProvider } = options;
   const measure = metricObserver(meterProvider);
   const recordSpans = spanObserver(tracerProvider.getTracer("holdfast"));
   return (event) => {

@@ -1,6 +1,7 @@
 /** `holdfast/prometheus`: events as prom-client metrics. */
 import { Counter, Gauge, Histogram, register as defaultRegister, type Registry } from "prom-client";
 
+import { warnOfUnknownOptions } from "../call-forms.ts";
 import type { Observer } from "../events.ts";
 import { BUCKETS, measured, type Metric, type Recorder } from "./metrics.ts";
 
@@ -25,10 +26,9 @@ export interface PrometheusOptions {
  * console.log(await register.metrics());
  * await locker.close();
  */
-export function prometheusObserver({
-  register = defaultRegister,
-  prefix = "holdfast_",
-}: PrometheusOptions = {}): Observer {
+export function prometheusObserver(options: PrometheusOptions = {}): Observer {
+  warnOfUnknownOptions("prometheusObserver", options, ["register", "prefix"]);
+  const { register = defaultRegister, prefix = "holdfast_" } = options;
   return measured((name, metric, onRead) => recorderOf(prefix + name, metric, register, onRead));
 }
 

@@ -14,6 +14,10 @@ export function namedOptions<Options>(
   options: Options,
   known: Record<keyof NoInfer<Options>, unknown>,
 ): Options {
+  if (typeof options === "number")
+    throw new ConfigError(
+      `options must be an object, got ${options}; valid names are ${Object.keys(known).join(", ")}`,
+    );
   if (!isObject(options)) throw new ConfigError(`options must be an object, got ${shown(options)}`);
   for (const name in options) {
     if (Object.hasOwn(known, name)) continue;

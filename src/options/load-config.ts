@@ -1,6 +1,7 @@
 /** Reads a locker's options from a JSON file and from environment variables, which take precedence. */
 import { existsSync } from "node:fs";
 
+import { warnOfUnknownOptions } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf, shown, shownName } from "../text.ts";
 import { addressesIn } from "../redis/address/redis-url.ts";
@@ -33,6 +34,7 @@ const PARSERS: Readonly<Record<string, (text: string, place: string) => unknown>
 
 /** Reads and checks options for `createLocker`. Variables override the file. Throws `ConfigError` or `OptionRangeError`. */
 export function loadConfig(sources: ConfigSources = {}): LockerOptions {
+  warnOfUnknownOptions("loadConfig", sources, ["file", "env"]);
   return configOf(sources, (message) => warnOnce("HOLDFAST_VARIABLE", message, message));
 }
 

@@ -1,4 +1,5 @@
 /** Retry strategies, which apply only when no release notice can arrive. */
+import { warnOfSurplus, warnOfUnknownOptions } from "../call-forms.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import { integer, number } from "./checks.ts";
@@ -38,6 +39,7 @@ export type RetryStrategy = RetryFunction | Iterable<number> | RedlockRetry;
  * await locker.using("report", { retry: fixedRetry(200, 50) }, () => console.log("working"));
  */
 export function fixedRetry(delayMs: number, jitterMs: number = 0): RetryFunction {
+  warnOfSurplus("fixedRetry", ["delayMs", "jitterMs"], arguments);
   number("delayMs", delayMs, NaN);
   number("jitterMs", jitterMs, NaN, { least: 0, most: delayMs });
   return ({ chance }) => delayMs + (2 * chance - 1) * jitterMs;
@@ -60,6 +62,7 @@ export function exponentialRetry(
     readonly jitter?: "full" | "equal" | "none" | undefined;
   } = {},
 ): RetryFunction {
+  warnOfUnknownOptions("exponentialRetry", options, ["initialMs", "maxMs", "factor", "jitter"]);
   const { initialMs = 10, maxMs = 1_000, factor = 2, jitter = "full" } = options;
   number("initialMs", initialMs, NaN);
   number("maxMs", maxMs, NaN, { least: initialMs, most: Infinity });

@@ -10,8 +10,10 @@ export type SafetyOptions = { readonly mode: string; readonly redlockClients?: b
 };
 
 export const DAY_MS = 86_400_000;
-/** The default of `ttlMs`, and so of `maxTtlMs` and the quarantine. */
+/** The default of `ttlMs`, and so of the quarantine. */
 export const TTL_MS = 10_000;
+/** Effectively unlimited, while sums stay exact integers. */
+export const TTL_MS_MAX: number = 2 ** 52;
 /** P3. Enough for proxies, virtual addresses and DNS records with a TTL of a few seconds; more pauses locks longer after a failover. */
 const ADDRESS_MOVE_MS = 5_000;
 
@@ -20,6 +22,7 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
   const { mode, ttlMs = TTL_MS, maxTtlMs = ttlMs } = given;
   const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs, given.quarantineTtlMs));
   const clockWindowMs = given.clockWindowMs ?? (mode === "quorum" ? 100 : 0);
+  const restartGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
   return {
     ttlMs,
     maxTtlMs,
@@ -29,7 +32,7 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
     leadMs: leadMs(clockWindowMs),
     staleAfterMs: given.staleAfterMs ?? 0,
     reentrant: given.reentrant ?? false,
-    restartGuard: given.restartGuard ?? (mode === "quorum" ? "strict" : "trust"),
+    restartGuard,
     quarantineTtlMs: given.quarantineTtlMs ?? Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX),
     addressMoveMs: given.addressMoveMs ?? ADDRESS_MOVE_MS,
     isAddressMovable: typeof given.addressMoveMs === "number",

@@ -14,7 +14,14 @@ import { CONNECT_TIMEOUT_MS } from "../node/hiccups.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";
 import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
-import { DAY_MS, leastFenceTtlMs, type SafetyOptions, safetyValuesOf, TTL_MS } from "./safety-terms.ts";
+import {
+  DAY_MS,
+  leastFenceTtlMs,
+  type SafetyOptions,
+  safetyValuesOf,
+  TTL_MS,
+  TTL_MS_MAX,
+} from "./safety-terms.ts";
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
 /** Options that have no default, or another form in the settings. */
@@ -33,6 +40,8 @@ export interface Settings extends Filled, SafetyValues, Configured {
   readonly hasWait: boolean;
   /** Whether the user set `nodeTimeoutMs`, which is then also how long a single try waits for silent nodes (L10). */
   readonly hasNodeTimeout: boolean;
+  /** The longest ttl that the options name: `maxTtlMs`, or without it `ttlMs`. */
+  readonly namedTtlMs: number;
   readonly hasChosenGuard: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
   readonly nodePrefixes: readonly string[];
@@ -42,8 +51,6 @@ export interface Settings extends Filled, SafetyValues, Configured {
 
 /** The safety margins would consume a shorter ttl. */
 export const TTL_MS_MIN = 500;
-/** Effectively unlimited, while sums stay exact integers. */
-export const TTL_MS_MAX: number = 2 ** 52;
 /** Clients write three heartbeats in this time. */
 const STALE_AFTER_MS_MIN = 1_000;
 const WAIT_MS = 10_000;
@@ -118,6 +125,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     hasFenceTtl: given.fenceTtlMs !== undefined,
     hasWait: given.waitMs !== undefined,
     hasNodeTimeout: given.nodeTimeoutMs !== undefined,
+    namedTtlMs: maxTtlMs,
     hasChosenGuard: given.restartGuard !== undefined,
     unref: flag("unref", given.unref, false),
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, CONNECT_TIMEOUT_MS, {
@@ -192,11 +200,28 @@ function checkInfoInScripts({ infoInScripts, restartGuard, waitReplicas }: Setti
   );
 }
 
+const RENEWAL_ADVICE =
+  "A long job needs no long ttl: using renews its lock by itself, and so does acquire with autoExtend";
+
+/** What it costs to allow a lock of `ttlMs`. */
+export function limitAdvice(settings: Settings, ttlMs: number): string {
+  if (imposedQuarantineMs(settings) === 0)
+    return "With a larger maxTtlMs, a crashed holder can block its key for that long";
+  const quarantineTtlMs = Math.min(ttlMs, QUARANTINE_TTL_MS_MAX);
+  const seconds = Math.ceil(imposedQuarantineMs({ ...settings, quarantineTtlMs }) / 1_000);
+  return `With a maxTtlMs of ${ttlMs}, which all clients should share, a restarted server stays in quarantine for ${seconds} s`;
+}
+
 export function checkTtl(settings: Settings, ttlMs: number): void {
   if (!Number.isInteger(ttlMs) || ttlMs < TTL_MS_MIN)
     throw new OptionRangeError("ttlMs", `be an integer of at least ${TTL_MS_MIN}`, ttlMs);
   if (ttlMs > settings.maxTtlMs)
-    throw new OptionRangeError("ttlMs", `be at most maxTtlMs (${settings.maxTtlMs})`, ttlMs);
+    throw new OptionRangeError(
+      "ttlMs",
+      `be at most maxTtlMs (${settings.maxTtlMs})`,
+      ttlMs,
+      `${RENEWAL_ADVICE}. ${limitAdvice(settings, ttlMs)}`,
+    );
   const validity = validityMs(ttlMs, settings);
   if (validity < ttlMs / 2) {
     const { clockWindowMs, driftFactor } = settings;

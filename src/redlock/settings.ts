@@ -2,7 +2,8 @@
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import type { AcquireOptions, LockerOptions, QuorumOptions } from "../options/options.ts";
-import { TTL_MS_MAX, TTL_MS_MIN } from "../options/settings.ts";
+import { TTL_MS_MAX } from "../options/safety-terms.ts";
+import { TTL_MS_MIN } from "../options/settings.ts";
 import { nodesOf, type RedlockClient } from "./clients.ts";
 import { reworded } from "./errors.ts";
 import { warnOf } from "./warnings.ts";

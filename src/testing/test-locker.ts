@@ -1,6 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A real locker over a private in-memory node, with fault injection for users' tests. */
 import type { Attempt } from "../acquire/failures.ts";
+import { checkCalls } from "../call-forms.ts";
 import { processMicros } from "../clock/machine-time.ts";
 import {
   AcquireTimeoutError,
@@ -11,6 +12,7 @@ import {
 } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { type Environment, machine } from "../locker/environment.ts";
+import { LOCKER_FORMS } from "../locker/forms.ts";
 import { Locker } from "../locker/locker.ts";
 import type { OncePer, OncePerOptions } from "../locker/once-per.ts";
 import type { RunResult } from "../locker/try-using.ts";
@@ -60,6 +62,11 @@ export class TestLocker extends Locker {
   readonly #memory: MemoryNode;
   readonly #rival: Locker;
   readonly #refusals: Refusal[] = [];
+
+  static {
+    const own = { hold: LOCKER_FORMS.acquire, lose: { takes: ["key"] }, refuseNext: { takes: ["as"] } };
+    checkCalls<Omit<TestLocker, "lock">>(this.prototype, { ...LOCKER_FORMS, ...own });
+  }
 
   /** @internal */
   constructor(options: TestLockerOptions) {

@@ -33,7 +33,7 @@ const SILENT: Fault = { detail: `no answer within ${TIMEOUT_MS} ms` };
 
 /** A locker for trials. Its options differ only in how long the server keeps what an interrupted trial leaves. */
 export function trialLocker(options: LockerOptions): DryLocker {
-  const fenceTtlMs = leastFenceTtlMs(resolveOptions(options).maxTtlMs);
+  const fenceTtlMs = leastFenceTtlMs(resolveOptions(options).namedTtlMs);
   return new DryLocker({ ...options, owner: "doctor", fenceTtlMs, redlockClients: true } as LockerOptions);
 }
 
@@ -160,7 +160,7 @@ export class Trial {
     const { settings } = this.#locker;
     // Keep it short: the marker records this ttl, which sets the quarantine after a data loss.
     const isLongEnough = validityMs(TRIAL_TTL_MS, settings) >= settings.nodeTimeoutMs;
-    const ttlMs = isLongEnough ? Math.min(TRIAL_TTL_MS, settings.maxTtlMs) : settings.ttlMs;
+    const ttlMs = isLongEnough ? Math.min(TRIAL_TTL_MS, settings.namedTtlMs) : settings.ttlMs;
     return { nodeKeys: [key], owner: settings.owner, ttlMs, minValidityMs: 0 };
   }
 

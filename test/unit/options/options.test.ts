@@ -186,7 +186,7 @@ test.each([
 });
 
 test.each<[string, unknown, string | RegExp]>([
-  ["a number instead of an object", 5, "CONFIG_INVALID: options must be an object, got 5"],
+  ["a number instead of an object", 5, /^CONFIG_INVALID: options must be an object, got 5: write \w+\(/],
   ["null instead of an object", null, "CONFIG_INVALID: options must be an object, got null"],
   [
     "an unknown name",
@@ -199,7 +199,11 @@ test.each<[string, unknown, string | RegExp]>([
   ["awaitRelease", { awaitRelease: "no" }, 'CONFIG_INVALID: awaitRelease must be true or false, got "no"'],
   ["waitMs", { waitMs: "5" }, 'OPTION_RANGE: waitMs must be a number of at least 0, got "5"'],
   ["maxHoldMs", { maxHoldMs: Number.NaN }, "OPTION_RANGE: maxHoldMs must be a number of at least 1, got NaN"],
-  ["ttlMs", { ttlMs: 20_000 }, "OPTION_RANGE: ttlMs must be at most maxTtlMs (10000), got 20000"],
+  [
+    "ttlMs",
+    { ttlMs: 20_000 },
+    /^OPTION_RANGE: ttlMs must be at most maxTtlMs \(10000\), got 20000\. A long job/,
+  ],
   [
     "minValidityMs",
     { minValidityMs: 9_999 },
@@ -207,7 +211,7 @@ test.each<[string, unknown, string | RegExp]>([
   ],
   ["owner", { owner: 5 }, "CONFIG_INVALID: owner must be well-formed text, got 5"],
 ])("every lock method rejects invalid options: %s", async (_, given, expected) => {
-  await using locker = createLocker({ mode: "memory" });
+  await using locker = createLocker({ mode: "memory", maxTtlMs: 10_000 });
   const options = given as AcquireOptions;
   for (const call of [
     () => locker.acquire("k", options),

@@ -22,9 +22,11 @@ import {
   weaknessIn,
 } from "../../../fleet/guard/server-info.ts";
 import type { QuarantineCause } from "../../../node/lock-node.ts";
-import type { Settings } from "../../../options/settings.ts";
+import { DAY_MS, TTL_MS } from "../../../options/safety-terms.ts";
+import { imposedQuarantineMs, type Settings } from "../../../options/settings.ts";
 import { serverMode, type ServerReport } from "../../fleet/server-report.ts";
 import { lowerMedian } from "../../fleet/fleet-view.ts";
+import { formatDuration } from "../../flags.ts";
 import type { CheckedNode, Examination } from "../../fleet/examination.ts";
 import { type Readiness, readinessOf, type StopVerdict, stopVerdict } from "../../fleet/stop-verdict.ts";
 import type { NoticeResult } from "../../fleet/notice-trial.ts";
@@ -491,11 +493,26 @@ function checkFleet(
     checkVotes(checked, verdict, settings),
     // A cluster master fails over to its replicas, so the node count says nothing about availability.
     ...(settings.mode === "cluster" ? [] : [checkFleetSize(servers.length)]),
+    ...checkQuarantineLength(settings),
     ...checkSharedName(servers, settings),
     ...checkDuplicates(reached),
     ...checkSharedHosts(servers),
     ...checkRecentRestarts(reached),
   ];
+}
+
+/** What a `maxTtlMs` above the default costs. It is the user's choice, and so no warning. */
+function checkQuarantineLength(settings: Settings): Check[] {
+  const { maxTtlMs, quarantineTtlMs, mode } = settings;
+  if (settings.restartGuard === "trust" || maxTtlMs <= TTL_MS) return [];
+  const lengthFor = (ttlMs: number) =>
+    formatDuration(imposedQuarantineMs({ ...settings, quarantineTtlMs: ttlMs }));
+  const longest =
+    mode === "quorum" && quarantineTtlMs < maxTtlMs ? ` to ${lengthFor(Math.min(maxTtlMs, DAY_MS))}` : "";
+  const pause =
+    mode === "quorum" ? "locks pause that long if a majority restarts" : "its locks pause that long";
+  const detail = `with maxTtlMs ${maxTtlMs}, a restarted server stays in quarantine for ${lengthFor(quarantineTtlMs)}${longest}, and ${pause}. A long job needs no long ttl: using renews its lock`;
+  return [{ check: "max ttl", verdict: "good", detail }];
 }
 
 const NEW_SERVERS =
