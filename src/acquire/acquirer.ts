@@ -6,10 +6,10 @@ import type { NodeTime } from "../clock/node-time.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { LeaseLostError, LockerClosedError, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import type { Events } from "../events.ts";
+import { AdoptionRounds } from "../lease/adoption.ts";
 import { Beats } from "../lease/beats.ts";
 import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
-import { failedByClock } from "../lease/rounds.ts";
 import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
@@ -37,7 +37,7 @@ export interface AcquirerContext {
   readonly releaseLimit: AttemptLimit;
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
-  readonly fleet: Pick<Fleet, "outlook" | "recovery" | "ready" | "activity" | "pause" | "partFor">;
+  readonly fleet: Pick<Fleet, "nodes" | "outlook" | "recovery" | "ready" | "activity" | "pause" | "partFor">;
   /** Undefined in a cluster, where each node has its own time. */
   readonly nodeTime?: Pick<NodeTime, "estimateUs">;
   readonly clock: Clock;
@@ -53,6 +53,8 @@ export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;
 /** What the calls and leases of one shard share. */
 export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition> {
   readonly clock: Clock & Partial<Paced>;
+  readonly settings: Settings;
+  readonly fleet: AcquirerContext["fleet"];
   readonly queue: LocalQueue<Acquisition>;
   readonly pace: AttemptPace;
   readonly notices: ReleaseNotices | undefined;
@@ -273,12 +275,13 @@ export class Acquirer {
 
   #releaseLock(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> {
     const { clock, open } = this.#parts;
-    const { lock, extension } = control;
+    const { lock } = control;
     if (this.#kept.isClosed) return Promise.resolve(lock.report(clock.now(), false)); // No connection is left.
     const kept = this.#kept.keep(acquisition, control, work);
+    if (kept !== undefined) return kept;
     const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
-    // K5: an extension in flight could put the lock back after the release.
-    return kept ?? (extension ? open.during(extension.then(free)) : free());
+    const round = control.lastRound();
+    return round === undefined ? free() : open.during(round.then(free));
   }
 
   /** Moves the last lease into the gap. */
@@ -294,30 +297,19 @@ export class Acquirer {
   async #adopt(acquisition: Acquisition, detached: DetachedLock): Promise<Lease> {
     const { closing, queue, protocol, quorum } = this.#parts;
     const { keys, nodeKeys, ttlMs, minValidityMs, signal } = acquisition.call;
-    const adopt = () =>
-      this.#parts.despiteHiccups({
-        nodeKeys,
-        signal,
-        ask: () => protocol.adopt(detached, ttlMs, minValidityMs),
-        isDecided: ({ kind }) => kind === "granted" || kind === "lost",
-      });
-    const throwIfCancelled = () => {
-      signal?.throwIfAborted();
-      if (closing.aborted) throw new LockerClosedError();
-    };
-    let outcome = await adopt();
-    if (failedByClock(outcome)) {
-      throwIfCancelled();
-      outcome = await adopt();
-    }
-    if (outcome.kind !== "granted") {
-      const nodes = reportsOfTally(outcome.tally, nodeKeys);
-      if (outcome.kind === "lost") throw new LeaseLostError({ keys, fence: detached.fence }, "gone", nodes);
+    const rounds = new AdoptionRounds(this.#parts, nodeKeys, () =>
+      protocol.adopt(detached, ttlMs, minValidityMs),
+    );
+    const outcome = await rounds.run([signal, closing]);
+    const nodes = () => reportsOfTally(outcome?.tally, nodeKeys);
+    if (outcome?.kind === "lost") throw new LeaseLostError({ keys, fence: detached.fence }, "gone", nodes());
+    signal?.throwIfAborted();
+    if (closing.aborted) throw new LockerClosedError();
+    if (outcome?.kind !== "granted") {
       const what =
-        outcome.kind === "slow" ? "adopted with too little validity left" : "adoption not confirmed";
-      throw new QuorumUnreachableError(what, quorum, nodes);
+        outcome?.kind === "slow" ? "adopted with too little validity left" : "adoption not confirmed";
+      throw new QuorumUnreachableError(what, quorum, nodes());
     }
-    throwIfCancelled();
     if (queue.isIdle(nodeKeys)) queue.join(acquisition);
     acquisition.attempts = 1;
     return this.#handOut(acquisition, outcome);

@@ -55,10 +55,11 @@ export class KeptLocks {
     this.#timers.clear();
   }
 
-  async #hold(acquisition: Acquisition, { lock, extension }: LeaseControl): Promise<ReleaseReport> {
+  async #hold(acquisition: Acquisition, control: LeaseControl): Promise<ReleaseReport> {
+    const { lock } = control;
     const { clock, closing, queue } = this.#parts;
     const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
-    await extension;
+    await control.lastRound();
     const { call, handedOutAt } = acquisition;
     const until = handedOutAt + Math.min(call.holdAtLeastMs, call.holdMsAt?.(handedOutAt) ?? Infinity);
     const now = clock.now();

@@ -62,6 +62,8 @@ export class RedisFleet implements Fleet {
   readonly #waiting = new Set<Latch>();
   readonly #closing = new AbortController();
   #reported: readonly FleetNodeState[] = [];
+  /** The last run id that each node was admitted with. */
+  #identities: readonly (string | undefined)[] = [];
   #pause: Pause | undefined;
   #openedAt: Instant | undefined;
   #recovery: Promise<void> | undefined;
@@ -320,8 +322,11 @@ export class RedisFleet implements Fleet {
       this.#events.emit(() => watchable({ type: "node", node, state, detail }, this.activity));
     if (changed.length > 0) this.#schedule.noteNewStates(former);
     this.#schedule.plan();
-    if (states.length > 1 && states.some((state, index) => hasReturned(former[index], state)))
-      this.onNodeReturn?.();
+    const known = this.#identities;
+    this.#identities = this.nodes.map(({ identity }, index) => identity ?? known[index]);
+    const isBack = (state: FleetNodeState, index: number) =>
+      hasReturned(former[index], state, known[index] !== this.#identities[index]);
+    if (states.length > 1 && states.some(isBack)) this.onNodeReturn?.();
   }
 
   async #nextChange(withinMs: number = CHANGE_MS, signal?: AbortSignal): Promise<void> {
@@ -341,8 +346,14 @@ function isGranting({ kind, isTooFar }: Standing): boolean {
   return kind === "votes" && isTooFar !== true;
 }
 
-function hasReturned(former: FleetNodeState | undefined, { state }: FleetNodeState): boolean {
-  return former?.state === "quarantined" ? state === "admitted" : state === "quarantined";
+/** `isNewProcess`: a quick restart in a quarantine need not change the reported state. */
+function hasReturned(
+  former: FleetNodeState | undefined,
+  { state }: FleetNodeState,
+  isNewProcess: boolean,
+): boolean {
+  if (former?.state !== "quarantined") return state === "quarantined";
+  return state === "admitted" || isNewProcess;
 }
 
 /** A request would be withheld now, and may be sent in a moment. Whether to wait for a silent server is up to each call. */

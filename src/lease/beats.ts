@@ -66,30 +66,20 @@ export class Beats {
       else alone.push(each);
     }
     while (together.length > 1) this.#extendTogether(together.splice(0, LOCKS_PER_CALL_MAX));
-    for (const each of [...together, ...alone]) each.extendAlone();
+    for (const each of [...together, ...alone]) each.renewAlone();
   }
 
-  #isBatchable({ control: { extension, lock, terms }, ttlMs }: Extender): boolean {
+  #isBatchable({ control: { lock, terms }, ttlMs, isInFlight }: Extender): boolean {
     const hasLimit = terms.call.maxHoldMs < Infinity || terms.call.lockDelayMs > 0;
-    return lock.isBatchable && ttlMs === this.#usualTtlMs && !hasLimit && extension === undefined;
+    return lock.isBatchable && ttlMs === this.#usualTtlMs && !hasLimit && !isInFlight;
   }
 
   #extendTogether(extenders: readonly Extender[]): void {
     const beganAt = this.#clock.coarseNow();
-    const due = () => extenders.flatMap(({ control, isStopped }) => (isStopped ? [] : [control.lock]));
+    const due = () => extenders.flatMap(({ control, hasEnded }) => (hasEnded ? [] : [control.lock]));
     // Starts after all are marked, since user code may run then and extend or release one of them.
     const inFlight = Promise.resolve().then(() => this.#protocol.extendTogether?.(due, this.#usualTtlMs));
-    for (const each of extenders) each.control.extension = inFlight;
-    void inFlight.then(() => extenders.forEach((each) => afterBatchedExtension(each, beganAt)));
+    for (const each of extenders) each.joinBatch();
+    void inFlight.then(() => extenders.forEach((each) => each.leaveBatch(beganAt)));
   }
-}
-
-function afterBatchedExtension(extender: Extender, beganAt: Instant): void {
-  const { grant, isOpen, lock } = extender.control;
-  extender.control.extension = undefined;
-  if (!isOpen) return;
-  if (lock.extendedAt < beganAt) return extender.extendAlone();
-  grant.compact();
-  extender.noteExtended(beganAt);
-  extender.schedule();
 }

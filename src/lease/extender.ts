@@ -1,197 +1,204 @@
-/** Runs the extensions of one lease, one at a time: on request, and automatically after a third of the ttl (K3). */
+/** What the rounds of a held lease send, and what their results mean to its holder. round-step.ts decides when they run. */
 import { assert } from "../assert.ts";
-import type { Instant, Timer } from "../clock/clock.ts";
-import { sleep } from "../clock/latch.ts";
+import type { Instant } from "../clock/clock.ts";
 import { QuorumUnreachableError } from "../errors.ts";
+import { votersOf } from "../node/fleet.ts";
+import { wasHindered } from "../node/hiccups.ts";
 import type { Renewal } from "../protocol/extend.ts";
 import { reportsOfTally } from "../protocol/report.ts";
+import type { Tally } from "../protocol/tally.ts";
+import type { Finding } from "../protocol/verify.ts";
 import { quoted } from "../text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import { failedByClock, mayRestoreMore, mayRetry, mayWinLater, repeated } from "./rounds.ts";
+import { DECIDED, prospectOfReading, prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
+import type { Goal, Job, Prospect } from "./round-step.ts";
+import { Rounds } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
 
-/** K3: the part of the ttl after which a lease is extended. */
+/** The part of the ttl after which a lease is extended. */
 export const BEAT_FRACTION: number = 1 / 3;
-/** The retry delay, as a part of the remaining validity: larger allows fewer retries, smaller adds load. */
-export const RETRY_FRACTION: number = 1 / 8;
-const RETRY_MS_MIN = 10;
 const REFRESH_INTERVAL_MS_MIN = 1_000;
-const DOWNGRADE_RETRY_MS = 100;
 
-export class Extender {
+const BATCHED = { type: "batched" } as const;
+const BATCH_REPLIED = { type: "replied" } as const;
+
+interface Result {
+  readonly kind?: Renewal["kind"] | Finding;
+  readonly tally?: Tally | undefined;
+  readonly wasHindered?: boolean;
+}
+
+export class Extender extends Rounds<Result> {
   readonly control: LeaseControl;
   /** The ttl of automatic extensions; `extend` can only raise it. */
   ttlMs: number;
-  isStopped = false;
   /** The beat that it waits for, and its index there. */
   beat: Beat | undefined;
   index = 0;
-  readonly #home: LeaseTerms["home"];
-  #retry: Timer | undefined;
+  protected readonly home: LeaseTerms["home"];
+  /** The last round that late replies have won. */
+  #wonLate: Tally | undefined;
 
   constructor(control: LeaseControl) {
+    super();
     this.control = control;
-    this.#home = control.terms.home;
+    this.home = control.terms.home;
     this.ttlMs = control.terms.call.askedTtlMs ?? control.lock.ttlMs;
+  }
+
+  get remainingMs(): number {
+    const { lock, terms } = this.control;
+    return lock.validUntil - terms.call.reserveMs - this.now;
   }
 
   async extendBy(ttlMs: number = this.ttlMs): Promise<void> {
     const { control } = this;
-    this.#home.checkTtl(ttlMs);
-    const askedAt = this.#home.clock.coarseNow();
-    const first = await this.#renew(ttlMs);
-    // Most first rounds decide. Without the two async functions around them, one server extends about 10% more leases.
-    const { kind, tally } = first.kind === "unknown" ? await this.#persist(first, askedAt, ttlMs) : first;
-    if (kind !== "renewed") {
+    this.home.checkTtl(ttlMs);
+    const result = await this.pursue("extend", ttlMs);
+    if (!this.#hasSucceeded(result)) {
       control.throwIfEnded();
       const what = `extension of ${quoted(control.lease.keys)} not confirmed`;
-      throw new QuorumUnreachableError(what, this.#home.quorum, reportsOfTally(tally, control.lock.nodeKeys));
+      throw new QuorumUnreachableError(
+        what,
+        this.home.quorum,
+        reportsOfTally(result?.tally, control.lock.nodeKeys),
+      );
     }
     // A release in the meantime is no error: programs call both without awaiting either.
     const loss = control.loss();
     if (loss !== undefined) throw loss;
-    control.grant.tally = tally;
+    if (result?.tally?.won === true) control.grant.tally = result.tally;
     this.ttlMs = Math.max(this.ttlMs, ttlMs);
   }
 
   async downgrade(): Promise<void> {
-    const { lease, lock, terms } = this.control;
-    while (this.control.extension !== undefined) await this.control.extension;
-    lease.assertHeld();
-    this.control.onYield?.("downgrade");
-    lock.share();
-    this.#home.queue.share(terms);
-    for (;;) {
-      const { kind } = await this.#renew(this.ttlMs);
-      lease.assertHeld();
-      if (kind === "renewed") return;
-      await sleep(this.#home.clock, DOWNGRADE_RETRY_MS, [lease.signal, this.#home.closing]);
-    }
+    const result = await this.pursue("downgrade");
+    this.control.lease.assertHeld();
+    assert(this.#hasSucceeded(result), "a downgrade has given up under a valid lease");
   }
 
   async refresh(): Promise<"extended" | "verified"> {
     const { lease, lock } = this.control;
-    if (this.#home.clock.now() - lock.extendedAt >= Math.max(this.ttlMs / 10, REFRESH_INTERVAL_MS_MIN))
+    if (this.home.clock.now() - lock.extendedAt >= Math.max(this.ttlMs / 10, REFRESH_INTERVAL_MS_MIN))
       return this.extendBy().then(() => "extended");
-    const finding = await lease.verify();
-    if (finding === "lost" && lease.isHeld()) this.control.lose("gone");
+    const result = await this.pursue("verify");
     this.control.throwIfEnded();
-    if (finding !== "unknown") return "verified";
-    throw new QuorumUnreachableError(`${quoted(lease.keys)} not verified`, this.#home.quorum, []);
+    if (this.#hasSucceeded(result)) return "verified";
+    throw new QuorumUnreachableError(`${quoted(lease.keys)} not verified`, this.home.quorum, []);
   }
 
+  /** Plans the next automatic extension. */
   schedule(): void {
     const { lock, terms } = this.control;
     const ttlMs = lock.ttlMs - terms.call.lockDelayMs;
-    if (!this.isStopped) this.#home.beats.add(this, lock.extendedAt + BEAT_FRACTION * ttlMs, ttlMs);
+    if (!this.hasEnded) this.home.beats.add(this, lock.extendedAt + BEAT_FRACTION * ttlMs, ttlMs);
   }
 
-  stop(): void {
-    this.isStopped = true;
-    this.#retry?.cancel();
-    this.#home.beats.remove(this);
+  renewAlone(): void {
+    void this.pursue("renew").then(() => this.schedule());
   }
 
-  /** An automatic extension, retried until it succeeds or the lease ends. */
-  extendAlone(): void {
-    const { lock, terms } = this.control;
-    const before = lock.extendedAt;
-    void this.#renew(this.ttlMs).then(() => {
-      if (this.isStopped) return;
-      if (lock.extendedAt > before) return this.schedule();
-      const now = this.#home.clock.now();
-      const retryMs = Math.max(RETRY_MS_MIN, (lock.validUntil - terms.call.reserveMs - now) * RETRY_FRACTION);
-      this.#retry = this.#home.clock.at(now + retryMs, () => this.extendAlone());
-    });
+  joinBatch(): void {
+    this.on(BATCHED);
   }
 
-  noteExtended(beganAt: Instant): void {
-    const { clock, events } = this.#home;
-    this.control.extensions++;
-    if (!events.isHeard) return;
-    const { keys, fence } = this.control.lease;
-    const durationMs = clock.coarseNow() - beganAt;
-    events.emit(() => ({
+  leaveBatch(beganAt: Instant): void {
+    const { grant, isOpen, lock } = this.control;
+    if (isOpen && lock.extendedAt >= beganAt) {
+      grant.compact();
+      this.#noteExtended(beganAt);
+      this.schedule();
+    } else this.renewAlone();
+    this.on(BATCH_REPLIED);
+  }
+
+  noteWonLate(tally: Tally): void {
+    this.#wonLate = tally;
+    this.#noteExtended(tally.t0);
+  }
+
+  override end(): void {
+    this.home.beats.remove(this);
+    super.end();
+  }
+
+  prospectOf(goal: Goal, results: readonly Result[]): Prospect {
+    if (this.#hasSucceeded(results.at(-1))) return DECIDED;
+    const { lock } = this.control;
+    const { nodes, outlook } = votersOf(this.home.fleet, lock.nodeKeys);
+    if (goal === "verify") return prospectOfReading(results, outlook);
+    const voting = { results, nodes, restores: lock.isRestorable ? "all" : "voters" } as const;
+    return goal === "restore" ? prospectOfRestoring(voting) : prospectOfWinning(voting);
+  }
+
+  protected send({ goal, ttlMs }: Job<Result>): Promise<Result> {
+    const now = this.home.clock.now();
+    if (!this.control.isOpenAt(now)) return Promise.resolve({});
+    if (goal === "verify") return this.#verify(now);
+    if (goal === "restore") return this.control.lock.restore();
+    if (goal === "downgrade") this.#share();
+    return this.#extend(goal === "extend" ? ttlMs : this.ttlMs, now);
+  }
+
+  protected override onReplies(): void {
+    if (this.control.lock.isGone) this.control.lose("gone");
+  }
+
+  #hasSucceeded({ kind, tally }: Result = {}): boolean {
+    return kind === "renewed" || kind === "held" || (tally !== undefined && tally === this.#wonLate);
+  }
+
+  async #extend(ttlMs: number, beganAt: Instant): Promise<Result> {
+    const { control } = this;
+    const { acquiredAt, grantedUntil, lock } = control;
+    const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
+    const renewal = await lock.extend(ttlMs + lockDelayMs, acquiredAt + maxHoldMs + reserveMs);
+    assert(control.grantedUntil >= grantedUntil, "an extension shortened a lease");
+    if (!control.isOpen) return renewal;
+    if (renewal.kind === "renewed") this.#noteExtended(beganAt);
+    else this.#emitFailure(renewal.kind);
+    if (renewal.kind === "lost") control.lose(renewal.cause);
+    return renewal;
+  }
+
+  async #verify(askedAt: Instant): Promise<Result> {
+    const { control, home } = this;
+    const kind = await control.lock.verify();
+    if (kind === "lost" && control.isHeld()) control.lose("gone");
+    if (kind !== "unknown") return { kind };
+    const { outlook } = votersOf(home.fleet, control.lock.nodeKeys);
+    return { kind, wasHindered: wasHindered(outlook, this.now - askedAt, home.settings) };
+  }
+
+  #share(): void {
+    const { lock, onYield, terms } = this.control;
+    if (lock.sharedKeys === lock.nodeKeys) return;
+    onYield?.("downgrade");
+    lock.share();
+    this.home.queue.share(terms);
+  }
+
+  #noteExtended(beganAt: Instant): void {
+    const { control, home } = this;
+    control.extensions++;
+    if (!home.events.isHeard) return;
+    const { keys, fence } = control.lease;
+    const durationMs = this.now - beganAt;
+    home.events.emit(() => ({
       type: "extended",
       keys,
       fence,
       durationMs,
-      remainingMs: this.control.remainingMs(),
+      remainingMs: control.remainingMs(),
     }));
-    this.control.noteWaiters();
-  }
-
-  /** K4: puts the lock back on a restarted node, before the next one restarts. */
-  async restore(): Promise<void> {
-    const { control } = this;
-    const ask = async (): Promise<Pick<Renewal, "tally">> => {
-      while (control.extension !== undefined) await control.extension;
-      if (this.isStopped || !control.isOpen) return {};
-      const asked = control.lock.restore();
-      control.extension = asked.then(() => (control.extension = undefined));
-      return asked;
-    };
-    await repeated(await ask(), {
-      home: this.#home,
-      lock: control.lock,
-      ask,
-      needsAnother: mayRestoreMore,
-    });
-  }
-
-  /** C6: a request that came late is repeated once. L10: so is one that met a hiccup, while that lasts. */
-  async #persist(undecided: Renewal, askedAt: Instant, ttlMs: number): Promise<Renewal> {
-    const { control } = this;
-    const unlessLate = async (renewal: Renewal) => {
-      const wasLate =
-        failedByClock(renewal, control.lock) && (await mayRetry(renewal, control.lock, this.#home));
-      return wasLate ? this.#renew(ttlMs) : renewal;
-    };
-    return this.#home.despiteHiccups({
-      nodeKeys: control.lock.nodeKeys,
-      until: control.grantedUntil,
-      first: { askedAt, result: await unlessLate(undecided) },
-      ask: () => this.#renew(ttlMs).then(unlessLate),
-      isDecided: ({ kind }) => kind !== "unknown" || !control.isOpen,
-    });
-  }
-
-  /** One round. Only a first one that fails enters the loop of rounds: on one server, that makes extensions about 7% faster. */
-  #renew(ttlMs: number, isFirst = true): Promise<Renewal> {
-    const { control } = this;
-    if (control.extension !== undefined) return control.extension.then(() => this.#renew(ttlMs, isFirst));
-    const beganAt = this.#home.clock.now();
-    if (!control.isOpenAt(beganAt)) return Promise.resolve({ kind: "unknown" });
-    const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
-    const { grantedUntil } = control;
-    const asked = control.lock.extend(ttlMs + lockDelayMs, control.acquiredAt + maxHoldMs + reserveMs);
-    control.extension = asked;
-    return asked.then((renewal) => {
-      control.extension = undefined;
-      assert(control.grantedUntil >= grantedUntil, "an extension shortened a lease");
-      if (!control.isOpen) return renewal;
-      if (renewal.kind === "renewed") this.noteExtended(beganAt);
-      else this.#emitFailure(renewal.kind);
-      if (renewal.kind === "lost") control.lose(renewal.cause);
-      return isFirst && renewal.kind === "unknown" ? this.#repeat(renewal, ttlMs) : renewal;
-    });
-  }
-
-  #repeat(failed: Renewal, ttlMs: number): Promise<Renewal> {
-    const { control } = this;
-    return repeated(failed, {
-      home: this.#home,
-      lock: control.lock,
-      ask: () => this.#renew(ttlMs, false),
-      needsAnother: (tally, lock) => control.isOpen && mayWinLater(tally, lock),
-    });
+    control.noteWaiters();
   }
 
   #emitFailure(outcome: "lost" | "unknown"): void {
     const { lease, lock } = this.control;
     const { keys, fence } = lease;
-    this.#home.events.emit(() => {
+    this.home.events.emit(() => {
       const nodes = reportsOfTally(lock.failure, lock.nodeKeys);
       return { type: "extension-failed", keys, fence, outcome, remainingMs: lease.remainingMs(), nodes };
     });

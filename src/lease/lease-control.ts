@@ -8,6 +8,7 @@ import type { OpenCalls } from "../clock/open-calls.ts";
 import { LeaseLostError, type NodeReport } from "../errors.ts";
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../protocol/report.ts";
+import type { Tally } from "../protocol/tally.ts";
 import { Extender } from "./extender.ts";
 import { type Cause, LeaseState } from "./lease-state.ts";
 import { Lease } from "./lease.ts";
@@ -26,8 +27,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   isReleased = false;
   /** Q7: whether the observer knows of the present waiters. */
   isWanted = false;
-  /** The extension in flight, and how many have succeeded. */
-  extension: Promise<unknown> | undefined;
+  /** How many extensions have succeeded. */
   extensions = 0;
   /** The bodies of nested `using` calls that run under this lease. */
   nestedBodies: OpenCalls | undefined;
@@ -49,6 +49,11 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   get extender(): Extender {
     return (this.#extender ??= new Extender(this));
+  }
+
+  /** After the lease's end: settles once no round is in flight, which could put the lock back after its release (K5). */
+  lastRound(): Promise<unknown> | undefined {
+    return this.#extender?.isInFlight === true ? this.#extender.pursue("end") : undefined;
   }
 
   /** The votes on the acquire, or on the holder's last `extend`. */
@@ -98,8 +103,9 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   async detach(): Promise<LeaseToken> {
     const { extender, terms } = this;
-    extender.stop();
-    while (this.extension !== undefined) await this.extension; // H1
+    // The adopter relies on it that no top-up follows the token (H1).
+    if (extender.isInFlight) await extender.pursue("end");
+    extender.end();
     this.throwIfEnded();
     this.onYield?.("release");
     this.end();
@@ -122,8 +128,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     return new Promise((resolve) => (this.#onRelease = resolve));
   }
 
-  onLateExtension(askedAt: Instant): void {
-    this.extender.noteExtended(askedAt);
+  onLateExtension(tally: Tally): void {
+    this.extender.noteWonLate(tally);
   }
 
   protected reasonFor(cause: Cause): LeaseLostError {
@@ -132,7 +138,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   protected onLost(cause: Cause): void {
     const { keys, fence } = this.lease;
-    this.#extender?.stop();
+    this.#extender?.end();
     // K9: a hung holder would otherwise block the key for the rest of the ttl.
     if (cause === "max-hold") this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
     this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
@@ -157,7 +163,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const mayEndFirst = terms.call.maxHoldMs < Infinity || !this.isOpen;
     const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
     this.end();
-    this.#extender?.stop();
+    this.#extender?.end();
     terms.home.unlist(terms);
     const reply = terms.home.releaseLock(terms, this, work);
     const given = hasExpired ? reply.then(asExpired) : reply;

@@ -8,6 +8,7 @@ import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { guardMs } from "../clock/validity.ts";
 import type { Configuration } from "../node/configuration.ts";
 import type { Grant, HeldLock, LockLease } from "../protocol/held-lock.ts";
+import type { Tally } from "../protocol/tally.ts";
 import type { LockKeys } from "./lock-keys.ts";
 
 export type Cause = "expired" | "gone" | "max-hold" | "closed";
@@ -45,7 +46,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.#timer = this.#setGuardTimer();
   }
 
-  abstract onLateExtension(askedAt: Instant): void;
+  abstract onLateExtension(tally: Tally): void;
   protected abstract reasonFor(cause: Cause): Reason;
   /** Called before and after the signal aborts. */
   protected abstract onLost(cause: Cause): void;

@@ -1,6 +1,7 @@
 /** Which ttl carries a lease through a failover or a restart (E4). For `doctor` and the manual: no vote depends on it. */
 import { guardMs, type ValidityRules, validityMs } from "../clock/validity.ts";
-import { BEAT_FRACTION, RETRY_FRACTION } from "./extender.ts";
+import { BEAT_FRACTION } from "./extender.ts";
+import { RETRY_FRACTION } from "./round-step.ts";
 
 /** How long Sentinels leave a client without a confirmed primary: in a planned failover, and in a crash beyond `down-after-milliseconds`. */
 export const SENTINEL_OUTAGE_MS = { planned: 2_000, crash: 3_000 } as const;

@@ -1,110 +1,115 @@
-/**
- * Repeats a round while the next one can do better. A restarted node needs three: one finds the lock missing, one puts it back, and the
- * third counts it (K4). Each round is safe by itself.
- */
-import { sleep, within } from "../clock/latch.ts";
+/** Takes the steps of round-step.ts for one lease, and decides nothing itself. A subclass says what a round sends. */
+import type { Instant, Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
-import type { Refused, Vote } from "../node/lock-node.ts";
-import { quorumOf } from "../node/quorum.ts";
-import type { Adoption } from "../protocol/contract.ts";
-import type { Renewal } from "../protocol/extend.ts";
-import type { HeldLock } from "../protocol/held-lock.ts";
 import type { Tally } from "../protocol/tally.ts";
-import type { LeaseTerms } from "./terms.ts";
+import {
+  type Goal,
+  IDLE,
+  type Job,
+  nextRoundStep,
+  type Prospect,
+  type RoundsEvent,
+  type RoundsFacts,
+  type RoundsState,
+} from "./round-step.ts";
+import type { LeaseServices } from "./terms.ts";
 
-/** A new incarnation's floor is B ahead of its clock (A2), which can cost a top-up and an extension. So the last two rounds wait that long. */
-const PROMPT_ROUNDS = 3;
-const ROUNDS_MAX = 5;
+export type Home = Pick<LeaseServices<never>, "clock" | "settings" | "fleet">;
 
-type Home = Pick<LeaseTerms["home"], "clock" | "closing">;
-
-export interface Rounds<Result> {
-  readonly home: Home;
-  readonly lock: HeldLock;
-  readonly ask: () => Promise<Result>;
-  /** Silent nodes must count as able, so that it can be asked before they have replied. */
-  readonly needsAnother: (tally: Tally, lock: HeldLock) => boolean;
+interface Call<Result> extends Job<Result> {
+  /** With the result of its last round, if it had one. */
+  readonly resolve: (result: Result | undefined) => void;
+  readonly reject: (error: unknown) => void;
 }
 
-/** Goes on from the result of the first round, and resolves to that of the last. */
-export async function repeated<Result extends { readonly tally?: Tally | undefined }>(
-  first: Result,
-  { home, lock, ask, needsAnother }: Rounds<Result>,
-): Promise<Result> {
-  for (let [round, result] = [1, first]; ; round++, result = await ask()) {
-    const { tally } = result;
-    if (round === ROUNDS_MAX || lock.nodes.length === 1 || !tally || !needsAnother(tally, lock))
-      return result;
-    await untilReplies(tally, home);
-    if (tally.votes.includes(undefined) || !needsAnother(tally, lock)) return result;
-    if (round >= PROMPT_ROUNDS)
-      await sleep(home.clock, leadMs(tally.context.rules.clockWindowMs), [home.closing]);
+const WOKE = { type: "woke" } as const;
+const ENDED = { type: "ended" } as const;
+
+export abstract class Rounds<
+  Result extends { readonly tally?: Tally | undefined },
+> implements RoundsFacts<Result> {
+  protected abstract readonly home: Home;
+  #state: RoundsState<Call<Result>> = IDLE;
+  #timer: Timer | undefined;
+
+  abstract readonly remainingMs: number;
+  abstract prospectOf(goal: Goal, results: readonly Result[]): Prospect;
+  protected abstract send(job: Job<Result>): Promise<Result>;
+
+  get now(): Instant {
+    return this.home.clock.coarseNow();
   }
-}
 
-/** Waits for the silent nodes, for one node timeout at most. */
-async function untilReplies(tally: Tally, { clock, closing }: Home, areEnough = () => false): Promise<void> {
-  if (areEnough()) return;
-  const enough = new Promise<void>((resolve) => tally.onLateVote(() => areEnough() && resolve()));
-  await within(clock, tally.context.rules.nodeTimeoutMs, Promise.race([enough, tally.complete()]), [closing]);
-}
+  get leadMs(): number {
+    return leadMs(this.home.settings.clockWindowMs);
+  }
 
-/** Whether a round has failed, and a later one can win. */
-export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
-  return !won && wouldWin(votes, (vote) => mayGetLock(vote, lock));
-}
+  get bearsSilenceMs(): number {
+    const { hasNodeTimeout, nodeTimeoutMs } = this.home.settings;
+    return hasNodeTimeout ? nodeTimeoutMs : Infinity;
+  }
 
-/**
- * C6: whether an extension or adoption is unconfirmed only because nodes replied CLOCK, as they do to a late request.
- * The retry of an extension has its own rounds, in which nodes that lack `lock` may get it (K4). An adoption has none.
- */
-export function failedByClock({ kind, tally }: Renewal | Adoption, lock?: HeldLock): boolean {
-  if (kind !== "unknown" || !tally?.votes.some(isLate)) return false;
-  return wouldWin(
-    tally.votes,
-    (vote) => vote === undefined || isLate(vote) || (lock !== undefined && mayGetLock(vote, lock)),
-  );
-}
+  get isInFlight(): boolean {
+    return this.#state.inFlight !== undefined;
+  }
 
-/**
- * E2: a node in quarantine that gets a top-up has lacked the lock, and a MISSING in transit could then end the lease. So a retry that
- * may send one first waits for the other replies, unless a quorum needs no top-up. It is not made if it depends on a silent node.
- */
-export async function mayRetry({ tally }: Renewal, lock: HeldLock, home: Home): Promise<boolean> {
-  if (!tally?.votes.some((vote) => isInQuarantine(vote) && replyOf(vote) === "missing")) return true;
-  await untilReplies(tally, home, () => wouldWin(tally.votes, isLate));
-  return wouldWin(tally.votes, (vote) => vote !== undefined && (isLate(vote) || mayGetLock(vote, lock)));
-}
+  /** Whether a call of `extend` has yet to settle. */
+  get isExtending(): boolean {
+    const { inFlight, waiting } = this.#state;
+    return [...(inFlight?.jobs ?? []), ...waiting].some(({ goal }) => goal === "extend");
+  }
 
-/** Whether a round wins if these nodes grant it too: with a quorum that may vote, or with every node (E4). */
-function wouldWin(votes: Tally["votes"], mayGrant: (vote: Vote | undefined) => boolean): boolean {
-  const able = votes.filter((vote) => vote?.kind === "granted" || mayGrant(vote));
-  const voters = able.filter((vote) => !isInQuarantine(vote));
-  return voters.length >= quorumOf(votes.length) || able.length === votes.length;
-}
+  get hasEnded(): boolean {
+    return this.#state.hasEnded;
+  }
 
-/** Whether a later round can put the lock on a node, or show that no other client has had it (E2). */
-export function mayRestoreMore(tally: Tally, lock: HeldLock): boolean {
-  return mayWinLater(tally, lock) || tally.votes.some((vote) => mayGetLock(vote, lock));
-}
+  /** Resolves to the result of the goal's last round; undefined if the rounds ended before it had one. */
+  pursue(goal: Goal, ttlMs: number = 0): Promise<Result | undefined> {
+    return new Promise((resolve, reject) =>
+      this.on({ type: "asked", job: { goal, ttlMs, resolve, reject } }),
+    );
+  }
 
-function mayGetLock(vote: Vote | undefined, { isRestorable }: HeldLock): boolean {
-  if (vote === undefined) return true;
-  const reply = replyOf(vote);
-  return (reply === "missing" || reply === "stale") && (isRestorable || !isInQuarantine(vote));
-}
+  /** No further round begins. */
+  end(): void {
+    this.on(ENDED);
+  }
 
-/** Why the server refused. E4: a quarantine doesn't hide the reply of a server that was asked all the same. */
-function replyOf(vote: Vote | undefined): Refused["reason"] | undefined {
-  if (vote?.kind !== "refused") return undefined;
-  return vote.reason === "quarantined" ? vote.reply : vote.reason;
-}
+  /** Called after each round and each late reply, before the next step. */
+  protected onReplies(): void {}
 
-function isLate(vote: Vote | undefined): boolean {
-  return replyOf(vote) === "clock";
-}
+  protected on(event: RoundsEvent<Call<Result>, Result>): void {
+    const next = nextRoundStep(this.#state, event, this);
+    const { step } = next;
+    this.#state = next;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (step.do === "send") {
+      this.send(step.job).then(
+        (result) => this.#onResult(result),
+        (error: unknown) => this.#onBug(error),
+      );
+    } else if (step.do === "settle") {
+      for (const { resolve, tried } of step.jobs) resolve(tried?.results.at(-1));
+      this.on(WOKE);
+    } else if (step.until < Infinity) {
+      this.#timer = this.home.clock.at(step.until, () => this.on(WOKE));
+    }
+  }
 
-function isInQuarantine(vote: Vote | undefined): boolean {
-  if (vote?.kind === "granted") return vote.quarantine !== undefined;
-  return vote?.kind === "refused" && vote.reason === "quarantined";
+  #onResult(result: Result): void {
+    result.tally?.onLateVote(() => {
+      if (this.isInFlight) return; // That round knows more.
+      this.onReplies();
+      this.on(WOKE);
+    });
+    this.onReplies();
+    this.on({ type: "replied", result });
+  }
+
+  /** A round rejects only if one of the kernel's assertions fails. */
+  #onBug(error: unknown): void {
+    for (const { reject } of this.#state.inFlight?.jobs ?? []) reject(error);
+    this.on({ type: "replied" });
+  }
 }

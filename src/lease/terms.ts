@@ -1,7 +1,8 @@
 /** What a lease needs from the rest of the library, and its public types. */
 import type { Clock } from "../clock/clock.ts";
 import type { Events } from "../events.ts";
-import type { Question } from "../node/hiccups.ts";
+import type { Fleet } from "../node/fleet.ts";
+import type { Question, Timeouts } from "../node/hiccups.ts";
 import type { ReleaseReport } from "../protocol/held-lock.ts";
 import type { Beats } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
@@ -28,8 +29,8 @@ export interface LeaseTerms {
 
 export interface LeaseServices<Call> {
   readonly clock: Clock;
-  /** K7: a closed locker drops its timers, so every wait must end with this signal, too. A release doesn't abort that of the lease. */
-  readonly closing: AbortSignal;
+  readonly settings: Timeouts & { readonly clockWindowMs: number };
+  readonly fleet: Pick<Fleet, "nodes" | "outlook" | "partFor">;
   readonly events: Events;
   readonly beats: Beats;
   readonly quorum: number;

@@ -79,7 +79,7 @@ export class Shard {
   }
 
   #restoreLocks(): void {
-    for (const lease of this.acquirer.leases()) void controlOf(lease).extender.restore();
+    for (const lease of this.acquirer.leases()) void controlOf(lease).extender.pursue("restore");
   }
 
   #checkStates(): void {

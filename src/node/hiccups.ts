@@ -16,7 +16,7 @@ const PAUSE_MS = 10;
 /** What took this part of its timeout has met a silent server. Timers may be a little early. */
 export const TIMED_OUT = 0.9;
 
-interface Timeouts {
+export interface Timeouts {
   readonly nodeTimeoutMs: number;
   readonly connectTimeoutMs: number;
   readonly hasNodeTimeout: boolean;
@@ -38,12 +38,7 @@ interface HiccupContext {
   readonly settings: Timeouts;
 }
 
-interface Reply<T> {
-  readonly askedAt: Instant;
-  readonly result: T;
-}
-
-/** A request other than an attempt, such as a read or an extension. */
+/** A read of the nodes. */
 export interface Question<T> {
   readonly nodeKeys: readonly string[];
   readonly ask: () => Promise<T>;
@@ -51,28 +46,33 @@ export interface Question<T> {
   readonly signal?: AbortSignal | undefined;
   /** After this, no answer would be of use. */
   readonly until?: Instant;
-  /** If the caller has asked once already. */
-  readonly first?: Reply<T>;
 }
 
 /** Repeats a question while nodes that are silent or reconnecting leave it undecided. Resolves to the last result. */
 export async function despiteHiccups<T>(
   { clock, closing, settings }: HiccupContext,
   fleet: Pick<Fleet, "outlook" | "recovery" | "partFor">,
-  { nodeKeys, ask, isDecided, signal, until = Infinity, first }: Question<T>,
+  { nodeKeys, ask, isDecided, signal, until = Infinity }: Question<T>,
 ): Promise<T> {
-  for (let [endsAt, known] = [until, first]; ; known = undefined) {
-    const { askedAt, result } = known ?? { askedAt: clock.coarseNow(), result: await ask() };
-    if (isDecided(result) || settings.hasNodeTimeout) return result;
+  for (let endsAt = until; ;) {
+    const askedAt = clock.coarseNow();
+    const result = await ask();
+    if (isDecided(result)) return result;
     const [now, voters, ends] = [clock.now(), votersOf(fleet, nodeKeys), [signal, closing]];
     endsAt = Math.min(endsAt, now + PATIENCE_MS);
-    if (!mayPass(voters.outlook, now - askedAt, settings)) return result;
+    if (!wasHindered(voters.outlook, now - askedAt, settings)) return result;
     await sleep(clock, PAUSE_MS, ends);
     await within(clock, Math.max(0, endsAt - clock.now()), Promise.resolve(voters.recovery?.()), ends);
     if (hasAborted(ends) || clock.now() >= endsAt) return result;
   }
 }
 
-function mayPass(outlook: Outlook = "votes", tookMs: number, { nodeTimeoutMs }: Timeouts): boolean {
+/** Whether an undecided read has met a hiccup, or a node that is reconnecting. */
+export function wasHindered(
+  outlook: Outlook = "votes",
+  tookMs: number,
+  { hasNodeTimeout, nodeTimeoutMs }: Timeouts,
+): boolean {
+  if (hasNodeTimeout) return false;
   return outlook === "votes" ? tookMs >= TIMED_OUT * nodeTimeoutMs : outlook !== "out";
 }

@@ -147,6 +147,8 @@ export type Refusal =
       readonly ttlMs?: number | undefined;
       /** E4: why the node refused, if it was asked all the same. */
       readonly reply?: Refusal["reason"];
+      /** The other holder that this reply names. */
+      readonly holder?: string | undefined;
     }
   /** E1, E2: `keys[key]` is free, or has another `holder`. */
   | { readonly reason: "missing"; readonly key: number; readonly holder: string | undefined };
@@ -222,6 +224,8 @@ export interface LockNode extends Voter {
   /** Whether it supports `ExtendRequest.others`. */
   readonly extendsTogether?: boolean;
 
+  /** Whether the server may vote now. Affects only when a lease asks it again. */
+  standing?(): { readonly kind: "votes" | "recovering" | "quarantined" | "out" };
   /** Calls `reply` exactly once, asynchronously. Requests run in order. */
   ask(request: Request, reply: (vote: Vote) => void): void;
   /** Retries after faults and reconnects, up to `until`. `reply` gets only the first vote. */

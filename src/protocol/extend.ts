@@ -40,7 +40,7 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   return isGone(lock) ? { kind: "lost", cause: "gone", tally } : { kind: "unknown", tally };
 }
 
-/** K4: a round that moves no validity, and ends no lease. It finds the nodes that lack the lock, or puts the lock back there. */
+/** K4: a round that moves no validity. It finds the nodes that lack the lock, or puts the lock back there. */
 export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> {
   const { context, standings } = lock;
   const { clock, rules, voters } = context;
@@ -54,6 +54,7 @@ export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> 
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   lock.follow(tally, ttlMs);
   if (tally.won && clock.now() < lock.validUntil) standings.renew();
+  else lock.failure = tally;
   return { tally };
 }
 
@@ -95,14 +96,14 @@ export function renewLate(lock: VotedLock, tally: Tally, ttlMs: number): void {
   const now = lock.context.clock.now();
   if (now >= lock.validUntil || lock.lease?.isOpenAt(now) === false) return;
   prolong(lock, tally.t0, ttlMs);
-  lock.lease?.onLateExtension(tally.t0);
+  lock.lease?.onLateExtension(tally);
 }
 
 function prolong(lock: VotedLock, t0: Instant, ttlMs: number): void {
   lock.setValidity(t0, ttlMs, Math.max(lock.validUntil, t0 + validityMs(ttlMs, lock.context.rules)));
 }
 
-function isGone({ standings, context }: VotedLock): boolean {
+export function isGone({ standings, context }: VotedLock): boolean {
   return standings.isGoneFrom(quorumOf(context.voters.nodes.length));
 }
 

@@ -10,7 +10,7 @@ import type { Configured } from "../node/configuration.ts";
 import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
 import type { AttemptRequest } from "./attempt.ts";
 import type { KernelContext } from "./context.ts";
-import { extend, type Renewal, restore } from "./extend.ts";
+import { extend, isGone, type Renewal, restore } from "./extend.ts";
 import { NodeStandings } from "./node-standings.ts";
 import type { Tally } from "./tally.ts";
 import { type Finding, verify } from "./verify.ts";
@@ -29,7 +29,7 @@ export interface LockLease extends Configured {
   /** False once the lease is released or lost. A lease that has expired by `now` is lost by this call. */
   isOpenAt(now: Instant): boolean;
   /** K3: an extension that had timed out was confirmed after all. */
-  onLateExtension(askedAt: Instant): void;
+  onLateExtension(tally: Tally): void;
 }
 
 /** The result of `lease.release`. */
@@ -109,6 +109,11 @@ export class VotedLock implements Extended {
     return this.standings.isRestorable;
   }
 
+  /** Whether a quorum has lacked the lock, so that another client may have held it (E2). */
+  get isGone(): boolean {
+    return isGone(this);
+  }
+
   verify(): Promise<Finding> {
     return verify(this);
   }
@@ -174,7 +179,8 @@ export class VotedLock implements Extended {
   }
 
   /** Records the votes so far on an acquire or extension. A silent node may still execute it. */
-  record({ t0, votes, asked }: Tally, ttlMs: number): void {
+  record({ t0, votes, asked, won }: Tally, ttlMs: number): void {
+    this.standings.lostRound = won ? undefined : votes;
     this.#askedAt = Math.max(this.#askedAt, t0);
     this.#longestTtlMs = Math.max(this.#longestTtlMs, ttlMs);
     for (let index = 0; index < votes.length; index++)

@@ -19,6 +19,8 @@ export class NodeStandings {
   #lacking: Set<number> | undefined;
   /** E4: whether one of them voted, in a round that was not won, so that its lock may have been released by force. */
   mayBeReleased = false;
+  /** The votes of the last round, late ones included, unless it was won. */
+  lostRound: readonly (Vote | undefined)[] | undefined;
   /** K4: by node, the largest proposal of a top-up that it was sent, whatever became of it. */
   #topUps: number[] | undefined;
 
@@ -41,15 +43,21 @@ export class NodeStandings {
     return this.of(index) !== "ended" && this.of(index) !== "absent";
   }
 
-  /** K4 */
+  /**
+   * A node that is topped up has lacked the lock, and a quorum of those ends the lease (E2). A quarantine protects the lease without a
+   * top-up. So such a node gets none while the nodes that did not confirm the last round could complete that quorum.
+   */
   needsTopUp(index: number): boolean {
-    return !this.mayHold(index) || (this.of(index) === "emptied" && this.isRestorable);
+    if (this.of(index) !== "emptied") return !this.mayHold(index);
+    const { lostRound } = this;
+    return this.#isMinorityLacking(
+      (other) => lostRound !== undefined && lostRound[other]?.kind !== "granted",
+    );
   }
 
-  /** E2: a node that is topped up has lacked the lock. With too many of them, the lease would be lost although the quarantine protects it. */
+  /** Whether the nodes in quarantine will get their top-ups, if the others confirm the lock. */
   get isRestorable(): boolean {
-    const lacking = this.#nodes.filter((standing, index) => standing === "emptied" || this.#hasLacked(index));
-    return lacking.length < quorumOf(this.#nodes.length);
+    return this.#nodes.length > 1 && this.#isMinorityLacking(() => false);
   }
 
   /** By node: whether it confirmed the lock. */
@@ -125,12 +133,21 @@ export class NodeStandings {
     this.#nodes[index] = standing;
   }
 
+  #isMinorityLacking(mayLack: (index: number) => boolean): boolean {
+    const lacking = this.#nodes.filter(
+      (standing, index) => standing === "emptied" || this.#hasLacked(index) || mayLack(index),
+    );
+    return lacking.length < quorumOf(this.#nodes.length);
+  }
+
   #hasLacked(index: number): boolean {
     return !this.mayHold(index) || this.#lacking?.has(index) === true;
   }
 
   /** E1, E2: the node may have lost its data, and must confirm the lock again before it counts. */
   #recordNewIncarnation(index: number, vote: Refused): void {
+    // The quarantine has not kept another client out, such as one without a guard.
+    if (vote.reason === "quarantined" && vote.holder !== undefined) this.noteLacking(index);
     // A lone node gets no top-up (K4), so it has the lock only if it never lacked it.
     if (this.#nodes.length === 1) return;
     if (vote.reason === "quarantined" && vote.reply === "missing") this.set(index, "emptied");

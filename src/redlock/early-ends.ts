@@ -13,8 +13,9 @@ export function endAfter(lease: Lease, durationMs: number, isMock: boolean): voi
   const { extensions, terms } = control;
   if (terms.call.autoExtend || (!isMock && lease.remainingMs() <= durationMs)) return;
   const end = (): void => {
+    const { isExtending, isInFlight } = control.extender;
     // The holder may have extended `lock.lease` directly.
-    if (control.extensions === extensions && control.extension === undefined) void lease.release();
+    if (control.extensions === extensions && !isExtending && !isInFlight) void lease.release();
   };
   const { clock } = terms.home;
   // The keys of ioredis-mock expire by a test's fake timers, so its locks must too.

@@ -43,9 +43,6 @@ test.each([...new Set(FLEETS.map(onTime))])(
   async (servers) => {
     const states = servers.split(" ");
     const usual = await outcomesOn(states);
-    // If a quorum of voters lacks the lock and a server is slow, the late call may only be the first to know.
-    const isGone = states.filter((state) => state.startsWith("m")).length > states.length / 2;
-    if (isGone && servers.includes("~") && usual[1] === "gone") usual[0] = "gone";
     const noWorse = usual.map((outcome) => expect.toBeOneOf(WORST_FIRST.slice(WORST_FIRST.indexOf(outcome))));
     for (const fleet of FLEETS.filter((each) => onTime(each) === servers))
       expect(await outcomesOn(fleet), fleet.join(" ")).toEqual(noWorse);
@@ -63,16 +60,16 @@ test.each(["g* g* g~", "g* g* g* g~ M", "g g* g* m~ M"])(
   },
 );
 
-// E2: the limit of the comparison above. With the node in quarantine that got a top-up, a quorum has lacked the lock.
+// A top-up of the server in quarantine would complete a quorum that has lacked the lock (E2).
 test.each([
   ["g g m m~ M", 1.7 * NODE_TIMEOUT_MS, 1],
   ["g* g m m~ M", 2.7 * NODE_TIMEOUT_MS, 1],
   ["g* m~ M", 0.5 * NODE_TIMEOUT_MS, 2],
 ])(
-  "on the servers %s, a MISSING after %d ms ends the lease (calls of extend(): %d)",
+  "on the servers %s, a MISSING after %d ms loses nothing (calls of extend(): %d)",
   async (servers, ms, calls) => {
     const { sim, lease } = await leaseOn(servers.split(" "), ms);
     const outcomes = await sim.run(Promise.all(Array.from({ length: calls }, () => outcomeOf(lease))));
-    expect(outcomes).toEqual(Array.from({ length: calls }, () => "gone"));
+    expect(outcomes).toEqual(Array.from({ length: calls }, () => "extended"));
   },
 );

@@ -101,12 +101,13 @@ function leasedAt(
     clock,
     events: new Events(),
     beats: new Beats(clock, {}, 10_000),
-    closing: new AbortController().signal,
+    settings: { nodeTimeoutMs: 250, connectTimeoutMs: 1_000, hasNodeTimeout: false, clockWindowMs: 0 },
+    fleet: { nodes: lock.nodes as never },
     quorum: 1,
-    despiteHiccups: async <T>({ ask, first }: Question<T>) => first?.result ?? ask(),
+    despiteHiccups: <T>({ ask }: Question<T>) => ask(),
     checkTtl: () => {},
-    releaseLock: async (_: unknown, { extension }: LeaseControl) => {
-      await extension;
+    releaseLock: async (_: unknown, control: LeaseControl) => {
+      await control.lastRound();
       return lock.release();
     },
     queue: { leave: () => {}, share: () => {}, waitingFor: () => 0 },

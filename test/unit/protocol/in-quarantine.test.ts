@@ -1,7 +1,7 @@
 /** A quorum's extensions while nodes are in quarantine (E4), and the rounds that restore a lock (K4). Votes: support/votes.ts. */
 import { describe, expect, test } from "vitest";
 
-import { failedByClock } from "../../../src/lease/rounds.ts";
+import { prospectOfWinning } from "../../../src/lease/prospect.ts";
 import { adopt } from "../../../src/protocol/adopt.ts";
 import { reportsOfTally } from "../../../src/protocol/report.ts";
 import { ScriptedNodes, TTL_MS, VALID_MS } from "../support/scripted-nodes.ts";
@@ -51,7 +51,13 @@ describe("E4: an extension", () => {
     ["g C q", false],
   ])("after the votes %s, is worth another round (C6): %s", async (votes, isWorth) => {
     const { nodes, lock } = await held();
-    expect(failedByClock(await nodes.round(lock.extend(TTL_MS), votes), lock)).toBe(isWorth);
+    const results = [await nodes.round(lock.extend(TTL_MS), votes)];
+    const servers = votes.split(" ").map((vote) => ({
+      standing: () => ({ kind: /[A-Zq]/.test(vote) ? "quarantined" : "votes" }) as const,
+    }));
+    expect(prospectOfWinning({ results, nodes: servers, restores: "all" }).kind).toBe(
+      isWorth ? "corrected" : "hopeless",
+    );
   });
 
   test("that fails names the quarantine of the nodes that granted it", async () => {
@@ -74,7 +80,7 @@ describe("E4: an extension", () => {
 
   test.each([
     ["both in quarantine", ["M M G"]],
-    ["one after the other", ["M f G", "G M G"]],
+    ["one after the other", ["M G G", "G M G"]],
   ])("E2: tops up no second node that lacks the lock, %s, and keeps the lease", async (_, rounds) => {
     const { lock, extend, sent } = await held();
     for (const votes of rounds) await extend(votes);
@@ -82,9 +88,34 @@ describe("E4: an extension", () => {
     expect(lock.validUntil).toBe(VALID_MS);
   });
 
+  test.each(["M - G", "M f G"])(
+    "after %s, sends no top-up into the quarantine, which a MISSING from the other node would make fatal",
+    async (votes) => {
+      const { extend, sent } = await held();
+      await extend(votes);
+      expect([await extend("M m G"), sent()]).toEqual(["unknown", "extend extend extend"]);
+    },
+  );
+
+  test("sends that top-up once the other node's late reply confirms the lock", async () => {
+    const { nodes, extend, sent } = await held();
+    await extend("M - G");
+    await nodes.reply("- g -");
+    await extend("G g G");
+    expect(sent()).toBe("acquire extend extend");
+  });
+
+  test.each([
+    ["O O g", "lost"],
+    ["O m g", "lost"],
+    ["O M g", "unknown"],
+  ])("with the votes %s, which name another holder in quarantine, is %s", async (votes, kind) => {
+    expect(await (await held()).extend(votes)).toBe(kind);
+  });
+
   test("E2: is lost if a node that was topped up in quarantine and one that votes have lacked the lock", async () => {
     const { extend } = await held();
-    await extend("M f G");
+    await extend("M G G");
     expect(await extend("G m G")).toBe("lost");
   });
 

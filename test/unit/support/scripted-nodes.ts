@@ -144,8 +144,8 @@ class RecordingLease extends LeaseState<Cause> {
     super.atExpiry(run);
   }
 
-  onLateExtension(askedAt: number): void {
-    this.events.push(`extended at ${askedAt}`);
+  onLateExtension({ t0 }: Tally): void {
+    this.events.push(`extended at ${t0}`);
   }
 
   protected onLost(cause: Cause): void {

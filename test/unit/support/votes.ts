@@ -29,6 +29,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
   G: { kind: "granted", nowUs: NODE_US, quarantine: QUARANTINED },
   C: { ...QUARANTINED, reply: "clock" },
   M: { ...QUARANTINED, reply: "missing" },
+  O: { ...QUARANTINED, reply: "missing", holder: "ann#1" },
   m: { ...REFUSED, reason: "missing", key: 0, holder: undefined },
   f: FAULT,
   n: { kind: "faulted", reason: "unreachable", detail: "not connected", sent: false },
@@ -45,7 +46,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
  * - `r`: reserved for a waiter.
  * - `s`: stale. `F`: stale, with a fence too far ahead for any proposal.
  * - `c`: clock. `u`: unadmitted. `q`: quarantined. `m`: missing.
- * - `G`, `C`, `M`: granted, clock or missing, from a node in quarantine.
+ * - `G`, `C`, `M`: granted, clock or missing, from a node in quarantine. `O`: missing there, since ann has it.
  * - `f`: faulted. `n`: faulted before the request was sent. `e`: its connection ended. `t`: timed out. `L`: faulted permanently.
  * - `-`: no reply yet.
  */

@@ -1,0 +1,208 @@
+/**
+ * The rounds of one lease: from their state and an event to the next step, which is to send, wait or settle (K12). Pure: rounds.ts
+ * gathers the facts and takes the step. No validity rests on this file, since each round is safe by itself.
+ */
+import type { Instant } from "../clock/clock.ts";
+import { PATIENCE_MS } from "../node/hiccups.ts";
+
+/** `renew` is the automatic extension. `end` is a release or a detach: it needs no round, and none follows it. */
+export type Goal = "extend" | "renew" | "downgrade" | "restore" | "verify" | "adopt" | "end";
+
+/** What another round could do for a goal, by the replies to the last one and the servers' present state. */
+export interface Prospect {
+  /**
+   * - `decided`: none is needed.
+   * - `corrected`: it can win with what the replies have taught, such as that a server lacks the lock.
+   * - `recovered`: it can win with servers that were late or away, and are back.
+   * - `pending`: it depends on a reply or a connection that has yet to come.
+   * - `hopeless`: it would fail like the last.
+   */
+  readonly kind: "decided" | "corrected" | "recovered" | "pending" | "hopeless";
+  /** How many earlier rounds got the same replies. */
+  readonly repeats: number;
+}
+
+export interface Job<Result> {
+  readonly goal: Goal;
+  /** Of `extend`. */
+  readonly ttlMs: number;
+  /** Absent before its first round. */
+  readonly tried?: Tried<Result>;
+}
+
+interface Tried<Result> {
+  readonly results: readonly Result[];
+  /** Of the last round. */
+  readonly sentAt: Instant;
+  readonly endedAt: Instant;
+  readonly patientUntil: Instant;
+}
+
+export interface RoundsState<Own> {
+  /** One at a time: a round must know what the last one found, and a release must follow them all. */
+  readonly inFlight: { readonly jobs: readonly Own[]; readonly sentAt: Instant } | undefined;
+  readonly waiting: readonly Own[];
+  readonly hasEnded: boolean;
+}
+
+export type RoundsEvent<Own, Result> =
+  | { readonly type: "asked"; readonly job: Own }
+  /** A request for many leases extends this one too. */
+  | { readonly type: "batched" }
+  /** The round in flight is over. A batch has no result for a single lease. */
+  | { readonly type: "replied"; readonly result?: Result }
+  /** A wait has ended, a late reply has come, or the last step was to settle. */
+  | { readonly type: "woke" }
+  /** The lease is lost or released, or its locker closes. */
+  | { readonly type: "ended" };
+
+export interface RoundsFacts<Result> {
+  readonly now: Instant;
+  /** Of the lock's validity. */
+  readonly remainingMs: number;
+  /** How far a restarted server's fences may be ahead of its clock. */
+  readonly leadMs: number;
+  /** Infinity, unless the user has set `nodeTimeoutMs`. */
+  readonly bearsSilenceMs: number;
+  prospectOf(goal: Goal, results: readonly Result[]): Prospect;
+}
+
+export type RoundStep<Own> =
+  | { readonly do: "send"; readonly job: Own }
+  | { readonly do: "wait"; readonly until: Instant }
+  | { readonly do: "settle"; readonly jobs: readonly Own[] };
+
+type Stepped<Own> = RoundsState<Own> & { readonly step: RoundStep<Own> };
+
+const NO_JOBS: readonly never[] = [];
+const FOR_AN_EVENT = { do: "wait", until: Infinity } as const;
+export const IDLE: Stepped<never> = {
+  inFlight: undefined,
+  waiting: NO_JOBS,
+  hasEnded: false,
+  step: FOR_AN_EVENT,
+};
+const BATCH = { jobs: NO_JOBS, sentAt: -Infinity };
+
+/** An automatic extension starts over after this part of the remaining validity: more allows fewer tries, less adds load. */
+export const RETRY_FRACTION: number = 1 / 8;
+const DOWNGRADE_RETRY_MS = 100;
+const PAUSE_MS_MIN = 10;
+const PAUSE_MS_MAX = 250;
+/** A restarted server may refuse one top-up, and its next grant may not count, until its clock has reached its fences. */
+const REPEATS_MAX = 2;
+
+export function nextRoundStep<Result, Own extends Job<Result>>(
+  state: RoundsState<Own>,
+  event: RoundsEvent<Own, Result>,
+  facts: RoundsFacts<Result>,
+): Stepped<Own> {
+  const { inFlight, waiting, hasEnded } = state;
+  switch (event.type) {
+    case "asked":
+      return stepped(inFlight, [...waiting, event.job], hasEnded, facts);
+    case "batched":
+      return stepped(BATCH, waiting, hasEnded, facts);
+    case "replied":
+      return stepped(undefined, afterRound(state, event.result, facts), hasEnded, facts);
+    case "woke":
+      return stepped(inFlight, waiting, hasEnded, facts);
+    case "ended":
+      return stepped(inFlight, waiting, true, facts);
+  }
+}
+
+/** The jobs of the round wait behind the others, so that one that keeps failing starves none. */
+function afterRound<Result, Own extends Job<Result>>(
+  { inFlight = BATCH, waiting }: RoundsState<Own>,
+  result: Result | undefined,
+  facts: RoundsFacts<Result>,
+): readonly Own[] {
+  if (result === undefined) return waiting;
+  const [{ jobs, sentAt }, { now, remainingMs }] = [inFlight, facts];
+  return waiting.concat(
+    jobs.map((job) => {
+      const before = job.tried !== undefined && sentAt < job.tried.patientUntil ? job.tried : undefined;
+      const patientUntil = before?.patientUntil ?? now + (startsOverMs(job.goal, remainingMs) ?? PATIENCE_MS);
+      const results = before === undefined ? [result] : [...before.results, result];
+      return { ...job, tried: { results, sentAt, endedAt: now, patientUntil } };
+    }),
+  );
+}
+
+/** Undefined for the goals that give up. The others start over until the lease ends. */
+function startsOverMs(goal: Goal, remainingMs: number): number | undefined {
+  if (goal === "renew") return Math.max(PAUSE_MS_MIN, RETRY_FRACTION * remainingMs);
+  return goal === "downgrade" ? DOWNGRADE_RETRY_MS : undefined;
+}
+
+function stepped<Result, Own extends Job<Result>>(
+  inFlight: RoundsState<Own>["inFlight"],
+  waiting: readonly Own[],
+  hasEnded: boolean,
+  facts: RoundsFacts<Result>,
+): Stepped<Own> {
+  if (inFlight !== undefined) return { inFlight, waiting, hasEnded, step: FOR_AN_EVENT };
+  if (waiting.length === 0) return hasEnded ? { ...IDLE, hasEnded } : IDLE;
+  const plans = waiting.map((job) => (hasEnded ? "settle" : planOf(job, facts)));
+  if (plans.includes("settle")) {
+    const [jobs, others] = partition(waiting, (_, index) => plans[index] === "settle");
+    return { inFlight, waiting: others, hasEnded, step: { do: "settle", jobs } };
+  }
+  const job = waiting[plans.indexOf("send")];
+  if (job === undefined) {
+    const until = plans.reduce<Instant>((first, plan) => Math.min(first, Number(plan)), Infinity);
+    return { inFlight, waiting, hasEnded, step: { do: "wait", until } };
+  }
+  if (job.goal === "end") {
+    // It settles first, so that the others find the lease ended.
+    const jobs = [job, ...waiting.filter((other) => other !== job)];
+    return { inFlight, waiting: NO_JOBS, hasEnded: true, step: { do: "settle", jobs } };
+  }
+  // Calls that ask the same share the round, which begins after them all.
+  const [jobs, others] = partition(
+    waiting,
+    ({ goal, ttlMs }, index) => plans[index] === "send" && goal === job.goal && ttlMs === job.ttlMs,
+  );
+  return { inFlight: { jobs, sentAt: facts.now }, waiting: others, hasEnded, step: { do: "send", job } };
+}
+
+/** An instant is the end of a wait. */
+function planOf<Result>(
+  { goal, tried }: Job<Result>,
+  facts: RoundsFacts<Result>,
+): "send" | "settle" | Instant {
+  if (tried === undefined) return "send";
+  const prospect = facts.prospectOf(goal, tried.results);
+  if (prospect.kind === "decided") return "settle";
+  const [{ now }, { sentAt, endedAt, patientUntil }] = [facts, tried];
+  const sendAt = (instant: Instant) => (instant <= now ? "send" : instant);
+  const nextAt = endedAt + pauseMs(prospect, facts);
+  if (startsOverMs(goal, facts.remainingMs) !== undefined) return sendAt(Math.min(nextAt, patientUntil));
+  if (Math.max(now, nextAt) < patientUntil) return sendAt(nextAt);
+  const silentUntil = Math.min(patientUntil, sentAt + facts.bearsSilenceMs);
+  if (prospect.kind !== "pending" || now >= silentUntil) return "settle";
+  // A late reply ends this wait, but a new connection doesn't.
+  return Math.min(silentUntil, now + bounded((now - endedAt) / 4));
+}
+
+/** From the end of one round to the next; Infinity if there is no reason for one. New replies are progress, and need no pause. */
+function pauseMs<Result>(
+  { kind, repeats }: Prospect,
+  { leadMs, bearsSilenceMs }: RoundsFacts<Result>,
+): number {
+  if (kind !== "corrected" && kind !== "recovered") return Infinity;
+  if (repeats === 0) return 0;
+  if (kind === "corrected") return repeats <= REPEATS_MAX ? leadMs : Infinity;
+  return bearsSilenceMs === Infinity ? bounded(PAUSE_MS_MIN * 2 ** (repeats - 1)) : Infinity;
+}
+
+function bounded(ms: number): number {
+  return Math.min(Math.max(ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
+}
+
+function partition<T>(all: readonly T[], isChosen: (each: T, index: number) => boolean): [T[], T[]] {
+  const parts: [T[], T[]] = [[], []];
+  all.forEach((each, index) => parts[isChosen(each, index) ? 0 : 1].push(each));
+  return parts;
+}
