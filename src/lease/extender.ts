@@ -66,8 +66,7 @@ export class Extender extends Rounds<Result> {
       );
     }
     // A release in the meantime is no error: programs call both without awaiting either.
-    const loss = control.loss();
-    if (loss !== undefined) throw loss;
+    if (control.loss() !== undefined) control.throwIfEnded();
     if (result?.tally?.won === true) control.grant.tally = result.tally;
     this.ttlMs = Math.max(this.ttlMs, ttlMs);
   }

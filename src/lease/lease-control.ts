@@ -71,7 +71,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** Throws if the lease is lost or released. */
   throwIfEnded(): void {
     const loss = this.loss();
-    if (loss !== undefined) throw loss;
+    if (loss !== undefined) throw withCallersStack(loss);
     if (this.isReleased) throw new LeaseLostError(this.lease, "released");
   }
 
@@ -181,6 +181,12 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const remainingMs = Math.max(0, validUntil - beganAt);
     events.emit(() => ({ type: "released", keys, fence, outcome, heldMs, durationMs, remainingMs }));
   }
+}
+
+/** A timer or a reply made the error, so its stack names no caller. It stays the same object, since programs compare it with `signal.reason`. */
+export function withCallersStack(loss: LeaseLostError): LeaseLostError {
+  if (Object.isExtensible(loss)) Error.captureStackTrace(loss, withCallersStack);
+  return loss;
 }
 
 function asExpired(report: ReleaseReport): ReleaseReport {

@@ -9,6 +9,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
+import { withCallersStack } from "../lease/lease-control.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
 import { assertCovers } from "../lease/lock-keys.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
@@ -107,10 +108,11 @@ async function runInScope<T>(
 }
 
 function resultOrThrow<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {
-  if (loss !== undefined)
-    throw "error" in outcome && outcome.error !== loss
-      ? new LeaseLostError(loss, loss.lossCause, loss.nodes, { cause: outcome.error })
-      : loss;
+  if (loss !== undefined) {
+    if ("error" in outcome && outcome.error !== loss)
+      throw new LeaseLostError(loss, loss.lossCause, loss.nodes, { cause: outcome.error });
+    throw withCallersStack(loss);
+  }
   if ("error" in outcome) throw outcome.error;
   return outcome.value;
 }

@@ -165,6 +165,8 @@ function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs, agoMs = 
     case "unadmitted":
       return "lost its memory (restarted, flushed or promoted) and is not admitted yet";
     case "quarantined":
+      if (vote.holder !== undefined)
+        return `in quarantine, and held by ${printable(vote.holder)} all the same`;
       return quarantineDetail(vote, agoMs - (vote.tookMs ?? 0)) + prolongedBy(vote.ttlMs);
     case "missing":
       return `${named(nodeKeys, vote.key)}no longer held here${vote.holder === undefined ? "" : `, but by ${printable(vote.holder)}`}`;

@@ -453,10 +453,9 @@ function continuesLease(request: Request): request is AcquireRequest | ExtendReq
   return request.op === "extend" || (request.op === "acquire" && request.isTopUp === true);
 }
 
-function withReply(refusal: Vote, { reason }: Refused): Vote {
-  return refusal.kind === "refused" && refusal.reason === "quarantined"
-    ? { ...refusal, reply: reason }
-    : refusal;
+function withReply(refusal: Vote, reply: Refused): Vote {
+  if (refusal.kind !== "refused" || refusal.reason !== "quarantined") return refusal;
+  return { ...refusal, reply: reply.reason, holder: reply.reason === "missing" ? reply.holder : undefined };
 }
 
 /** Replaces the grants of locks and extensions. A release counts anyway. */
