@@ -32,22 +32,24 @@ export const NODE_CLOCKS: Model = {
     lastHeardAt: { ...OBSERVE, value: "_.heardAt = it" },
     /** The client may have kept an older sample, from when that clock was wrong. */
     witness: `{
-      nodeUs: lastNodeUs, askedAt: lastAskedAt, heardAt: lastHeardAt,
+      nodeUs: lastNodeUs, askedAt: lastAskedAt, heardAt: lastHeardAt, tripUs: 1000 * Math.abs(anyTrip),
       sample: hasOlderSample ? { low: olderLowUs, high: olderHighUs } : offset
     }`,
-    "confirming(windowMs, now)": {
-      in: "NodeTime.confirming(index, windowMs, now)",
+    "confirming(windowMs, now, mayBeAhead)": {
+      in: "NodeTime.confirming(index, windowMs, now, mayBeAhead)",
       where: {
         "this.#nodes": "[witness]",
-        "this.#nodes[index].sample": "{ low: 1000 * (estimate - now), high: 1000 * (estimate - now) }",
+        "guessOf()":
+          "{ middleUs: 1000 * (estimate - now), likelyUs: 1000 * (estimate + Math.abs(anyUnread) - now) }",
         "this.estimateUs": "() => 1000 * tau",
         windowMs: "windowMs",
         now: "now",
+        mayBeAhead: "mayBeAhead",
       },
     },
     /** If no right clock confirms, only wrong ones are counted. */
     nodeTime: `{
-      confirming: (index, windowMs, now) => (confirming(windowMs, now) > 0 ? anyCount : wrongClocks),
+      confirming: (index, windowMs, now, mayBeAhead) => (confirming(windowMs, now, mayBeAhead ?? false) > 0 ? anyCount : wrongClocks),
       estimateUs: () => 1000 * tau
     }`,
     sendsAdmit: {
@@ -58,11 +60,14 @@ export const NODE_CLOCKS: Model = {
         ...ADMISSION.where,
         "node.status": "{ kind: 'unadmitted' }",
         "this.#mayWrite": "() => true",
+        "this.#beginsOrDeclares()": "isBeginning",
         "node.isAdmitting": "false",
         "init !== undefined || this.#wasUnused": "true",
         "init ? undefined : askForAdmission()": "undefined",
       },
     },
+    /** What a sample says of the node's time when the client's clock shows 0. */
+    guess: { in: "guessFrom(sample, tripUs)", where: { sample: "offset", tripUs: "1000 * trip" } },
     recordTauUs: { ...ADMISSION, in: "Admission.#confirmedTauUs(node)" },
   },
   claims: [
@@ -73,6 +78,16 @@ export const NODE_CLOCKS: Model = {
         "and before the reply": "readClock <= answeredClock",
       },
       proves: "offset.low <= 1000 * (readNow - readClock) && 1000 * (readNow - readClock) <= offset.high",
+    },
+    {
+      title:
+        "C2: however late the client reads a reply, its estimate is at most half a round trip before the request's arrival",
+      given: {
+        "a round trip takes time": "trip >= 0",
+        "the reply follows the request": "askedClock <= answeredClock",
+      },
+      proves:
+        "guess.likelyUs / 1000 + askedClock >= readNow - trip / 2 && guess.likelyUs / 1000 + askedClock <= readNow",
     },
     {
       title:
@@ -87,17 +102,19 @@ export const NODE_CLOCKS: Model = {
       proves: "isConfirmed(tau, checkAt)",
     },
     {
-      title: "G3: such a τ is at most 2.5 W ahead, whatever older sample the client has kept",
+      title:
+        "G3: such a τ is at most 2.5 W ahead, or one round trip more if an incarnation begins or is declared with it",
       given: {
         ...WITNESS,
         "the client's clock isn't fast since the witness's reading":
           "checkClock - answeredClock <= checkAt - readAt",
         "the client sends ADMIT": "sendsAdmit",
       },
-      proves: "tau <= checkAt + 2.5 * W",
+      proves:
+        "tau <= checkAt + 2.5 * W + (isBeginning ? answeredClock - askedClock : 0) && checkClock - askedClock <= 1000 + 4 * W",
     },
     {
-      title: "G3: the node's clock is estimated within 3 W of such a τ",
+      title: "G3: the node's clock is estimated at most 3 W ahead of such a τ",
       given: {
         "there is a window": "W > 0",
         "at most f wrong clocks confirm": "wrongClocks <= f",
@@ -105,7 +122,7 @@ export const NODE_CLOCKS: Model = {
         "the client's clock doesn't run back": "askedClock <= answeredClock && askedClock <= checkClock",
         "the client sends ADMIT": "sendsAdmit",
       },
-      proves: "near(estimate, tau, 3 * W)",
+      proves: "estimate <= tau + 3 * W",
     },
   ],
 };

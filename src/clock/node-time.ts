@@ -1,6 +1,7 @@
 /**
  * C2: estimates the nodes' clocks. A node reads its clock between request and reply, which bounds its offset. The narrowest bound is kept
  * until a new one contradicts it, which means a clock step. The estimate is the median, so a minority of wrong clocks cannot move it.
+ * A pause of the client widens a bound at one end only, so the estimate counts from the other: the sending of the request.
  * Kernel: S1 hangs on this file, by which the restart guard compares clocks (docs/audit.md).
  */
 import type { Instant } from "./clock.ts";
@@ -13,6 +14,8 @@ const AGEING_US_PER_MS = 0.2;
 export const WITNESS_MS = 1_000;
 /** G3: how far a witness's clock may be from τ, in windows. A quarantine covers no more; less would exclude distant nodes. */
 export const WITNESS_WINDOWS = 2;
+/** The fastest of so many round trips is a node's distance. With fewer, a run of stalls would pass for one. */
+const TRIPS = 5;
 
 export class NodeTime {
   readonly #nodes: readonly HeardNode[];
@@ -23,6 +26,8 @@ export class NodeTime {
     this.#rate = rate;
     this.#nodes = Array.from({ length: nodes }, () => ({
       sample: undefined,
+      tripsUs: [],
+      tripUs: Infinity,
       nodeUs: 0,
       askedAt: -Infinity,
       heardAt: -Infinity,
@@ -42,11 +47,20 @@ export class NodeTime {
     node.heardAt = answeredAt;
     const offset = { low: nodeUs - answeredAt * 1_000, high: nodeUs - askedAt * 1_000, at: answeredAt };
     const forward = this.#rate?.observe(index, offset);
-    if (isBetter(offset, node.sample)) {
+    if (isBetter(offset, node.sample, node.tripUs)) {
       node.sample = offset;
       this.#median = medianOf(this.#offsetsUs());
     }
     if (forward !== undefined) this.#lowerOffsets(forward, answeredAt);
+  }
+
+  /** A round trip to the node, without the time for which its reply lay unread. */
+  noteTrip(index: number, ms: number): void {
+    const node = this.#nodes[index];
+    if (node === undefined) return;
+    node.tripsUs = [...node.tripsUs, ms * 1_000].slice(-TRIPS);
+    node.tripUs = Math.min(...node.tripsUs);
+    this.#median = medianOf(this.#offsetsUs());
   }
 
   /** τ. It is 0 before the first reply: the nodes then refuse, and the retry has their time (C6). */
@@ -54,6 +68,7 @@ export class NodeTime {
     return this.#median === undefined ? 0 : Math.round(now * 1_000 + this.#median);
   }
 
+  /** A late reading makes it early, and quarantines longer. */
   nodeUs(index: number, now: Instant): number | undefined {
     const sample = this.#nodes[index]?.sample;
     return sample && now * 1_000 + middle(sample);
@@ -61,21 +76,25 @@ export class NodeTime {
 
   /** The node's distance from the median. */
   skewMs(index: number): number | undefined {
-    const sample = this.#nodes[index]?.sample;
-    return sample && this.#median !== undefined ? (middle(sample) - this.#median) / 1_000 : undefined;
+    const own = guessOf(this.#nodes[index]);
+    const middleUs = medianOf(this.#nodes.flatMap((node) => guessOf(node)?.middleUs ?? []));
+    return own && apartUs(own, { middleUs: middleUs ?? NaN, likelyUs: this.#median ?? NaN }) / 1_000;
   }
 
   /** How many recently heard nodes, including this one, seem to be within `windowMs` of its clock. */
   agreeing(index: number, windowMs: number, now: Instant): number {
-    const own = this.#nodes[index]?.sample;
+    const own = guessOf(this.#nodes[index]);
     return this.#nodes.filter((other) => agrees(other, own, windowMs * 1_000, now)).length;
   }
 
-  /** G3: how many of those also confirm τ. */
-  confirming(index: number, windowMs: number, now: Instant): number {
-    const [own, tauUs, windowUs] = [this.#nodes[index]?.sample, this.estimateUs(now), windowMs * 1_000];
+  /**
+   * G3: how many of those also confirm τ. Only a promptly read reply shows that τ is not ahead. `mayBeAhead` does without that: a
+   * quarantine that begins too late only ends later.
+   */
+  confirming(index: number, windowMs: number, now: Instant, mayBeAhead: boolean = false): number {
+    const [own, tauUs, windowUs] = [guessOf(this.#nodes[index]), this.estimateUs(now), windowMs * 1_000];
     return this.#nodes.filter(
-      (other) => agrees(other, own, windowUs, now) && confirmsTau(other, tauUs, windowUs, now),
+      (other) => agrees(other, own, windowUs, now) && confirmsTau(other, tauUs, windowUs, now, mayBeAhead),
     ).length;
   }
 
@@ -96,12 +115,15 @@ export class NodeTime {
   }
 
   #offsetsUs(): number[] {
-    return this.#nodes.flatMap(({ sample }) => (sample === undefined ? [] : [middle(sample)]));
+    return this.#nodes.flatMap((node) => guessOf(node)?.likelyUs ?? []);
   }
 }
 
 interface HeardNode {
   sample: Offset | undefined;
+  /** The last round trips, and the fastest of them. */
+  tripsUs: readonly number[];
+  tripUs: number;
   /** The last reply, which was consistent with the sample: the node's clock showed `nodeUs` between these instants. */
   nodeUs: number;
   askedAt: Instant;
@@ -112,9 +134,29 @@ function isRecent({ heardAt }: HeardNode, now: Instant): boolean {
   return heardAt >= now - WITNESS_MS;
 }
 
-function agrees(node: HeardNode, other: Offset | undefined, windowUs: number, now: Instant): boolean {
+/** A node's offset if the request took half the time until its reply was read, or at most half a usual round trip. */
+interface Guess {
+  readonly middleUs: number;
+  readonly likelyUs: number;
+}
+
+function guessOf(node: HeardNode | undefined): Guess | undefined {
+  return node?.sample && guessFrom(node.sample, node.tripUs);
+}
+
+function guessFrom(sample: Offset, tripUs: number): Guess {
+  return { middleUs: middle(sample), likelyUs: Math.max(middle(sample), sample.high - tripUs / 2) };
+}
+
+/** As far as both guesses say, so that neither a distance nor a pause of the client looks like a wrong clock. */
+function apartUs(a: Guess, b: Guess): number {
+  const [byMiddle, byLikely] = [a.middleUs - b.middleUs, a.likelyUs - b.likelyUs];
+  return Math.max(Math.min(byMiddle, byLikely), Math.min(Math.max(byMiddle, byLikely), 0));
+}
+
+function agrees(node: HeardNode, other: Guess | undefined, windowUs: number, now: Instant): boolean {
   if (node.sample === undefined || other === undefined) return false;
-  return isRecent(node, now) && Math.abs(middle(node.sample) - middle(other)) <= windowUs;
+  return isRecent(node, now) && Math.abs(apartUs(guessFrom(node.sample, node.tripUs), other)) <= windowUs;
 }
 
 /**
@@ -126,19 +168,25 @@ function confirmsTau(
   tauUs: number,
   windowUs: number,
   now: Instant,
+  mayBeAhead: boolean,
 ): boolean {
-  const earliestUs = nodeUs + (now - heardAt) * 1_000;
-  const latestUs = nodeUs + ((now - askedAt) * 1_000) / (1 - UNSLEWED);
-  return latestUs - tauUs <= WITNESS_WINDOWS * windowUs && tauUs - earliestUs <= WITNESS_WINDOWS * windowUs;
+  const reachUs = WITNESS_WINDOWS * windowUs;
+  const ageUs = (now - askedAt) * 1_000;
+  const latestUs = nodeUs + ageUs / (1 - UNSLEWED);
+  const earliestUs = nodeUs + (mayBeAhead ? ageUs : (now - heardAt) * 1_000);
+  return (
+    ageUs <= WITNESS_MS * 1_000 + 2 * reachUs && latestUs - tauUs <= reachUs && tauUs - earliestUs <= reachUs
+  );
 }
 
-function isBetter(fresh: Offset, old: Offset | undefined): boolean {
+/** A sample is also refuted if its request was late, which a later one shows by arriving a whole round trip sooner. */
+function isBetter(fresh: Offset, old: Offset | undefined, tripUs: number): boolean {
   if (old === undefined) return true;
   const age = (fresh.at - old.at) * AGEING_US_PER_MS;
   const low = old.low - age;
   const high = old.high + age;
-  const wasStepped = fresh.low > high || fresh.high < low;
-  return wasStepped || fresh.high - fresh.low <= high - low;
+  const isRefuted = fresh.low > high || fresh.high < Math.max(low, old.high - tripUs - age);
+  return isRefuted || fresh.high - fresh.low <= high - low;
 }
 
 function middle(interval: Offset): number {

@@ -2,7 +2,7 @@
  * Whether a server is too far for the locker's options, judged by the round trips of its readings. Only messages and `ready()` depend on it:
  * the server is still asked, and its own clock check (N8) decides.
  */
-import type { IdleMs } from "../clock/idle-time.ts";
+import type { ReplyWatch } from "../clock/reply-watch.ts";
 import { validityMs } from "../clock/validity.ts";
 import type { SafetyValues } from "../node/configuration.ts";
 import type { MarkerReading } from "./guard/node-status.ts";
@@ -19,7 +19,7 @@ export interface TooFar {
 const ALIKE = 3;
 const ALIKE_FACTOR = 1.5;
 /** Steady work repeats itself too, such as the check-ups of many lockers. So the process must have waited for this share of each. */
-const IDLE_SHARE_MIN = 0.5;
+const AWAITED_SHARE_MIN = 0.5;
 /** The first readings of a server follow each other at once, until they show one or the other. */
 const FIRST_READINGS_MAX = 6;
 /** A server that has been near may only be busy. */
@@ -30,16 +30,18 @@ export class Distance {
   /** The number of slow readings in a row. */
   slowReadings = 0;
   readonly #terms: Terms;
-  readonly #idleMs: IdleMs | undefined;
-  #idleMsAtRequest: number | undefined;
+  readonly #watch: Pick<ReplyWatch, "start" | "stop">;
+  readonly #noteTrip: (ms: number) => void;
   /** The last slow readings in a row, and whether the process waited for each. */
   #lastTrips: { readonly ms: number; readonly wasAwaited: boolean }[] = [];
   #nearAt = -Infinity;
   #readAt = -Infinity;
 
-  constructor(terms: Terms, idleMs?: IdleMs) {
+  /** `noteTrip` gets each round trip, without the pauses of this process. */
+  constructor(terms: Terms, watch: Pick<ReplyWatch, "start" | "stop">, noteTrip: (ms: number) => void) {
     this.#terms = terms;
-    this.#idleMs = idleMs;
+    this.#watch = watch;
+    this.#noteTrip = noteTrip;
   }
 
   /** The first readings were slow, and are too few to tell why. */
@@ -55,21 +57,21 @@ export class Distance {
 
   /** Call before each reading. */
   noteRequest(): void {
-    this.#idleMsAtRequest ??= this.#idleMs?.();
+    this.#watch.start();
   }
 
   note({ askedAt, answeredAt }: Pick<MarkerReading, "askedAt" | "answeredAt">): void {
-    const waitedMs = (this.#idleMs?.() ?? Infinity) - (this.#idleMsAtRequest ?? 0);
-    this.#idleMsAtRequest = undefined;
+    const waitedMs = this.#watch.stop(askedAt, answeredAt);
     if (answeredAt <= this.#readAt) return;
     this.#readAt = answeredAt;
+    this.#noteTrip(waitedMs);
     const tripMs = answeredAt - askedAt;
     if (tripMs <= Math.min(windowLimitMs(this.#terms), this.#terms.nodeTimeoutMs)) {
       [this.tooFar, this.slowReadings, this.#lastTrips, this.#nearAt] = [undefined, 0, [], answeredAt];
       return;
     }
     this.slowReadings++;
-    const trip = { ms: tripMs, wasAwaited: waitedMs >= IDLE_SHARE_MIN * tripMs };
+    const trip = { ms: tripMs, wasAwaited: waitedMs >= AWAITED_SHARE_MIN * tripMs };
     this.#lastTrips = [...this.#lastTrips, trip].slice(-ALIKE);
     const trips = this.#lastTrips.filter(({ wasAwaited }) => wasAwaited).map(({ ms }) => ms);
     const isSteady = trips.length === ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);

@@ -22,8 +22,7 @@ import { Schedule } from "./schedule/schedule.ts";
 import { type WarningTerms, warnAbout } from "./guard/server-warnings.ts";
 import { pauseAfter, type Standing } from "./standing.ts";
 
-export interface FleetTerms
-  extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs" | "idleMs" | "hiccupMs"> {
+export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs" | "hiccupMs"> {
   readonly safety: SafetyTerms;
   readonly learnFloor: (floor: number) => void;
   readonly times: ConnectionTimes;
@@ -95,7 +94,6 @@ export class RedisFleet implements Fleet {
       ownKeys,
       nodeTime,
       forgetAfterMs,
-      idleMs: terms.idleMs,
       hiccupMs: terms.hiccupMs,
     };
     this.nodes = connections.map(

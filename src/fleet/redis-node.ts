@@ -6,7 +6,8 @@
  */
 import type { Cause } from "../cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
-import type { IdleMs } from "../clock/idle-time.ts";
+import type { NodeTime } from "../clock/node-time.ts";
+import { ReplyWatch } from "../clock/reply-watch.ts";
 import { MandateRenewal } from "../mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
@@ -53,8 +54,7 @@ export interface RedisNodeEvents {
 export interface RedisNodeTerms extends NodeTerms {
   /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
-  /** Absent in a simulation, whose processes take no time. */
-  readonly idleMs?: IdleMs | undefined;
+  readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip">;
   /** L10: for how long a server that has stopped replying is not yet out. By default only until its connection is dropped. */
   readonly hiccupMs?: number | undefined;
 }
@@ -103,7 +103,9 @@ export class RedisNode implements LockNode {
     this.guard = new NodeGuard(connection, terms, clock, this.#guardHost());
     this.scripts = new ScriptCalls(connection, this.guard, terms, clock);
     this.#dryRun = safety.access === "dry-run" ? new DryRun(connection, safety, clock) : undefined;
-    this.#distance = safety.serverMode === "cluster" ? undefined : new Distance(safety, terms.idleMs);
+    const noteTrip = (ms: number) => terms.nodeTime.noteTrip(terms.index, ms);
+    this.#distance =
+      safety.serverMode === "cluster" ? undefined : new Distance(safety, new ReplyWatch(clock), noteTrip);
     this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.scripts.send };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };

@@ -155,7 +155,6 @@ function fleetTermsOf({
   servers,
   forgetAfterMs,
   warn,
-  idleMs,
   watchSchedule,
 }: ShardContext): Omit<FleetTerms, "learnFloor"> {
   const { nodeTimeoutMs, connectTimeoutMs, owner, unref, hasChosenGuard } = settings;
@@ -164,7 +163,7 @@ function fleetTermsOf({
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
   const warningTerms = { hasChosenGuard, isQuorum: settings.mode === "quorum", warn };
-  const nodeTerms = { forgetAfterMs: keptMs, idleMs, hiccupMs: hiccupMsOf(settings) };
+  const nodeTerms = { forgetAfterMs: keptMs, hiccupMs: hiccupMsOf(settings) };
   return { safety, servers: servers(), times, watchSchedule, ...nodeTerms, ...warningTerms };
 }
 

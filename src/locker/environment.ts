@@ -5,7 +5,6 @@
 import { type CallKind, type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
 import type { Clock, Entropy } from "../clock/clock.ts";
-import { type IdleMs, idleMs } from "../clock/idle-time.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
 import { systemEntropy } from "../clock/machine-time.ts";
 import type { ClockSource } from "../clock/system-clock.ts";
@@ -38,7 +37,6 @@ export interface Environment extends Embedding {
   readonly warn: (code: string, message: string) => void;
   /** N11: how long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour. */
   readonly forgetAfterMs?: number;
-  readonly idleMs?: IdleMs | undefined;
   /** For the simulation: called for each fleet. */
   readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
@@ -53,16 +51,10 @@ export const machine: Environment = {
   memory: sharedMemory,
   servers: () => (isWorkerd() ? machineServers() : (servers ??= machineServers())),
   warn: warnOnce,
-  idleMs: measuresIdleTime() ? idleMs : undefined,
   debugging: () => debugObserver(variable("HOLDFAST_DEBUG")),
 };
 
 let servers: Servers | undefined;
-
-/** Only Node is known to. A constant from another runtime would hide every distance. */
-function measuresIdleTime(): boolean {
-  return !isWorkerd() && !("Bun" in globalThis) && !("Deno" in globalThis);
-}
 
 /** Their clock is never closed and times no validity, so it does without the file descriptor of the boot clock. */
 function machineServers(): Servers {

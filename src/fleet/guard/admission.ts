@@ -150,7 +150,8 @@ export class Admission {
     const { status } = node;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return;
     if (!this.#mayWrite(status.kind, init)) return;
-    if (!this.#clockAgrees(node)) return this.#listener.clockDisagrees(node);
+    const mayBeAhead = this.#beginsOrDeclares(node, status.server, init);
+    if (!this.#clockAgrees(node, mayBeAhead)) return this.#listener.clockDisagrees(node);
     const declares = init !== undefined || this.#wasUnused;
     if (node.isAdmitting || (!declares && this.#listener.waitsForOthers(node))) return;
     node.isAdmitting = true;
@@ -162,6 +163,14 @@ export class Admission {
       node.isAdmitting = false;
       this.#listener.settled();
     }
+  }
+
+  /** Any other ADMIT may end a generation of recorded ttls (N3), which a clock that is ahead would do early. */
+  #beginsOrDeclares(node: NodeGuard, server: ServerInfo, init: Init | undefined): boolean {
+    return (
+      init !== undefined ||
+      rules.verdictOn(server, this.#firstHand(node, server), this.#context.terms) === "new"
+    );
   }
 
   /** D1: a cluster confirms the server before its quarantine may begin. */
@@ -343,10 +352,12 @@ export class Admission {
     return this.#clockAgrees(node) ? nodeTime.estimateUs(clock.now()) : 0;
   }
 
-  #clockAgrees({ index }: NodeGuard): boolean {
+  #clockAgrees({ index }: NodeGuard, mayBeAhead?: boolean): boolean {
     const { terms, quorum, nodeTime, clock } = this.#context;
     const { clockWindowMs } = terms;
-    return clockWindowMs === 0 || nodeTime.confirming(index, clockWindowMs, clock.now()) >= quorum;
+    return (
+      clockWindowMs === 0 || nodeTime.confirming(index, clockWindowMs, clock.now(), mayBeAhead) >= quorum
+    );
   }
 }
 

@@ -57,7 +57,7 @@ function nodeOver(
       index: 0,
       fleetSize: 3,
       ownKeys: OWN_KEYS,
-      nodeTime: { estimateUs: () => 0, nodeUs: () => 0, observe: () => {} },
+      nodeTime: { estimateUs: () => 0, nodeUs: () => 0, observe: () => {}, noteTrip: () => {} },
       forgetAfterMs: Infinity,
     },
     new VirtualClock(),
