@@ -277,7 +277,7 @@ export class RedisNode implements LockNode {
   /** Reads the server's INFO, time and marker. Resolves once that reading, or one that was under way, has been judged. */
   reread(first?: FirstQueries): Promise<void> {
     const isStarting = this.#connection.isReady && !this.#readings.isUnderWay;
-    if (isStarting) this.#distance?.noteRequest();
+    if (isStarting && first === undefined) this.#distance?.noteRequest();
     if (isStarting && this.guard.status.kind !== "admitted") loadVote(this.#connection, first?.hasVote);
     return this.#readings.refresh(first?.server);
   }

@@ -99,7 +99,6 @@ export abstract class Rounds<
 
   #onResult(result: Result): void {
     result.tally?.onLateVote(() => {
-      if (this.isInFlight) return; // That round knows more.
       this.onReplies();
       this.on(WOKE);
     });

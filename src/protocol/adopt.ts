@@ -43,7 +43,8 @@ export async function adopt(
   const request = extendRequest(lock, ttlMs, t0);
   const requestFor = (index: number) => (heldBefore[index] ? request : undefined);
   const tally = new Tally(context, t0, request.tauUs, requestFor, lock.standings.countsFromUs());
-  await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, validityMs(ttlMs, rules)) });
+  const patienceMs = validityMs(ttlMs, rules);
+  await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, patienceMs), patienceMs });
   lock.follow(tally, ttlMs);
 
   const validUntil = t0 + validityMs(ttlMs, rules);

@@ -5,16 +5,10 @@
 import { describe, expect, test } from "vitest";
 
 import type { Attempt } from "../../src/index.ts";
+import { permutationsOf } from "../unit/support/permutations.ts";
 import { client, timed, type World, world } from "../unit/support/sim-world.ts";
 
 const CALLERS = ["a", "b"];
-
-function permutationsOf(items: readonly number[]): number[][] {
-  if (items.length <= 1) return [[...items]];
-  return items.flatMap((item) =>
-    permutationsOf(items.filter((each) => each !== item)).map((rest) => [item, ...rest]),
-  );
-}
 
 interface Order {
   /** By server: the caller whose request arrives first. */

@@ -1,4 +1,6 @@
 /** E4, K4: what becomes of a quorum's leases when its servers restart. */
+import { once } from "node:events";
+
 import { describe, expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
@@ -217,3 +219,48 @@ test.each<Disk>(["everything", "nothing"])(
     expect(adopted.fence).toBe(lease.fence);
   },
 );
+
+// Each client that reconnects to a young server begins its incarnation again, and the others then get UNADMITTED.
+test.each([4, 12])(
+  "the leases of %i clients outlive empty restarts of young servers, 2 s apart",
+  async (clients) => {
+    const simulation = new Simulation({ seed: "young", nodes: 3 });
+    const acquiring = Array.from({ length: clients }, (_, index) => {
+      simulation.network.distanceMs.set(`c${index}`, 2.5 * index);
+      return simulation.start(`c${index}`).locker.acquire(`k${index}`, { autoExtend: true });
+    });
+    const leases = await simulation.run(Promise.all(acquiring));
+    for (const server of simulation.servers) {
+      server.resetConnections();
+      server.kill();
+      await simulation.pass(100);
+      server.start("nothing");
+      await simulation.pass(2_000);
+    }
+    await simulation.pass(1.1 * TTL_MS);
+    expect(lostOf(leases)).toEqual([]);
+  },
+);
+
+test("a lease is lost at its next round if servers in quarantine name another holder", async () => {
+  const { simulation, servers, holder, restart } = await quorumOf(3);
+  const lease = await simulation.run(holder.acquire("k"));
+  await restart(servers.slice(1), "nothing");
+  for (const server of servers.slice(1)) server.setIfAbsent("k", "a stranger", TTL_MS);
+  await expect(simulation.run(lease.extend())).rejects.toThrow(/no longer holds it.*held by a stranger/s);
+  expect(lease.isHeld()).toBe(false);
+});
+
+test("using rejects with the signal's reason, whose stack names the caller", async () => {
+  const { simulation, servers, holder } = await quorumOf(3);
+  let signal: AbortSignal | undefined;
+  async function checkoutHandler() {
+    await holder.using("k", (lease) => {
+      for (const server of servers) server.kill();
+      return once((signal = lease.signal), "abort");
+    });
+  }
+  const error = await simulation.run(checkoutHandler().catch((thrown: Error) => thrown));
+  expect(error).toBe(signal?.reason);
+  expect(error?.stack).toMatch(/^LeaseLostError: lease on "k".*checkoutHandler/s);
+});

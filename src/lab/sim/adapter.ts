@@ -1,6 +1,7 @@
 /** The client library of a simulated process. Reconnecting is left to the production code (redis/session/dialled-connection.ts). */
 import type { Cause } from "../../cause.ts";
-import type { Alarm } from "../../clock/system-clock.ts";
+import type { Timer } from "../../clock/clock.ts";
+import { patiently } from "../../clock/patiently.ts";
 import type { Dialler, Session, SessionTerms } from "../../redis/connection.ts";
 import { troubleOf } from "../../redis/trouble.ts";
 import type { Subscriber } from "./channels.ts";
@@ -80,7 +81,7 @@ class SimSession implements Session, ServerSide {
   readonly #pending = new Set<Pending>();
   /** As the server sees them. */
   readonly #subscriptions = new Map<string, Subscriber>();
-  readonly #dialling: Alarm;
+  readonly #dialling: Timer;
   #settleOpened: Pending | undefined;
   /** The server's `starts` when it accepted the session. */
   #start: number | undefined;
@@ -102,7 +103,7 @@ class SimSession implements Session, ServerSide {
     this.opened = new Promise((answered, failed) => {
       this.#settleOpened = { answered: () => answered(this), failed };
     });
-    this.#dialling = process.after(terms.connectTimeoutMs, () => this.fail("connect ETIMEDOUT"));
+    this.#dialling = patiently(process.timers, terms.connectTimeoutMs, () => this.fail("connect ETIMEDOUT"));
     terms.signal.addEventListener("abort", () => this.#end("given up", true), { once: true });
     this.#toServer.send(process.localNow, () => this.#arriveAtServer(password));
   }

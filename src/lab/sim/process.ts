@@ -1,4 +1,5 @@
 /** A simulated client process, with a monotonic, a wall and a boot clock. It runs only on deliveries, so a pause just delays them. */
+import type { Clock } from "../../clock/clock.ts";
 import type { Alarm, ClockSource } from "../../clock/system-clock.ts";
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 
@@ -61,6 +62,17 @@ export class SimProcess {
   after(delayMs: number, run: () => void): Alarm {
     const timer = this.#clock.at(this.localNow + delayMs / this.#rate, () => this.deliver(run));
     return { cancel: () => timer.cancel(), hold: () => {} };
+  }
+
+  /** @internal For the timeouts of a simulated client library. */
+  get timers(): Clock {
+    const now = () => this.localNow;
+    return {
+      now,
+      coarseNow: now,
+      at: (instant, run) => this.after(instant - now(), run),
+      whenRead: (run) => this.deliver(run),
+    };
   }
 
   sleep(ms: number): Promise<void> {

@@ -35,6 +35,8 @@ export type ServerState = "up" | "paused" | "dead";
 export interface Execution {
   readonly server: string;
   readonly request: Extract<Request, { readonly holder: string }>;
+  /** @internal What the client has asked the server to check. */
+  readonly terms?: NodeTerms;
   readonly vote: Vote;
   /** The holder of each key, before and after. */
   readonly before: readonly (string | undefined)[];
@@ -599,7 +601,7 @@ export class SimServer {
     const isShared = [before, after].some(({ readers }) => readers.some(({ length }) => length > 0));
     const readers = isShared ? { before: before.readers, after: after.readers } : undefined;
     const holders = { before: before.holders, after: after.holders, readers };
-    this.executed({ server: this.name, request, vote, ...holders });
+    this.executed({ server: this.name, request, terms, vote, ...holders });
     return vote;
   }
 

@@ -126,3 +126,60 @@ describe("samples of a node's clock, and their agreement (C2, G3)", () => {
     expect(time.estimateUs(0)).toBe(0);
   });
 });
+
+describe("a reply that the client reads late (C2, G3)", () => {
+  /** Request and reply take 5 ms each. */
+  function readLate(time: NodeTime, index: number, askedAt: number, pauseMs: number, aheadMs = 0): void {
+    time.noteTrip(index, 10);
+    time.observe(index, (askedAt + 5 + aheadMs) * 1_000, askedAt, askedAt + 10 + pauseMs);
+  }
+
+  test.each([0, 150, 300, 3_000])("after a pause of %d ms moves neither τ nor a skew", (pauseMs) => {
+    const time = new NodeTime(3);
+    for (const [index, ms] of [0, pauseMs, pauseMs].entries()) readLate(time, index, 0, ms);
+    expect([time.estimateUs(0), ...[0, 1, 2].map((index) => time.skewMs(index))]).toEqual([0, 0, 0, 0]);
+  });
+
+  test.each([-400, 400])("doesn't hide a clock that is %d ms ahead", (aheadMs) => {
+    const time = new NodeTime(3);
+    for (const [index, ms] of [0, 0, aheadMs].entries()) readLate(time, index, 0, 300, ms);
+    expect([time.skewMs(2), time.agreeing(2, WINDOW_MS, 310)]).toEqual([aheadMs, 1]);
+  });
+
+  test("replaces a narrower sample whose request was late", () => {
+    const time = new NodeTime(1);
+    readLate(time, 0, 0, 200, 200);
+    readLate(time, 0, 1_000, 300);
+    expect(time.estimateUs(0)).toBe(0);
+  });
+
+  test.each([
+    [-10.2, 0],
+    [-10.3, -10_300],
+  ])("that arrived %d ms sooner than the sample's, a second later, gives an offset of %d µs", (ms, us) => {
+    const time = new NodeTime(1);
+    readLate(time, 0, 0, 200);
+    readLate(time, 0, 900, 300, ms);
+    expect(time.estimateUs(0)).toBe(us);
+  });
+
+  test("is judged by the fastest of the last five round trips", () => {
+    const time = new NodeTime(1);
+    readLate(time, 0, 0, 300);
+    time.noteTrip(1, 0);
+    const offsetsUs = [1, 2, 3, 4, 5].map(() => (time.noteTrip(0, 100), time.estimateUs(0)));
+    expect(offsetsUs).toEqual([0, 0, 0, 0, -45_000]);
+  });
+
+  test.each([
+    [190, 1, 1],
+    [300, 0, 1],
+    [1_390, 0, 1],
+    [1_391, 0, 0],
+  ])("after a pause of %d ms confirms τ for %d renewals and %d new incarnations", (pauseMs, ...counts) => {
+    const time = new NodeTime(1);
+    readLate(time, 0, 0, pauseMs);
+    const now = 10 + pauseMs;
+    expect([time.confirming(0, WINDOW_MS, now), time.confirming(0, WINDOW_MS, now, true)]).toEqual(counts);
+  });
+});
