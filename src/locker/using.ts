@@ -4,8 +4,6 @@
  * The async context proves that a body started the current code, but not that it awaits it: queues, event emitters and batch loaders run
  * unrelated tasks in one context. That is why re-entry by context is opt-in (`reentrant`).
  */
-import { AsyncLocalStorage } from "node:async_hooks";
-
 import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
@@ -16,6 +14,7 @@ import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/memory/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../text.ts";
+import { BodyContext } from "./body-context.ts";
 import { checkBody, warnIfDeferred } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shards } from "./shards.ts";
@@ -32,7 +31,7 @@ interface Scope {
 }
 
 /** Shared by all lockers: before Node 24, every promise copies every storage. With 200 storages, a lease cost 30 ms of CPU. */
-const contexts = new AsyncLocalStorage<Scope | undefined>();
+const contexts = new BodyContext<Scope>();
 
 const NOT_DONE: ReleaseOptions = { done: false };
 
@@ -97,13 +96,14 @@ async function runInScope<T>(
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
 ): Promise<Outcome<T>> {
-  const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.getStore()) };
+  const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.store) };
   try {
-    return { value: await contexts.run(scope, body) };
+    return { value: await contexts.begin(scope, body) };
   } catch (error) {
     return { error };
   } finally {
     scope.lease = undefined;
+    contexts.end();
   }
 }
 
@@ -162,8 +162,7 @@ export function leasesAround(): readonly Lease[] {
 
 function enclosingScopes(): readonly Scope[] {
   const scopes: Scope[] = [];
-  for (let scope = liveScope(contexts.getStore()); scope !== undefined; scope = scope.outer)
-    scopes.push(scope);
+  for (let scope = liveScope(contexts.store); scope !== undefined; scope = scope.outer) scopes.push(scope);
   return scopes;
 }
 
