@@ -14,7 +14,7 @@ import { Redis } from "ioredis";
 import { findRedisServer } from "../../src/lab/chaos/servers/redis-binary.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { holderOf } from "../../src/node/holder.ts";
-import { MARKER_KEY, WAITING_KEY } from "../../src/node/key-names.ts";
+import { MARKER_KEY, OWN_KEYS, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { knownNode, parseMarker } from "../../src/node/marker-text.ts";
 import { NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
@@ -23,6 +23,7 @@ import {
   admissionWire,
   admitCall,
   callHead,
+  callKeysOf,
   encodeRequest,
   LONE_RELEASE,
   loneReleaseCall,
@@ -138,7 +139,7 @@ async function countsOf(server: Awaited<ReturnType<typeof startCounted>>, size: 
       const call: Wire =
         only?.opcodes === LONE_RELEASE
           ? loneReleaseCall(only, wireOf([WAITING_KEY]))
-          : voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs);
+          : voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs, callKeysOf(OWN_KEYS, true));
       const reply = await redis.call("EVALSHA", sha, ...argumentsOf(call));
       if (reply === 0 || decodeVotes(reply, batch)?.votes.every(({ kind }) => kind === expected) !== true)
         throw new Error(`${step} was not ${expected}: ${JSON.stringify(reply)}`);

@@ -22,6 +22,7 @@ test.each([
   ["UNSLEWED", "0.009"],
   ["WITNESS_WINDOWS", "3"],
   ["WITNESS_MS", "2_000"],
+  ["FORGOTTEN_LEAD_US", "900_000"],
   ["MANDATE_MS", "3_000"],
 ])("a claim fails if %s becomes %s", async (constant, value) => {
   expect(await isNoticed(constant, "it", value)).toBe(true);
@@ -70,6 +71,11 @@ test.each<Change>([
   ["lua:acquire", "_ > _.proposal_max", "false"],
   ["lua:fast_acquire", "not _ or it", "false"],
   ["lua:fast_extend", "_ > string.format()", "false"],
+  ["lua:floor_for", "_end * 1000 + FORGOTTEN_LEAD_US", "_end * 1000"],
+  ["lua:floor_for", "math.max", "math.min"],
+  ["lua:floor_for", "_lock == _holder", "true"],
+  ["lua:FORGET", "_ > math.max()", "false"],
+  ["lua:FORGET", "_marker[MARKER.floor] = it", "0"],
   ["lua:ADMIT", "math.abs(_tau - _now)", "_now - _tau"],
   ["lua:MANDATE", "ARGV[1] == _", "false"],
   ["lua:MANDATE", "not _ or it ~= _ or _", "ARGV[1]"],

@@ -5,7 +5,7 @@
 import type { Model } from "./terms.ts";
 
 /** Alice sends her round at `aSentAt`. Node i grants at its time `aNow`, beside a right clock that is read at `gAt`. */
-const ALICE = {
+export const ALICE = {
   "Alice's round has a grant from a right clock": "isRight(gNow, gAt)",
   "which follows her request": "aSentAt <= gAt",
   "and is within W of node i's": "isBeside(aNow, gNow)",

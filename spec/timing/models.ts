@@ -3,6 +3,7 @@ import { solve } from "../solver/solve.ts";
 import { type Definitions, translate, type Translation, type Variation } from "../solver/translate.ts";
 import { DATA_LOSS } from "./data-loss.ts";
 import { FAILOVER } from "./failover.ts";
+import { FORGETTING } from "./forgetting.ts";
 import { LEASES } from "./leases.ts";
 import { MARGIN } from "./margin.ts";
 import { NODE_CLOCKS } from "./node-clocks.ts";
@@ -18,6 +19,7 @@ export const MODELS: readonly Model[] = [
   NODES,
   NODE_CLOCKS,
   MARGIN,
+  FORGETTING,
   DATA_LOSS,
   FAILOVER,
   OUTLIVING,

@@ -76,6 +76,10 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#link?.server;
   }
 
+  get shareOfServer(): number {
+    return 1 / Math.max(1, this.#link === undefined ? 0 : this.#topology.slotsOf(this.#link).length);
+  }
+
   /** T1: a login at the master's replica counts too, since a failover would put it to use. */
   get hasInheritedLogin(): boolean {
     if ((this.server?.connection.session ?? 0) > 0) return true;

@@ -12,10 +12,8 @@ import { MandateRenewal } from "../mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
 import * as codec from "../node/wire/script-codec.ts";
-import { decodeSpent, forgetCall, spentCall } from "../node/wire/upkeep-codec.ts";
-import type { Wire } from "../node/wire/wire.ts";
 import { withCause } from "../node/with-cause.ts";
-import { type Connection, ConnectionEndedError, type Script } from "../redis/connection.ts";
+import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
 import type { Reader } from "../redis/reader.ts";
 import type { WaitResult } from "../redis/requests/replica-waits.ts";
 import type { Sender } from "../redis/requests/request-queue.ts";
@@ -27,7 +25,7 @@ import { DryRun } from "./scripts/dry-run.ts";
 import { Distance } from "./distance.ts";
 import { faultOf } from "./faults.ts";
 import { type GuardHost, NodeGuard, type NodeTerms } from "./guard/node-guard.ts";
-import { FORGET, HAS_VOTE, loadVote, resetFences, runScript, SPENT, VOTE } from "./scripts/node-scripts.ts";
+import { HAS_VOTE, loadVote, resetFences, VOTE } from "./scripts/node-scripts.ts";
 import type { NodeStatus, ServerInfo } from "./guard/node-status.ts";
 import type { StepFacts } from "./schedule/next-step.ts";
 import { PendingReleases, RETRIES_MAX } from "./schedule/pending-releases.ts";
@@ -52,7 +50,6 @@ export interface RedisNodeEvents {
 }
 
 export interface RedisNodeTerms extends NodeTerms {
-  /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
   readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip">;
   /** L10: for how long a server that has stopped replying is not yet out. By default only until its connection is dropped. */
@@ -95,7 +92,7 @@ export class RedisNode implements LockNode {
   #hiccupEnd: Timer | undefined;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
-    const { safety, ownKeys, forgetAfterMs } = terms;
+    const { safety, ownKeys } = terms;
     this.#connection = connection;
     this.#clock = clock;
     this.#terms = terms;
@@ -118,13 +115,7 @@ export class RedisNode implements LockNode {
       },
       refused: (error) => this.#onRefusedReading(error),
     });
-    this.#spent = new SpentRecords(clock, {
-      forgetAfterMs,
-      exchange: (keys, afterMs) =>
-        this.#run(SPENT, spentCall(this.#prefixed(keys), afterMs, ownKeys.spent)).then(decodeSpent),
-      forget: (request) => this.#run(FORGET, forgetCall(request, ownKeys.marker)),
-      tauUs: () => terms.nodeTime.estimateUs(clock.now()),
-    });
+    this.#spent = new SpentRecords(connection, this.scripts.memory, terms, clock);
     this.#pendingReleases = new PendingReleases(
       clock,
       (request, reply) => this.ask(request, reply),
@@ -261,7 +252,6 @@ export class RedisNode implements LockNode {
     if ("tauUs" in request) return this.#askForLock(request, reply);
     // A release needs no admission: it only removes what its sender wrote.
     if (!this.#connection.isReady) return this.#replyUnsent(reply, this.scripts.notConnected());
-    if (request.op === "release") this.#spent.note(request);
     this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
   }
 
@@ -396,6 +386,7 @@ export class RedisNode implements LockNode {
       admissionCause: this.#admissionCause,
       shortage: shortage && { ...shortage, wanted: this.#terms.safety.waitReplicas },
       refusal: this.scripts.refusal,
+      isFull: this.scripts.memory.isFull,
       distance: this.#distance,
       severalServers: this.#severalServers.detailAt(now),
       address: () => this.#primaryAddress ?? this.name,
@@ -427,6 +418,7 @@ export class RedisNode implements LockNode {
     const { withholds } = standing;
     if (withholds === undefined) {
       this.#renewal.noteRequest();
+      if (request.op === "acquire") this.#spent.note(request);
       return this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
     }
     const withheld = withheldVote(standing, this.#clock.coarseNow(), this.#terms.nodeTime);
@@ -469,6 +461,7 @@ export class RedisNode implements LockNode {
     const server = guard.skipsInfo ? { ...read, evictedKeys: 0 } : read;
     if (guard.server !== undefined && guard.server.runId !== server.runId) scripts.forgetRefusal();
     guard.noteReading(server);
+    scripts.memory.noteReading(server);
     this.#distance?.note(server);
     this.#severalServers.note(server);
     this.#connection.server?.identify(server.runId);
@@ -476,6 +469,7 @@ export class RedisNode implements LockNode {
     if (this.#connection.isReady) scripts.probe();
     this.#pendingReleases.collect();
     this.#spent.collect();
+    if (this.#spent.needsCheckUps) this.#events.used();
   }
 
   /** A connection that ended reports its end itself, with a better reason. */
@@ -492,11 +486,6 @@ export class RedisNode implements LockNode {
     const head = codec.callHead(unknown, { ...safety, silenceMs: 0 }, safety.ttlMs);
     const call = codec.voteCall([this.guard.encode(request)], head, 0, 0, codec.callKeysOf(ownKeys));
     server.leftReleases.add({ script: VOTE, call });
-  }
-
-  /** Resolves to undefined on any failure. */
-  #run(script: Script, call: Wire): Promise<unknown> {
-    return runScript(this.#connection, script, call).catch(() => undefined);
   }
 
   #prefixed(keys: readonly string[]): string[] {

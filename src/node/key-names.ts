@@ -9,17 +9,19 @@ export const MARKER_KEY = "holdfast:node";
 /** Exists while any key may have a waiter, so that most releases skip the queue. */
 export const WAITING_KEY = "holdfast:waiting";
 
-/** Lists recently released keys (N11). */
+/** N11: after the name of a marker, it names the list of that node's records. */
+export const LIST_SUFFIX = ":{records}";
+
+/** Where releases up to 0.6.0 list their released keys. */
 export const SPENT_KEY = "holdfast:spent";
 
 /** The library's own keys on a server, or in one cluster slot. */
 export interface OwnKeys {
   readonly marker: string;
   readonly waiting: string;
-  readonly spent: string;
 }
 
-export const OWN_KEYS: OwnKeys = { marker: MARKER_KEY, waiting: WAITING_KEY, spent: SPENT_KEY };
+export const OWN_KEYS: OwnKeys = { marker: MARKER_KEY, waiting: WAITING_KEY };
 
 /** Without this prefix, `{x}` and `x` would share a fence and a queue. */
 export const BRACED_PREFIX = "holdfast:key:";

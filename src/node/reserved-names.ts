@@ -6,11 +6,10 @@ import * as names from "./key-names.ts";
 
 /** These keys migrate with the tag's slot. */
 export function ownKeysOf(tag: string): names.OwnKeys {
-  const [marker, waiting, spent] = OWN_NAMES.map((name) => `${name}:{${tag}}`) as [string, string, string];
-  return { marker, waiting, spent };
+  return { marker: `${names.MARKER_KEY}:{${tag}}`, waiting: `${names.WAITING_KEY}:{${tag}}` };
 }
 
-const OWN_NAMES = Object.values(names.OWN_KEYS);
+const OWN_NAMES = [names.MARKER_KEY, names.WAITING_KEY, names.SPENT_KEY];
 
 /** A stray `}` would cut the hash tag of the fence and queue short, and put them in another slot. */
 export function canShareSlot(key: string): boolean {

@@ -216,20 +216,20 @@ fields[#fields + 1] = field
 end
 return fields
 end
-local function forgettable_fence(lock, record)
-local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
-if lock or not fence_text then
-return nil
+local function floor_for(lock, fence, end_ms, holder)
+if not lock then
+return fence
+elseif lock == holder then
+return math.max(fence, end_ms * 1000 + 1000000)
 end
-if string.match(rest, '^ %d+ (.*)$') == 'readers#shared' then
 return nil
-end
-return fence_text + 0
 end
 local now_us = read_time_us()
 if redis.replicate_commands then
 redis.replicate_commands()
 end
+local list_name = KEYS[2]
+local is_short = ARGV[2] == '1'
 local values = redis.call('MGET', unpack(KEYS))
 local marker = split_marker(values[1])
 if #marker ~= 14 or marker[1] ~= '1' then
@@ -237,24 +237,48 @@ return 0
 end
 local old_floor = marker[7] + 0
 local new_floor = math.max(old_floor, math.min(ARGV[1] + 0, now_us))
-local record_names = {}
+local deleted, unlisted, postponed = {}, {}, {}
+local forgotten_count = 0
+local function forget_key(index)
+for position = values[index] and index or index + 1, index + 2 do
+deleted[#deleted + 1] = KEYS[position]
+end
+unlisted[#unlisted + 1] = KEYS[index]
+forgotten_count = forgotten_count + 1
+end
+local function postpone(index, fence, needed_floor)
+postponed[#postponed + 1] = integer_text(math.min(needed_floor, now_us + math.abs(now_us - fence)))
+postponed[#postponed + 1] = KEYS[index]
+end
 local needs_new_floor = false
-for index = 2, #KEYS, 2 do
-local fence = forgettable_fence(values[index], values[index + 1])
-if fence and fence > 0 and fence <= new_floor then
-record_names[#record_names + 1] = KEYS[index + 1]
-needs_new_floor = needs_new_floor or fence > old_floor
+for index = 3, #KEYS, 3 do
+local lock = values[index]
+local fence_text, end_text, holder = string.match(values[index + 1] or '', '^(%d+) ?(%d*) ?(.*)$')
+local fence = tonumber(fence_text) or 0
+local needed_floor = floor_for(lock, fence, tonumber(end_text), end_text ~= '' and holder)
+if fence == 0 then
+unlisted[#unlisted + 1] = KEYS[index]
+elseif needed_floor and needed_floor > new_floor then
+postpone(index, fence, needed_floor)
+elseif needed_floor and (is_short or not (lock or holder == 'readers#shared')) then
+forget_key(index)
+needs_new_floor = needs_new_floor or needed_floor > old_floor
 end
 end
-if #record_names == 0 then
-return 0
+if deleted[1] then
+redis.call('DEL', unpack(deleted))
 end
-local deleted_count = redis.call('DEL', unpack(record_names))
 if needs_new_floor then
 marker[7] = integer_text(new_floor)
 redis.call('SET', KEYS[1], table.concat(marker, '|'))
 end
-return deleted_count
+if unlisted[1] then
+redis.pcall('ZREM', list_name, unpack(unlisted))
+end
+if postponed[1] then
+redis.pcall('ZADD', list_name, 'XX', unpack(postponed))
+end
+return forgotten_count
 `;
 
 /** See lua/inspect.lua. */
@@ -373,27 +397,45 @@ end
 local function integer_text(number)
 return string.format('%.0f', number)
 end
+local function add_to_list(list_name, names, time_text)
+local entries, count = {}, 0
+for position = 1, #names do
+entries[count + 1] = time_text
+entries[count + 2] = names[position]
+count = count + 2
+if count == 4000 or position == #names then
+redis.pcall('ZADD', list_name, unpack(entries, 1, count))
+count = 0
+end
+end
+redis.pcall('PEXPIRE', list_name, '86400000')
+end
 local list_name = KEYS[1]
-local new_entry = ARGV[1]
-local due_age_us = ARGV[2]
-local now_us = read_time_us()
+local function count_before(time_us)
+redis.call('ZREM', list_name, list_name)
+redis.call('ZADD', list_name, integer_text(time_us), list_name)
+local count = redis.call('ZRANK', list_name, list_name)
+redis.call('ZREM', list_name, list_name)
+return count
+end
+local now_us = math.min(read_time_us(), ARGV[1] + 0)
 if redis.replicate_commands then
 redis.replicate_commands()
 end
-local oldest_entry, added_us = unpack(redis.call('ZPOPMIN', list_name))
-if new_entry ~= '' then
-redis.call('ZADD', list_name, integer_text(now_us), new_entry)
+local excess = redis.call('ZCARD', list_name) - ARGV[2]
+local is_short = excess > 0
+local due_count = is_short and math.min(excess, count_before(now_us - ARGV[4]))
+or count_before(now_us - ARGV[3])
+local names, last_time = {}, 0
+if due_count > 0 then
+local entries = redis.call('ZPOPMIN', list_name, integer_text(math.min(due_count, 1000)))
+for index = 1, #entries, 2 do
+names[#names + 1] = entries[index]
 end
-local reply = {}
-if oldest_entry then
-if added_us + due_age_us <= now_us or redis.call('ZCARD', list_name) >= 5000 then
-reply = { added_us, oldest_entry }
-else
-redis.call('ZADD', list_name, added_us, oldest_entry)
+last_time = entries[#entries]
+add_to_list(list_name, names, integer_text(now_us))
 end
-end
-redis.call('PEXPIRE', list_name, 86400000)
-return reply
+return { is_short and 1 or 0, last_time, names }
 `;
 
 /** See lua/vote.lua. */
@@ -496,6 +538,25 @@ local is_marker_known = string.find(opcodes, '[aAeE]') and is_current_marker(val
 if redis.replicate_commands then
 redis.replicate_commands()
 end
+local function list_new_records(names)
+if names[1] and KEYS[#KEYS] == KEYS[1] .. ':{records}' then
+local function add_to_list(list_name, names, time_text)
+local entries, count = {}, 0
+for position = 1, #names do
+entries[count + 1] = time_text
+entries[count + 2] = names[position]
+count = count + 2
+if count == 4000 or position == #names then
+redis.pcall('ZADD', list_name, unpack(entries, 1, count))
+count = 0
+end
+end
+redis.pcall('PEXPIRE', list_name, '86400000')
+end
+local tau_text = ARGV[10]
+add_to_list(KEYS[#KEYS], names, tau_text + 0 <= now_us and tau_text or string.format('%.0f', now_us))
+end
+end
 local first_letter = string.byte(opcodes)
 local may_grant = is_marker_known and now_us >= ARGV[3] + 0 and is_in_window
 local has_waiters = values[2]
@@ -503,6 +564,7 @@ local granted_count = 0
 if first_letter == 97 and may_grant then
 local function fast_acquire(opcodes, values, now_ms, proposal_max)
 local granted_count = 0
+local new_records = {}
 local floor, end_text
 for position = 1, #opcodes, 2 do
 local letter, digit, _, next_digit = string.byte(opcodes, position, position + 3)
@@ -532,13 +594,18 @@ if not (result and result.ok) then
 redis.call('DEL', KEYS[index])
 break
 end
+if not old_record then
+new_records[#new_records + 1] = KEYS[index]
+end
 values[index] = holder
 values[index + 1] = record
 granted_count = granted_count + 1
 end
-return granted_count
+return granted_count, new_records
 end
-granted_count = fast_acquire(opcodes, values, now_ms, proposal_max)
+local new_records
+granted_count, new_records = fast_acquire(opcodes, values, now_ms, proposal_max)
+list_new_records(new_records)
 elseif first_letter == 101 and may_grant then
 local function fast_extend(opcodes, values, now_ms)
 local has_waiters = values[2]
@@ -654,6 +721,7 @@ redis.call('DEL', unpack(freed, first, math.min(#freed, first + 4000 - 1)))
 end
 freed = {}
 end
+local new_records = {}
 local function set(key, part, value, ttl)
 if freed[1] then
 delete_freed()
@@ -670,6 +738,9 @@ return 'the key ' .. name .. ' holds something else: delete it, or use another l
 elseif result.err then
 return result.err
 end
+if part == 'record' and not key.record then
+new_records[#new_records + 1] = key.name
+end
 key[part] = value
 end
 return {
@@ -680,6 +751,7 @@ times_for = times_for,
 free_lock = free_lock,
 delete_freed = delete_freed,
 set = set,
+new_records = new_records,
 }
 elseif name == 'acquire' then
 local store = load_module('store')
@@ -1559,7 +1631,9 @@ is_all_granted = false
 reply[#reply + 1] = detail
 end
 end
-load_module('store').delete_freed()
+local store = load_module('store')
+store.delete_freed()
+list_new_records(store.new_records)
 local is_admitted = is_marker_known or (call.admission and call.admission.is_admitted)
 local has_new_marker = is_admitted and call.marker ~= ARGV[1]
 if is_all_granted and not has_new_marker then

@@ -251,6 +251,8 @@ export interface Connection {
   readonly session: number;
   /** Whether it is a hash slot whose master or replica has accepted the credentials, if only for other slots. */
   readonly hasInheritedLogin?: boolean;
+  /** For a hash slot: one over the number of slots that its master serves. */
+  readonly shareOfServer?: number;
   /** Who names the primary (P1). */
   readonly authority: Authority;
   /** Why the authority confirmed nothing when it was last asked. */

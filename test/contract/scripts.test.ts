@@ -221,7 +221,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
       };
     }
     if (action.kind === "forget") {
-      const request = { keys: action.keys, floor: nowUs + action.floorUs };
+      const request = { keys: action.keys, floor: nowUs + action.floorUs, isShort: action.isShort };
       state.refuses = undefined;
       const model = state.forget(request, nowUs);
       return {
@@ -304,6 +304,25 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   async function leave(marker: Marker): Promise<void> {
     await redis.set(MARKER_KEY, markerText(marker));
   }
+
+  test.each([undefined, ["a"]])(
+    "N11: an expired lock is forgotten 1 s after its end, if room is short (shared: %j)",
+    async (shared) => {
+      const { terms, nowUs } = await startAnew();
+      const lock = { keys: ["a"], shared, holder: "v#1", ttlMs: USUAL_TTL_MS, proposal: nowUs, tauUs: nowUs };
+      await votesOn([{ op: "acquire", ...lock }], { ...terms, lingerMs: 3_000 });
+      const floor = nowUs + 1_000 * (USUAL_TTL_MS + 1_000);
+      const forgetAt = (atUs: number, isShort: boolean) => {
+        clock()?.setMicros(BigInt(atUs));
+        return run(FORGET_SCRIPT, forgetCall({ keys: ["a"], floor, isShort }));
+      };
+      expect(await forgetAt(floor - 1, true)).toBe(0);
+      expect(await forgetAt(floor, false)).toBe(0);
+      expect(await forgetAt(floor, true)).toBe(1);
+      expect(await redis.keys("*")).toEqual([MARKER_KEY]);
+      expect(parseMarker(await redis.get(MARKER_KEY))?.floor).toBe(floor);
+    },
+  );
 
   test("a fast-path extension enforces the clock window and refuses an expired lock", async () => {
     const { terms: usual, nowUs } = await startAnew();
@@ -802,6 +821,7 @@ type Action =
       readonly silenceMs: number;
       readonly keys: readonly string[];
       readonly floorUs: number;
+      readonly isShort: boolean;
     }
   | { readonly kind: "disturbance"; readonly what: Disturbance }
   /** A client of another library asks for a lock. */
@@ -1054,6 +1074,7 @@ function step(): fc.Arbitrary<Step> {
         isStranger: fc.constant(false),
         silenceMs,
         keys: key,
+        isShort: fc.boolean(),
         floorUs: fc.constantFrom(-1_000_000, -1_000, 0, 1_000),
       }),
     },

@@ -1,10 +1,15 @@
 /** N11 on real servers: records do not pile up if each key is used once. */
+import { readFileSync } from "node:fs";
+
+import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { Redlock } from "../../src/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { skipFor } from "../harness/system.ts";
 
@@ -21,7 +26,6 @@ test.each([
   await use(cluster, "first", 1);
   // The fences of a new node are ahead of its clock for a second (A2), and such records stay.
   await sleep(1_100);
-  // These keys fit in one request. `close` waits only briefly for further ones, which a busy machine would miss.
   await use(cluster, "once", 100);
   expect(await fences(cluster, "once")).toEqual([100, 100, 100]);
   for (const node of cluster.nodes) node.clock?.step(3_700_000);
@@ -33,7 +37,7 @@ test.each([
   expect(await fences(cluster, "once")).toEqual([0, 0, 0]);
 });
 
-test("a server that dropped records while only its own clock was ahead votes after the correction", async () => {
+test("a server whose clock alone is ahead drops no record, and votes after the correction", async () => {
   skipFor(clockShimUnavailable());
   const cluster = await servers(3, { clockShim: true });
   const [dead, , ahead] = cluster.nodes;
@@ -41,13 +45,109 @@ test("a server that dropped records while only its own clock was ahead votes aft
   await sleep(1_100);
   await use(cluster, "once", 1);
   const locker = await votingLocker(cluster);
-  // The first check-up after a release drops what is due.
-  await locker.using("later", () => ahead?.clock?.step(3_700_000));
-  await waitFor(async () => (await fences(cluster, "once"))[2] === 0, { what: "the record is dropped" });
+  // Only a sweep asks for a rank here. The first check-up after a lock makes one.
+  const sweeps = async () => /zrank:calls=\d+/.exec(String(await ahead?.cli("INFO", "commandstats")))?.[0];
+  ahead?.clock?.step(3_700_000);
+  const before = await sweeps();
+  await locker.using("later", () => {});
+  await waitFor(async () => (await sweeps()) !== before, { what: "a sweep" });
+  expect(await fences(cluster, "once")).toEqual([1, 1, 1]);
   ahead?.clock?.step(-3_700_000);
   await dead?.kill();
   // A floor by that server's own clock would be a minute ahead.
   expect(await locker.using("new", { waitMs: 30_000 }, () => "locked")).toBe("locked");
+});
+
+const PATIENT = { ttlMs: 600_000, nodeTimeoutMs: 60_000, connectTimeoutMs: 60_000, waitMs: 120_000 };
+/** A quarter of it has room for about 600 of the keys of `orders`. */
+const MAXMEMORY = "8mb";
+
+/** Locks 1,000 new keys with long names. */
+async function orders(prefix: string, lock: (key: string) => Promise<unknown>): Promise<void> {
+  for (let first = 0; first < 1_000; first += 50)
+    await Promise.all(Array.from({ length: 50 }, (_, index) => lock(orderKey(prefix, first + index))));
+}
+
+const orderKey = (prefix: string, index: number) => `${prefix}:${index}`.padEnd(1_000, "x");
+
+/** A small server whose clock can step. `lockerOf` logs in as the manual's ACL user, for keys with one prefix. */
+async function smallServer() {
+  skipFor(clockShimUnavailable());
+  const cluster = await servers(1, { clockShim: true });
+  const node = cluster.nodes[0]!;
+  await node.cli("CONFIG", "SET", "maxmemory", MAXMEMORY);
+  const [, rights = ""] =
+    /ACL SETUSER holdfast ([^`]+)```/.exec(readFileSync("docs/operations.md", "utf8")) ?? [];
+  const lockerOf = async (prefix: string) => {
+    const own = rights.replace("~*", `~${prefix}:* ~{${prefix}:*}:* ~holdfast:*`);
+    await node.cli("ACL", "SETUSER", prefix, ...own.trim().split(/\s+/));
+    const locker = createLocker({
+      mode: "single",
+      nodes: [node.url.replace("//", `//${prefix}:secret@`)],
+      ...PATIENT,
+    });
+    cleanUp(() => locker.close({ withinMs: 0 }));
+    return locker;
+  };
+  return { node, lockerOf, count: async (prefix: string) => Number((await fences(cluster, prefix))[0]) };
+}
+
+test("a new locker's first call drops the expired locks of one that is gone, down to the budget", async () => {
+  const { node, lockerOf, count } = await smallServer();
+  const gone = await lockerOf("a");
+  await orders("a", async (key) => (await gone.acquire(key)).detach());
+  await gone.close();
+  expect(await count("a")).toBe(1_000);
+  node.clock?.step(2 * PATIENT.ttlMs);
+  await (await lockerOf("a")).using(orderKey("a", -1), () => {});
+  await waitFor(async () => (await count("a")) < 650, { what: "the oldest are dropped" });
+  expect(await count("a")).toBeGreaterThan(500);
+  expect(await node.cli("DBSIZE")).toBeLessThan(2 * 650);
+  expect(await node.cli("ACL", "LOG")).toEqual([]);
+});
+
+test("the records of another ACL user don't keep a locker from dropping its own", async () => {
+  const { lockerOf, count } = await smallServer();
+  const [a, b] = [await lockerOf("a"), await lockerOf("b")];
+  let turn = 0;
+  await orders("", (key) => (turn++ % 2 === 0 ? a.using(`a${key}`, () => {}) : b.using(`b${key}`, () => {})));
+  await waitFor(async () => (await count("a")) + (await count("b")) < 650, {
+    what: "both sweep",
+    timeoutMs: 120_000,
+  });
+});
+
+test("in a cluster, the hash slots of a server share its budget", async () => {
+  const cluster = await startRedisCluster({ masters: 1, replicas: 0, args: ["--maxmemory", MAXMEMORY] });
+  cleanUp(() => cluster.stop());
+  await using locker = createLocker({ mode: "cluster", nodes: cluster.urls, ...PATIENT });
+  let turn = 0;
+  await orders("", (key) => locker.using(`{${turn++ % 10}}${key}`, () => {}));
+  const isSwept = async () => Number(await cluster.nodes[0]?.cli("DBSIZE")) < 650;
+  await waitFor(isSwept, { what: "the slots are swept", timeoutMs: 120_000 });
+});
+
+test.each([
+  [24, {}],
+  [1, { fenceTtlMs: 3_600_000 }],
+])("holdfast/redlock keeps a record for at most %i h with %j", async (hours, holdfast) => {
+  const redis = new Redis((await servers(1)).urls[0] ?? "");
+  const redlock = new Redlock([redis], { holdfast });
+  cleanUp(() => redlock.quit());
+  await (await redlock.acquire(["k"], 60_000)).release();
+  expect((await redis.ttl("{k}:fence")) / 3_600).toBeCloseTo(hours, 1);
+});
+
+test("a locker that starts beside a full server says so, and locks once there is room", async () => {
+  const { node, lockerOf } = await smallServer();
+  await (await lockerOf("a")).using("a:1", () => {});
+  await node.cli("CONFIG", "SET", "maxmemory", "1");
+  const locker = await lockerOf("b");
+  await waitFor(() => locker.nodes()[0]?.state === "excluded", { what: "the server is excluded" });
+  await expect(locker.ready({ timeoutMs: 100 })).rejects.toThrow("memory is full");
+  await node.cli("CONFIG", "SET", "maxmemory", MAXMEMORY);
+  await locker.ready({ timeoutMs: Infinity });
+  expect(await locker.using("b:1", () => "locked")).toBe("locked");
 });
 
 /** `ready` waits only for a quorum, and the records are counted on every node. */

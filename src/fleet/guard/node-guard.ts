@@ -35,6 +35,8 @@ export interface NodeTerms {
   readonly index: number;
   readonly fleetSize: number;
   readonly ownKeys: OwnKeys;
+  /** N11: how long a released key's record stays while there is room. Infinity, the default: every record stays for `fenceTtlMs`. */
+  readonly forgetAfterMs?: number;
   readonly nodeTime: Pick<NodeTime, "estimateUs" | "nodeUs" | "observe">;
 }
 
@@ -116,7 +118,7 @@ export class NodeGuard {
   readonly #nodeTime: NodeTerms["nodeTime"];
   readonly #clock: Clock;
   readonly #markerKey: string;
-  readonly #callKeys: Wire;
+  readonly #callKeys: codec.CallKeys;
   /** Names no incarnation, so the script grants no lock (N1). */
   readonly #unadmittedHead: Wire;
   #head: Wire;
@@ -144,7 +146,7 @@ export class NodeGuard {
     this.#nodeTime = terms.nodeTime;
     this.#clock = clock;
     this.#markerKey = ownKeys.marker;
-    this.#callKeys = codec.callKeysOf(ownKeys);
+    this.#callKeys = codec.callKeysOf(ownKeys, Number.isFinite(terms.forgetAfterMs));
     this.#head = this.#unadmittedHead = this.#headFor(undefined, 0);
   }
 

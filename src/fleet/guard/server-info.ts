@@ -69,10 +69,11 @@ const CHANGING = [
   "maxMemoryPolicy",
 ] as const;
 
-/** G13: whether INFO still says what it did. The quiet lockers of a connection share one reply in each period. */
+/** G13: whether INFO still says what it did, and shows no full memory. The quiet lockers of a connection share one reply in each period. */
 export async function isUnchanged(connection: Reader, known: ServerInfo, periodMs: number): Promise<boolean> {
   const facts = factsIn(await connection.read(QUIET_INFO, 0.95 * periodMs));
-  return CHANGING.every((name) => Object.is(facts[name], known[name]));
+  const isFull = facts.maxMemory > 0 && Number(facts.usedMemory) > facts.maxMemory;
+  return !isFull && CHANGING.every((name) => Object.is(facts[name], known[name]));
 }
 
 function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {
@@ -89,9 +90,16 @@ function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {
     product: productIn(info),
     version: info.get("redis_version") ?? "",
     maxMemory: Number(info.get("maxmemory") ?? 0),
+    usedMemory: usedMemoryIn(info),
     maxMemoryPolicy: info.get("maxmemory_policy") ?? "noeviction",
     ...(evictionDoubt !== undefined && { evictionDoubt }),
   };
+}
+
+/** Redis leaves the buffers of replicas and of the AOF out of its limit. */
+function usedMemoryIn(info: Fields): number | undefined {
+  if (!info.has("used_memory") || !info.has("maxmemory")) return undefined;
+  return Number(info.get("used_memory")) - Number(info.get("mem_not_counted_for_evict") ?? 0);
 }
 
 /** G2: why INFO doesn't rule out evictions. Such a server still votes, since its policy may well be noeviction. */

@@ -1,83 +1,155 @@
-/** N11: clients queue released keys on the server. An hour later the floor replaces their records, which would otherwise stay for a day. */
+/**
+ * N11: when to ask a node for its oldest records, and how many it may keep. The node lists them itself, so any client sweeps for all.
+ * No grant rests on this file: FORGET checks each key, and raises the floor.
+ */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
-import type { ReleaseRequest } from "../../node/lock-node.ts";
+import type { AcquireRequest } from "../../node/lock-node.ts";
 import type { ForgetRequest } from "../../node/memory/node-state.ts";
-import type { decodeSpent } from "../../node/wire/upkeep-codec.ts";
+import { decodeSpent, type DueKeys, forgetCall, spentCall } from "../../node/wire/upkeep-codec.ts";
+import type { Connection } from "../../redis/connection.ts";
+import { troubleOf } from "../../redis/trouble.ts";
+import type { NodeTerms } from "../guard/node-guard.ts";
+import { FORGET, runScript, SPENT } from "../scripts/node-scripts.ts";
+import type { ServerMemory } from "../server-memory.ts";
 
-/** A clock that steps back by less than this blocks only the keys used meanwhile. */
+/** While there is room, a clock that steps back by less than this blocks only the keys used meanwhile. */
 export const FORGET_AFTER_MS = 3_600_000;
+/** The same when room is short. A longer time would not fit the budget at 1,000 new keys a second. */
+const KEPT_IF_SHORT_MS = 10_000;
+/** On a small or filling server. A floor that is closer to the clock would refuse requests that are merely slow (N7). */
+const KEPT_MS_MIN = 1_000;
 const PERIOD_MS_MAX = 60_000;
-/** Flushes the noted keys early. */
-const KEYS_MAX = 10_000;
-/** The keys of one call, which keeps its server busy for a fraction of a ms. */
+/** A locker sweeps whenever it may have added this part of the budget, so 16 lockers in step exceed it by a quarter at most. */
+const STEP = 1 / 64;
+/** The keys of one FORGET, which keeps its server busy for about a ms. */
 const KEYS_PER_CALL = 200;
 const CLOSE_MS_MAX = 250;
-
-interface SpentTerms {
-  /** Infinity: the records stay for `fenceTtlMs`. */
-  readonly forgetAfterMs: number;
-  /** Queues keys, and dequeues those older than `forgetAfterMs`, if any. */
-  readonly exchange: (
-    keys: readonly string[],
-    forgetAfterMs: number,
-  ) => Promise<ReturnType<typeof decodeSpent>>;
-  readonly forget: (request: ForgetRequest) => Promise<unknown>;
-  readonly tauUs: () => number;
-}
+/** What Redis 7 needs for a key with an expiry, or for an entry of the list, besides its name and the holder. */
+const ENTRY_BYTES = 150;
+/** Until the locker has asked for a key of its own. */
+const USUAL_KEY_BYTES = 700;
 
 export class SpentRecords {
+  readonly #connection: Connection;
+  readonly #memory: ServerMemory;
+  readonly #terms: NodeTerms;
   readonly #clock: Clock;
-  readonly #terms: SpentTerms;
-  readonly #periodMs: number;
-  readonly #keys = new Set<string>();
-  #since: Instant = -Infinity;
-  /** Until then the queue may have keys that this client put there. */
-  #watchedUntil: Instant = -Infinity;
-  #isFlushing = false;
+  readonly #keptMs: number;
+  /** What this locker has asked for since its last sweep. */
+  #added = { keys: 0, bytes: 0 };
+  #keyBytes = USUAL_KEY_BYTES;
+  #sweptAt: Instant = -Infinity;
+  /** The last sweep that followed requests of this locker. */
+  #addedAt: Instant = -Infinity;
+  #isShort = false;
+  /** Whether the server may have exceeded the budget at the last sweep. */
+  #wasCrowded = false;
+  #sweeping: Promise<void> | undefined;
 
-  constructor(clock: Clock, terms: SpentTerms) {
-    this.#clock = clock;
+  constructor(connection: Connection, memory: ServerMemory, terms: NodeTerms, clock: Clock) {
+    this.#connection = connection;
+    this.#memory = memory;
     this.#terms = terms;
-    this.#periodMs = Math.min(PERIOD_MS_MAX, terms.forgetAfterMs);
+    this.#clock = clock;
+    this.#keptMs = terms.safety.access === "writer" ? (terms.forgetAfterMs ?? Infinity) : Infinity;
   }
 
-  /** The readers of a key have bounds of their own (J2). */
-  note({ keys, shared }: ReleaseRequest): void {
-    if (shared !== undefined || this.#terms.forgetAfterMs === Infinity) return;
-    for (const key of keys) this.#keys.add(key);
-    if (this.#keys.size >= KEYS_MAX) void this.#flush();
+  /** Whether the check-ups must go on without a call: the keys of a burst are not due before it has ended. */
+  get needsCheckUps(): boolean {
+    return this.#isShort && this.#sweptAt < this.#addedAt + PERIOD_MS_MAX;
+  }
+
+  /** Call before the request is sent. A process may exit on its first reply, and by then its first sweep has written FORGET. */
+  note({ keys, holder, shared }: Pick<AcquireRequest, "keys" | "holder" | "shared">): void {
+    // The most that a key can leave: its entry in the list, its record, an expired lock, and its readers.
+    const entries = shared === undefined ? 3 : 4;
+    const bytes = entries * (ENTRY_BYTES + this.#connection.keyPrefix.length) + 2 * holder.length;
+    for (const key of keys) this.#added.bytes += bytes + entries * key.length;
+    this.#added.keys += keys.length;
+    const isFirst = this.#memory.mayExceedBudget && !this.#wasCrowded;
+    if (isFirst || this.#added.bytes >= STEP * this.#memory.budget) this.#sweep();
   }
 
   /** Called at each check-up. */
   collect(): void {
-    const now = this.#clock.coarseNow();
-    if (this.#keys.size > 0) this.#watchedUntil = now + this.#terms.forgetAfterMs + 2 * this.#periodMs;
-    // The check-ups of a quiet locker are rare, so the last turn may come after `watchedUntil`.
-    if (now - this.#since >= this.#periodMs && this.#since < this.#watchedUntil) void this.#flush();
+    const hasAdded = this.#added.keys > 0;
+    // The check-ups of a quiet locker are rare, so the last turn may come long after its keys are due.
+    const isWatched = hasAdded || this.#sweptAt < this.#addedAt + this.#keptMs + 2 * this.#periodMs;
+    const isUnchecked = this.#memory.mayExceedBudget && (hasAdded || !this.#wasCrowded);
+    const isDue = isWatched && (isUnchecked || this.#clock.coarseNow() - this.#sweptAt >= this.#periodMs);
+    if (isDue || this.#isShort || this.#memory.isFull) this.#sweep();
   }
 
   async close(): Promise<void> {
-    if (this.#keys.size > 0) await within(this.#clock, CLOSE_MS_MAX, this.#flush());
+    if (this.#added.keys > 0 || this.#isShort) this.#sweep();
+    if (this.#sweeping !== undefined) await within(this.#clock, CLOSE_MS_MAX, this.#sweeping);
   }
 
-  async #flush(): Promise<void> {
-    if (this.#isFlushing) return;
-    this.#isFlushing = true;
-    this.#since = this.#clock.coarseNow();
-    const keys = [...this.#keys];
-    this.#keys.clear();
-    for (;;) {
-      const spent = await this.#terms.exchange(keys.splice(0, KEYS_PER_CALL), this.#terms.forgetAfterMs);
-      if (spent !== undefined)
-        await this.#terms.forget({ keys: spent.keys, floor: this.#floorFor(spent.atUs) });
-      else if (keys.length === 0) break;
+  get #periodMs(): number {
+    return Math.min(PERIOD_MS_MAX, this.#keptMs);
+  }
+
+  #sweep(): void {
+    if (this.#keptMs === Infinity || this.#sweeping !== undefined) return;
+    const { keys, bytes } = this.#added;
+    this.#sweptAt = this.#clock.coarseNow();
+    this.#wasCrowded = this.#memory.mayExceedBudget;
+    this.#added = { keys: 0, bytes: 0 };
+    if (keys > 0) {
+      this.#keyBytes = bytes / keys;
+      this.#addedAt = this.#sweptAt;
     }
-    this.#isFlushing = false;
+    this.#sweeping = this.#forgetDue()
+      .catch(() => {}) // The keys stay listed for the next sweep.
+      .finally(() => (this.#sweeping = undefined));
   }
 
-  /** Overshoots, so that the marker changes only once a period. Beyond τ, a wrong clock would cost the node its vote after the correction. */
-  #floorFor(releasedUs: number): number {
-    return Math.min(releasedUs + this.#periodMs * 1_000, this.#terms.tauUs());
+  async #forgetDue(): Promise<void> {
+    for (;;) {
+      const request = { tauUs: this.#terms.nodeTime.estimateUs(this.#clock.now()), ...this.#limits() };
+      const call = spentCall(request, this.#terms.ownKeys.marker);
+      const due = decodeSpent(await runScript(this.#connection, SPENT, call));
+      const { keys, isShort } = due;
+      this.#isShort = isShort;
+      const floor = Math.min(overshoot(due, request.tauUs), request.tauUs - request.keptIfShortUs);
+      const calls = [];
+      for (let first = 0; first < keys.length; first += KEYS_PER_CALL)
+        calls.push(this.#forget({ keys: keys.slice(first, first + KEYS_PER_CALL), floor, isShort }));
+      await Promise.all(calls);
+      if (keys.length < KEYS_PER_CALL) return;
+    }
   }
+
+  #limits() {
+    const { budget, mayExceedBudget, isHalfFull } = this.#memory;
+    const keysOfServer = budget / this.#keyBytes;
+    // No script sees the lists of other hash slots, so each gets an equal part once they may be too much together.
+    const share = mayExceedBudget ? (this.#connection.shareOfServer ?? 1) : 1;
+    // The time in which 1,000 keys a second take half of the budget.
+    const fittingMs = isHalfFull ? 0 : Math.min(keysOfServer / 2, KEPT_IF_SHORT_MS, this.#keptMs / 2);
+    const keptIfShortMs = Math.max(fittingMs, KEPT_MS_MIN, 2 * this.#terms.safety.clockWindowMs);
+    return {
+      keysMax: Math.floor(share * keysOfServer),
+      keptUs: 1_000 * Math.max(this.#keptMs, Math.ceil(keptIfShortMs)),
+      keptIfShortUs: 1_000 * Math.ceil(keptIfShortMs),
+    };
+  }
+
+  /** ACL users with different key patterns share the list, and one forbidden key fails a whole call. */
+  async #forget(request: ForgetRequest): Promise<void> {
+    const run = (keys: readonly string[]) =>
+      runScript(this.#connection, FORGET, forgetCall({ ...request, keys }, this.#terms.ownKeys.marker));
+    try {
+      await run(request.keys);
+    } catch (error) {
+      if (troubleOf(error).cause !== "no-permission") throw error;
+      await Promise.any(request.keys.map((key) => run([key])));
+    }
+  }
+}
+
+/** A floor beyond the due keys, so that the marker changes rarely: each change takes every client off the fast path once. */
+function overshoot({ atUs }: DueKeys, tauUs: number): number {
+  return atUs + Math.min(1_000 * PERIOD_MS_MAX, Math.floor((tauUs - atUs) / 2));
 }

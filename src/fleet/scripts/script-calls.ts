@@ -20,6 +20,7 @@ import { isMendedByRedial, type Trouble, troubleOf } from "../../redis/trouble.t
 import type { NodeGuard, NodeTerms, Requests, VoteCall } from "../guard/node-guard.ts";
 import { ADMIT, INSPECT, MANDATE, runScript, VOTE } from "./node-scripts.ts";
 import { faultOf, oddReply, unsent } from "../faults.ts";
+import { ServerMemory } from "../server-memory.ts";
 import { standingOfConnection } from "../standing.ts";
 
 interface Refusal extends Trouble {
@@ -30,6 +31,7 @@ interface Refusal extends Trouble {
 export class ScriptCalls {
   /** G1: the server refuses INFO in scripts, and this client does without. */
   refusesInfo = false;
+  readonly memory: ServerMemory = new ServerMemory();
   readonly #connection: Connection;
   readonly #guard: NodeGuard;
   readonly #ownKeys: OwnKeys;
@@ -88,7 +90,7 @@ export class ScriptCalls {
       VOTE,
       wire,
       (reply) => {
-        const isRoutine = typeof reply === "number" && this.#refusal === undefined;
+        const isRoutine = typeof reply === "number" && this.#refusal === undefined && !this.memory.isFull;
         const onVotes: Answer | undefined = isRoutine
           ? undefined
           : (votes) => this.#onVotes(requests, votes, session);
@@ -183,6 +185,14 @@ export class ScriptCalls {
       this.#guard.host.changed();
     }
     for (const vote of votes) for (const each of vote.each ?? [vote]) this.#onVote(each, session);
+    this.#noteRoom(requests, votes);
+  }
+
+  /** Redis checks its memory only at a script's first write, so a grant after an extension or a release proves no room. */
+  #noteRoom([first]: Requests, votes: readonly Vote[]): void {
+    const isRefused = votes.some((vote) => vote.kind === "faulted" && vote.cause === "out-of-memory");
+    const isGranted = first !== undefined && codec.acquires(first) && votes[0]?.kind === "granted";
+    if ((isRefused || isGranted) && this.memory.noteAcquire(isRefused)) this.#guard.host.changed();
   }
 
   #onVote(vote: Vote, session: number): void {

@@ -14,6 +14,8 @@ import {
   LETTER,
   STATUS,
 } from "../../node/wire/opcodes.ts";
+import type { SpentRequest } from "../../node/wire/upkeep-codec.ts";
+import { LIST_SUFFIX } from "../../node/key-names.ts";
 import { markerText, parseMarker } from "../../node/marker-text.ts";
 import {
   ADMIT_SCRIPT,
@@ -46,13 +48,15 @@ export type ScriptCall =
       readonly terms: NodeTerms;
       /** The marker that the client knows, or the incarnation. */
       readonly known: string;
+      /** τ, if the call lists its new records (N11). */
+      readonly listsAtUs: number | undefined;
     }
   | { readonly kind: "lone release"; readonly request: ReleaseRequest }
   | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: NodeTerms }
   | ({ readonly kind: "mandate"; readonly key: string; readonly readsMarker: boolean } & RecordRequest)
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
   | { readonly kind: "forget"; readonly request: ForgetRequest }
-  | { readonly kind: "spent"; readonly names: string; readonly forgetAfterUs: number };
+  | { readonly kind: "spent"; readonly request: SpentRequest };
 
 type Arguments = readonly (string | number)[];
 
@@ -72,6 +76,8 @@ function read<F extends Fields>(fields: F, args: Arguments): ValuesOf<F> {
 }
 
 const CALL = { ...CALL_HEAD, ...CALL_REST };
+const FORGET = { floor: "number", isShort: "flag" } as const;
+const SPENT = { tauUs: "number", keysMax: "number", keptUs: "number", keptIfShortUs: "number" } as const;
 
 export function parseCall(script: Script, args: Arguments): ScriptCall {
   const keyCount = Number(args[0]);
@@ -81,11 +87,11 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
     case "inspect":
       return { kind: "inspect", keys: keys.slice(1).filter((_, index) => index % 3 === 0) };
     case "forget": {
-      const locks = keys.slice(1).filter((_, index) => index % 2 === 0);
-      return { kind: "forget", request: { keys: locks, floor: Number(fields[0]) } };
+      const locks = keys.slice(2).filter((_, index) => index % 3 === 0);
+      return { kind: "forget", request: { keys: locks, ...read(FORGET, fields) } };
     }
     case "spent":
-      return { kind: "spent", names: String(fields[0]), forgetAfterUs: Number(fields[1]) };
+      return { kind: "spent", request: read(SPENT, fields) };
     case "mandate":
       return {
         kind: "mandate",
@@ -105,7 +111,8 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
       }
       const call = read(CALL, fields);
       const requests = requestsOf(keys.slice(2), call, fields.slice(Object.keys(CALL).length));
-      return { kind: "vote", known: call.marker, terms: termsOf(call), requests };
+      const listsAtUs = keys.at(-1) === keys[0] + LIST_SUFFIX ? call.tauUs : undefined;
+      return { kind: "vote", listsAtUs, known: call.marker, terms: termsOf(call), requests };
     }
   }
 }

@@ -5,7 +5,7 @@
 import { leadMs } from "../../clock/validity.ts";
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import { fenceIn, ownerIn } from "../../node/holder-parts.ts";
-import { noticeChannel } from "../../node/key-names.ts";
+import { LIST_SUFFIX, noticeChannel } from "../../node/key-names.ts";
 import type { Marker, Request, Vote } from "../../node/lock-node.ts";
 import { keptRecord, type MandateRecord, mandateText, recordMandate } from "../../mandate/record.ts";
 import { markerText } from "../../node/marker-text.ts";
@@ -19,6 +19,7 @@ import { failed } from "../../node/faults.ts";
 import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
 import { Database } from "./database.ts";
 import type { Prng } from "./prng.ts";
+import { RecordList } from "./record-list.ts";
 import {
   admissionReply,
   inspectionReply,
@@ -70,7 +71,9 @@ const REFUSALS: Record<WriteRefusal, string> = {
 
 const READ_ONLY = "READONLY You can't write against a read only replica.";
 
-const EVICTING = "maxmemory:1000000\r\nmaxmemory_policy:allkeys-lru";
+/** For INFO: the limit of a server that evicts or is full, unless it has its own, and the size of a listed key. */
+const SOME_LIMIT_BYTES = 1_000_000;
+const KEY_BYTES = 500;
 
 /** The facts that INFO reports about the process. `calls` counts the commands that made it a replica or a master. */
 class Facts implements ServerFacts {
@@ -155,6 +158,8 @@ export class SimServer {
   readonly connections: Set<ServerSide> = new Set();
   /** Whether INFO reports a memory policy that may evict locks. `evict` evicts one in any case. */
   mayEvict = false;
+  /** @internal The limit that INFO reports. Only `refuses` enforces it. */
+  maxMemory = 0;
   /** How long each script request blocks the server, in ms. Default 0. */
   requestMs = 0;
   /** @internal The keys for which the server ignores all claims (Q9), as release 0.5.0 does. */
@@ -167,8 +172,8 @@ export class SimServer {
   #markerText: { readonly of: Marker; readonly text: string } | undefined;
   /** P5, by key. A record of another incarnation counts as none, so no data loss needs to clear them. */
   readonly #mandates = new Map<string, MandateRecord>();
-  /** N11, by key. */
-  readonly #spent = new Map<string, { readonly names: string; readonly atUs: number }[]>();
+  /** N11, by key. FORGET unlists a key that has no record, so no data loss needs to clear them. */
+  readonly #lists = new Map<string, RecordList>();
   #snapshot: Database;
   /** The database that SWAPDB exchanges with `#data`; empty at first. */
   #otherDatabase: Database | undefined;
@@ -261,10 +266,10 @@ export class SimServer {
     return isOld && isInTime && keys.some(isFree);
   }
 
-  /** N7, N8: a fence that is B ahead of the clock leaves no proposal to accept. N4 relies on that after an early expiry. */
+  /** N7, N8: a fence or floor that is B ahead of the clock leaves no proposal to accept. N4 and N11 rely on that after an early expiry. */
   #hasRoomForFence(key: string, clockWindowMs: number): boolean {
-    const [state] = this.#data.of(key).inspect([key], this.nowUs()).keys;
-    return (state?.fence ?? 0) < this.nowUs() + leadMs(clockWindowMs) * 1_000;
+    const { keys, marker } = this.#data.of(key).inspect([key], this.nowUs());
+    return Math.max(keys[0]?.fence ?? 0, marker?.floor ?? 0) < this.nowUs() + leadMs(clockWindowMs) * 1_000;
   }
 
   forgetScripts(): void {
@@ -488,6 +493,10 @@ export class SimServer {
     return this.isReplica ? "everything" : this.refuses;
   }
 
+  get #writeError(): string {
+    return this.isReplica ? READ_ONLY : REFUSALS[this.refuses ?? "everything"];
+  }
+
   readonly #notify: Notify = (waiter, key) =>
     this.#channels.publish(noticeChannel(waiter), key, this.noticeWeather);
 
@@ -548,11 +557,7 @@ export class SimServer {
     switch (call.kind) {
       case "vote":
         this.#busyUntil = this.#clock.now() + this.requestMs * call.requests.length;
-        return votesReply(
-          nowUs,
-          call.requests.map((request) => this.#vote(request, call.terms, nowUs)),
-          this.#markerUpdateFor(call, data),
-        );
+        return votesReply(nowUs, this.#votes(call, firstKey, nowUs), this.#markerUpdateFor(call, data));
       case "lone release":
         this.#busyUntil = this.#clock.now() + this.requestMs;
         if (this.#refuses === "everything" || !data.isPlainRelease(call.request, nowUs)) return 0;
@@ -561,21 +566,37 @@ export class SimServer {
         return this.#admit(call, data, nowUs);
       case "mandate":
         return this.#recordMandate(call, data, nowUs);
-      case "forget":
+      case "forget": {
         data.refuses = this.#refuses;
-        return data.forget(call.request, nowUs);
-      case "spent": {
-        const spent = this.#spent.get(firstKey) ?? [];
-        const [due] = spent;
-        this.#spent.set(firstKey, spent);
-        if (call.names !== "") spent.push({ names: call.names, atUs: nowUs });
-        if (due === undefined || due.atUs + call.forgetAfterUs > nowUs) return [];
-        spent.shift();
-        return [String(due.atUs), due.names];
+        const count = data.forget(call.request, nowUs);
+        this.#list(firstKey + LIST_SUFFIX).update(call.request.keys, call.request.floor, data, nowUs);
+        return count;
       }
+      case "spent":
+        return this.#list(firstKey).takeDue(call.request, nowUs);
       case "inspect":
         return inspectionReply(data.inspect(call.keys, nowUs));
     }
+  }
+
+  #list(name: string): RecordList {
+    const list = this.#lists.get(name) ?? new RecordList();
+    this.#lists.set(name, list);
+    return list;
+  }
+
+  #votes(
+    { requests, terms, listsAtUs }: ScriptCall & { kind: "vote" },
+    markerKey: string,
+    nowUs: number,
+  ): Vote[] {
+    const data = this.#data.of(markerKey);
+    const hasRecord = (key: string) => data.recordOf(key, nowUs).fence > 0;
+    const unrecorded = requests.flatMap(({ keys }) => keys.filter((key) => !hasRecord(key)));
+    const votes = requests.map((request) => this.#vote(request, terms, nowUs));
+    if (listsAtUs !== undefined && unrecorded.length > 0)
+      this.#list(markerKey + LIST_SUFFIX).add(unrecorded.filter(hasRecord), Math.min(listsAtUs, nowUs));
+    return votes;
   }
 
   /** The marker's text, if the client knows this incarnation but its copy is outdated. */
@@ -595,7 +616,7 @@ export class SimServer {
     data.refuses = this.#refuses;
     const obeyed = request.keys.some(this.ignoresClaimsOn) ? withoutClaim(request) : request;
     const applied = data.apply(obeyed, terms, nowUs);
-    const vote = applied.kind === "faulted" && this.isReplica ? failed(READ_ONLY) : applied;
+    const vote = applied.kind === "faulted" ? failed(this.#writeError) : applied;
     if (!("holder" in request)) return vote;
     const after = vote.kind === "granted" ? this.#holdersFor(request, nowUs) : before;
     const isShared = [before, after].some(({ readers }) => readers.some(({ length }) => length > 0));
@@ -639,9 +660,21 @@ export class SimServer {
       `rejected_connections:${this.#facts.refusedConnections}`,
       `errorstat_WRONGPASS:count=${this.#facts.refusedLogins}`,
       `errorstat_NOPROTO:count=${this.#facts.knocks}`,
-      this.mayEvict ? EVICTING : "maxmemory:0\r\nmaxmemory_policy:noeviction",
+      ...this.#memoryInfo(),
       "",
     ].join("\r\n");
+  }
+
+  #memoryInfo(): string[] {
+    const isFull = this.refuses === "growth";
+    const limit = this.maxMemory || (isFull || this.mayEvict ? SOME_LIMIT_BYTES : 0);
+    let used = 0;
+    for (const { size } of this.#lists.values()) used += size * KEY_BYTES;
+    return [
+      `used_memory:${isFull ? limit + 1 : Math.min(used, limit || Infinity)}`,
+      `maxmemory:${limit}`,
+      `maxmemory_policy:${this.mayEvict ? "allkeys-lru" : "noeviction"}`,
+    ];
   }
 
   #replicationInfo(): string[] {

@@ -12,6 +12,9 @@ export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS, CLAIMING } from "../memory/claims.ts";
+export { LIST_SUFFIX } from "../key-names.ts";
+export { DUE_KEYS_MAX } from "../wire/upkeep-codec.ts";
+export { FORGOTTEN_LEAD_US } from "../memory/stored-keys.ts";
 export { OTHER_TYPE } from "../memory/lock-record.ts";
 export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../memory/readers.ts";
 export * from "../memory/wait-queue.ts";
@@ -40,8 +43,8 @@ export const RECORD_END_TO: number = FENCE_DIGITS + 1 + 13 + 1;
 /** The length of a server's run id, and of its replication id. */
 export const ID_LENGTH = 40;
 export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);
-/** N11: beyond this number of entries, of up to 200 keys each, the oldest are due early. */
-export const SPENT_MAX = 5_000;
+/** N11: an unused list expires after a day, like its records. */
+export const LIST_TTL_TEXT = "86400000";
 /** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */
 export const UNPACK_MAX = 4_000;
 export const FOREIGN_VALUE = " holds something else: delete it, or use another lock name or keyPrefix";

@@ -17,10 +17,11 @@
 
 --[[
   Input   the opcodes; the values of KEYS, which it updates; the node's time; the largest proposal allowed
-  Output  the number of requests granted
+  Output  the number of requests granted; the names of the keys that had no record
 ]]
 local function fast_acquire(opcodes, values, now_ms, proposal_max)
   local granted_count = 0
+  local new_records = {}
   local floor, end_text
 
   for position = 1, #opcodes, 2 do
@@ -58,9 +59,12 @@ local function fast_acquire(opcodes, values, now_ms, proposal_max)
       break
     end
 
+    if not old_record then
+      new_records[#new_records + 1] = KEYS[index]
+    end
     values[index] = holder
     values[index + 1] = record
     granted_count = granted_count + 1
   end
-  return granted_count
+  return granted_count, new_records
 end

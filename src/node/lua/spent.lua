@@ -1,36 +1,48 @@
 --[[
-  SPENT lists the names of released keys, and returns the oldest entry once it is due. The client then
-  passes those keys to FORGET (N11).
+  SPENT returns the oldest keys in the list of records, if they are due. The client passes them to FORGET
+  (N11). They move to the end of the list, so other clients get other keys, and none is lost with its client.
 
-  KEYS   1  the list: a sorted set of entries, by the time in µs at which they were added
-  ARGV   1  a new entry, which is many names in one text, or ''
-         2  the age in µs at which an entry is due
-  Reply  { the time of the due entry, its names }, or {} if none is due
+  KEYS   1  the list (record-list.lua)
+  ARGV   1  τ in µs: the client's estimate of the node's time
+         2  the number of keys for which there is room
+         3  the age in µs at which a key is due while there is room
+         4  the age in µs at which the keys beyond that number are due
+  Reply  { 1 if room is short or else 0, the time of the last due key or 0, the due keys }
 ]]
 
 -- include now.lua
 -- include integer-text.lua
+-- include record-list.lua
 
 local list_name = KEYS[1]
-local new_entry = ARGV[1]
-local due_age_us = ARGV[2]
 
-local now_us = read_time_us()
+-- Returns the number of keys listed before a time. The minimal ACL user has no ZCOUNT, so this takes the
+-- rank of a name that no lock can have.
+local function count_before(time_us)
+  -- ZREM comes first, so that this works at maxmemory.
+  redis.call('ZREM', list_name, list_name)
+  redis.call('ZADD', list_name, integer_text(time_us), list_name)
+  local count = redis.call('ZRANK', list_name, list_name)
+  redis.call('ZREM', list_name, list_name)
+  return count
+end
+
+-- A node whose own clock is ahead would otherwise find every key due.
+local now_us = math.min(read_time_us(), ARGV[1] + 0)
 -- include effects.lua
 
--- ZPOPMIN comes first, so that this works at maxmemory.
-local oldest_entry, added_us = unpack(redis.call('ZPOPMIN', list_name))
-if new_entry ~= '' then
-  redis.call('ZADD', list_name, integer_text(now_us), new_entry)
-end
+local excess = redis.call('ZCARD', list_name) - ARGV[2]
+local is_short = excess > 0
+local due_count = is_short and math.min(excess, count_before(now_us - ARGV[4]))
+  or count_before(now_us - ARGV[3])
 
-local reply = {}
-if oldest_entry then
-  if added_us + due_age_us <= now_us or redis.call('ZCARD', list_name) >= SPENT_MAX then
-    reply = { added_us, oldest_entry }
-  else
-    redis.call('ZADD', list_name, added_us, oldest_entry)
+local names, last_time = {}, 0
+if due_count > 0 then
+  local entries = redis.call('ZPOPMIN', list_name, integer_text(math.min(due_count, DUE_KEYS_MAX)))
+  for index = 1, #entries, 2 do
+    names[#names + 1] = entries[index]
   end
+  last_time = entries[#entries]
+  add_to_list(list_name, names, integer_text(now_us))
 end
-redis.call('PEXPIRE', list_name, QUARANTINE_TTL_MS_MAX)
-return reply
+return { is_short and 1 or 0, last_time, names }

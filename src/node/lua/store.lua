@@ -88,6 +88,9 @@ local function delete_freed()
   freed = {}
 end
 
+-- N11: the names of the keys that had no record before this call.
+local new_records = {}
+
 --[[
   Writes a key's lock or record.
 
@@ -113,6 +116,9 @@ local function set(key, part, value, ttl)
   elseif result.err then
     return result.err
   end
+  if part == 'record' and not key.record then
+    new_records[#new_records + 1] = key.name
+  end
   key[part] = value
 end
 
@@ -124,4 +130,5 @@ return {
   free_lock = free_lock,
   delete_freed = delete_freed,
   set = set,
+  new_records = new_records,
 }

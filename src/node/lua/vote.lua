@@ -9,6 +9,7 @@
     2     the waiting flag, which exists while any key may have waiters
     3…    two for each key of each request: its lock, and its record (store.lua)
     then  request by request, the queues and the readers of its keys (requests.lua)
+    last  the list of records, unless the client keeps every record for its fenceTtlMs (N11)
 
   ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
     1   marker         the client's copy of the marker, or only the name of the incarnation
@@ -65,6 +66,16 @@ local is_marker_known = string.find(opcodes, LOCKING_OPS) and is_current_marker(
 
 -- include effects.lua
 
+-- N11: the node itself lists the keys that get a record, since their client may end at any moment.
+local function list_new_records(names)
+  if names[1] and KEYS[#KEYS] == KEYS[1] .. LIST_SUFFIX then
+    -- include record-list.lua
+    -- A time in the future would keep a record beyond any limit, so the earlier clock counts.
+    local tau_text = ARGV[CALL.tauUs]
+    add_to_list(KEYS[#KEYS], names, tau_text + 0 <= now_us and tau_text or string.format('%.0f', now_us))
+  end
+end
+
 -- Step 2: a fast path grants the plain requests at the start of the batch. Step 3 would do the same.
 
 local first_letter = string.byte(opcodes)
@@ -73,7 +84,9 @@ local has_waiters = values[2]
 local granted_count = 0
 if first_letter == OP.acquire and may_grant then
   -- include fast-acquire.lua
-  granted_count = fast_acquire(opcodes, values, now_ms, proposal_max)
+  local new_records
+  granted_count, new_records = fast_acquire(opcodes, values, now_ms, proposal_max)
+  list_new_records(new_records)
 elseif first_letter == OP.extend and may_grant then
   -- include fast-extend.lua
   granted_count = fast_extend(opcodes, values, now_ms)
@@ -178,7 +191,9 @@ for operation, keys, first_field, last_field in each_request(opcodes, values) do
 end
 
 -- R1: the locks that the batch has freed share one DEL.
-load_module('store').delete_freed()
+local store = load_module('store')
+store.delete_freed()
+list_new_records(store.new_records)
 
 -- Step 4: reply. A client whose copy of the marker is out of date gets the new one.
 

@@ -59,6 +59,8 @@ export interface ForgetRequest {
   readonly keys: readonly string[];
   /** The floor may rise to this time, capped at the node's clock. */
   readonly floor: number;
+  /** Room is short, so expired locks and readers go too. */
+  readonly isShort?: boolean;
 }
 
 /** An acquire or an exchange (X1). */
@@ -170,15 +172,20 @@ export class NodeState {
   }
 
   /** N11. Returns the number of records deleted. */
-  forget({ keys, floor }: ForgetRequest, nowUs: number): number {
+  forget({ keys, floor, isShort = false }: ForgetRequest, nowUs: number): number {
     const marker = this.#marker;
     if (marker === undefined || this.refuses === "everything") return 0;
     const risen = Math.max(marker.floor, Math.min(floor, nowUs));
     const fences = this.#load(keys, nowUs)
-      .map((key) => key.forgetSpent(risen))
+      .map((key) => key.forgetSpent(risen, isShort))
       .filter((fence) => fence > 0);
     if (fences.some((fence) => fence > marker.floor)) this.#marker = { ...marker, floor: risen };
     return fences.length;
+  }
+
+  /** N11: the key's fence, which is 0 without a record, and the floor that could replace it. */
+  recordOf(name: string, nowUs: number): Pick<StoredKey, "fence" | "neededFloor"> {
+    return this.#at(name, nowUs);
   }
 
   holders(keys: readonly string[], nowUs: number): (string | undefined)[] {

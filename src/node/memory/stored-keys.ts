@@ -15,6 +15,9 @@ export interface KeptTerms {
   readonly lingerMs: number;
 }
 
+/** N11: how far the floor must be beyond the end of a forgotten lock. It is B without a window; with one, the end itself would do. */
+export const FORGOTTEN_LEAD_US = 1_000_000;
+
 type NewLock = Pick<AcquireRequest, "holder" | "proposal" | "ttlMs">;
 
 interface Expiring<T> {
@@ -234,13 +237,22 @@ export class StoredKey {
     this.#queue &&= { ...this.#queue, expiresMs: this.#nowMs + QUEUE_TTL_MS };
   }
 
-  /** N11. Returns the fence of the deleted record, or 0. */
-  forgetSpent(floor: number): number {
-    const { fence } = this;
-    const mayBeRecorded = this.value !== undefined && this.value !== OTHER_TYPE;
-    if (fence > floor || mayBeRecorded || this.#isReadersRecord) return 0;
-    this.#record = undefined;
-    return fence;
+  /** N11: the lowest floor that can stand in for this key. None can for another library's lock, or a reservation. */
+  get neededFloor(): number {
+    if (this.value === undefined || this.value === OTHER_TYPE) return this.fence;
+    const lock = this.#record?.value.lock;
+    if (lock?.holder !== this.value) return Infinity;
+    return Math.max(this.fence, lock.untilMs * 1_000 + FORGOTTEN_LEAD_US);
+  }
+
+  /** N11. Returns the floor that the deleted record needs, or 0. */
+  forgetSpent(floor: number, isShort: boolean): number {
+    const { neededFloor, isRecorded } = this;
+    if (neededFloor > floor) return 0;
+    if (!isShort && (isRecorded || this.#isReadersRecord)) return 0;
+    if (isRecorded) this.free();
+    this.#record = this.#readers = undefined;
+    return neededFloor;
   }
 
   /** After a writer, resets the bound and drops earlier readers. */

@@ -8,6 +8,7 @@ import {
   FENCE_SUFFIX,
   fenceKey,
   QUEUE_SUFFIX,
+  LIST_SUFFIX,
   MARKER_KEY,
   OWN_KEYS,
   type OwnKeys,
@@ -158,8 +159,15 @@ export function callHead(known: KnownNode, terms: Omit<NodeTerms, "incarnation">
   });
 }
 
-export function callKeysOf({ marker, waiting }: OwnKeys): Wire {
-  return wireOf([marker, waiting]);
+/** The keys that every call of VOTE declares: `text` before those of its requests, and `last` after them. */
+export interface CallKeys extends Wire {
+  readonly last: string;
+}
+
+/** `listsRecords`: whether the node may forget the call's records before their expiry (N11). */
+export function callKeysOf({ marker, waiting }: OwnKeys, listsRecords = false): CallKeys {
+  const [first, last] = [wireOf([marker, waiting]), wireOf(listsRecords ? [marker + LIST_SUFFIX] : [])];
+  return { count: first.count + last.count, text: first.text, last: last.text };
 }
 
 /** `tauUs` is τ at the time of writing, which in a busy process is well after the request was made (C2). */
@@ -168,7 +176,7 @@ export function voteCall(
   head: Wire,
   tauUs: number,
   provenUntilUs: number = 0,
-  callKeys: Wire = callKeysOf(OWN_KEYS),
+  callKeys: CallKeys = callKeysOf(OWN_KEYS),
 ): Wire {
   const batch = (requests.length === 1 && requests[0]) || joined(requests);
   const { opcodes, keys, keyCount, sets, setCount, fields, fieldCount } = batch;
@@ -176,7 +184,7 @@ export function voteCall(
   const rest = bulk(tauUs) + bulk(provenUntilUs) + sized(opcodes, opcodes.length);
   return {
     count: 1 + allKeys + head.count + 3 + fieldCount,
-    text: bulk(allKeys) + callKeys.text + keys + sets + head.text + rest + fields,
+    text: bulk(allKeys) + callKeys.text + keys + sets + callKeys.last + head.text + rest + fields,
   };
 }
 

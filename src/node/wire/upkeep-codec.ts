@@ -1,9 +1,9 @@
 /**
- * Calls that grant nothing: probes, the queue of released keys, and the deletion of their records (N11).
+ * Calls that grant nothing: probes, the list of records, and their deletion (N11).
  * Kernel: S1 and S2 hang on this file, which names the records that FORGET may delete (docs/audit.md).
  */
 import { argumentsOf } from "./commands.ts";
-import { fenceKey, MARKER_KEY } from "../key-names.ts";
+import { fenceKey, LIST_SUFFIX, MARKER_KEY, readersKey } from "../key-names.ts";
 import type { ForgetRequest } from "../memory/node-state.ts";
 import { listOf } from "./replies.ts";
 import { type EncodedRequest, encodeRequest } from "./script-codec.ts";
@@ -15,19 +15,36 @@ export function probeOf({ keys, keyCount }: EncodedRequest): EncodedRequest {
   return encodeRequest({ op: "leave", keys: [lock], waiter: "probe" }, 0);
 }
 
-export function spentCall(keys: readonly string[], forgetAfterMs: number, spentKey: string): Wire {
-  const names = keys.length > 0 ? JSON.stringify(keys) : "";
-  return wireOf([1, spentKey, names, Math.min(forgetAfterMs * 1_000, Number.MAX_SAFE_INTEGER)]);
+/** The keys of one reply of SPENT. More would block the server for several ms; fewer would let short processes outrun it. */
+export const DUE_KEYS_MAX = 1_000;
+
+/** The arguments of spent.lua. */
+export interface SpentRequest {
+  readonly tauUs: number;
+  readonly keysMax: number;
+  readonly keptUs: number;
+  readonly keptIfShortUs: number;
 }
 
-/** N11: keys whose records can be deleted, and when they were released. */
-export function decodeSpent(reply: unknown): { atUs: number; keys: string[] } | undefined {
-  const [at, text] = listOf(reply);
-  if (typeof text !== "string" || !text.startsWith('["')) return undefined;
-  return { atUs: Number(at), keys: JSON.parse(text) as string[] };
+export interface DueKeys {
+  /** Whether the list has more than `keysMax` keys. */
+  readonly isShort: boolean;
+  /** When the last of `keys` was listed. */
+  readonly atUs: number;
+  readonly keys: readonly string[];
 }
 
-export function forgetCall({ keys, floor }: ForgetRequest, markerKey: string = MARKER_KEY): Wire {
-  const names = keys.flatMap((key) => [key, fenceKey(key)]);
-  return wireOf([1 + names.length, markerKey, ...names, floor]);
+export function spentCall({ tauUs, keysMax, keptUs, keptIfShortUs }: SpentRequest, markerKey: string): Wire {
+  return wireOf([1, markerKey + LIST_SUFFIX, tauUs, keysMax, keptUs, keptIfShortUs]);
+}
+
+export function decodeSpent(reply: unknown): DueKeys {
+  const [isShort, at, keys] = listOf(reply);
+  return { isShort: isShort === 1, atUs: Number(at), keys: listOf(keys).map(String) };
+}
+
+export function forgetCall({ keys, floor, isShort }: ForgetRequest, markerKey: string = MARKER_KEY): Wire {
+  const names = [markerKey, markerKey + LIST_SUFFIX];
+  for (const key of keys) names.push(key, fenceKey(key), readersKey(key));
+  return wireOf([names.length, ...names, floor, Number(isShort === true)]);
 }

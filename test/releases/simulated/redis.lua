@@ -134,11 +134,18 @@ function commands.PTTL(key)
   return entry.ends and entry.ends - now_ms or -1
 end
 
-function commands.ZADD(key, score, name)
-  local scores = scores_of(key, true)
-  local is_new = scores[name] == nil
-  scores[name] = tonumber(score)
-  return is_new and 1 or 0
+function commands.ZADD(key, ...)
+  local given, added = {...}, 0
+  local condition = #given % 2 == 1 and table.remove(given, 1)
+  local scores = scores_of(key, condition ~= 'XX')
+  for i = 1, #given, 2 do
+    local is_new = scores[given[i + 1]] == nil
+    if condition ~= (is_new and 'XX' or 'NX') then
+      scores[given[i + 1]] = tonumber(given[i])
+      added = added + (is_new and 1 or 0)
+    end
+  end
+  return added
 end
 
 function commands.ZREM(key, ...) return remove(key, {...}) end
@@ -175,11 +182,10 @@ function commands.ZRANGE(key, from, to, ...)
   return with_scores(chosen)
 end
 
-function commands.ZPOPMIN(key)
-  local first = sorted(key)[1]
-  if not first then return {} end
-  remove(key, {first[1]})
-  return {first[1], score_text(first[2])}
+function commands.ZPOPMIN(key, count)
+  local members = {unpack(sorted(key), 1, tonumber(count or 1))}
+  for _, member in ipairs(members) do remove(key, {member[1]}) end
+  return with_scores(members)
 end
 
 function commands.PUBLISH(channel, message)

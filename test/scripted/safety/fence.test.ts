@@ -58,7 +58,7 @@ testStories({
 
   async "the clock goes back after records were dropped"(stage) {
     await stage.init(SINGLE);
-    // N11: closing lists the released keys, and drops those that were listed 3 ttls ago.
+    // N11: closing drops the records that were listed 3 ttls ago.
     for (const keys of [["k", "l"], ["l"]]) {
       await stage.pass(4_500);
       const client = await stage.start(SINGLE);

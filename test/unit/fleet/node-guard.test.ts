@@ -302,8 +302,11 @@ describe("what a node learns from a status or reply", () => {
   });
 
   test("requests for a cluster slot use that slot's marker key", () => {
-    const ownKeys = { marker: "marker{1}", waiting: "waiting{1}", spent: "spent{1}" };
+    const ownKeys = { marker: "marker{1}", waiting: "waiting{1}" };
     expect(nodeOf({}, { ownKeys }).node.send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
+    const lastKey = (forgetAfterMs: number) => nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.at(-1);
+    expect(lastKey(1_000)).toBe("marker{1}:{records}");
+    expect(lastKey(Infinity)).not.toContain("records");
   });
 
   test("G1: infoInScripts: false applies from the first call", () => {

@@ -1,7 +1,9 @@
 /** N11: what is left of locks whose keys nobody uses again. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { QUIET_CHECK_MS } from "../../../src/fleet/schedule/activity.ts";
+import type { Locker } from "../../../src/index.ts";
+import type { SimLockerOptions } from "../../../src/lab/sim/index.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
 import { inspectCall } from "../../../src/node/wire/script-codec.ts";
@@ -112,3 +114,81 @@ test.each([10 * TTL_MS, 30 * MINUTE_MS])(
     expect(await simulation.run(locker.using("new", { waitMs: 100 }, () => "locked"))).toBe("locked");
   },
 );
+
+describe("on a server with room for about 40 records", () => {
+  /** Simulated clients keep records for three usual ttls, which is longer than these tests. */
+  const OPTIONS = { mode: "single", ttlMs: 10 * MINUTE_MS } as const;
+  const BRIEFLY = { ttlMs: 500, autoExtend: false };
+  const KEYS = Array.from({ length: 120 }, (_, each) => `order:${each}`);
+  const kept = (here: World) => KEYS.filter((key) => fences(here, [key])[0] !== 0);
+  const ENDS = {
+    released: (locker: Locker, key: string) => locker.using(key, () => {}),
+    expired: (locker: Locker, key: string) => locker.acquire(key, BRIEFLY),
+    "shared and released": (locker: Locker, key: string) => locker.using(key, { shared: true }, () => {}),
+    "shared and expired": (locker: Locker, key: string) => locker.acquire(key, { ...BRIEFLY, shared: true }),
+  };
+
+  async function small(options: SimLockerOptions = {}): Promise<World> {
+    const here = await world("a b", { ...OPTIONS, ...options }, 1);
+    here.simulation.server("n1").maxMemory = 100_000;
+    await here.simulation.pass(6_000);
+    return here;
+  }
+
+  const burst = (here: World, use: (locker: Locker, key: string) => Promise<unknown> = ENDS.released) =>
+    here.simulation.run(Promise.all(KEYS.map((key) => use(client(here, 0).locker, key))));
+
+  test.each(Object.entries(ENDS))("only the newest of the locks stay that were %s", async (_, use) => {
+    const here = await small();
+    for (const key of KEYS) {
+      await here.simulation.run<unknown>(use(client(here, 0).locker, key));
+      await here.simulation.pass(200);
+    }
+    expect(kept(here).length).toBeLessThan(50);
+    expect(kept(here).slice(-25)).toEqual(KEYS.slice(-25));
+  });
+
+  test("a burst is swept although its locker makes no further call", async () => {
+    const here = await small();
+    await burst(here, (locker, key) => locker.acquire(key, { ...BRIEFLY, ttlMs: 2_000 }));
+    await here.simulation.pass(30_000);
+    expect(kept(here).length).toBeLessThan(50);
+  });
+
+  test("a user's fenceTtlMs keeps every record, even beside a locker without it", async () => {
+    const here = await small({ fenceTtlMs: 20 * MINUTE_MS });
+    await burst(here);
+    await here.simulation.pass(MINUTE_MS);
+    await here.simulation.run(here.simulation.start("other", OPTIONS).locker.using("k", () => {}));
+    await here.simulation.pass(MINUTE_MS);
+    expect(kept(here)).toEqual(KEYS);
+  });
+
+  test("held locks stay, and go soon after their release although their ttl was long", async () => {
+    const here = await small();
+    const [{ simulation }, { locker }] = [here, client(here, 0)];
+    const leases = await simulation.run(Promise.all(KEYS.map((key) => locker.acquire(key))));
+    await simulation.pass(15_000);
+    expect(kept(here)).toEqual(KEYS);
+    await simulation.run(Promise.all(leases.map((lease) => lease.release())));
+    await simulation.pass(40_000);
+    expect(kept(here).length).toBeLessThan(50);
+  });
+
+  test("S1, S2: a lock that is forgotten while the clock is ahead has no second holder after the correction", async () => {
+    const here = await small();
+    const { simulation } = here;
+    await simulation.pass(20 * MINUTE_MS); // G8 would take a young server's jump for a data loss.
+    const first = await simulation.run(client(here, 1).locker.acquire("k", { ...BRIEFLY, ttlMs: MINUTE_MS }));
+    simulation.server("n1").stepClock(2 * MINUTE_MS);
+    await simulation.run(client(here, 0).locker.using("learns the time", () => {}));
+    await burst(here);
+    await simulation.pass(20_000);
+    expect(fences(here, ["k"])).toEqual([0]);
+    simulation.server("n1").setClockRight();
+    expect(first.isHeld()).toBe(true);
+    const second = await simulation.run(client(here, 0).locker.acquire("k", { waitMs: 5 * MINUTE_MS }));
+    expect(first.isHeld()).toBe(false);
+    expect(second.fence).toBeGreaterThan(first.fence);
+  });
+});

@@ -3,7 +3,6 @@ import { expect, test } from "vitest";
 
 import * as lua from "../../../../src/node/lua/constants.ts";
 import { markerText } from "../../../../src/node/marker-text.ts";
-import { SPENT_SCRIPT } from "../../../../src/node/scripts.ts";
 import { markerOf } from "../../support/markers.ts";
 
 const REPLID = "f".repeat(40);
@@ -27,11 +26,6 @@ test("the Lua lengths and channel name match real values", () => {
   expect(String(NOW_US)).toHaveLength(lua.FENCE_DIGITS);
   expect(`${NOW_US} ${NOW_US / 1_000} `).toHaveLength(lua.RECORD_END_TO);
   expect(lua.NOTICE_CHANNEL).toBe("holdfast:wake:");
-});
-
-test("N11: the list of released keys holds a million keys, 200 per entry", () => {
-  expect(lua.SPENT_MAX * 200).toBe(1_000_000);
-  expect(SPENT_SCRIPT).toContain(String(lua.SPENT_MAX));
 });
 
 test("one command gets at most as many values as Lua can unpack", () => {

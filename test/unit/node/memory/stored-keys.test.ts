@@ -1,6 +1,7 @@
 /** The ends and bounds of one key (N4, N10, E3, J2 to J4). */
 import { expect, test } from "vitest";
 
+import { OTHER_TYPE } from "../../../../src/node/memory/lock-record.ts";
 import { StoredKey } from "../../../../src/node/memory/stored-keys.ts";
 import { START_US, SteppedNode } from "../../support/stepped-node.ts";
 
@@ -120,12 +121,45 @@ test("J2: a late reader with a smaller proposal doesn't lower the fence", () => 
   expect(node.key()?.fence).toBe(START_US);
 });
 
-test("J3, N11: a shared key's record outlives its readers by fenceTtlMs, regardless of the floor", () => {
+test("J3, N11: a shared key's record outlives its readers by fenceTtlMs, while there is room", () => {
   const node = new SteppedNode();
   node.read("crashed");
   node.pass(101_000);
   expect(node.state.forget({ keys: ["k"], floor: node.nowUs }, node.nowUs)).toBe(0);
   expect(node.key()?.fence).toBe(START_US);
+});
+
+test.each(["acquire", "read"] as const)(
+  "N11: a lock by %s that is forgotten while the clock is ahead keeps its key closed until its end",
+  (take) => {
+    const node = new SteppedNode({ lingerMs: 100_000 });
+    const forget = (floor: number, isShort = true) =>
+      node.state.forget({ keys: ["k"], floor, isShort }, node.nowUs);
+    const boldest = () => node.acquire("bob", { proposal: node.nowUs + 1_000_000 });
+    node[take]("alice");
+    node.pass(60_000);
+    expect(forget(node.nowUs, false)).toBe(0);
+    expect(forget(START_US + 1_999_999)).toBe(0);
+    expect(forget(START_US + 2_000_000)).toBe(1);
+    expect(node.state.size).toBe(0);
+    node.pass(-59_000);
+    expect(boldest()).toMatchObject({ reason: "stale" });
+    node.pass(1);
+    expect(boldest()).toEqual(node.granted());
+  },
+);
+
+test.each([
+  ["another library", 0],
+  [OTHER_TYPE, 1],
+])("N11: the lock of %s stays when room is short", (holder, records) => {
+  const node = new SteppedNode();
+  node.acquire("earlier");
+  node.release("earlier");
+  node.state.setIfAbsent("k", holder, 60_000, node.nowUs);
+  node.pass(30_000);
+  expect(node.state.forget({ keys: ["k"], floor: node.nowUs, isShort: true }, node.nowUs)).toBe(records);
+  expect(node.key()?.holder).toBe(holder);
 });
 
 test("J1: after a manual DEL and a writer's grant, the old reader no longer holds the key", () => {

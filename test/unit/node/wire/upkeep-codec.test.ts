@@ -11,22 +11,20 @@ test("a probe only leaves the queue of the request's first key", () => {
   );
 });
 
-test("SPENT gets the released keys as one text, and their age in µs", () => {
-  expect(argumentsOf(spentCall(["a"], 2, "spent"))).toEqual(["1", "spent", '["a"]', "2000"]);
-  expect(argumentsOf(spentCall([], Infinity, "spent"))).toEqual([
-    "1",
-    "spent",
-    "",
-    `${Number.MAX_SAFE_INTEGER}`,
-  ]);
+test("SPENT gets the list of its marker, and the limits in order", () => {
+  const call = spentCall({ tauUs: 1, keysMax: 2, keptUs: 3, keptIfShortUs: 4 }, "marker");
+  expect(argumentsOf(call)).toEqual(["1", "marker:{records}", "1", "2", "3", "4"]);
 });
 
-test("a reply of SPENT counts only if it has a list of keys", () => {
-  expect(decodeSpent(["7", '["a"]'])).toEqual({ atUs: 7, keys: ["a"] });
-  for (const reply of [[], ["7", "foreign"], ["7", 1]]) expect(decodeSpent(reply)).toBeUndefined();
+test("a reply of SPENT has the due keys, and any other reply has none", () => {
+  expect(decodeSpent([1, "7", ["a"]])).toEqual({ isShort: true, atUs: 7, keys: ["a"] });
+  for (const reply of [[0, 0, []], "OK", ["7", 1]])
+    expect(decodeSpent(reply)).toMatchObject({ isShort: false, keys: [] });
 });
 
-test("FORGET gets each lock right before its own fence (N11)", () => {
-  const call = forgetCall({ keys: ["a", "b"], floor: 9 }, "marker");
-  expect(argumentsOf(call)).toEqual(["5", "marker", "a", "{a}:fence", "b", "{b}:fence", "9"]);
+test("FORGET gets each lock right before its own record and readers (N11)", () => {
+  const call = (isShort: boolean) =>
+    argumentsOf(forgetCall({ keys: ["a", "b"], floor: 9, isShort }, "m")).join(" ");
+  expect(call(true)).toBe("8 m m:{records} a {a}:fence {a}:shared-by b {b}:fence {b}:shared-by 9 1");
+  expect(call(false)).toMatch(/ 9 0$/);
 });
