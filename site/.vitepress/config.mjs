@@ -12,6 +12,7 @@ const sidebar = [
       { text: "Overview", link: "/" },
       { text: "Do something once", link: "/docs/once" },
       { text: "Concepts", link: "/docs/concepts" },
+      { text: "Choosing a mode", link: "/docs/choosing-a-mode" },
       { text: "Safety", link: "/docs/safety" },
       { text: "FAQ", link: "/docs/faq" },
     ],

@@ -76,7 +76,8 @@ test(
         const { out, records } = runs.pop() ?? (await run("--only", name));
         const record = records.find((each) => each.name === name);
         if (record?.verdict === "not judged") return record.reasons[0];
-        expect([record?.reasons, out]).toEqual([[], expect.stringMatching(row)]);
+        const figures = record?.isStalled ? out.replaceAll("?", " ") : out;
+        expect([record?.reasons, figures]).toEqual([[], expect.stringMatching(row)]);
         return undefined;
       });
     }

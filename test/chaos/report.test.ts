@@ -12,13 +12,15 @@ import { namesFor, PIPELINED } from "../../benchmarks/speed/contestants.ts";
 import { benchPage } from "../../benchmarks/speed/page.ts";
 import { type Row, SUITES } from "../../benchmarks/speed/suites.ts";
 import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { renderReport, type ReportAbout, reportOf } from "../../src/lab/chaos/report/report.ts";
+import { renderReport, type ReportAbout, comparisonReportOf } from "../../src/lab/chaos/report/report.ts";
 import type { ReportedScenario } from "../../src/lab/chaos/results/result.ts";
 import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../../src/lab/chaos/simulated/simulated-world.ts";
-import { entriesOf, SCRIPTS, describeVerdict, verdictsOn } from "../../src/lab/chaos/compare/comparison.ts";
-import { tablesOf } from "../../src/lab/chaos/compare/table.ts";
+import { entriesOf, SCRIPTS } from "../../src/lab/chaos/compare/comparison.ts";
+import { presentComparison } from "../../src/lab/chaos/compare/presentation.ts";
+import { presentModes } from "../../src/lab/chaos/modes/presentation.ts";
+import { forgedModes, PLAN } from "../unit/lab/chaos/forged-modes.ts";
 import { recordOf } from "../../src/lab/chaos/results/record.ts";
 import { runVerdictOf } from "../../src/lab/chaos/judge/run-verdict.ts";
 import { forgedRun } from "../unit/lab/chaos/forged-run.ts";
@@ -59,7 +61,7 @@ const LOOKS = `(() => {
     .map((each) => ({ text: each.textContent, box: each.getBoundingClientRect() }))
     .filter(({ box }) => box.width > 0);
   const touch = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
-  const pictures = [...document.querySelectorAll("svg.timeline, svg.curves")];
+  const pictures = [...document.querySelectorAll("svg.timeline, svg.curves, svg.calls")].filter((each) => !each.closest(".on-demand > :not(:target)"));
   const curves = [...document.querySelectorAll("svg.curves")];
   return {
     color, backgroundColor, overflow: scrollWidth - clientWidth,
@@ -75,7 +77,7 @@ const LOOKS = `(() => {
   };
 })()`;
 
-const PAGES = ["report", "comparison", "bench"] as const;
+const PAGES = ["report", "comparison", "modes", "bench"] as const;
 const SCREENS = [
   ["light", 1_400],
   ["dark", 1_400],
@@ -100,6 +102,11 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
     };
     writeFileSync(join(folder, "report.html"), renderReport(results, about));
     writeFileSync(join(folder, "comparison.html"), comparisonPage(about));
+    const modes = forgedModes();
+    writeFileSync(
+      join(folder, "modes.html"),
+      comparisonReportOf(modes, about, runVerdictOf([], {}), presentModes(PLAN, modes)),
+    );
     writeFileSync(join(folder, "bench.html"), benchPage(BENCH_ROWS, {}));
     browser = await chromium.launch({ executablePath: executable ?? "", args: ARGS });
   });
@@ -137,12 +144,28 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
   test("on a phone, the comparison shows the lock count and the worst overlap without scrolling", async () => {
     const tab = await browser.newPage({ viewport: { width: 375, height: 667 } });
     await tab.goto(addressOf("comparison"));
-    expect(await tab.locator("h1").textContent()).toContain(`FAILED: of ${CONTESTANTS.length} locks`);
+    expect(await tab.title()).toContain(`FAILED: of ${CONTESTANTS.length} locks`);
+    expect(await tab.locator("h1").textContent()).toMatch(/^\d+ locks broke/);
     const { y = NaN, height = NaN } =
-      (await tab.locator("header svg.timeline:has(.overlap)").boundingBox()) ?? {};
+      (await tab.locator("header svg.calls .two:has(title)").first().boundingBox()) ?? {};
     expect(y + height).toBeLessThan(667);
     await tab.close();
   });
+
+  test.for([375, 1_366])(
+    "at %i px, the picture of the modes fits the first screen, and a figure leads to its timeline",
+    async (width) => {
+      const tab = await browser.newPage({ viewport: { width, height: 667 } });
+      await tab.goto(addressOf("modes"));
+      const { y = NaN, height = NaN } = (await tab.locator("svg.calls").boundingBox()) ?? {};
+      expect(y + height).toBeLessThan(667);
+      expect(await tab.locator("svg.timeline:visible").count()).toBe(0);
+      await tab.locator(".cost").first().click();
+      expect(await tab.locator(".scenario:visible h2").allTextContents()).toEqual(["calm/single passed"]);
+      expect(await tab.evaluate<Looks>(LOOKS)).toMatchObject({ overflow: 0, cut: [], touching: [] });
+      await tab.close();
+    },
+  );
 
   test("the report has a timeline with a lock hold for every scenario that ran", async () => {
     const tab = await browser.newPage();
@@ -165,23 +188,14 @@ function comparisonPage(about: ReportAbout): string {
     });
     const measured = { "acquire ms": 10 ** (index % 11), outcome: "refused: the lock could not be acquired" };
     const result: ReportedScenario =
-      index % 3 === 2
+      index % 4 === 3
         ? { verdict: "not run", scenario: run.scenario, reason: "it is not installed" }
         : { ...run, measured };
-    return { ...entry, result, record: recordOf(result) };
+    return { ...entry, result };
   });
-  const locks = verdictsOn(played);
-  const tables = tablesOf(played);
-  const verdict = runVerdictOf(
-    played.map(({ record }) => record),
-    { locks },
-  );
-  return reportOf(
-    played.map(({ result }) => result),
-    { ...about, verdicts: locks.map(describeVerdict) },
-    verdict,
-    tables,
-  );
+  const results = played.map(({ result }) => result);
+  const shown = presentComparison(played, results);
+  return comparisonReportOf(results, about, runVerdictOf(results.map(recordOf), shown), shown);
 }
 
 const AT: Readonly<Record<string, readonly string[]>> = {

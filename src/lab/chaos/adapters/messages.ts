@@ -41,6 +41,8 @@ export interface Reply {
   /** The expiry that the library reports, on the same clock. */
   readonly until?: number;
   readonly fence?: number;
+  /** Only of the built-in adapter: how long the library took, without the way between the processes. */
+  readonly tookMs?: number;
 }
 
 export interface Hello extends Reply {

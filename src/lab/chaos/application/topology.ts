@@ -21,7 +21,7 @@ export interface Setting {
 }
 
 export function settingOf(flag: Topology | undefined): Setting {
-  const own = ownOptions();
+  const own = ownOptions(process.env);
   const found = flag ?? topologyOf(own);
   const topology = found ?? "single";
   const mode = topology === "quorum" || topology === "cluster" ? topology : "single";
@@ -49,14 +49,14 @@ function clusterOf(topology: Topology, quorumNodes: number, waitReplicas: number
 }
 
 /** Undefined without a complete configuration. `settingOf` reports invalid options, except for the mode and the addresses, which chaos replaces. */
-function ownOptions(): LockerOptions | undefined {
+export function ownOptions(env: NodeJS.ProcessEnv): LockerOptions | undefined {
   // As in the other commands, one address implies `single` mode, and several imply `quorum`.
-  const { length } = orUsage(() => addressesIn(variable("HOLDFAST_NODES") ?? ""));
-  const implied = { ...process.env, HOLDFAST_MODE: length > 1 ? "quorum" : "single" };
-  return validOptions(process.env) ?? (variable("HOLDFAST_MODE") ? undefined : validOptions(implied));
+  const { length } = orUsage(() => addressesIn(variable("HOLDFAST_NODES", env) ?? ""));
+  const implied = { ...env, HOLDFAST_MODE: length > 1 ? "quorum" : "single" };
+  return validOptions(env) ?? (variable("HOLDFAST_MODE", env) ? undefined : validOptions(implied));
 }
 
-function validOptions(env: NodeJS.ProcessEnv): LockerOptions | undefined {
+export function validOptions(env: NodeJS.ProcessEnv): LockerOptions | undefined {
   try {
     return loadConfig({ env });
   } catch {
@@ -81,7 +81,7 @@ function singleTopologyOf(own: LockerOptions | undefined): Topology {
 }
 
 /** With shards, the first one is taken as the topology. */
-function nodesOf(own: Exclude<LockerOptions, { mode: "memory" }>): readonly unknown[] {
+export function nodesOf(own: Exclude<LockerOptions, { mode: "memory" }>): readonly unknown[] {
   return own.nodes ?? Object.values(own.shards ?? {})[0] ?? [];
 }
 

@@ -11,6 +11,7 @@ import { SCENARIOS } from "../scenarios/index.ts";
 import { placeholderObjection } from "../real/variables.ts";
 import { headerObjection, requestObjection } from "../traffic/requests.ts";
 import { givenNode } from "../servers/given.ts";
+import { type ModesPlan, planOfModes } from "../modes/plan.ts";
 import { operationTrials } from "../operations/trials.ts";
 import { SCRIPTS } from "../compare/comparison.ts";
 import { type Contestant, locksOfProject, type UserLock } from "../compare/contestants.ts";
@@ -20,8 +21,22 @@ import { summaryIn } from "../report/side-by-side.ts";
 
 export const HELP: string = `usage: holdfast chaos [options] [-- COMMAND]
 
+  holdfast chaos --modes
+      Which mode? Compares single, strict and quorum, in about two minutes.
+  holdfast chaos --topology quorum -- node app.js
+      Does my program survive? Runs three copies of it under faults.
+  holdfast chaos --operations --only paced-restart
+      What does maintenance cost? Restarts a quorum's servers under load.
+
 Breaks real Redis servers while programs work under locks, and checks that no
 two programs held one lock.
+
+choosing a mode
+  --modes             put one load and five faults on each mode, and on redlock
+                      and redis-semaphore if they are installed; --only selects
+                      faults and locks, as in --only failover,single,quorum
+  --config FILE       with --modes: use the TTL, guard and wait of this file
+                      (default: HOLDFAST_CONFIG and the HOLDFAST_ variables)
 
 your application
   -- COMMAND          run copies of this Node.js program, unchanged; HOLDFAST_
@@ -112,6 +127,8 @@ const OPTIONS = {
   "fail-if": { type: "string", multiple: true, default: [] as string[] },
   json: { type: "boolean", default: false },
   out: { type: "string", default: "reports/chaos" },
+  modes: { type: "boolean", default: false },
+  config: { type: "string" },
   operations: { type: "boolean", default: false },
   compare: { type: "boolean", default: false },
   help: { type: "boolean", default: false },
@@ -148,6 +165,9 @@ const CONFLICTS: readonly (readonly [Option, Option])[] = [
   ...(["scenarios", "compare", "minutes", "round", "simulated", "nodes", "worker", "program"] as const).map(
     (option) => ["operations", option] as const,
   ),
+  ...([...NOT_FOR_APPLICATIONS, "scenarios", "operations", "worker", "program", "topology"] as const).map(
+    (option) => [option, "modes"] as const,
+  ),
   ["only", "minutes"],
   ["only", "round"],
   ["scenarios", "minutes"],
@@ -163,7 +183,7 @@ export interface Arguments extends ApplicationFlags {
   /** About options without effect that 0.3.0 accepted. */
   readonly warnings: readonly string[];
   readonly only: string | undefined;
-  /** The selected built-in scenarios. Empty with --scenarios, --compare or an application. */
+  /** The selected built-in scenarios. Empty with --scenarios, --modes, --compare or an application. */
   readonly scenarios: readonly (Scenario | OwnScenario)[];
   readonly file: string | undefined;
   readonly list: boolean;
@@ -171,6 +191,10 @@ export interface Arguments extends ApplicationFlags {
   readonly json: boolean;
   readonly simulated: boolean;
   readonly operations: boolean;
+  readonly modes: boolean;
+  readonly config?: string | undefined;
+  /** Defined with --modes. */
+  readonly plan: ModesPlan | undefined;
   readonly out: string;
   /** False if `out` is the default. */
   readonly isOutGiven: boolean;
@@ -206,7 +230,11 @@ export function argumentsIn(args: readonly string[]): Arguments {
   refuseIdleAdapters(values.adapter, judgesLocks);
   const seed = values.seed ?? drawnSeed();
   const builtIn = () =>
-    values.operations ? orUsage(() => operationTrials(names, seed), "only") : namedIn(SCENARIOS, names);
+    values.modes
+      ? []
+      : values.operations
+        ? orUsage(() => operationTrials(names, seed), "only")
+        : namedIn(SCENARIOS, names);
   return {
     ...values,
     warnings: [...ineffectiveOptions(given, positionals.length > 0), ...repetitions(flags, names)],
@@ -214,6 +242,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
     baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
     isOutGiven,
+    plan: parseModes(values, names),
     ...parseApplication({ ...values, program }),
     scenarios: file === undefined && !judgesLocks && !isApplication ? builtIn() : [],
     file,
@@ -254,6 +283,16 @@ function refuseIneffectiveOptions(given: Given): void {
   ).find(has);
   if (idle !== undefined)
     throw new UsageError(`--${idle} needs your application: a command after --, or --worker`);
+}
+
+function parseModes(
+  { modes, config }: Pick<Arguments, "modes" | "config">,
+  only: readonly string[] | undefined,
+): ModesPlan | undefined {
+  if (modes) return planOfModes({ ...process.env, ...(config && { HOLDFAST_CONFIG: config }) }, only);
+  if (config !== undefined)
+    throw new UsageError("--config needs --modes; for your application, set HOLDFAST_CONFIG");
+  return undefined;
 }
 
 function refuseIdleAdapters(adapters: readonly string[], judgesLocks: boolean): void {

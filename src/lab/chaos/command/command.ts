@@ -9,6 +9,13 @@ import { sharesData } from "../subject/subject.ts";
 import { type Arguments, argumentsIn, HELP, namedIn } from "./command-arguments.ts";
 import { entriesOf } from "../compare/comparison.ts";
 import { userContestant } from "../compare/contestants.ts";
+import { presentComparison } from "../compare/presentation.ts";
+import type { ModesPlan } from "../modes/plan.ts";
+import { presentModes } from "../modes/presentation.ts";
+import { lengthOfPlan, trialsOf } from "../modes/trials.ts";
+import { roughly } from "../report/words.ts";
+import { serversUnavailable } from "../servers/redis-binary.ts";
+import { guardCautions } from "./guard-cautions.ts";
 import { operationsTables } from "../operations/tables.ts";
 import { CONCURRENCY } from "../operations/trials.ts";
 import { drawScenario } from "../definition/random.ts";
@@ -36,14 +43,25 @@ async function run(given: Arguments, output: CommandOutput): Promise<number> {
   }
   for (const warning of given.warnings) output.error(`warning: ${printable(warning)}`);
   if (given.compare !== undefined) return compareRuns(given.compare, given, output);
+  if (given.plan !== undefined)
+    return given.list ? list(given.plan.faults, given, output) : compareModes(given.plan, given, output);
+  return runSelected(given, output);
+}
+
+async function runSelected(given: Arguments, output: CommandOutput): Promise<number> {
   const application = (given.program ?? given.worker) === undefined ? undefined : new Application(given);
   const concurrency = given.concurrency ?? (given.operations ? CONCURRENCY : undefined);
   const args = { ...given, concurrency, scenarios: await scenariosOf(given, application) };
   if (!args.list) return runAndReport(args, application, output);
-  const listed = (args.judgesLocks ? args.scripts : args.scenarios).map(({ name, title }) => ({
-    name,
-    title,
-  }));
+  return list(args.judgesLocks ? args.scripts : args.scenarios, args, output);
+}
+
+function list(
+  all: readonly Pick<Scenario, "name" | "title">[],
+  args: Arguments,
+  output: CommandOutput,
+): number {
+  const listed = all.map(({ name, title }) => ({ name, title }));
   if (args.json) output.line(printableJson(listed));
   else
     for (const { name, title } of listed)
@@ -97,13 +115,14 @@ async function runAndReport(
     title: titleOf(args),
     command,
     commandFor,
+    ...(args.file !== undefined && { cautions: guardCautions(args.scenarios, process.env) }),
     table: args.operations ? operationsTables : undefined,
   };
   using reported = new ReportedRun(terms, output);
   const { signal } = reported;
   if (!args.judgesLocks) {
     await reported.play(selectScenarios(args, signal), args.concurrency);
-    return reported.finish().code;
+    return reported.finish();
   }
   const contestants = await Promise.all(
     args.locks.map(async (lock) =>
@@ -113,7 +132,23 @@ async function runAndReport(
   const entries = entriesOf(contestants, args.scripts, args.seed, args.nodes);
   reported.announce(entries, args.concurrency);
   await reported.compare(entries, args.concurrency);
-  return reported.finish({ entries }).code;
+  return reported.finish((results) => presentComparison(entries, results));
+}
+
+async function compareModes(plan: ModesPlan, args: Arguments, output: CommandOutput): Promise<number> {
+  const canRun = serversUnavailable() === undefined;
+  const length = `This takes about ${roughly(lengthOfPlan(plan))}, on servers of its own.`;
+  const notes = canRun ? [[length, ...plan.notes].join(" ")] : [];
+  const command = repeatCommand(args, output.name);
+  using reported = new ReportedRun(
+    { ...args, title: "Modes compared", command, notes, isBrief: true },
+    output,
+  );
+  for (const fault of plan.faults) {
+    if (canRun && !reported.signal.aborted) reported.say(`${fault.name}: ${fault.title}`);
+    await reported.play(trialsOf(fault, plan, args.seed), plan.locks.length);
+  }
+  return reported.finish((results) => presentModes(plan, results));
 }
 
 /** Judges the later run again, with the earlier one as its baseline. */
@@ -139,7 +174,7 @@ function compareRuns(folders: readonly [string, string], args: Arguments, output
   };
   using reported = new ReportedRun(terms, { ...output, line: () => {} });
   reported.records.push(...after.scenarios);
-  return reported.finish().code;
+  return reported.finish();
 }
 
 function titleOf({ minutes, judgesLocks, file, program, worker, operations }: Arguments): string {

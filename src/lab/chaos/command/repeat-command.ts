@@ -7,18 +7,18 @@ export function repeatCommand(args: Arguments, name: string): string {
   const { seed, nodes, judgesLocks, file, adapter, limits, program } = args;
   const words = [...(judgesLocks ? ["--compare"] : []), "--seed", seed];
   if (file !== undefined) words.push("--scenarios", file);
-  for (const flag of ["only", "minutes", "round", "worker", "check", "topology", "copies"] as const)
+  for (const flag of ["config", "only", "minutes", "round", "worker", "check", "topology", "copies"] as const)
     if (args[flag] !== undefined) words.push(`--${flag}`, String(args[flag]));
   words.push(...applicationFlags(args));
   for (const line of adapter) words.push("--adapter", line);
   for (const { text } of limits) words.push("--fail-if", text);
-  words.push(...(["operations", "simulated"] as const).flatMap((flag) => (args[flag] ? [`--${flag}`] : [])));
+  words.push(
+    ...(["modes", "operations", "simulated"] as const).flatMap((flag) => (args[flag] ? [`--${flag}`] : [])),
+  );
   // The URLs may carry passwords.
   if (nodes !== undefined) words.push("--nodes", "URLS");
   if (program !== undefined) words.push("--", ...program);
-  return [...((program ?? args.worker) === undefined ? [] : variables()), name, ...words.map(forShell)].join(
-    " ",
-  );
+  return [...variables(args), name, ...words.map(forShell)].join(" ");
 }
 
 function applicationFlags({ program, worker, timeLimitMs, work }: Arguments): string[] {
@@ -40,8 +40,9 @@ function applicationFlags({ program, worker, timeLimitMs, work }: Arguments): st
   ];
 }
 
-/** They decide an application's topology, TTL and guard. Chaos replaces the addresses, so these need no credentials. */
-function variables(): string[] {
+/** They decide the topology, TTL and guard of an application or of `--modes`. Chaos replaces the addresses, so these need no credentials. */
+function variables({ program, worker, plan }: Arguments): string[] {
+  if ((program ?? worker ?? plan) === undefined) return [];
   return Object.entries(process.env)
     .filter(([name, value]) => /^HOLDFAST_\w+$/.test(name) && value && !SECRET_NAME.test(name))
     .map(([name, value = ""]) => `${name}=${forShell(withoutCredentials(value, ""))}`)

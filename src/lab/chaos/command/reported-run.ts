@@ -6,21 +6,21 @@ import { resolve } from "node:path";
 import { counted, printable, printableJson } from "../../../text.ts";
 import { linesOf } from "../../history/history.ts";
 import { codeOfSignal, type CommandOutput, folded, orUsage, whenStopped } from "../../../usage.ts";
-import { type Entry, type Played, describeVerdict, estimateOf, verdictsOn } from "../compare/comparison.ts";
-import { tablesOf } from "../compare/table.ts";
+import { type Entry, estimateOf } from "../compare/comparison.ts";
 import { environmentOf } from "./environment-of.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { recordOf, type ScenarioRecord } from "../results/record.ts";
 import { junitOf } from "../report/junit.ts";
-import { reportOf, type ReportAbout } from "../report/report.ts";
+import type { Presentation } from "../report/presentation.ts";
+import { comparisonReportOf, reportOf, type ReportAbout } from "../report/report.ts";
 import { outputAsText } from "../report/story.ts";
-import { describeEvidence, describeUsed, listFailures } from "../report/words.ts";
-import { MARKS, renderTable } from "../report/table.ts";
+import { describeEvidence, describeUsed, listFailures, roughly } from "../report/words.ts";
+import { DOUBT_NOTE, isDoubtful, MARKS, renderTable } from "../report/table.ts";
 import type { ReportedScenario } from "../results/result.ts";
 import { RunFolder } from "./run-folder.ts";
 import { runEach, type RunOptions } from "../run/run-scenarios.ts";
 import { summaryLines, summaryOf } from "../results/run-summary.ts";
-import { type Criteria, runVerdictOf } from "../judge/run-verdict.ts";
+import { type Criteria, type RunVerdict, runVerdictOf } from "../judge/run-verdict.ts";
 import type { OwnScenario } from "../definition/scenario.ts";
 
 interface RunTerms
@@ -42,10 +42,10 @@ interface RunTerms
   readonly table?: ((records: readonly ScenarioRecord[]) => string) | undefined;
   /** Printed before the first scenario. */
   readonly notes?: readonly string[] | undefined;
-}
-
-interface Comparison {
-  readonly entries: readonly Entry[];
+  /** Printed like the notes, and repeated in the report and the summary. */
+  readonly cautions?: readonly string[];
+  /** Progress shows only the scenarios that failed or got no verdict. */
+  readonly isBrief?: boolean;
 }
 
 /** The limit for timelines of passed scenarios; twice this for all scenarios. A long run has more histories than fit in memory. */
@@ -59,7 +59,7 @@ export class ReportedRun implements Disposable {
   readonly #output: CommandOutput;
   /** With --json, standard output has nothing but the summary. */
   readonly #print: CommandOutput["line"];
-  readonly about: ReportAbout;
+  readonly #about: ReportAbout;
   readonly #folder: RunFolder;
   readonly #began = monotonicMs();
   readonly #ending = new AbortController();
@@ -77,8 +77,8 @@ export class ReportedRun implements Disposable {
     this.#terms = terms;
     this.#output = output;
     this.#print = json === true ? output.error : output.line;
-    this.about = { title, startedAt: new Date().toISOString(), seed, command, environment: environmentOf() };
-    this.#folder = orUsage(() => new RunFolder(resolve(out), this.about.startedAt, seed));
+    this.#about = { title, startedAt: new Date().toISOString(), seed, command, environment: environmentOf() };
+    this.#folder = orUsage(() => new RunFolder(resolve(out), this.#about.startedAt, seed));
     setMaxListeners(0, this.signal);
     if (timeLimitMs !== undefined)
       this.#timer = setTimeout(
@@ -92,7 +92,12 @@ export class ReportedRun implements Disposable {
       this.#signalCode = codeOfSignal(signal);
       this.#ending.abort(`${signal} ended the run`);
     });
-    for (const line of [...(terms.caveat ? [terms.caveat] : []), ...(terms.notes ?? []), `seed ${seed}`])
+    for (const line of [
+      ...(terms.caveat ? [terms.caveat] : []),
+      ...(terms.notes ?? []),
+      ...(terms.cautions ?? []),
+      `seed ${seed}`,
+    ])
       this.#print(folded(printable(line)));
   }
 
@@ -128,16 +133,20 @@ export class ReportedRun implements Disposable {
     };
     const started = ({ name, title }: OwnScenario, index: number): void => {
       const place = Array.isArray(scenarios) ? `${index + 1} of ${scenarios.length}` : String(index + 1);
-      this.#print(
-        folded(printable(`${elapsed(monotonicMs() - this.#began)}  ${place}, ${name}: ${title}`), INDENT),
-      );
+      this.say(`${place}, ${name}: ${title}`);
     };
     const inTurn = this.#terms.testsApplication === true && { started, isLast };
     const end = { over: this.signal, deadline: this.#began + (this.#terms.timeLimitMs ?? Infinity) };
     return runEach(scenarios, { ...this.#terms, ...inTurn, ...end, concurrency, finished });
   }
 
+  /** Prints a line of progress. */
+  say(words: string): void {
+    this.#print(folded(printable(`${elapsed(monotonicMs() - this.#began)}  ${words}`), INDENT));
+  }
+
   #printProgress(record: ScenarioRecord): void {
+    if (this.#terms.isBrief === true && ["passed", "not run"].includes(record.verdict)) return;
     const used = describeUsed(this.records.map((each) => each.used));
     if (used !== this.#used) this.#print(folded(`${INDENT}it locks with ${used}`, INDENT));
     this.#used = used;
@@ -149,12 +158,11 @@ export class ReportedRun implements Disposable {
   /** Says how long a comparison will take. */
   announce(entries: readonly Entry[], concurrency: number = COMPARED_AT_ONCE): void {
     const { count, ms } = estimateOf(entries, concurrency);
-    const time = ms < 90_000 ? `${5 * Math.ceil(ms / 5_000)} s` : `${Math.round(ms / 60_000)} minutes`;
     const isCut = ms > (this.#terms.timeLimitMs ?? Infinity);
     const rest = isCut ? " The time limit will end it earlier, with the results until then." : "";
     this.#print(
       folded(
-        `This takes about ${time} on an idle machine: ${counted(count, "scenario")}, ${concurrency} at a time.${rest}`,
+        `This takes about ${roughly(ms)} on an idle machine: ${counted(count, "scenario")}, ${concurrency} at a time.${rest}`,
       ),
     );
   }
@@ -168,14 +176,14 @@ export class ReportedRun implements Disposable {
     );
   }
 
-  played(entries: readonly Entry[] = []): Played[] {
-    return entries.flatMap((entry) =>
-      this.records.filter(({ name }) => name === entry.scenario.name).map((record) => ({ ...entry, record })),
-    );
-  }
-
-  #printTable(results: readonly ReportedScenario[]): void {
-    this.#print(`\n${this.#terms.table?.(this.records) ?? renderTable(results)}`);
+  #textOf(results: readonly ReportedScenario[]): string {
+    const doubt = this.records.some(isDoubtful) ? [DOUBT_NOTE] : [];
+    const lines = [...doubt, ...(this.#terms.cautions ?? []), ...summaryLines(summaryOf(this.records))];
+    return [
+      this.#terms.table?.(this.records) ?? renderTable(results),
+      "",
+      ...lines.map((line) => folded(printable(line))),
+    ].join("\n");
   }
 
   #printRepeatCommands(): void {
@@ -183,38 +191,40 @@ export class ReportedRun implements Disposable {
       this.#print(printable(`repeat ${name}: ${repeat}`));
   }
 
-  /** Returns the exit code and the path of the report. */
-  finish(comparison?: Comparison): { readonly code: number; readonly report: string } {
-    const [folder, about, pictured] = [this.#folder, this.about, this.#drawnResults.filter(Boolean)];
-    const played = this.played(comparison?.entries);
-    const locks = comparison && verdictsOn(played);
-    const versions = played.flatMap(({ contestant, record }) =>
-      record.version ? [[contestant.name, record.version]] : [],
-    );
-    Object.assign(about.environment, Object.fromEntries(versions));
-    const verdicts = locks?.map(describeVerdict);
-    const tables = comparison && tablesOf(played);
+  /** Returns the exit code. */
+  finish(present?: (results: readonly ReportedScenario[]) => Presentation): number {
+    const [folder, pictured] = [this.#folder, this.#drawnResults.filter(Boolean)];
+    const shown = present?.(pictured);
+    const { locks, versions, files = {}, text = this.#textOf(pictured), isComplete } = { ...shown };
+    const about = { ...this.#about, environment: { ...this.#about.environment, ...versions } };
+    const { cautions } = this.#terms;
     const sums = summaryOf(this.records);
     // Asked again for each file, since a file that could not be written fails the run.
     const needsEveryVerdict = this.#terms.testsApplication;
     const verdict = () =>
       runVerdictOf(this.records, { ...this.#terms, needsEveryVerdict, locks, trouble: folder.trouble });
-    const summary = () => ({ ...verdict(), ...about, ...sums, locks });
+    const summary = () => ({ ...verdict(), ...about, ...sums, cautions, ...shown?.summary });
     folder.close();
-    const report = folder.write("report.html", reportOf(pictured, { ...about, verdicts }, verdict(), tables));
+    for (const [name, content] of Object.entries(files)) folder.write(name, content);
+    const page = shown
+      ? comparisonReportOf(pictured, about, verdict(), shown)
+      : reportOf(pictured, { ...about, verdicts: cautions }, verdict());
+    const report = folder.write("report.html", page);
     folder.write("junit.xml", junitOf(this.records, about, verdict().checks));
     folder.write("summary.json", `${JSON.stringify(summary(), undefined, 2)}\n`);
     if (this.#terms.json === true) this.#output.line(printableJson(summary()));
-    if (verdicts === undefined) this.#printTable(pictured);
-    const lines = ["", ...(verdicts ?? summaryLines(sums)), "", verdict().headline];
-    this.#print(lines.map((line) => folded(printable(line))).join("\n"));
+    this.#print(`\n${text}\n`);
+    return this.#conclude(verdict(), report, isComplete);
+  }
+
+  #conclude({ verdict, headline, checks }: RunVerdict, report: string, isAnswered = false): number {
+    if (!isAnswered || verdict === "failed") this.#print(folded(printable(headline)));
     this.#printRepeatCommands();
     this.#print(
-      `report: ${report}\nthis run: ${folder.path}\nagain, with the same seed: ${printable(about.command)}`,
+      `report: ${report}\nthis run: ${this.#folder.path}\nagain, with the same seed: ${printable(this.#about.command)}`,
     );
-    for (const { failure } of verdict().checks)
-      if (failure !== undefined) this.#output.error(printable(failure));
-    return { code: this.#signalCode ?? (verdict().verdict === "passed" ? 0 : 1), report };
+    for (const { failure } of checks) if (failure !== undefined) this.#output.error(printable(failure));
+    return this.#signalCode ?? (verdict === "passed" ? 0 : 1);
   }
 }
 

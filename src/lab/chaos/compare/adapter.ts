@@ -1,15 +1,15 @@
 #!/usr/bin/env node
-/** The built-in adapter, as a program: `adapter.js library NAME [fail-fast | failover TTL | operations]` or `adapter.js module PATH`. */
+/** The built-in adapter, as a program: `adapter.js library NAME [fail-fast | failover TTL | operations SETTINGS]` or `adapter.js module PATH`. */
 import { createInterface } from "node:readline";
 
 import { messageOf } from "../../../text.ts";
 import type { Greeting, Request } from "../adapters/messages.ts";
-import { openForOperations } from "./for-operations.ts";
+import { type LoadSettings, openForOperations } from "./for-operations.ts";
 import type { Held } from "./bindings.ts";
 import { DESCRIPTIONS, type Library, type LibraryName, openLibrary, versionOf } from "./libraries.ts";
 import { type Handler, ModuleLock } from "./module-lock.ts";
 
-const [kind, name = "", variant, ttlMs] = process.argv.slice(2);
+const [kind, name = "", variant, argument = ""] = process.argv.slice(2);
 const say = (message: object): void =>
   void process.stdout.write(`${JSON.stringify({ at: performance.now(), ...message })}\n`);
 const handler = kind === "module" ? new ModuleLock(name, say) : libraryHandler(name as LibraryName);
@@ -20,17 +20,20 @@ createInterface({ input: process.stdin })
   .on("close", () => process.exit())
   .on("line", (line) => {
     const request = JSON.parse(line) as Request & { readonly id: number };
-    const reply = (fields: object = {}): void => say({ id: request.id, ok: true, ...fields });
+    const askedAt = performance.now();
+    const reply = (fields: object = {}): void =>
+      say({ id: request.id, ok: true, tookMs: performance.now() - askedAt, ...fields });
     if (request.do === "clock") reply();
     else
       handler.handle(request, reply).catch((error: unknown) => reply({ ok: false, why: messageOf(error) }));
   });
 
 function open(libraryName: LibraryName, greeting: Greeting): Promise<Library> {
-  if (variant === "operations") return openForOperations(libraryName, greeting);
+  if (variant === "operations")
+    return openForOperations(libraryName, greeting, JSON.parse(argument) as LoadSettings);
   return openLibrary(libraryName, greeting.servers, {
     client: { enableOfflineQueue: variant !== "fail-fast" },
-    failover: variant === "failover" ? { sentinel: greeting.sentinel, ttlMs: Number(ttlMs) } : undefined,
+    failover: variant === "failover" ? { sentinel: greeting.sentinel, ttlMs: Number(argument) } : undefined,
   });
 }
 

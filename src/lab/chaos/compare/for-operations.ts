@@ -3,9 +3,16 @@ import type { Greeting } from "../adapters/messages.ts";
 import type { Acquire } from "./bindings.ts";
 import { type Library, type LibraryName, openLibrary } from "./libraries.ts";
 import { sleep } from "../machine/wait-for.ts";
-import { openHoldfast } from "../operations/holdfast.ts";
+import { type HoldfastSettings, openHoldfast } from "../operations/holdfast.ts";
 import { TTL_MS, WAIT_MS } from "../operations/times.ts";
 import { PASSWORD, RESTRICTED_USER, UNRESTRICTED_USER } from "../servers/users.ts";
+
+export interface LoadSettings {
+  /** In place of holdfast's defaults. The other libraries take the TTL from it. */
+  readonly locker?: HoldfastSettings;
+  /** The servers will stall for less than this and come back, so the other libraries get no shorter timeout. */
+  readonly hiccupMs?: number;
+}
 
 const RETRY_MS = 20;
 
@@ -27,26 +34,35 @@ const IMPATIENT_CLIENT = {
 export async function openForOperations(
   name: LibraryName,
   { servers, sentinel }: Greeting,
+  { locker = {}, hiccupMs }: LoadSettings,
 ): Promise<Library> {
   const isHoldfast = name.startsWith("holdfast");
   const [username, password] = [isHoldfast ? RESTRICTED_USER : UNRESTRICTED_USER, PASSWORD];
   const login = { username, password, sentinelUsername: username, sentinelPassword: password };
   const urls = servers.map((url) => url.replace("//", `//${username}:${password}@`));
   const set = sentinel && { ...sentinel, ...login };
-  if (isHoldfast) return openHoldfast(set ? [set] : urls, name === "holdfast" ? "strict" : "trust");
-  const tuning = { retryMs: RETRY_MS, ttlMs: TTL_MS };
-  const isQuorum = set === undefined && urls.length > 1;
-  const clients = isQuorum
-    ? { client: IMPATIENT_CLIENT }
-    : { client: PATIENT_CLIENT, failover: { sentinel: set } };
-  const library = await openLibrary(name, urls, { ...clients, tuning });
+  if (isHoldfast)
+    return openHoldfast(set ? [set] : urls, {
+      restartGuard: name === "holdfast" ? "strict" : "trust",
+      ...locker,
+    });
+  const tuning = { retryMs: RETRY_MS, ttlMs: locker.ttlMs ?? TTL_MS };
+  const library = await openLibrary(name, urls, { ...clientsFor(urls, set, hiccupMs), tuning });
   return { ...library, acquire: withRetries(library.acquire) };
+}
+
+function clientsFor(urls: readonly string[], sentinel: Greeting["sentinel"], hiccupMs: number | undefined) {
+  if (sentinel === undefined && urls.length > 1)
+    return { client: { ...IMPATIENT_CLIENT, commandTimeout: hiccupMs ?? IMPATIENT_CLIENT.commandTimeout } };
+  // The settings for a failover drop a silent connection and send its commands again, which only harms if the server stays.
+  const staysPut = sentinel === undefined && hiccupMs !== undefined;
+  return { client: PATIENT_CLIENT, failover: staysPut ? undefined : { sentinel } };
 }
 
 /** redlock counts a lock's validity from its first try, so it does better with many short calls than with one long one. */
 function withRetries(acquire: Acquire): Acquire {
   return async (terms) => {
-    for (const end = performance.now() + WAIT_MS; ; await sleep(RETRY_MS)) {
+    for (const end = performance.now() + (terms.waitMs ?? WAIT_MS); ; await sleep(RETRY_MS)) {
       try {
         return await acquire(terms);
       } catch (error) {

@@ -2,6 +2,7 @@
 import { lengthOf, longestFirst } from "../../history/spans.ts";
 import type { Doubt } from "../judge/doubt.ts";
 import { delayOf, describeStall, isDistorted, unplannedStalls } from "../judge/interference.ts";
+import { measuredSpanOf } from "../report/spans.ts";
 import type { Measurements, PlayedScenario } from "../results/result.ts";
 import type { Course, Interruption } from "../run/runner.ts";
 import { NotRun } from "../run/world.ts";
@@ -30,7 +31,7 @@ export class ScriptCourse implements Course {
     await this.#warmUp();
     this.#startedAt = site.now();
     // A primary and its replica are no quorum.
-    if (script.failover === undefined) site.watch().catch(() => {});
+    if (script.failover === undefined && script.isUnwatched !== true) site.watch().catch(() => {});
     const updates = script.mistake === undefined ? undefined : countUpdates(site);
     const figures = (await script.play(site)) ?? {};
     this.#measured = { ...(await updates?.()), ...figures };
@@ -65,9 +66,10 @@ export class ScriptCourse implements Course {
     const overlap = site.clients.length > 1 && { "overlap ms": result.figures.overlapMs };
     const lost = site.trial.script.needs?.includes("keep") && { "lost leases": result.figures.losses };
     const version = site.world.handles[0]?.contender?.hello?.version;
+    const loaded = { ...result, ...(site.calls.length > 0 && { calls: site.calls }) };
     return {
-      ...result,
-      ...this.#stalledIn(result),
+      ...loaded,
+      ...this.#stalledIn(loaded),
       version,
       presence,
       measured: { ...overlap, ...lost, ...measured },
@@ -76,7 +78,7 @@ export class ScriptCourse implements Course {
 
   #stalledIn(result: PlayedScenario): Pick<PlayedScenario, "isStalled"> {
     const stalls = unplannedStalls({ ...result, stalls: this.#site.world.stalls });
-    return isDistorted({ from: result.startedAt, to: result.endedAt }, stalls) ? { isStalled: true } : {};
+    return this.#site.wasSaturated || isDistorted(measuredSpanOf(result), stalls) ? { isStalled: true } : {};
   }
 
   /** Connections, scripts and compiled code are ready before anything is measured. */

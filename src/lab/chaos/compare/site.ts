@@ -9,6 +9,7 @@ import type { RealWorld } from "../real/real-world.ts";
 import type { Fault } from "../definition/scenario.ts";
 import { RedisInspector } from "./redis-servers.ts";
 import type { Trial } from "./trial.ts";
+import type { Call } from "../results/result.ts";
 import { NotRun } from "../run/world.ts";
 
 const POLL_MS = 10;
@@ -28,6 +29,10 @@ export class Site {
   readonly samples: { readonly at: number; readonly holders: readonly string[] }[] = [];
   /** When a client had the chance to expose a mistake. A stall of the same length voids the run. */
   readonly chances: (Span & { readonly client: string })[] = [];
+  /** Filled by a steady load. */
+  readonly calls: Call[] = [];
+  /** Set by a script that has measured latencies on saturated processors. */
+  wasSaturated = false;
   readonly trial: Trial;
   #inspector: RedisInspector | undefined;
 

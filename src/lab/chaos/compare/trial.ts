@@ -33,6 +33,8 @@ export interface Script {
   readonly disconnects?: boolean;
   /** Its figures are times, so the lock is warmed up for longer. */
   readonly isTimed?: boolean;
+  /** Nothing polls the servers for the scenario's key, which it does not use. */
+  readonly isUnwatched?: boolean;
   /** Starts servers other than those of the scenario. */
   readonly start?: StartServers;
   play(site: Site): Promise<Measurements | void>;

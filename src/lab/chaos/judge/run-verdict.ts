@@ -103,7 +103,9 @@ function missingVerdicts(records: readonly ScenarioRecord[], needsAll = false): 
 function tallyOfLocks(locks: readonly LockVerdict[]): string {
   const count = (verdict: string) => locks.filter((lock) => lock.verdict === verdict).length;
   const open = count("not judged") > 0 ? `, ${count("not judged")} not judged` : "";
-  return `of ${counted(locks.length, "lock")}, ${count("holds")} held, ${count("broken")} broke${open}`;
+  const broken = locks.filter(({ verdict }) => verdict === "broken").map(({ lock }) => lock);
+  const names = broken.length > 0 ? ` (${broken.join(", ")})` : "";
+  return `of ${counted(locks.length, "lock")}, ${count("holds")} held, ${count("broken")} broke${names}${open}`;
 }
 
 function whyIncomplete(records: readonly ScenarioRecord[], mayBeCut: string | undefined): string | undefined {

@@ -1,5 +1,6 @@
 /** Detects stalls caused by a busy machine: from late timers in our processes, and from scheduler statistics for servers. */
 import { readFileSync } from "node:fs";
+import { cpus } from "node:os";
 
 import { monotonicMs } from "./monotonic.ts";
 
@@ -27,6 +28,17 @@ export function watchOwnStalls(heard: Heard): () => void {
   }, LOOK_MS);
   timer.unref();
   return () => clearInterval(timer);
+}
+
+/** With less idle time, a process that wakes up usually waits for a processor. */
+const IDLE_SHARE_MIN = 0.1;
+
+/** Returns whether the processors have been saturated since. That adds milliseconds to a call, which is too little for a stall. */
+export function watchSaturation(): () => boolean {
+  const idleMs = () => cpus().reduce((sum, { times }, _, { length }) => sum + times.idle / length, 0);
+  const [since, idleBeforeMs] = [monotonicMs(), idleMs()];
+  // Some sandboxes report no times.
+  return () => idleBeforeMs > 0 && idleMs() - idleBeforeMs < IDLE_SHARE_MIN * (monotonicMs() - since);
 }
 
 const SERVER_LOOK_MS = 100;

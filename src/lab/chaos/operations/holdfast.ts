@@ -1,7 +1,7 @@
-/** holdfast in the adapter's process: with default options, and able to say what it knows about itself (T1, T2). */
+/** holdfast in the adapter's process: with default options or a few others, and able to say what it knows about itself (T1, T2). */
 import { AcquireTimeoutError, QuorumUnreachableError } from "../../../errors.ts";
 import { createLocker } from "../../../locker/locker.ts";
-import type { NodeInput } from "../../../index.ts";
+import type { NodeInput, QuorumOptions } from "../../../index.ts";
 import { quorumOf } from "../../../node/quorum.ts";
 import type { Readiness } from "../../history/history.ts";
 import { holdfast } from "../compare/bindings.ts";
@@ -17,16 +17,21 @@ export interface Probe {
   readonly message: string | undefined;
 }
 
+export type HoldfastSettings = Pick<
+  QuorumOptions,
+  "restartGuard" | "ttlMs" | "maxTtlMs" | "quarantineTtlMs" | "waitMs"
+>;
+
 export function openHoldfast(
   nodes: readonly NodeInput[],
-  restartGuard: "strict" | "trust",
+  settings: HoldfastSettings,
 ): Library & { probe(key: string): Promise<Probe> } {
   /** By node, the state in its last event, which is what the gauge `node_state` shows. */
   const gauges = new Map<string, string>();
   const locker = createLocker({
     mode: nodes.length === 1 ? "single" : "quorum",
     nodes: [...nodes],
-    restartGuard,
+    ...settings,
     observer: (event) => void (event.type === "node" && gauges.set(event.node, event.state)),
   });
   const isQuorum = (states: readonly string[]) =>
@@ -39,7 +44,7 @@ export function openHoldfast(
   const acquire = holdfast(locker);
   return {
     prepare: () => locker.init(),
-    // Without `waitMs`.
+    // With the locker's own `waitMs`.
     acquire: ({ key, ttlMs, automatic }) => acquire({ key, ttlMs, automatic }),
     async probe(key) {
       const before = await readiness();

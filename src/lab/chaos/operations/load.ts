@@ -1,9 +1,10 @@
-/** What five processes do while an operation runs, and what it costs them. */
+/** What a few processes do while an operation runs, and what it costs them. */
 import type { ProbeFact } from "../../history/history.ts";
-import type { Request } from "../adapters/messages.ts";
+import type { Reply, Request } from "../adapters/messages.ts";
 import type { Site } from "../compare/site.ts";
+import type { Measurements } from "../results/result.ts";
 import type { Probe } from "./holdfast.ts";
-import { SETTLE_MS, WAIT_MS } from "./times.ts";
+import { SETTLE_MS } from "./times.ts";
 
 export interface Routine {
   /** Resolves when the operator is done. */
@@ -19,7 +20,23 @@ export interface Promised {
   readonly keepsLease: boolean;
 }
 
+export interface Pace {
+  /** The load runs this long before the operation, plus up to 3 s, and `afterMs` after it. */
+  readonly beforeMs: number;
+  readonly afterMs: number;
+  readonly workMs: number;
+  readonly restMs: number;
+  /** How long the other libraries may retry one call. */
+  readonly waitMs: number;
+  /** A call that takes longer counts as failed. It also bounds the wait for the last turns. */
+  readonly patienceMs: number;
+  /** Three processes share one key, or else one process takes a new key for each turn. */
+  readonly isContended: boolean;
+}
+
 export interface Cost {
+  /** Of the acquires that succeeded. */
+  readonly latenciesMs: readonly number[];
   readonly calls: number;
   /** Why each call failed. */
   readonly failures: readonly string[];
@@ -28,41 +45,49 @@ export interface Cost {
   readonly longestPauseMs: number;
 }
 
-/** `JOB` keeps one key, which `RIVAL` asks for all the time. The others take turns with a second key. */
+/** `JOB` keeps one key, which `RIVAL` asks for all the time. The others take turns with other keys. */
 const [JOB, RIVAL, STEADY, RESTARTED] = [1, 2, 3, 4];
 export const IDLE = 5;
-export const PROCESSES = 5;
 
-const [WORK_MS, REST_MS] = [40, 60];
-/** A holdfast locker is idle 10 s after its last call. */
-const BEFORE_MS = 11_000;
-/** Longer than a TTL, so that a lease that can't be extended ends. */
-const AFTER_MS = 12_000;
+export function processesFor({ isContended }: Pace): number {
+  return isContended ? IDLE : STEADY;
+}
+
 const RESTART_EVERY_MS = 6_000;
-/** A call that takes longer counts as failed. It also bounds the wait for the last turns. */
-const PATIENCE_MS = WAIT_MS + 5_000;
 const POLL_MS = 50;
 const PROBE_EVERY_MS = 500;
 
-/** `promised` is undefined for other libraries. */
-export function costOf(routine: Routine, site: Site, promised: Promised | undefined): Promise<Cost> {
-  return new Load(site, promised).during(routine);
+/** Without `promised`, the lock is only measured. */
+export function costOf(routine: Routine, site: Site, pace: Pace, promised?: Promised): Promise<Cost> {
+  return new Load(site, pace, promised).during(routine);
+}
+
+export function measurementsOf({ calls, failures, lostLeases, longestPauseMs }: Cost): Measurements {
+  return {
+    calls,
+    "failed calls": failures.length,
+    "lost leases": lostLeases,
+    "longest pause ms": Math.round(longestPauseMs),
+    "first failure": failures[0],
+  };
 }
 
 class Load {
   readonly #site: Site;
+  readonly #pace: Pace;
   readonly #promised: Promised | undefined;
   readonly #failures: string[] = [];
   /** By client: how long its last release took, which delays its next turn. */
   readonly #releaseMs = new Map<number, number>();
-  #calls = 0;
+  readonly #latenciesMs: number[] = [];
   #lostLeases = 0;
   #longestPauseMs = 0;
   #isOperating = false;
   #endedAt = Infinity;
 
-  constructor(site: Site, promised: Promised | undefined) {
+  constructor(site: Site, pace: Pace, promised: Promised | undefined) {
     this.#site = site;
+    this.#pace = pace;
     this.#promised = promised;
   }
 
@@ -73,30 +98,37 @@ class Load {
       this.#site.world.journal.add({ at: this.#site.now(), type: "must-survive", client: `c${JOB}`, op });
     const probes = this.#promised === undefined ? [] : [this.#probe(RIVAL)];
     const jobs = Promise.race([this.#runJob(JOB), this.#runJob(RIVAL), ...probes]);
-    const turns = [this.#takeTurns(STEADY, false), this.#takeTurns(RESTARTED, !routine.refusesNewProcesses)];
+    const turns = [this.#takeTurns(STEADY, false)];
+    if (this.#pace.isContended) turns.push(this.#takeTurns(RESTARTED, !routine.refusesNewProcesses));
     await Promise.race([jobs, Promise.all([this.#operate(routine), ...turns])]);
-    const [calls, failures, lostLeases] = [this.#calls, [...this.#failures], this.#lostLeases];
-    return { calls, failures, lostLeases, longestPauseMs: this.#longestPauseMs };
+    const [calls, failures, lostLeases] = [this.#site.calls.length, [...this.#failures], this.#lostLeases];
+    return {
+      calls,
+      failures,
+      lostLeases,
+      latenciesMs: this.#latenciesMs,
+      longestPauseMs: this.#longestPauseMs,
+    };
   }
 
   async #operate(routine: Routine): Promise<void> {
     const site = this.#site;
     // The operation comes at a random point between two extensions.
-    await site.sleep(BEFORE_MS + site.prng.int(0, 3_000));
+    await site.sleep(this.#pace.beforeMs + site.prng.int(0, 3_000));
     this.#isOperating = true;
     await routine.operate(site);
-    this.#endedAt = site.now() + AFTER_MS;
+    this.#endedAt = site.now() + this.#pace.afterMs;
     const { returnMs } = this.#promised ?? {};
     if (returnMs !== undefined)
       site.world.journal.add({ at: site.now(), type: "steady", isFit: true, settleMs: SETTLE_MS, returnMs });
-    await this.#takeTurn(IDLE, "idle");
+    if (this.#pace.isContended) await this.#takeTurn(IDLE, "idle");
   }
 
   /** The last turn begins after the end, so a process that never locks again shows. */
   async #takeTurns(client: number, isRestarted: boolean): Promise<void> {
     const site = this.#site;
     let startedAt = -Infinity;
-    for (let isLast = false; !isLast; await site.sleep(REST_MS)) {
+    for (let isLast = false; !isLast; await site.sleep(this.#pace.restMs)) {
       isLast = site.now() > this.#endedAt;
       const isDue = this.#isOperating && site.now() > startedAt + RESTART_EVERY_MS;
       const isNew = isRestarted && isDue && (startedAt === -Infinity || this.#endedAt === Infinity);
@@ -111,25 +143,27 @@ class Load {
   /** Repeats a failed call, as a service would for its next request. */
   async #takeTurn(client: number, age: ProbeFact["age"]): Promise<void> {
     const site = this.#site;
+    const { workMs, restMs, waitMs, patienceMs, isContended } = this.#pace;
     let hasLock = false;
     const askedAt = site.now();
-    while (!hasLock && site.now() < this.#endedAt + PATIENCE_MS) {
+    while (!hasLock && site.now() < this.#endedAt + patienceMs) {
       const startedAt = site.now();
-      const answer = await site.acquire(client, { waitMs: WAIT_MS, patienceMs: PATIENCE_MS });
-      hasLock = this.#count(client, "acquire", answer);
+      const key = isContended ? site.world.key : `${site.world.key}:${site.calls.length}`;
+      const answer = await site.acquire(client, { key, waitMs, patienceMs });
+      hasLock = this.#count(client, "acquire", startedAt, answer);
       this.#record(
         client,
         { at: site.now(), age, startedAt, mustSucceed: true, isGranted: hasLock },
         answer?.why,
       );
-      if (!hasLock) await site.sleep(REST_MS);
+      if (!hasLock) await site.sleep(restMs);
     }
     const pauseMs = (this.#releaseMs.get(client) ?? 0) + site.now() - askedAt;
     this.#longestPauseMs = Math.max(this.#longestPauseMs, pauseMs);
     if (!hasLock) return;
-    await site.sleep(WORK_MS);
+    if (workMs > 0) await site.sleep(workMs);
     const doneAt = site.now();
-    this.#count(client, "release", await site.client(client).release(PATIENCE_MS));
+    this.#count(client, "release", doneAt, await site.client(client).release(patienceMs));
     this.#releaseMs.set(client, site.now() - doneAt);
   }
 
@@ -154,11 +188,16 @@ class Load {
     if (message !== undefined) journal.add({ at: probe.at, type: "told", client, message });
   }
 
-  #count(client: number, call: string, reply: { ok?: boolean; why?: string } | undefined): boolean {
-    this.#calls++;
-    if (reply?.ok === true) return true;
-    this.#failures.push(`${call} of c${client}: ${reply?.why ?? `no reply in ${PATIENCE_MS} ms`}`);
-    return false;
+  #count(client: number, call: "acquire" | "release", askedAt: number, reply: Reply | undefined): boolean {
+    const {
+      ok = false,
+      why = `no reply in ${this.#pace.patienceMs} ms`,
+      tookMs = this.#site.now() - askedAt,
+    } = reply ?? {};
+    this.#site.calls.push({ from: askedAt, to: askedAt + tookMs, hasFailed: !ok });
+    if (!ok) this.#failures.push(`${call} of c${client}: ${why}`);
+    else if (call === "acquire") this.#latenciesMs.push(tookMs);
+    return ok;
   }
 
   /** Refusals are no failed calls: the key is held on purpose. Rejects when the world closes. */
@@ -177,8 +216,8 @@ class Load {
     const terms = {
       key: `${this.#site.world.key}:job`,
       keep: true,
-      waitMs: WAIT_MS,
-      patienceMs: PATIENCE_MS,
+      waitMs: this.#pace.waitMs,
+      patienceMs: this.#pace.patienceMs,
     };
     return (await this.#site.acquire(client, terms))?.ok === true;
   }

@@ -14,7 +14,7 @@ export interface Operation extends Routine {
   readonly title: string;
   /** It has three independent servers. */
   readonly isQuorum?: boolean;
-  /** Undefined for servers with an append-only file and no replica. */
+  /** Undefined for servers without a replica. */
   readonly failover: "sentinel" | "address" | undefined;
   readonly start: StartServers;
   /** The next server may have a lock whose release only the last one got, and keeps that until it expires. */
@@ -24,7 +24,7 @@ export interface Operation extends Routine {
 }
 
 /** The value in the example of Redis's Sentinel manual. Its default is 30 s. */
-const DOWN_AFTER_MS = 5_000;
+export const DOWN_AFTER_MS = 5_000;
 /** How long an old primary accepts writes after the address has left it. */
 const DEMOTION_MS = 5_000;
 /** Between two steps of an operator. */
@@ -38,13 +38,17 @@ const USERS = users.usersWith(users.SERVER_PERMISSIONS);
 type Servers = Pick<Operation, "failover" | "start">;
 
 /** `config`: more lines for servers and Sentinels alike. */
-function behindSentinels({ config = [], ...plan }: SentinelPlan = {}): Servers {
+export function behindSentinels({ config = [], ...plan }: SentinelPlan = {}): Servers {
   const ofSentinels = [...users.usersWith(users.SENTINEL_PERMISSIONS), ...config];
   const whole = { ...plan, downAfterMs: DOWN_AFTER_MS, config: ofSentinels };
   return {
     failover: "sentinel",
     start: (size) => startReplicaSet(size, { config: [...USERS, ...config] }, true, whole),
   };
+}
+
+export function independent(aof: boolean): Servers {
+  return { failover: undefined, start: (size) => startCluster(size, { config: USERS, aof }) };
 }
 
 const BEHIND_AN_ADDRESS: Servers = {
@@ -93,8 +97,7 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "restart",
     title: "The only server is killed, and starts again from its append-only file.",
-    failover: undefined,
-    start: (size) => startCluster(size, { config: USERS, aof: true }),
+    ...independent(true),
     replacesServer: true,
     operate: (site) => site.inflict({ do: "restart", nodes: [1] }),
   },

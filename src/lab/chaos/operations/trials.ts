@@ -4,16 +4,29 @@ import { counted, shown } from "../../../text.ts";
 import { groupedBy } from "../../history/history.ts";
 import { checkProgress } from "../../history/progress.ts";
 import { type Contestant, libraryContestant } from "../compare/contestants.ts";
+import type { LoadSettings } from "../compare/for-operations.ts";
 import { installed, type LibraryName } from "../compare/libraries.ts";
 import type { Site } from "../compare/site.ts";
 import { type Script, type Trial, trialOf } from "../compare/trial.ts";
 import type { Measurements } from "../results/result.ts";
-import { costOf, PROCESSES, type Promised } from "./load.ts";
+import { costOf, measurementsOf, type Pace, processesFor, type Promised } from "./load.ts";
 import { type Operation, OPERATIONS } from "./operations.ts";
-import { SETTLE_MS, TTL_MS } from "./times.ts";
+import { SETTLE_MS, TTL_MS, WAIT_MS } from "./times.ts";
 
 /** Trials mostly wait. More at once would delay the Sentinels on two cores. */
 export const CONCURRENCY = 8;
+
+const PACE: Pace = {
+  // A holdfast locker is idle 10 s after its last call.
+  beforeMs: 11_000,
+  // Longer than a TTL, so that a lease that can't be extended ends.
+  afterMs: 12_000,
+  workMs: 40,
+  restMs: 60,
+  waitMs: WAIT_MS,
+  patienceMs: WAIT_MS + 5_000,
+  isContended: true,
+};
 
 /** What docs/failover.md adds to the TTL, as the pause after a failover. */
 const FAILOVER_PAUSE_MS = { sentinel: 2_000, address: 7_000 } as const;
@@ -50,10 +63,14 @@ export function operationTrials(only: readonly string[] | undefined, seed: strin
   return all.filter((trial) => names.includes(trial.name) || (!areAllTrials && isChosen(trial)));
 }
 
-function contestantFor(lock: string, servers: number): Contestant {
-  const library = LOCKS[lock] ?? "holdfast";
+export function contestantFor(
+  lock: string,
+  library: LibraryName,
+  servers: number,
+  settings: LoadSettings = {},
+): Contestant {
   const contestant = libraryContestant(library);
-  const command = [...contestant.command, "operations"];
+  const command = [...contestant.command, "operations", JSON.stringify(settings)];
   const isThere = library.startsWith("holdfast") || installed(library) !== undefined;
   const missing = isThere ? undefined : `${library} is not installed in this project`;
   return { ...contestant, name: lock, command, forFailover: command, servers, missing };
@@ -66,11 +83,11 @@ function trialFor(operation: Operation, lock: string, seed: string): Trial {
     title,
     start,
     ...(failover === undefined ? { aof: true } : { failover }),
-    clients: PROCESSES,
+    clients: processesFor(PACE),
     ttlMs: TTL_MS,
     play: (site) => measure(operation, site),
   };
-  const trial = trialOf(script, contestantFor(lock, isQuorum ? 3 : 1), seed);
+  const trial = trialOf(script, contestantFor(lock, LOCKS[lock] ?? "holdfast", isQuorum ? 3 : 1), seed);
   const breaks = isQuorum ? "its servers keep their data" : "its server is neither replaced nor restarted";
   const locker = { ...trial.locker, mode: isQuorum ? "quorum" : "single" } as const;
   return { ...trial, name: `${name}/${lock}`, locker, expect: lock === "strict" ? {} : { breaks } };
@@ -89,7 +106,8 @@ function promisedIn(operation: Operation, lock: string): Promised | undefined {
 async function measure(operation: Operation, site: Site): Promise<Measurements> {
   const { world, trial } = site;
   const promised = promisedIn(operation, trial.contestant.name);
-  const { calls, failures, lostLeases, longestPauseMs } = await costOf(operation, site, promised);
+  const cost = await costOf(operation, site, PACE, promised);
+  const { failures } = cost;
   const [first] = failures;
   if (promised !== undefined) {
     if (first !== undefined)
@@ -101,11 +119,5 @@ async function measure(operation: Operation, site: Site): Promise<Measurements> 
     ))
       world.troubles.push(`${property} violated ${counted(found.length, "time")}: ${found[0]?.detail}`);
   }
-  return {
-    calls,
-    "failed calls": failures.length,
-    "lost leases": lostLeases,
-    "longest pause ms": Math.round(longestPauseMs),
-    "first failure": first,
-  };
+  return measurementsOf(cost);
 }

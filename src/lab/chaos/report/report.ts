@@ -4,6 +4,7 @@ import type { PlayedScenario, ReportedScenario } from "../results/result.ts";
 import { legendOf, patterns } from "./legend.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
 import { anchorOf, facts, figureCell, pageOf, wideTable } from "./page.ts";
+import type { Presentation } from "./presentation.ts";
 import { rankings } from "./rankings.ts";
 import { eventsOf } from "../../history/history.ts";
 import { STYLE } from "./style.ts";
@@ -23,7 +24,7 @@ export interface ReportAbout {
   /** The command that repeats the run. */
   readonly command: string;
   readonly environment: Readonly<Record<string, string>>;
-  /** A sentence about each lock, if locks were compared. */
+  /** Sentences for the head of the page, such as a verdict on each lock. */
   readonly verdicts?: readonly string[] | undefined;
 }
 
@@ -36,14 +37,12 @@ export function renderReport(results: readonly ReportedScenario[], about: Report
   return reportOf(results, about, runVerdictOf(results.map(recordOf), {}));
 }
 
-/** The `tables` of a comparison replace the summary of scenarios. */
 export function reportOf(
   results: readonly ReportedScenario[],
   about: ReportAbout,
   { verdict, headline }: RunVerdict,
-  tables?: Content,
 ): string {
-  const { title, startedAt, seed, command, environment, verdicts = [] } = about;
+  const { title, verdicts = [] } = about;
   const finished = results.filter((result): result is PlayedScenario => result.verdict !== "not run");
   const header = [
     tag("h1", { class: `verdict ${verdict}` }, headline),
@@ -53,14 +52,13 @@ export function reportOf(
     verdicts.map((words) => tag("p", {}, words)),
     renderFailedList(results),
     finished.flatMap(renderRemark).slice(0, LISTED_MAX),
-    facts({ ...environment, began: startedAt, seed }),
-    tag("p", { class: "again" }, "Run it again: ", tag("code", {}, command)),
+    renderAbout(about),
   ];
   const section = (heading: string, content: Content) => tag("section", {}, tag("h2", {}, heading), content);
   const columns =
     finished.map(({ scenario }) => subjectOf(scenario).standard.columns).find((own) => own !== COLUMNS) ??
     COLUMNS;
-  const overview = tables ?? [
+  const overview = [
     section(
       "Summary",
       wideTable(
@@ -83,6 +81,47 @@ export function reportOf(
     drawn.map(({ result, timeline }) => renderScenario(result, timeline)),
   ];
   return pageOf(`${headline} (${title})`, STYLE, tag("header", {}, header), tag("main", {}, main));
+}
+
+/** Opens with the answer. A timeline appears when a link leads to it, since a comparison may have hundreds. */
+export function comparisonReportOf(
+  results: readonly ReportedScenario[],
+  about: ReportAbout,
+  { headline }: RunVerdict,
+  { heading, opening, details }: Presentation,
+): string {
+  const finished = results.filter((result): result is PlayedScenario => result.verdict !== "not run");
+  const drawn = finished.map((result) => ({ result, timeline: timelineOf(result) }));
+  const links = finished.map(({ scenario, verdict }) => tag("li", {}, linkTo(scenario.name), `: ${verdict}`));
+  const main = [
+    details,
+    tag("h2", {}, about.title),
+    tag("p", {}, headline),
+    renderFailedList(results),
+    renderAbout(about),
+    tag(
+      "details",
+      {},
+      tag("summary", {}, "All timelines, and how to read them"),
+      tag("ul", {}, links),
+      legendOf(drawn.map(({ timeline }) => timeline)),
+    ),
+    patterns(),
+    tag(
+      "div",
+      { class: "on-demand" },
+      drawn.map(({ result, timeline }) => renderScenario(result, timeline)),
+    ),
+  ];
+  const header = tag("header", {}, tag("h1", { class: "answer" }, heading), opening);
+  return pageOf(`${headline} (${about.title})`, STYLE, header, tag("main", {}, main));
+}
+
+function renderAbout({ environment, startedAt, seed, command }: ReportAbout): Content {
+  return [
+    facts({ ...environment, began: startedAt, seed }),
+    tag("p", { class: "again" }, "Run it again: ", tag("code", {}, command)),
+  ];
 }
 
 /** What a user's code locked with, and what the run has shown about it. */

@@ -1,6 +1,12 @@
 /** Computes spans of time and marks from a history, before a timeline draws them as shapes. */
 import { type History, leasesOf } from "../../history/history.ts";
 import type { Span } from "../../history/spans.ts";
+import type { PlayedScenario } from "../results/result.ts";
+
+/** The time of the load, or else of the whole scenario. */
+export function measuredSpanOf({ calls, startedAt, endedAt }: PlayedScenario): Span {
+  return { from: calls?.[0]?.from ?? startedAt, to: calls?.at(-1)?.to ?? endedAt };
+}
 
 export interface Hold extends Span {
   readonly op: string;

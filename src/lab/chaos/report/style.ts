@@ -13,7 +13,7 @@ const CONDITIONS = [
   "locked",
 ];
 
-export const STYLE: string = `
+export const COLOURS: string = `
 :root {
   color-scheme: light dark;
   --paper: #fff; --ink: #1c2128; --soft: #6a737d; --line: #e3e6ea; --stripe: #f7f8fa; --code: #f1f3f5; --shade: #0003;
@@ -29,6 +29,24 @@ export const STYLE: string = `
     --clock-off: #5cc9bb; --demoted: #a9c95a; --full: #bc9a8c; --locked: #9fb3bd;
   }
 }
+`;
+
+export const CALLS_STYLE: string = `
+.calls, .calls svg { overflow: visible; } .calls path { vector-effect: non-scaling-stroke; }
+.calls text { font: 11px system-ui, sans-serif; fill: var(--soft); } .calls .y { font-size: 9px; text-anchor: end; } .calls .tick { text-anchor: middle; }
+.calls .lock { fill: var(--ink); font-size: 12px; font-weight: 600; } .calls .fault { fill: var(--ink); }
+.calls .panel { fill: var(--stripe); stroke: var(--line); } .calls .level { stroke: var(--line); }
+.calls .outage { fill: var(--flag); opacity: 0.2; } .calls .moment { stroke: var(--ink); stroke-dasharray: 2 2; }
+.calls .call { stroke: var(--hold); stroke-width: 2; stroke-linecap: round; } .calls .waiting { fill: var(--hold); opacity: 0.3; }
+.calls .two { fill: var(--bad); fill-opacity: 0.6; stroke: var(--bad); stroke-width: 2.5; }
+.calls .failure { stroke: var(--bad); stroke-width: 2; } .calls .lost { fill: var(--quarantined); stroke: var(--paper); }
+`;
+
+export const STYLE: string = `${COLOURS}${CALLS_STYLE}
+svg.calls { margin: 0.6rem 0 0.8rem 28px; width: calc(100% - 28px); } h1.answer { font-size: 1.3rem; line-height: 1.3; margin-top: -0.8rem; }
+.conclusion { max-width: 62rem; } header table { margin-bottom: 1rem; } .compared th[scope="row"], table:has(.compared) thead th:first-child { min-width: 11rem; }
+.cost { display: block; } td:has(.cost) { width: 14%; } a:has(.cost):not(:hover) { text-decoration-color: var(--line); }
+.on-demand > .scenario:not(:target) { display: none; }
 * { box-sizing: border-box; }
 body { margin: 0 auto; padding: 2.5rem 1.5rem 4rem; max-width: 76rem; background: var(--paper); color: var(--ink);
   font: 15px/1.55 system-ui, -apple-system, "Segoe UI", Roboto, "Helvetica Neue", Arial, sans-serif; font-variant-numeric: tabular-nums; }
@@ -107,6 +125,7 @@ ${CONDITIONS.map(conditionStyle).join("\n")}
   .figures th, .figures td { padding: 0; border: 0; min-width: 0; }
   .figures td { display: inline-block; margin-right: 1.1em; text-align: left; white-space: normal; }
   .figures td[data-name]::before { content: attr(data-name) " "; color: var(--soft); }
+  .figures td:has(.cost) { display: grid; grid-template-columns: 7rem 1fr; width: auto; }
   .figures td.nothing { display: none; }
 }
 @media print { body { max-width: none; padding: 0; } .scenario { break-inside: avoid; } }

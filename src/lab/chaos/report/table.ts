@@ -82,8 +82,7 @@ export function isDoubtful({ verdict, isStalled }: Measured): boolean {
   return verdict === "not judged" || isStalled === true;
 }
 
-export const DOUBT_NOTE =
-  "? marks figures from a stalled machine, or without a verdict: repeat them on an idle one.";
+export const DOUBT_NOTE = "A ? marks a figure from a stalled machine or an unjudged scenario: run it again.";
 
 /** Adds the mark of "not judged" to a figure that comes from any doubtful scenario. */
 export function marked(figure: string, ...sources: readonly Measured[]): string {

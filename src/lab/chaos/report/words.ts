@@ -18,6 +18,11 @@ export function duration(valueMs: number): string {
   return valueMs < 1_000 ? `${ms(valueMs)} ms` : `${(valueMs / 1_000).toFixed(1)} s`;
 }
 
+/** The expected length of a run. */
+export function roughly(valueMs: number): string {
+  return valueMs < 90_000 ? `${5 * Math.ceil(valueMs / 5_000)} s` : `${Math.round(valueMs / 60_000)} minutes`;
+}
+
 /** `3 passed, 0 failed, 1 not run`. */
 export function tally(results: readonly { readonly verdict: string }[]): string {
   return ["passed", "failed", "not judged", "not run"]

@@ -51,6 +51,8 @@ export interface FinishedScenario {
   readonly isStalled?: true;
   /** What the script of a comparison measured. */
   readonly measured?: Measurements;
+  /** Under a steady load: each acquire and release of the processes that take turns. */
+  readonly calls?: readonly { readonly from: number; readonly to: number; readonly hasFailed: boolean }[];
   /** In a comparison: when the servers really had the lock. */
   readonly presence?: readonly (Omit<Moment, "words"> & { readonly isMajority: boolean })[];
 }
@@ -103,6 +105,8 @@ export type UnjudgedScenario = Omit<FinishedScenario, "verdict"> & {
   readonly isUntested?: true;
   readonly reason: string;
 };
+
+export type Call = NonNullable<FinishedScenario["calls"]>[number];
 
 /** A scenario with a history. */
 export type PlayedScenario = FinishedScenario | UnjudgedScenario;

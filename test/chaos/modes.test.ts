@@ -1,0 +1,74 @@
+/** `holdfast chaos --modes` on real servers. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { afterAll, expect, test } from "vitest";
+
+import { MODE_FAULTS } from "../../src/lab/chaos/modes/faults.ts";
+import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
+import { chaos, project, read, removeProjects } from "./project.ts";
+import { MISSING_MS, Verdicts } from "./verdicts.ts";
+
+afterAll(removeProjects);
+
+const written = (folder: string, name: string) => readFileSync(join(folder, "reports/chaos", name), "utf8");
+
+test(
+  "every fault runs on one server and on three, with the TTL and wait of the user's config",
+  { timeout: MISSING_MS },
+  async () => {
+    const folder = project({ "holdfast.json": '{ "ttlMs": 4000, "waitMs": 500 }' });
+    const verdicts = new Verdicts();
+    for (const { name } of MODE_FAULTS)
+      await verdicts.play([name], async () => {
+        const args = `--modes --config holdfast.json --only ${name},strict,quorum,redlock`;
+        const { code, said } = await chaos(folder, args, { HOLDFAST_TTL_MS: "" });
+        const { scenarios } = JSON.parse(written(folder, "summary.json")) as { scenarios: ScenarioRecord[] };
+        const unjudged = scenarios.find(({ verdict }) => verdict === "not judged");
+        if (unjudged !== undefined) return unjudged.reasons[0];
+        expect([code, said]).toEqual([0, expect.stringContaining("TTL 4.0 s, from your config")]);
+        expect(scenarios.map(({ measured }) => Number(measured?.["calls"]) > 0)).toEqual([
+          true,
+          true,
+          true,
+          true,
+        ]);
+        expect(written(folder, "calls.svg")).toContain("redlock on 3");
+        // Its quarantine outlasts the lease and the user's wait, but not the default wait.
+        for (const { measured = {} } of scenarios.filter(
+          (each) => each.name === "empty-restart/single, strict",
+        ))
+          expect(Math.min(Number(measured["lost leases"]), Number(measured["failed calls"]))).toBeGreaterThan(
+            0,
+          );
+        return undefined;
+      });
+    expect(await verdicts.missing()).toEqual({});
+  },
+);
+
+test("without a server program, it says so, and favors no mode", async () => {
+  const folder = project({});
+  const { code, said } = await chaos(folder, "--modes", { HOLDFAST_REDIS_SERVER: join(folder, "nothing") });
+  expect([code, said]).toEqual([1, expect.stringMatching(/there are no figures.*no such file/)]);
+});
+
+test("the output, the report and the summary say that a scenario's guard is not the library's", async () => {
+  const scenario = {
+    name: "mine",
+    title: "Mine.",
+    locker: { mode: "single" },
+    work: { kind: "mutex" },
+    steps: [],
+    expect: {},
+  };
+  const folder = project({ "mine.json": JSON.stringify([scenario]) });
+  const { said } = await chaos(folder, "--scenarios mine.json --simulated");
+  for (const text of [said, written(folder, "report.html"), written(folder, "summary.json")])
+    expect(text).toContain("Caution, mine: tested with restartGuard");
+});
+
+test("the manual describes each fault as the command does", () => {
+  const page = read("docs/choosing-a-mode.md").replaceAll(/ +/g, " ");
+  for (const { name, title } of MODE_FAULTS) expect(page).toContain(`| \`${name}\` | ${title} |`);
+});
