@@ -86,7 +86,7 @@ const COMMANDS: readonly Entry[] = [
   },
   {
     name: "chaos",
-    summary: "break real servers under locks, and write a report",
+    summary: "break real servers under locks; --modes compares the modes",
     load: async () => (await import("./commands/lab-commands.ts")).chaosEntry,
   },
   {

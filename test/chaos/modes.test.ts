@@ -1,9 +1,10 @@
 /** `holdfast chaos --modes` on real servers. */
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, realpathSync, symlinkSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, expect, test } from "vitest";
 
+import type { Row } from "../../src/lab/chaos/modes/answer.ts";
 import { MODE_FAULTS } from "../../src/lab/chaos/modes/faults.ts";
 import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
 import { chaos, project, read, removeProjects } from "./project.ts";
@@ -46,6 +47,21 @@ test(
     expect(await verdicts.missing()).toEqual({});
   },
 );
+
+test("redlock 4 takes part, and learns from an extension that its lock is gone", async () => {
+  const folder = project({});
+  const modules = join(folder, "node_modules");
+  const ours = realpathSync(modules);
+  unlinkSync(modules);
+  mkdirSync(modules);
+  symlinkSync(join(ours, "redlock4"), join(modules, "redlock"));
+  symlinkSync(join(ours, "ioredis"), join(modules, "ioredis"));
+  const { said } = await chaos(folder, "--modes --only empty-restart,redlock", { HOLDFAST_TTL_MS: "4000" });
+  expect(said).toContain("Not installed, so not compared: redis-semaphore.");
+  const { modes } = JSON.parse(written(folder, "summary.json")) as { modes: { locks: Row[] } };
+  expect(modes.locks.map(({ library }) => library)).toEqual(["redlock 4", "redlock 4"]);
+  expect(modes.locks[0]?.lostLeases).toBeGreaterThan(0);
+});
 
 test("without a server program, it says so, and favors no mode", async () => {
   const folder = project({});

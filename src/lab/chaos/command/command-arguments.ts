@@ -36,7 +36,7 @@ choosing a mode
                       and redis-semaphore if they are installed; --only selects
                       faults and locks, as in --only failover,single,quorum
   --config FILE       with --modes: use the TTL, guard and wait of this file
-                      (default: HOLDFAST_CONFIG and the HOLDFAST_ variables)
+                      (default: HOLDFAST_CONFIG, HOLDFAST_TTL_MS and so on)
 
 your application
   -- COMMAND          run copies of this Node.js program, unchanged; HOLDFAST_

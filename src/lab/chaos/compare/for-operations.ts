@@ -1,8 +1,8 @@
 /** Each library at its best for a service that must keep working: holdfast as its manual recommends, the others tuned. */
 import type { Greeting } from "../adapters/messages.ts";
 import type { Acquire } from "./bindings.ts";
-import { type Library, type LibraryName, openLibrary } from "./libraries.ts";
-import { sleep } from "../machine/wait-for.ts";
+import { DESCRIPTIONS, type Library, type LibraryName, openLibrary } from "./libraries.ts";
+import { sleep, within } from "../machine/wait-for.ts";
 import { type HoldfastSettings, openHoldfast } from "../operations/holdfast.ts";
 import { TTL_MS, WAIT_MS } from "../operations/times.ts";
 import { PASSWORD, RESTRICTED_USER, UNRESTRICTED_USER } from "../servers/users.ts";
@@ -48,7 +48,8 @@ export async function openForOperations(
     });
   const tuning = { retryMs: RETRY_MS, ttlMs: locker.ttlMs ?? TTL_MS };
   const library = await openLibrary(name, urls, { ...clientsFor(urls, set, hiccupMs), tuning });
-  return { ...library, acquire: withRetries(library.acquire) };
+  const acquire = withRetries(library.acquire);
+  return { ...library, acquire: DESCRIPTIONS[name].can.includes("keep") ? acquire : withExtension(acquire) };
 }
 
 function clientsFor(urls: readonly string[], sentinel: Greeting["sentinel"], hiccupMs: number | undefined) {
@@ -69,5 +70,33 @@ function withRetries(acquire: Acquire): Acquire {
         if (performance.now() >= end) throw error;
       }
     }
+  };
+}
+
+/** redlock 4 extends nothing by itself. This is its careful caller, who stops when an extension fails or the validity ends first. */
+function withExtension(acquire: Acquire): Acquire {
+  return async (terms) => {
+    const held = await acquire({ ...terms, automatic: false });
+    if (!terms.automatic) return held;
+    let isReleased = false;
+    const leftMs = () => Math.max(0, held.remainingMs?.() ?? 0);
+    const isExtended = async () =>
+      !isReleased &&
+      held.extend?.(terms.ttlMs).then(
+        () => true,
+        () => false,
+      );
+    const keep = async (): Promise<void> => {
+      do await sleep(leftMs() / 3);
+      while (await within(isExtended(), leftMs()));
+      if (!isReleased) terms.lost?.();
+    };
+    void keep();
+    return {
+      release() {
+        isReleased = true;
+        return held.release();
+      },
+    };
   };
 }

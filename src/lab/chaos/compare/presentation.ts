@@ -36,7 +36,7 @@ export function presentComparison(
       tag(
         "p",
         { class: "title" },
-        `These scenarios went worst. Their failed calls include rightful refusals of a held key.${doubt}`,
+        `These scenarios went worst. Their failed calls include rightful refusals of a held key, and a call that never returned isn't drawn.${doubt}`,
       ),
       verdicts.map((words) => tag("p", {}, words)),
     ],

@@ -1,9 +1,11 @@
 /** Which locks `chaos --modes` compares under which faults, and with which of the user's options. It never dials the user's servers. */
+import { dataInFile } from "../../../options/data-file.ts";
 import { loadConfig } from "../../../options/load-config.ts";
 import { resolveOptions } from "../../../options/settings.ts";
 import { didYouMean } from "../../../options/suggestion.ts";
 import { shownName } from "../../../text.ts";
 import { orUsage, UsageError } from "../../../usage.ts";
+import { variable } from "../../../variables.ts";
 import { nodesOf, ownOptions, validOptions } from "../application/topology.ts";
 import { installed, type LibraryName } from "../compare/libraries.ts";
 import { ANY_NODE } from "../definition/locker-options.ts";
@@ -33,10 +35,11 @@ export interface ModesPlan {
 }
 
 export const MODES = ["single", "strict", "quorum"] as const;
-const PEERS = [
-  ["redlock", "redlock 5"],
-  ["redis-semaphore", "redis-semaphore"],
-] as const;
+/** Each with its versions, of which the first installed one takes part. */
+const PEERS: Readonly<Record<string, readonly LibraryName[]>> = {
+  redlock: ["redlock 5", "redlock 4"],
+  "redis-semaphore": ["redis-semaphore"],
+};
 const QUORUM_SIZE = 3;
 /** Stands in for a longer wait, which no fault here outlasts: JSON and timers take no Infinity. */
 const WAIT_MAX_MS = 86_400_000;
@@ -57,10 +60,13 @@ export function planOfModes(env: NodeJS.ProcessEnv, only: readonly string[] = []
       restartGuard: guard,
     };
   });
-  const peers = PEERS.filter(([, library]) => installed(library) !== undefined).flatMap(([name, library]) =>
-    [1, servers].map((count) => ({ name, label: `${name} on ${count}`, library, servers: count })),
-  );
-  const absent = PEERS.filter(([name]) => !peers.some((peer) => peer.name === name));
+  const peers = Object.entries(PEERS).flatMap(([name, versions]) => {
+    const library = versions.find((each) => installed(each) !== undefined);
+    return library
+      ? [1, servers].map((count) => ({ name, label: `${name} on ${count}`, library, servers: count }))
+      : [];
+  });
+  const absent = Object.keys(PEERS).filter((name) => !peers.some((peer) => peer.name === name));
   refuseUnknown(only, absent);
   const yours = modes.find(({ name }) => name === row);
   const notes = [
@@ -68,8 +74,7 @@ export function planOfModes(env: NodeJS.ProcessEnv, only: readonly string[] = []
     peers.length > 0 && `"On ${servers}" means on ${servers} servers.`,
     given.waitMs !== undefined && `Calls wait for up to ${duration(given.waitMs)}, by your waitMs.`,
     yours !== undefined && `Your config corresponds to the row "${yours.label}".`,
-    absent.length > 0 &&
-      `Not installed, so not compared: ${absent.map(([, library]) => library).join(", ")}.`,
+    absent.length > 0 && `Not installed, so not compared: ${absent.join(", ")}.`,
   ].filter((note) => note !== false);
   const chosen = <T extends { readonly name: string }>(all: readonly T[]) =>
     all.some(({ name }) => only.includes(name)) ? all.filter(({ name }) => only.includes(name)) : all;
@@ -77,26 +82,35 @@ export function planOfModes(env: NodeJS.ProcessEnv, only: readonly string[] = []
 }
 
 /** A user who has yet to choose may have set no mode and no servers. */
-function configIn(env: NodeJS.ProcessEnv) {
+function optionsIn(env: NodeJS.ProcessEnv) {
   const anywhere = { ...env, HOLDFAST_NODES: ANY_NODE, HOLDFAST_SHARDS: "" };
   const own = ownOptions(env) ?? validOptions(anywhere);
-  const options = own ?? orUsage(() => loadConfig({ env: { ...anywhere, HOLDFAST_MODE: "single" } }));
+  if (own !== undefined) return { options: own, hasMode: true };
+  const options = loadConfig({ env: { ...anywhere, HOLDFAST_MODE: "single" } });
+  const file = variable("HOLDFAST_CONFIG", env);
+  const mode = variable("HOLDFAST_MODE", env) ?? (file && (dataInFile(file) as { mode?: unknown }).mode);
+  // If there is a mode, it is what was wrong, and this throws.
+  return { options: mode === undefined ? options : loadConfig({ env: anywhere }), hasMode: false };
+}
+
+function configIn(env: NodeJS.ProcessEnv) {
+  const { options, hasMode } = orUsage(() => optionsIn(env));
   const { ttlMs, maxTtlMs, quarantineTtlMs, waitMs, restartGuard } = options as HoldfastSettings;
   const given = { ttlMs, maxTtlMs, quarantineTtlMs, waitMs: waitMs && Math.min(waitMs, WAIT_MAX_MS) };
   if (options.mode === "quorum")
     return { given, restartGuard, row: "quorum", servers: Math.max(QUORUM_SIZE, nodesOf(options).length) };
-  const hasRow = options.mode !== "memory" && (own ?? restartGuard) !== undefined;
+  const hasRow = options.mode !== "memory" && (hasMode || restartGuard !== undefined);
   const row = (restartGuard ?? "trust") === "trust" ? "single" : "strict";
   return { given, restartGuard, row: hasRow ? row : undefined, servers: QUORUM_SIZE };
 }
 
-function refuseUnknown(only: readonly string[], absent: readonly (typeof PEERS)[number][]): void {
-  const known = [...MODE_FAULTS.map(({ name }) => name), ...MODES, ...PEERS.map(([name]) => name)];
+function refuseUnknown(only: readonly string[], absent: readonly string[]): void {
+  const known = [...MODE_FAULTS.map(({ name }) => name), ...MODES, ...Object.keys(PEERS)];
   const unknown = only.find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new UsageError(
       `--only: there is no fault or lock ${shownName(unknown)}; these are: ${known.join(", ")}${didYouMean(unknown, known)}`,
     );
-  const [, missing] = absent.find(([name]) => only.includes(name)) ?? [];
+  const missing = absent.find((name) => only.includes(name));
   if (missing !== undefined) throw new UsageError(`--only: ${missing} is not installed in this project`);
 }

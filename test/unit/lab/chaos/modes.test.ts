@@ -92,6 +92,10 @@ test.for([
   expect(() => argumentsIn(line.split(" "))).toThrow(words);
 });
 
+test("a mistyped mode is refused, since its guard would go to the wrong row", () => {
+  expect(() => planOfModes({ HOLDFAST_MODE: "qourum" })).toThrow("mode must be");
+});
+
 test("the help begins with three examples that are accepted", () => {
   const examples = [...(HELP.split("\n\n")[1] ?? "").matchAll(/holdfast chaos (.*)/g)];
   expect(examples.map(([, line = ""]) => argumentsIn(line.split(" ")).warnings)).toEqual([[], [], []]);
