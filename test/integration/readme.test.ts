@@ -57,9 +57,10 @@ describe("the README and docs", () => {
       env.HOLDFAST_CONFIG,
       json.replaceAll(/redis:[^"]+710(\d)/g, (_, n: number) => servers.urls[n - 1] ?? ""),
     );
-    const commands = [...readme.matchAll(/^npx holdfast (\w+(?: --\w+)?)/gm)].map(
-      ([, command = ""]) => command,
-    );
+    // test/chaos/modes.test.ts runs the command of the section before.
+    const commands = [
+      ...readme.slice(readme.indexOf("## Lock on a quorum")).matchAll(/^npx holdfast (\w+(?: --\w+)?)/gm),
+    ].map(([, command = ""]) => command);
     expect(commands).toEqual(["init --yes", "doctor"]);
     for (const command of commands) expect(await runCli(command.split(" "), env)).toMatchObject({ code: 0 });
     const changed = program
