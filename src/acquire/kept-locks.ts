@@ -64,10 +64,13 @@ export class KeptLocks {
     const until = handedOutAt + Math.min(call.holdAtLeastMs, call.holdMsAt?.(handedOutAt) ?? Infinity);
     const now = clock.now();
     if (now >= until || now >= lock.validUntil) return free();
-    const first = lastsUntil(until, lock) ? "renewed" : (await lock.extend(Math.ceil(until - now))).kind;
+    // The lock of `oncePer` must not outlast a dead process by a whole period, even where any ttl is allowed.
+    const stepMs = call.holdMsAt ? this.#parts.settings.namedTtlMs : Infinity;
+    const extend = async (leftMs: number) => (await lock.extend(Math.min(Math.ceil(leftMs), stepMs))).kind;
+    const first = lastsUntil(until, lock) ? "renewed" : await extend(until - now);
     if (first === "lost") return free();
     const timer = closing.aborted ? undefined : this.#at(until, () => void free());
-    void this.extending.during(this.#extendUntil(until, lock, first)).then((last) => {
+    void this.extending.during(this.#extendUntil(until, lock, first, extend)).then((last) => {
       if (last !== "lost" || timer === undefined) return;
       // K11: the remaining minority keeps the lock, since the other nodes may vote again before `until`.
       timer.cancel();
@@ -77,14 +80,19 @@ export class KeptLocks {
   }
 
   /** Retries an unconfirmed extension, and repeats one that `maxTtlMs` cut short. */
-  async #extendUntil(until: Instant, lock: HeldLock, last: Renewal["kind"]): Promise<Renewal["kind"]> {
+  async #extendUntil(
+    until: Instant,
+    lock: HeldLock,
+    last: Renewal["kind"],
+    extend: (leftMs: number) => Promise<Renewal["kind"]>,
+  ): Promise<Renewal["kind"]> {
     const { background: clock, closing } = this.#parts;
     while (last === "unknown" || (last === "renewed" && !lastsUntil(until, lock))) {
       if (last === "unknown") await sleep(clock, EXTENSION_RETRY_MS);
       else await sleep(clock, lock.extendedAt + lock.ttlMs / 3 - clock.now(), [closing]);
       const leftMs = until - clock.now();
       if (this.isClosed || leftMs <= 0 || (last === "renewed" && closing.aborted)) break;
-      last = (await lock.extend(Math.ceil(leftMs))).kind;
+      last = await extend(leftMs);
     }
     return last;
   }

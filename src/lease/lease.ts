@@ -4,6 +4,7 @@
  * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (docs/audit.md).
  */
 import { assert } from "../assert.ts";
+import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
 import { OwnAbort } from "../callbacks.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
 import type { ReleaseReport } from "../protocol/held-lock.ts";
@@ -26,6 +27,17 @@ export class Lease implements AsyncDisposable {
 
   static {
     controlOf = (lease) => lease.#control;
+    checkCalls(this.prototype, {
+      assertHeld: { takes: ["minMs"] },
+      extend: { takes: ["ttlMs"] },
+      release: { takes: ["options"] },
+      remainingMs: NO_ARGUMENTS,
+      isHeld: NO_ARGUMENTS,
+      verify: NO_ARGUMENTS,
+      downgrade: NO_ARGUMENTS,
+      refresh: NO_ARGUMENTS,
+      detach: NO_ARGUMENTS,
+    });
   }
 
   /** @internal */
@@ -195,6 +207,7 @@ export class Lease implements AsyncDisposable {
    * can do the work.
    */
   release(options?: ReleaseOptions): Promise<ReleaseReport> {
+    warnOfUnknownOptions("release", options, ["done"]);
     return this.#control.release((options?.done ?? true) ? "done" : "undone");
   }
 
