@@ -54,8 +54,9 @@ interface CommonOptions {
   /** The readable part of the holder value. 1 … 128 printable characters without `#`; default `<host>:<process id>`. */
   readonly owner?: string | undefined;
   /**
-   * How long a node keeps an unused key's last fence. Integer, from twice `maxTtlMs` (2 days always suffice) to 366 days. Default an hour
-   * after a release; otherwise 24 h, or the lower bound if that is longer.
+   * How long a node keeps an unused key's last fence. Integer, from twice `maxTtlMs` or `quarantineTtlMs` (2 days always suffice) to 366
+   * days. Default an hour after a release; otherwise 24 h, or the lower bound if that is longer. Unless it is set, a server forgets ended
+   * locks sooner once they take about 16 MB.
    */
   readonly fenceTtlMs?: number | undefined;
   /** Whether the process may exit without `close()` while no lease is held and no call is pending. Default false. */
