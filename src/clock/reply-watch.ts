@@ -12,11 +12,14 @@ const WATCH_MS_MAX = 2_000;
 
 export class ReplyWatch {
   readonly #clock: Clock;
+  readonly #timers: Clock;
   #ticks: Instant[] = [];
   #startedAt: Instant = -Infinity;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock) {
+  /** `timers`: the clock of the process, on which all its lockers tick with one alarm. */
+  constructor(clock: Clock, timers: Clock = clock) {
+    this.#timers = timers;
     this.#clock = clock;
   }
 
@@ -35,9 +38,14 @@ export class ReplyWatch {
     return ends.reduce((ms, at, index) => ms + Math.min(at - (ends[index - 1] ?? askedAt), TICK_MS_MAX), 0);
   }
 
+  close(): void {
+    this.#timer?.cancel();
+  }
+
   readonly #tick = (): void => {
     const now = this.#clock.coarseNow();
     this.#ticks.push(now);
-    if (now < this.#startedAt + WATCH_MS_MAX) this.#timer = this.#clock.at(now + TICK_MS, this.#tick, true);
+    if (now < this.#startedAt + WATCH_MS_MAX)
+      this.#timer = this.#timers.at(this.#timers.coarseNow() + TICK_MS, this.#tick, true);
   };
 }

@@ -94,6 +94,7 @@ export class RedisFleet implements Fleet {
       ownKeys,
       nodeTime,
       forgetAfterMs,
+      timers: terms.servers.clock(true),
       hiccupMs: terms.hiccupMs,
     };
     this.nodes = connections.map(

@@ -52,6 +52,8 @@ export interface RedisNodeEvents {
 export interface RedisNodeTerms extends NodeTerms {
   readonly forgetAfterMs: number;
   readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip">;
+  /** The clock of the process. */
+  readonly timers?: Clock;
   /** L10: for how long a server that has stopped replying is not yet out. By default only until its connection is dropped. */
   readonly hiccupMs?: number | undefined;
 }
@@ -84,6 +86,7 @@ export class RedisNode implements LockNode {
   readonly #dryRun: DryRun | undefined;
   /** Undefined for a hash slot, of which there are thousands. */
   readonly #distance: Distance | undefined;
+  readonly #replyWatch: ReplyWatch;
   readonly #severalServers = new SeveralServers();
   #reportedShortage: WaitResult | undefined;
   /** Why the last script of an admission failed. */
@@ -100,9 +103,10 @@ export class RedisNode implements LockNode {
     this.guard = new NodeGuard(connection, terms, clock, this.#guardHost());
     this.scripts = new ScriptCalls(connection, this.guard, terms, clock);
     this.#dryRun = safety.access === "dry-run" ? new DryRun(connection, safety, clock) : undefined;
+    this.#replyWatch = new ReplyWatch(clock, terms.timers);
     const noteTrip = (ms: number) => terms.nodeTime.noteTrip(terms.index, ms);
     this.#distance =
-      safety.serverMode === "cluster" ? undefined : new Distance(safety, new ReplyWatch(clock), noteTrip);
+      safety.serverMode === "cluster" ? undefined : new Distance(safety, this.#replyWatch, noteTrip);
     this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.scripts.send };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };
@@ -244,6 +248,7 @@ export class RedisNode implements LockNode {
     this.#pendingReleases.close((request) => server && this.#handReleaseTo(server, request));
     await this.#spent.close();
     this.#connection.server?.queue.drain(this.#sender);
+    this.#replyWatch.close();
     await this.#connection.close();
   }
 
