@@ -41,7 +41,8 @@ export function client({ clients }: World, index: number): Client {
 export async function timed<T>(simWorld: World, work: Promise<T>): Promise<{ value: T; tookMs: number }> {
   const began = simWorld.now();
   const value = await simWorld.simulation.run(work);
-  return { value, tookMs: simWorld.now() - began };
+  // To the ns: the difference of two floating-point instants can be 999.9999999999999.
+  return { value, tookMs: Math.round((simWorld.now() - began) * 1e6) / 1e6 };
 }
 
 export function reasonOf(work: Promise<unknown>): Promise<unknown> {
