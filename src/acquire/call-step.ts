@@ -16,7 +16,6 @@ export type Answer = "granted" | "held" | "undecided";
 
 /** What stays the same throughout a call. */
 export interface CallTerms {
-  readonly waitingSince: Instant;
   /** It waits for no holder, and never queues. */
   readonly isSingleTry: boolean;
   /** For how long after its first denial a single try is repeated while it is undecided. */
@@ -181,11 +180,7 @@ function afterDenial(
 ): CallState {
   const { denial } = event;
   const isNotified = state.step?.do === "send" && state.step.isNotified;
-  const loss = event.type === "denied" && {
-    tookMs: event.tookMs,
-    isNotified,
-    waitedMs: now - terms.waitingSince,
-  };
+  const loss = event.type === "denied" && { tookMs: event.tookMs, isNotified };
   return {
     ...state,
     attempts: state.attempts + (loss ? 1 : 0),
@@ -256,8 +251,8 @@ function forKey(state: CallState, denial: Denial, terms: CallTerms, facts: CallF
   const { chance, queue } = facts;
   const isBehindHolder = pauses.waitsForHolder(denial, failures);
   const on = queue !== undefined && (isBehindHolder || claim.ms > 0) ? "notice" : "timer";
-  // Q1: only an attempt can join the queue.
-  if (on === "notice" && queue?.place === "can join") return { on, ms: 0 };
+  // Q1: only an attempt can join the queue, or change the claim that is stored there.
+  if (on === "notice" && (queue?.place === "can join" || claim.hasChanged)) return { on, ms: 0 };
   if (isBehindHolder) return { on, ms: behindHolderMs(state, denial, terms, facts) };
   return {
     on,

@@ -32,8 +32,6 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   readonly isBrief?: boolean;
   /** Another process may end the lock, so later calls ask the nodes instead of waiting for the lease in the local queue. */
   readonly leavesQueue?: boolean;
-  /** Q9: for a call made on behalf of another, when that one began. */
-  readonly waitingSince?: Instant | undefined;
   readonly signal: AbortSignal | undefined;
   readonly retry: RetryFunction | undefined;
   /** For a call made on behalf of another: emits `acquired` in that call's async context. */
@@ -136,7 +134,6 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     once: terms.once,
     isBrief: false,
     leavesQueue: false,
-    waitingSince: undefined,
     signal: options.signal,
     began: 0,
     retry: undefined,

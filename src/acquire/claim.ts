@@ -1,8 +1,10 @@
 /**
- * Q9: whether a waiting call asks the nodes to reserve its keys, and for how long. A reserved key is idle for all other clients, so a call
- * claims only once it has been overtaken. Pure.
+ * Q9: whether a waiting call asks the nodes to reserve its keys, and for how long. A client that polls can't get a reserved key. So a call
+ * earns its claim by losing races: each of them was a release that the nodes left open to all clients (L11). Pure.
  */
 import type { Instant } from "../clock/clock.ts";
+import { isReservation } from "../node/memory/claims.ts";
+import { READERS } from "../node/memory/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
 import { hadQuorum } from "../protocol/denial.ts";
 
@@ -18,7 +20,11 @@ export interface Claim {
   readonly ms: number;
   /** Whether the next attempt claims all the call's keys, and not only the one that it waits for. */
   readonly isGathering: boolean;
-  readonly hasLostRace: boolean;
+  /** The last denial began or ended the claim, and the nodes learn that only from another attempt. */
+  readonly hasChanged: boolean;
+  readonly lostRaces: number;
+  /** The value that the last attempt found on a quorum. */
+  readonly blocker: string | undefined;
   readonly slowestMs: number;
   readonly staleInARow: number;
   readonly suspendedUntil: Instant;
@@ -30,7 +36,9 @@ export interface Claim {
 export const NO_CLAIM: Claim = {
   ms: 0,
   isGathering: false,
-  hasLostRace: false,
+  hasChanged: false,
+  lostRaces: 0,
+  blocker: undefined,
   slowestMs: 0,
   staleInARow: 0,
   suspendedUntil: 0,
@@ -42,16 +50,15 @@ export const NO_CLAIM: Claim = {
 export interface Loss {
   readonly tookMs: number;
   readonly isNotified: boolean;
-  readonly waitedMs: number;
 }
 
 /** A call whose attempt takes longer loses every race against a near one. Lower, a busy machine would count as far. */
 const NEAR_MS = 5;
 /**
- * A call that has lost a race claims once it has waited this long. Its turn then takes two round trips, in which no poller finds the key
- * free. Without the 50 ms, five processes on loopback lost 15% of their turns to reservations.
+ * A call claims after `from` lost races, and counts anew at `until`. After one race, six equal workers would leave a poller 36% of its
+ * chances; after three, L8 fails. A claim on several keys reserves each of them and may still fail, so it costs more and doesn't last.
  */
-const DUE = { roundTrips: 6, extraMs: 50 };
+const RACES = { oneKey: { from: 2, until: Infinity }, severalKeys: { from: 6, until: 8 } };
 /** A reservation covers the rest of an attempt in flight, a pause (C7, C9) and the next attempt. Longer, a hung waiter idles the key longer. */
 const RESERVED = { roundTrips: 2.5, extraMs: 25 };
 /** A call that the nodes can't serve would idle the key at each turn. After such a denial, it makes no claim for this many reservations. */
@@ -66,28 +73,33 @@ export function claimAfter(claim: Claim, denial: Denial, loss: Loss, now: Instan
   if (hadQuorum(denial) && staleInARow <= STALE_IN_A_ROW_MAX)
     return afterLoss({ ...claim, isGathering: false, staleInARow }, denial, loss, now);
   const suspendedUntil = Math.max(claim.suspendedUntil, now + SUSPENDED_RESERVATIONS * claim.ms);
-  return { ...claim, ms: 0, isGathering: false, staleInARow, suspendedUntil };
+  return { ...claim, ms: 0, isGathering: false, hasChanged: false, staleInARow, suspendedUntil };
 }
 
-function afterLoss(
-  claim: Claim,
-  { why, heldNodeKeys, roundTripMs }: Denial,
-  loss: Loss,
-  now: Instant,
-): Claim {
-  const hasLostRace = claim.hasLostRace || loss.isNotified || why !== "held";
-  const hasWaited = loss.waitedMs >= DUE.roundTrips * roundTripMs + DUE.extraMs;
-  const isDue = hasLostRace && hasWaited && now >= claim.suspendedUntil;
-  const slowestMs = Math.max(claim.slowestMs, loss.tookMs);
+function afterLoss(claim: Claim, denial: Denial, loss: Loss, now: Instant): Claim {
+  const { blocker, heldNodeKeys } = denial;
   const isNew = (key: string) => claim.blockedOn.length > 0 && !claim.blockedOn.includes(key);
+  const hasChangedKeys = claim.hasChangedKeys || heldNodeKeys.some(isNew);
+  const { from, until } = hasChangedKeys ? RACES.severalKeys : RACES.oneKey;
+  const lostRaces = (claim.lostRaces + (isLostRace(claim, denial, loss) ? 1 : 0)) % until;
+  const isDue = lostRaces >= from && now >= claim.suspendedUntil;
+  const slowestMs = Math.max(claim.slowestMs, loss.tookMs);
   return {
     ...claim,
     ms: isDue ? RESERVED.roundTrips * slowestMs + RESERVED.extraMs : 0,
-    hasLostRace,
+    hasChanged: isDue !== claim.ms > 0,
+    lostRaces,
+    blocker,
     slowestMs,
     blockedOn: heldNodeKeys.length > 0 ? heldNodeKeys : claim.blockedOn,
-    hasChangedKeys: claim.hasChangedKeys || heldNodeKeys.some(isNew),
+    hasChangedKeys,
   };
+}
+
+/** Each node sends its own notice of one release, so a winner counts once. All readers share one value, which can't tell them apart. */
+function isLostRace(claim: Claim, { blocker, why }: Denial, { isNotified }: Loss): boolean {
+  if (blocker === undefined) return isNotified || why !== "held";
+  return isNotified && !isReservation(blocker) && (blocker !== claim.blocker || blocker === READERS);
 }
 
 /**

@@ -36,7 +36,6 @@ function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
   const bearsSilence = isSingleTry(call) && isBrief !== true && !settings.hasNodeTimeout;
   const strictMs = isDefaultWait || waitMs === 0 ? Infinity : waitMs;
   return {
-    waitingSince: call.waitingSince ?? began,
     isSingleTry: isSingleTry(call),
     patienceMs:
       isBrief === true ? BRIEF_PATIENCE_MS : Math.min(PATIENCE_MS, Math.max(strictMs, PATIENCE_MS_MIN)),

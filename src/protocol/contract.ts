@@ -48,6 +48,8 @@ export interface Denial {
   readonly why: RefusalKind;
   /** C10: a quorum of nodes has one value under a key, and it is no reservation. */
   readonly showsHolder?: boolean;
+  /** The value that a quorum of nodes has under a key: a lock or a reservation. */
+  readonly blocker?: string | undefined;
   readonly split?: Split | undefined;
   /** C7: the probed node is held, so the others were not asked. */
   readonly isLostProbe?: boolean;

@@ -35,10 +35,12 @@ export function denialOf(
   const latencies = votes.flatMap((vote) => (vote?.kind === "faulted" ? [] : (vote?.tookMs ?? [])));
   const lasting = votes.filter((vote) => vote?.kind === "faulted" && vote.isLasting === true);
   const why = reasonOf(tally, clockWindowMs, isRepeat);
+  const [blocker] = valuesOn(quorum, votes);
   return {
     kind: "denied",
     why,
-    showsHolder: valuesOn(quorum, votes).some(isLock),
+    showsHolder: blocker !== undefined && isLock(blocker),
+    blocker,
     split: why === "split" ? splitOf(tally) : undefined,
     isLostProbe: isLostProbe(tally),
     hindrance:

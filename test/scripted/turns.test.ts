@@ -83,12 +83,7 @@ describe("L8: no waiter starves", () => {
       [rival(far, { keys: ["a", "b"] }), rival(near), rival(near, { keys: ["b"], holdMs: 33 })],
     ],
   ])("a distant client gets its turns %s", async (_, rivals, permits) => {
-    // A call claims after six of its round trips.
-    const calls = await run(
-      rivals,
-      permits,
-      Math.max(4_000, 30 * Math.max(...(rivals[0]?.roundTripsMs ?? []))),
-    );
+    const calls = await run(rivals, permits);
     expect(broken(calls)).toEqual([]);
     expect(turnsOf(calls, "p1")).toBeGreaterThanOrEqual(3);
   });
@@ -101,10 +96,10 @@ describe("L8: no waiter starves", () => {
     expect(starvedCalls(await run([rival(ms, { holdMs: 5, pauseMs: 5 }), ...others], 2))).toEqual([]);
   });
 
-  test("three regions, each near a server of its own, get similar shares", async () => {
-    const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])], 0, 20_000);
+  test("three regions, each near a server of its own, get equal shares", async () => {
+    const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])]);
     const turns = ["p1", "p2", "p3"].map((name) => turnsOf(calls, name));
-    expect(Math.min(...turns)).toBeGreaterThanOrEqual(Math.max(25, (2 / 3) * Math.max(...turns)));
+    expect(Math.min(...turns)).toBeGreaterThanOrEqual(Math.max(5, Math.max(...turns) - 2));
   });
 
   test("a waiter for a permit doesn't idle all slots", async () => {
@@ -126,9 +121,11 @@ describe("Q9: a waiter that can't take its turn", () => {
     far.locker.acquire("a").catch(() => {});
     await simulation.pass(2_000);
     if (onClaimed !== undefined) {
-      // It loses a race, and so claims its turn.
-      lease = await simulation.run(lease.release().then(() => near.locker.acquire("a")));
-      await simulation.pass(2_000);
+      // It loses two races, and so claims its turn.
+      for (let race = 0; race < 2; race++) {
+        lease = await simulation.run(lease.release().then(() => near.locker.acquire("a")));
+        await simulation.pass(1_000);
+      }
       onClaimed(far);
     }
     await simulation.pass(roundTripMs);

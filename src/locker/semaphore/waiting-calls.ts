@@ -128,7 +128,6 @@ export class WaitingCalls {
       ...wanted,
       began: clock.coarseNow(),
       waitMs: Infinity,
-      waitingSince: wanted.began,
       signal,
       retry: undefined,
       inCallerContext,

@@ -31,7 +31,6 @@ type Situation = Partial<CallTerms & CallFacts> & {
 };
 
 const TERMS: CallTerms = {
-  waitingSince: 0,
   isSingleTry: false,
   patienceMs: 2_500,
   bearsSilenceUntil: Infinity,
@@ -60,10 +59,9 @@ function stateAfter(denial: Denial, situation: Situation = {}) {
     ...NEW_CALL,
     ...(failures > 1 && { attempts: failures - 1, failures: failures - 1, last: denial, reported: denial }),
     step: { do: "send", probeFirst: false, isNotified: false, withinMs: Infinity },
-    claim: claims ? { ...NO_CLAIM, hasLostRace: true, slowestMs: 10 } : NO_CLAIM,
+    claim: claims ? { ...NO_CLAIM, ms: 50, lostRaces: 2, slowestMs: 10 } : NO_CLAIM,
   };
-  const since = claims ? { waitingSince: -1_000 } : {};
-  return advance(state, { type: "denied", denial, tookMs: 1 }, { ...since, ...situation });
+  return advance(state, { type: "denied", denial, tookMs: 1 }, situation);
 }
 
 const stepAfter = (denial: Denial, more?: Situation): Step => stateAfter(denial, more).step;
@@ -221,6 +219,22 @@ describe("a call that may wait", () => {
     ],
   ])("%s", (_, denial, more, step) => {
     expect(stepAfter(denial, more)).toEqual(step);
+  });
+
+  test("asks at once when it has earned its claim, so that the nodes store it (Q9)", () => {
+    const lose = (state: CallState, blocker: string) => {
+      const notified = advance(state, { type: "woke", freed: ["k"] });
+      return advance(
+        notified,
+        { type: "denied", denial: { ...queued, blocker }, tookMs: 1 },
+        { place: "asked" },
+      );
+    };
+    const first = lose(stateAfter(queued), "a");
+    const second = lose(first, "b");
+    expect([first, second, lose(second, "c")].map(({ step }) => step)).toEqual(
+      [500, 0, 500].map((ms) => wait("notice", ms)),
+    );
   });
 
   const send = (withinMs: number, more = {}) => ({
