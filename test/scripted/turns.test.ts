@@ -178,11 +178,12 @@ describe("the judge", () => {
     ["five behind a call for several keys", [...later(5), call("both", -1, 400, { keys: ["a", "b"] })], []],
     ["six behind it", [...later(6), call("both", -1, 400, { keys: ["a", "b"] })], [6]],
     [
-      "four behind a distant call that has yet to claim",
+      "four within three round trips of a call ahead",
       [...later(4), call("far", -1, 400, { roundTripMs: 10 })],
       [],
     ],
-    ["four behind one that has had the time", [...later(4), call("far", -1, 400, { roundTripMs: 4 })], [4]],
+    ["four that take longer", [...later(4), call("far", -1, 400, { roundTripMs: 9 })], [4]],
+    ["four after that call has had its turn", [...later(4), call("far", -1, 90, { roundTripMs: 10 })], [4]],
     ["handovers", later(4, { continuesTurn: true }), []],
     ["another key", later(4, { keys: ["b"] }), []],
   ])("counts overtaking: %s", (_, others, turns) => {

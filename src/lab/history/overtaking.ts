@@ -25,7 +25,7 @@ export interface Starved {
   readonly turns: number;
 }
 
-/** A call is in the nodes' queues, and claims its turn once it is overtaken, after this many round trips and this time (Q9). */
+/** A call is in the nodes' queues after this many round trips, and this time. */
 const QUEUED = { roundTrips: 10, extraMs: 50 };
 /** Later calls may get this many turns in a row, or as many as fit into these round trips, which need not be adjacent. */
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
@@ -43,7 +43,7 @@ export function starvedCalls(calls: readonly TimedCall[]): Starved[] {
     .sort((a, b) => a.ended - b.ended);
   return calls
     .filter(({ isCovered }) => isCovered)
-    .map((call) => ({ call, turns: longestRun(call, queuedAt(call, calls), turns) }))
+    .map((call) => ({ call, turns: longestRun(call, calls, turns) }))
     .filter((each) => each.turns > 0 && each.turns > turnsAllowed(each.call, calls));
 }
 
@@ -67,29 +67,27 @@ export function stalledCalls(calls: readonly TimedCall[], holdMs: number): Timed
   });
 }
 
-/** A call ahead that has yet to claim gets the notices, and loses the key to later calls. */
-function queuedAt(call: TimedCall, calls: readonly TimedCall[]): number {
-  const ownOf = ({ began, roundTripMs }: TimedCall) =>
-    began + QUEUED.roundTrips * roundTripMs + QUEUED.extraMs;
-  if (call.ended <= ownOf(call)) return Infinity;
-  const ahead = calls.filter((other) => isAheadOf(call, other));
-  return Math.max(ownOf(call), ...ahead.map((other) => Math.min(other.ended, ownOf(other))));
-}
-
 function isAheadOf(call: TimedCall, other: TimedCall): boolean {
   return other.began < call.began && other.ended > call.began && conflict(call, other);
 }
 
-/** Runs that fit into the round trips don't count. */
-function longestRun(call: TimedCall, queuedBy: number, turns: readonly TimedCall[]): number {
+/** Runs that fit into the round trips don't count. Those are the slowest call's ahead, which gets the notices until it has a claim (Q9). */
+function longestRun(call: TimedCall, calls: readonly TimedCall[], turns: readonly TimedCall[]): number {
+  const queuedBy = call.began + QUEUED.roundTrips * call.roundTripMs + QUEUED.extraMs;
   if (call.ended <= queuedBy) return 0;
+  const ahead = calls.filter((other) => isAheadOf(call, other));
+  const spanMsAt = (at: number) =>
+    Math.max(
+      call.roundTripMs,
+      ...ahead.filter(({ ended }) => ended > at).map(({ roundTripMs }) => roundTripMs),
+    );
   const roundTrips = IN_A_ROW.roundTrips + (call.permits > 0 ? SPARE.roundTrips : 0);
   let [longest, length, spans, spanEnd] = [0, 0, 0, 0];
   for (const turn of turns) {
     if (turn.ended <= queuedBy || turn.ended >= call.ended || !conflict(call, turn)) continue;
     length = turn.began > queuedBy ? length + 1 : 0;
     if (length <= 1) [spans, spanEnd] = [0, -Infinity];
-    if (turn.ended > spanEnd) [spans, spanEnd] = [spans + 1, turn.ended + call.roundTripMs];
+    if (turn.ended > spanEnd) [spans, spanEnd] = [spans + 1, turn.ended + spanMsAt(turn.ended)];
     if (spans > roundTrips) longest = Math.max(longest, length);
   }
   return longest;
