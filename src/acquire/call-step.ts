@@ -20,7 +20,7 @@ export interface CallTerms {
   readonly isSingleTry: boolean;
   /** For how long after its first denial a single try is repeated while it is undecided. */
   readonly patienceMs: number;
-  /** Until when a single try waits for nodes that are silent. */
+  /** Until when it waits for nodes that are silent. Infinity if the user has set no bound. */
   readonly bearsSilenceUntil: Instant;
   /** How long a single try waits for a new connection. */
   readonly contactMs: number;
@@ -151,13 +151,10 @@ function nextWait(state: CallState, denial: Denial, terms: CallTerms, facts: Cal
   );
 }
 
-/**
- * What a call without a grant says if it ends now. A holder that it once saw doesn't hide that too few nodes vote. Without time for a
- * second attempt, one that found no node free must do.
- */
+/** What a call without a grant says if it ends now. A holder that it once saw doesn't hide that too few nodes vote. */
 export function answerOf({ evidence, reported }: CallState): Exclude<Answer, "granted"> {
   const couldVote = reported !== undefined && hadQuorum(reported);
-  return (evidence.showsHolder || evidence.shutOutBy.length > 0) && couldVote ? "held" : "undecided";
+  return evidence.suggestsHolder && couldVote ? "held" : "undecided";
 }
 
 function settled(state: CallState): Stepped {
@@ -224,7 +221,8 @@ function beforeRepeat(
 
 /** A call that may wait goes on until its deadline, or until the user's retry strategy gives up. */
 function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
-  const { now, deadline, paceMs } = facts;
+  const { now, paceMs } = facts;
+  const deadline = deadlineAfter(denial, terms, facts);
   const { on, ms } =
     denial.why === "unreachable" ? forQuorum(state, terms, facts) : forKey(state, denial, terms, facts);
   if (ms === undefined) return undefined;
@@ -233,15 +231,28 @@ function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: Call
   const hasRoom = ms === 0 ? leftMs > paceMs : roomMs >= Math.max(pauses.ROUND_TRIP_MS_MIN, paceMs);
   const afterMs = hasRoom ? Math.max(Math.min(ms, roomMs), paceMs) : leftMs;
   const notBeforeMs = Math.min(afterMs, paceMs);
-  const step = { do: "wait", on: on === "quorum" && !hasRoom ? "timer" : on, afterMs, notBeforeMs } as const;
+  const step = { do: "wait", on: hasRoom || on === "notice" ? on : "timer", afterMs, notBeforeMs } as const;
   return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, step };
+}
+
+/** L10: a default wait doesn't end during a hiccup, since the key may be free by then. */
+function deadlineAfter(denial: Denial, terms: CallTerms, { deadline, outlook }: CallFacts): Instant {
+  const mayPass = outlook === "votes" ? denial.hindrance !== undefined : outlook !== "out";
+  return mayPass && terms.bearsSilenceUntil === Infinity ? deadline + terms.patienceMs : deadline;
 }
 
 /** `ms` is undefined if the user's retry strategy gives up. */
 type Pause = { readonly on: Wait["on"]; readonly ms: number | undefined };
 
-function forQuorum({ failures }: CallState, { retry }: CallTerms, { chance, outlook }: CallFacts): Pause {
-  if (outlook !== "votes" && retry === undefined) return { on: "quorum", ms: pauses.inOutage(chance) };
+function forQuorum(
+  { failures }: CallState,
+  { contactMs, retry }: CallTerms,
+  { chance, outlook }: CallFacts,
+): Pause {
+  if (outlook !== "votes" && retry === undefined)
+    return outlook === "out"
+      ? { on: "quorum", ms: pauses.inOutage(chance) }
+      : { on: "reconnect", ms: contactMs };
   const usualMs = pauses.withoutQuorum(failures, chance);
   return { on: "timer", ms: pauses.chosen(retry, { failures, why: "unreachable", chance }, usualMs) };
 }

@@ -1,9 +1,14 @@
-/** C10: whether a call has seen a holder, and not only a rival's attempt. Pure. */
+/**
+ * C10: whether a call has seen a holder, and not only a rival's attempt. One lock on a quorum shows that at once. Split votes can only
+ * suggest it, and later attempts must confirm them. Pure.
+ */
 import type { Instant } from "../clock/clock.ts";
 import type { Denial, Split } from "../protocol/contract.ts";
 
 export interface Evidence {
   readonly showsHolder: boolean;
+  /** Enough for a call that has no time left to confirm it. */
+  readonly suggestsHolder: boolean;
   /** The values that the last attempts have all found on a minority, since when, and how often. */
   readonly staying: readonly string[];
   readonly since: Instant;
@@ -16,13 +21,14 @@ export interface Evidence {
 
 export const NO_EVIDENCE: Evidence = {
   showsHolder: false,
+  suggestsHolder: false,
   staying: [],
   since: 0,
   sightings: 0,
   ownVotes: [],
   shutOutBy: [],
 };
-const HOLDER: Evidence = { ...NO_EVIDENCE, showsHolder: true };
+const HOLDER: Evidence = { ...NO_EVIDENCE, showsHolder: true, suggestsHolder: true };
 
 /** A rival undoes a lost attempt within three of its round trips, or the default node timeout. */
 const ATTEMPT_LIFETIME = { ms: 250, roundTrips: 4 } as const;
@@ -34,10 +40,12 @@ export function evidenceAfter(evidence: Evidence, denial: Denial, now: Instant):
   if (evidence.showsHolder || showsHolder === true) return HOLDER;
   if (isLostProbe === true) return evidence;
   if (split === undefined) return { ...evidence, staying: [] };
-  const known = afterSplit(evidence, split, now);
   const lifetimeMs = Math.max(ATTEMPT_LIFETIME.ms, ATTEMPT_LIFETIME.roundTrips * roundTripMs);
+  const known = afterSplit(evidence, split, now);
   const hasStayed = known.sightings >= SIGHTINGS_MIN && now - known.since > lifetimeMs;
-  return hasStayed || hasChangedHands(evidence, split) ? HOLDER : known;
+  if (hasStayed || hasChangedHands(evidence, split)) return HOLDER;
+  const outlastsAttempt = known.sightings > 1 || split.oldestMs > lifetimeMs;
+  return { ...known, suggestsHolder: outlastsAttempt || known.shutOutBy.length > 0 };
 }
 
 /** A holder's other nodes may be down, or missing from this client's list. So a value that outlasts an attempt counts as one. */
@@ -50,7 +58,7 @@ function afterSplit(
   const unreleased = evidence.ownVotes.filter((node) => silent.includes(node));
   const staying = unreleased.length > 0 ? [] : evidence.staying.filter((value) => rivals.includes(value));
   return {
-    showsHolder: false,
+    ...evidence,
     ...(staying.length > 0
       ? { staying, since: evidence.since, sightings: evidence.sightings + 1 }
       : { staying: rivals, since: now, sightings: 1 }),

@@ -33,7 +33,7 @@ const NO_KEYS: readonly string[] = [];
 
 function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
   const { began, isBrief, isDefaultWait, retry, waitMs } = call;
-  const bearsSilence = isSingleTry(call) && isBrief !== true && !settings.hasNodeTimeout;
+  const bearsSilence = (isSingleTry(call) || isDefaultWait) && isBrief !== true && !settings.hasNodeTimeout;
   const strictMs = isDefaultWait || waitMs === 0 ? Infinity : waitMs;
   return {
     isSingleTry: isSingleTry(call),

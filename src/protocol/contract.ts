@@ -76,6 +76,8 @@ export interface Denial {
 export interface Split {
   /** The values that the nodes have, without reservations. */
   readonly rivals: readonly string[];
+  /** How long before this attempt the oldest of them was proposed. 0 for another library's value, which has no time. */
+  readonly oldestMs: number;
   /** Indices of nodes. */
   readonly granted: readonly number[];
   readonly silent: readonly number[];

@@ -1,8 +1,8 @@
 /** Diagnoses a failed attempt from its votes, for the next attempt and for the final error. */
 import { medianOf } from "../clock/node-time.ts";
-import { leadMs } from "../clock/validity.ts";
+import { agreeing, leadMs } from "../clock/validity.ts";
 import { canVote } from "../errors.ts";
-import { ownerIn } from "../node/holder-parts.ts";
+import { fenceIn, ownerIn } from "../node/holder-parts.ts";
 import type { Vote } from "../node/lock-node.ts";
 import { isReservation } from "../node/memory/claims.ts";
 import type { RefusalKind } from "./attempt.ts";
@@ -97,7 +97,7 @@ export function valuesOn(count: number, votes: Ballot["votes"]): string[] {
   return values.filter((value) => values.filter((each) => each === value).length >= count);
 }
 
-function splitOf({ votes }: Ballot): Split {
+function splitOf({ votes, tauUs }: Tally): Split {
   const nodesWith = (is: (vote: Vote | undefined) => boolean) =>
     [...votes.keys()].filter((index) => is(votes[index]));
   const rivals = valuesOn(1, votes).filter(isLock);
@@ -106,6 +106,7 @@ function splitOf({ votes }: Ballot): Split {
     granted.length > 0 || votes.some((vote) => vote?.kind === "refused" && vote.reason === "stale");
   return {
     rivals,
+    oldestMs: Math.max(0, ...rivals.map((value) => tauUs - (fenceIn(value) ?? tauUs))) / 1_000,
     granted,
     silent: nodesWith((vote) => vote === undefined || isTimeout(vote)),
     isShutOut: !hasFreeNode && rivals.length >= quorumOf(votes.length),
@@ -124,21 +125,22 @@ function isTimeout(vote: Vote | undefined): boolean {
   return vote?.kind === "faulted" && vote.reason === "timeout";
 }
 
-/** `ageMs`: how long ago the attempt began. */
+/** A time that misses its limit by no more than the attempt's age may only have been late. Beyond that, a clock is wrong. */
 function hindranceOf({ votes, tauUs }: Tally, clockWindowMs: number, ageMs: number): Denial["hindrance"] {
   const quorum = quorumOf(votes.length);
-  // C4: one grant came too long after the others, or their clocks differ.
-  if (votes.filter((vote) => vote?.kind === "granted").length >= quorum)
-    return ageMs > clockWindowMs / 2 ? "passing" : undefined;
+  const lateMsMax = leadMs(clockWindowMs) + ageMs;
   const mayVoteNext = (vote: Vote | undefined): boolean => {
     const terms = termsOf(vote, true, clockWindowMs);
     if (canVote(terms) || AWAITS_ADMISSION.includes(terms.reason)) return true;
     if (vote?.kind === "faulted") return vote.reason === "unreachable" && vote.sent; // Its connection ended.
-    if (isClockVote(vote)) return Math.abs(vote.nowUs - tauUs) / 1_000 <= clockWindowMs + ageMs; // It was late.
-    // R2: the release of a proposal that was too far ahead leaves a fence that is just out of reach.
-    return (outOfReachMs(vote, clockWindowMs) ?? Infinity) < 2 * leadMs(clockWindowMs);
+    const offMs = isClockVote(vote)
+      ? Math.abs(vote.nowUs - tauUs) / 1_000
+      : outOfReachMs(vote, clockWindowMs);
+    return offMs !== undefined && offMs <= lateMsMax;
   };
-  const able = votes.filter(mayVoteNext).length;
+  const grantsUs = votes.flatMap((vote) => (vote?.kind === "granted" ? vote.nowUs : []));
+  const others = votes.filter((vote) => vote?.kind !== "granted");
+  const able = agreeing(grantsUs, lateMsMax) + others.filter(mayVoteNext).length;
   if (able >= quorum) return "passing";
   return able + votes.filter(isTimeout).length >= quorum ? "silence" : undefined;
 }

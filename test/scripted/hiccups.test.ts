@@ -66,6 +66,27 @@ describe.each(MODES)("in %s mode", (mode, nodes) => {
     expect((await simulation.run(Promise.all(results))).filter(({ result }) => result !== true)).toEqual([]);
   });
 
+  test.each([
+    [1_000, 2_000, -100, "granted"],
+    [1_900, 2_000, 9_000, "ACQUIRE_TIMEOUT"],
+    [1_500, 60_000, 9_000, "QUORUM_UNREACHABLE"],
+  ])(
+    "a default wait outlasts a stall from %d ms before its end, of %d ms, if the lock ends %d ms after it: %s",
+    async (beforeMs, ms, afterMs, answer) => {
+      const waitMs = mode === "single" ? 10_000 : 12_800;
+      const { simulation, locker, stall } = await start(mode, nodes);
+      await simulation.run(simulation.start("b", { mode, ttlMs: waitMs + afterMs }).locker.acquire("k"));
+      const began = simulation.clock.now();
+      simulation.clock.at(began + waitMs - beforeMs, () => stall(ms));
+      const call = locker.acquire("k").then(
+        () => "granted",
+        ({ code }) => code,
+      );
+      expect(await simulation.run(call)).toBe(answer);
+      expect(Math.abs(simulation.clock.now() - began - waitMs - 1_000)).toBeLessThan(1_000);
+    },
+  );
+
   test("a stall delays a process that connects during it", async () => {
     const { simulation, stall } = await start(mode, nodes);
     stall(2_200); // Its first dial times out.

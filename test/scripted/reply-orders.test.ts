@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Attempt } from "../../src/index.ts";
 import { permutationsOf } from "../unit/support/permutations.ts";
-import { client, timed, type World, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, timed, type World, world } from "../unit/support/sim-world.ts";
 
 const CALLERS = ["a", "b"];
 
@@ -26,7 +26,7 @@ function ordersOf(servers: number): Order[] {
 }
 
 /** A request takes 0 or 1 ms, and its reply arrives 2, 3 or 4 ms after the call began. Later attempts meet the same delays. */
-async function play(here: World, key: string, { firsts, replies }: Order): Promise<Attempt[]> {
+function arrange(here: World, { firsts, replies }: Order): void {
   const { network } = here.simulation;
   CALLERS.forEach((name, caller) =>
     firsts.forEach((first, server) => {
@@ -35,6 +35,10 @@ async function play(here: World, key: string, { firsts, replies }: Order): Promi
       network.path(`n${server + 1}`, name).delayMs = 2 + (replies[caller]?.indexOf(server) ?? 0) - requestMs;
     }),
   );
+}
+
+async function play(here: World, key: string, order: Order): Promise<Attempt[]> {
+  arrange(here, order);
   const attempts = await here.simulation.run(
     Promise.all(CALLERS.map((_, index) => client(here, index).locker.attempt(key))),
   );
@@ -98,6 +102,42 @@ test.each([
     expect(left).toEqual([holders[index], undefined]);
   }
 });
+
+test.each([
+  [20, 0],
+  [100, 0],
+  [1, 1_000],
+])("a wait of %d ms times out behind such a holder, whose lock is %d ms old", async (waitMs, ageMs) => {
+  const here = await start();
+  const { simulation } = here;
+  simulation.network.cut("holder", "n2");
+  await simulation.run(client(here, 2).locker.acquire("k"));
+  refuses(here);
+  await simulation.pass(ageMs);
+  const error = await simulation.run(reasonOf(client(here, 0).locker.acquire("k", { waitMs })));
+  expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
+});
+
+test.each([1, 15, 30])(
+  "two waits of %d ms for a free key time out only if one of them wins",
+  async (waitMs) => {
+    const here = await start();
+    refuses(here);
+    for (const [index, order] of ordersOf(2).entries()) {
+      arrange(here, order);
+      const calls = CALLERS.map((_, caller) =>
+        client(here, caller)
+          .locker.acquire(`k${index}`, { waitMs })
+          .then(
+            () => "granted",
+            ({ code }) => code,
+          ),
+      );
+      const answers = await here.simulation.run(Promise.all(calls));
+      if (!answers.includes("granted")) expect(answers).toEqual(CALLERS.map(() => "QUORUM_UNREACHABLE"));
+    }
+  },
+);
 
 test("a single try says held if the key changes hands between its requests to any two servers", async () => {
   const here = await start();

@@ -11,7 +11,7 @@ export interface AnsweredCall {
   readonly keys: readonly string[];
   /** 1 for a lock. */
   readonly permits: number;
-  /** Whether it waits in the queue. Only a lease that outlasts its whole wait then excuses a failure. */
+  /** Whether it waits in the queue. Only a lease that outlasts its whole wait then excuses `held`. */
   readonly queues: boolean;
   readonly began: number;
   /** When the answer came. A lease begins then. */
@@ -73,14 +73,11 @@ function falseFrees(calls: readonly AnsweredCall[]): Finding[] {
     .map((call) => finding("false free", call, 'was told "free" during a lease'));
 }
 
-/** A call that waits behind one lease throughout had to fail, and may not know why if its wait ends during a stall. */
 function failures(calls: readonly AnsweredCall[]): Finding[] {
-  const failed = calls.filter(({ answer, queues }) => answer === "failed" || (queues && answer === "held"));
-  return failed
-    .filter((call) => !(call.queues && isHeldThroughout(call, calls)))
-    .map((call) =>
-      finding("failed", call, `failed after ${Math.round(call.ended - call.began)} ms: ${call.error}`),
-    );
+  const timedOut = answered(calls, "held").filter((call) => call.queues && !isHeldThroughout(call, calls));
+  return [...answered(calls, "failed"), ...timedOut].map((call) =>
+    finding("failed", call, `failed after ${Math.round(call.ended - call.began)} ms: ${call.error}`),
+  );
 }
 
 /** Each form of call must get half of its control's turns. Turns are random, so a shortfall counts from three standard deviations. */

@@ -141,6 +141,7 @@ describe("a single try (C10, L10)", () => {
       const rivals = picture.match(/[a-z]/g) ?? [];
       const split = {
         rivals,
+        oldestMs: 0,
         granted: nodesWith("+"),
         silent: nodesWith("-"),
         isShutOut: !picture.includes("+"),
@@ -166,6 +167,7 @@ describe("a single try (C10, L10)", () => {
     ["they change for less", { 9_000: "a+.", 11_400: "b+." }, "goes on"],
     ["no node is free, twice with other values", { 0: "abc", 9: "d+e", 20: "fgh" }, "held"],
     ["no node is free, but one value is the same", { 0: "abc", 9: "aef" }, "goes on"],
+    ["a value was seen twice, and its patience ends", { 0: "a+.", 2_490: "b+.", 2_500: "b+." }, "held"],
     ["no node was free once, and its patience ends", { 0: "abc", 2_500: "d+e" }, "held"],
   ])("without a value on a quorum, if %s", (_, attempts, answer) => {
     expect(answerAfter(attempts)).toBe(answer);
@@ -214,7 +216,13 @@ describe("a call that may wait", () => {
     [
       "does so only once",
       out,
-      { deadline: 0, followsQuietTime: true, outlook: "recovering", failures: 2 },
+      {
+        deadline: 0,
+        followsQuietTime: true,
+        outlook: "recovering",
+        failures: 2,
+        bearsSilenceUntil: -Infinity,
+      },
       wait("timer", 0),
     ],
   ])("%s", (_, denial, more, step) => {

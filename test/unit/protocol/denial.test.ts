@@ -145,10 +145,16 @@ describe("whether what left too few nodes to vote may pass (L10)", () => {
     ["c c c", "passing", 400, 300],
     ["c c c", undefined, 401, 300],
     ["c c c", undefined, -101, 0],
-    ["g g n", "passing", 0, 51],
-    ["g g n", undefined, 0, 50],
   ])("the votes '%s' mean %s (%s ms ahead of τ after %s ms)", (picture, hindrance, aheadMs, ageMs) => {
     expect(hindranceOf(votesOf(picture), aheadMs, ageMs)).toBe(hindrance);
+  });
+
+  test("grants that are further apart than the window pass if the attempt took as much longer", () => {
+    const votes = [
+      ...votesOf("g n"),
+      { kind: "granted", nowUs: NODE_US + 1_000 * (WINDOW_MS + 51) } as const,
+    ];
+    expect([hindranceOf(votes, 0, 51), hindranceOf(votes, 0, 50)]).toEqual(["passing", undefined]);
   });
 
   test("a fence that is two windows ahead doesn't pass", () => {

@@ -84,14 +84,11 @@ test("a failed call is reported with its error", () => {
   ]);
 });
 
-test.each(["held", "failed"] as const)(
-  "a queued call may end as %s only behind a lease that outlasts its wait",
-  (answer) => {
-    const timedOut = call(answer, 100, 10_100, { queues: true });
-    expect(found([timedOut, lease(50, 20_000)])).toEqual([]);
-    expect(found([timedOut, lease(50, 5_000), lease(5_000, 20_000)])).toEqual(["failed"]);
-  },
-);
+test("a queued call may time out only behind a lease that outlasts its wait", () => {
+  const timedOut = call("held", 100, 10_100, { queues: true });
+  expect(found([timedOut, lease(50, 20_000)])).toEqual([]);
+  expect(found([timedOut, lease(50, 5_000), lease(5_000, 20_000)])).toEqual(["failed"]);
+});
 
 describe("turns against a control", () => {
   const turns = (length: number, more?: More) =>
