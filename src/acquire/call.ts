@@ -14,7 +14,7 @@ import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
 import type { AcquireOptions, UsingOptions } from "../options/options.ts";
 import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
-import { checkTtl, type Settings, TTL_MS_MIN } from "../options/settings.ts";
+import { checkTtl, limitAdvice, type Settings, TTL_MS_MIN } from "../options/settings.ts";
 import type { AttemptRequest } from "../protocol/contract.ts";
 import { shownName } from "../text.ts";
 import type { Wait } from "./deadline.ts";
@@ -191,22 +191,29 @@ function checkShared(shared: unknown, keys: readonly string[]): void {
     throw new OptionRangeError("shared", "be true, false, or an array of keys of the call", shared);
 }
 
-function lockDelayOf(
-  { lockDelayMs = 0 }: AcquireOptions,
-  askedTtlMs: number,
-  { maxTtlMs }: Settings,
-): number {
+function lockDelayOf({ lockDelayMs = 0 }: AcquireOptions, askedTtlMs: number, settings: Settings): number {
+  const { maxTtlMs } = settings;
   const most = maxTtlMs - askedTtlMs;
   if (Number.isInteger(lockDelayMs) && lockDelayMs >= 0 && lockDelayMs <= most) return lockDelayMs;
   const rule = `be an integer from 0 to maxTtlMs − ttlMs (${maxTtlMs} − ${askedTtlMs} = ${most})`;
-  throw new OptionRangeError("lockDelayMs", rule, lockDelayMs);
+  throw new OptionRangeError("lockDelayMs", rule, lockDelayMs, adviceOn(askedTtlMs + lockDelayMs, settings));
 }
 
 /** No node keeps a lock for longer than `maxTtlMs` without an extension. */
-function holdAtLeastOf({ holdAtLeastMs = 0 }: AcquireOptions, { maxTtlMs }: Settings): number {
+function holdAtLeastOf({ holdAtLeastMs = 0 }: AcquireOptions, settings: Settings): number {
+  const { maxTtlMs } = settings;
   if (typeof holdAtLeastMs === "number" && holdAtLeastMs >= 0 && holdAtLeastMs <= maxTtlMs)
     return holdAtLeastMs;
-  throw new OptionRangeError("holdAtLeastMs", `be a number from 0 to maxTtlMs (${maxTtlMs})`, holdAtLeastMs);
+  throw new OptionRangeError(
+    "holdAtLeastMs",
+    `be a number from 0 to maxTtlMs (${maxTtlMs})`,
+    holdAtLeastMs,
+    adviceOn(holdAtLeastMs, settings),
+  );
+}
+
+function adviceOn(ttlMs: number, settings: Settings): string {
+  return Number.isInteger(ttlMs) && ttlMs > settings.maxTtlMs ? limitAdvice(settings, ttlMs) : "";
 }
 
 type Wanted = Pick<AcquireCall, "ttlMs" | "maxHoldMs">;

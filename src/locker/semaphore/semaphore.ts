@@ -10,6 +10,7 @@ import {
 } from "../../acquire/call.ts";
 import { type AcquireFailure, type Attempt, isByRivals, isFinal } from "../../acquire/failures.ts";
 import { assert } from "../../assert.ts";
+import { checkCalls } from "../../call-forms.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";
 import { type Inspection, readAll } from "../../node/inspection.ts";
@@ -20,6 +21,7 @@ import { flag, integer, namedOptions } from "../../options/checks.ts";
 import type { PermitOptions as SlotOptions, SemaphoreOptions } from "../../options/options.ts";
 import type { Settings } from "../../options/settings.ts";
 import type { LockerParts } from "../environment.ts";
+import { SEMAPHORE_FORMS } from "../forms.ts";
 import type { Shard } from "../shard.ts";
 import { type RunResult, skipIfHeld, tryUsingArguments } from "../try-using.ts";
 import { type Body, usingArguments, workUnder } from "../using.ts";
@@ -94,6 +96,10 @@ export class Semaphore {
   readonly #slots: Slots;
   readonly #waiting: WaitingCalls;
   readonly #collector: Collector;
+
+  static {
+    checkCalls(this.prototype, SEMAPHORE_FORMS);
+  }
 
   /** @internal */
   constructor(key: string, permits: number, parts: LockerParts) {
