@@ -123,6 +123,21 @@ describe.each([
     },
   );
 
+  test.each(keys.flatMap((key) => [[key, 0] as const, [key, 400] as const]))(
+    "doesn't count for %s if one server is dead, and another refuses that lock after %d ms",
+    async (key, ms) => {
+      const { simulation, acquire, delayReplies, endOf, grantedEndOf } = await start();
+      const leases = await acquire(keys);
+      const refuser = simulation.server("n1");
+      refuser.deleteIfEqual(key, refuser.holderOf(key)!);
+      refuser.setIfAbsent(key, "another", TTL_MS);
+      simulation.server("n2").kill();
+      delayReplies(ms);
+      await simulation.pass(BEAT_MS + 1_500);
+      for (const lease of leases) expect(endOf(lease)).toBeCloseTo(grantedEndOf(lease), 1);
+    },
+  );
+
   test("doesn't count a grant in quarantine toward a mere majority", async () => {
     const { simulation, acquire, endOf, grantedEndOf, restart } = await start();
     const leases = await acquire(keys);
