@@ -219,8 +219,12 @@ export class RedisFleet implements Fleet {
     return this.#closing.signal.aborted;
   }
 
+  /** L10: a silent server keeps its state only while calls wait for it, since they fail at once in an outage that has been reported. */
   #states(): FleetNodeState[] {
-    return this.nodes.map((node, index) => node.state(this.#reported[index]?.state));
+    return this.nodes.map((node, index) => {
+      const isLeftOut = node.standing().isSilent === true && !this.#awaitsRecovery();
+      return node.state(isLeftOut ? "unreachable" : this.#reported[index]?.state);
+    });
   }
 
   #standings(): Standing[] {
