@@ -98,7 +98,8 @@ const FULL: Standing = {
   kind: "out",
   state: "excluded",
   cause: "out-of-memory",
-  detail: "its memory is full (OOM), so it grants no new lock: raise maxmemory, or move other data away",
+  detail:
+    "its memory is full (OOM command not allowed), so it grants no new lock: raise maxmemory, or move other data away",
 };
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
