@@ -8,7 +8,7 @@ import type { RetryStrategy } from "./retry-strategies.ts";
 interface CommonOptions {
   /** The lock expires on the nodes after this time unless it is extended. Integer, 500 … 86 400 000; default 10 000. */
   readonly ttlMs?: number | undefined;
-  /** The longest ttl a call may request. Integer, `ttlMs` … 2^52; default `ttlMs`. */
+  /** The longest ttl a call may request. Integer, `ttlMs` … 2^52; default `ttlMs` with a restart guard, whose quarantine lasts that long, and otherwise 2^52. */
   readonly maxTtlMs?: number | undefined;
   /**
    * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, clamped to 20 … 250. If you set it, a single try

@@ -25,7 +25,8 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
   const restartGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
   return {
     ttlMs,
-    maxTtlMs,
+    // Only a quarantine needs a limit.
+    maxTtlMs: restartGuard === "trust" ? (given.maxTtlMs ?? TTL_MS_MAX) : maxTtlMs,
     nodeTimeoutMs: given.nodeTimeoutMs ?? Math.max(20, Math.min(ttlMs / 20, 250)),
     driftFactor: given.driftFactor ?? (mode === "memory" ? 0.01 : DRIFT_FACTOR),
     clockWindowMs,

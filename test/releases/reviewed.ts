@@ -28,9 +28,17 @@ const MORE_FAULTS: readonly Reviewed[] = ["Scenario", "OwnScenario"]
       "TypeScript: a scenario's `steps` and `expect` have more variants, which an exhaustive `switch` must handle.",
   }));
 
+const ANY_TTL: readonly Reviewed[] = ["single", "cluster", "memory", "single with Redlock clients"].map(
+  (mode) => ({
+    promise: `defaults in mode ${mode}.maxTtlMs`,
+    reason: "A locker without a restart guard grants any TTL unless you set `maxTtlMs`.",
+  }),
+);
+
 export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
-  "0.1.0": [...AS_IN_REDLOCK, ...MORE_FAULTS],
+  "0.1.0": [...ANY_TTL, ...AS_IN_REDLOCK, ...MORE_FAULTS],
   "0.2.0": [
+    ...ANY_TTL,
     ...AS_IN_REDLOCK,
     ...MORE_FAULTS,
     {
@@ -43,9 +51,9 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
       reason: "TypeScript: `NodeInspection.fence` is optional and untyped; read `largestFence`.",
     },
   ],
-  "0.3.0": [...AS_IN_REDLOCK, ...MORE_FAULTS],
-  "0.4.0": [],
-  "0.5.0": [],
+  "0.3.0": [...ANY_TTL, ...AS_IN_REDLOCK, ...MORE_FAULTS],
+  "0.4.0": [...ANY_TTL],
+  "0.5.0": [...ANY_TTL],
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {

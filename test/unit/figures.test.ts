@@ -243,6 +243,7 @@ test("options.md lists every option, with its default in each mode", () => {
       const [usual = "", exceptMode, exception = ""] = cell.replaceAll(/[`,]/g, "").split(/[;:] /);
       const stated = exceptMode === mode ? exception : usual;
       if (stated === "none") expect(settings[name] ?? "", name).toBe("");
+      else if (stated === "no limit") expect(settings[name], name).toBe(2 ** 52);
       else
         expect(String(settings[name]), `${name} in ${mode}`).toBe(
           stated in settings ? String(settings[stated]) : stated,

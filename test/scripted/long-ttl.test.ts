@@ -1,0 +1,35 @@
+/** A ttl above the locker's own is granted unless a quarantine or the user limits it. */
+import { expect, test } from "vitest";
+
+import { KEY, Site } from "./support/site.ts";
+
+const HOUR_MS = 3_600_000;
+const UNGUARDED = { mode: "single", restartGuard: "trust", ttlMs: 10_000 } as const;
+
+test("a locker without a guard grants any ttl", async () => {
+  const site = new Site(1, UNGUARDED);
+  const lease = await site.take(await site.open("alice"), {
+    ttlMs: HOUR_MS,
+    holdAtLeastMs: HOUR_MS,
+    lockDelayMs: HOUR_MS,
+  });
+  await site.simulation.run(lease.extend(1_000 * HOUR_MS));
+  expect(lease.remainingMs()).toBeGreaterThan(900 * HOUR_MS);
+});
+
+test("the lock of oncePer still ends one ttl after its process", async () => {
+  const site = new Site(1, UNGUARDED);
+  const { locker } = await site.open("alice");
+  await site.simulation.run(locker.oncePer("hour", KEY, () => {}));
+  await site.simulation.run(locker.close());
+  await site.simulation.pass(10_100);
+  expect(site.servers[0].holderOf(KEY)).toBeUndefined();
+});
+
+test.each([
+  [{ restartGuard: "strict" }, /using renews its lock by itself.*in quarantine for 31 s/],
+  [{ maxTtlMs: 10_000 }, /using renews its lock by itself.*a crashed holder/],
+] as const)("with %j, the refusal names the renewal, and then the cost", async (options, message) => {
+  const site = new Site(1, UNGUARDED);
+  await expect(site.ask(site.start("alice", options), { ttlMs: 30_000 })).rejects.toThrow(message);
+});
