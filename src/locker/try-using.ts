@@ -1,9 +1,8 @@
 /** What `tryUsing` adds to `using`, for locks and permits: its arguments, and its result without a lease. */
 import type { AcquireCall } from "../acquire/call.ts";
 import type { AcquireFailure } from "../acquire/failures.ts";
-import { ConfigError, OptionRangeError } from "../errors.ts";
+import { OptionRangeError } from "../errors.ts";
 import { isObject } from "../options/checks.ts";
-import { shown } from "../text.ts";
 import type { Shard } from "./shard.ts";
 import { usingArguments } from "./using.ts";
 
@@ -13,11 +12,6 @@ export type RunResult<T> = { readonly ran: true; readonly value: T } | { readonl
 /** Resolves the overloads `tryUsing(body)` and `tryUsing(options, body)`, and refuses what a single try would ignore. */
 export function tryUsingArguments<Options, Run>(given: readonly unknown[]): [Options, Run] {
   const [options, body] = usingArguments<Options, Run>(given[0] as Options | Run, given[1] as Run);
-  const extra = given.slice(typeof given[0] === "function" ? 1 : 2).find((each) => each !== undefined);
-  if (extra !== undefined)
-    throw new ConfigError(
-      `tryUsing takes its options before the body and nothing after it, got ${shown(extra)}`,
-    );
   if (isObject(options)) refuseWaiting(options);
   return [options, body];
 }

@@ -1,0 +1,99 @@
+/** Calls that are written from the habits of other lock libraries. */
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+
+import * as holdfast from "../../src/index.ts";
+import { createTestLocker } from "../../src/testing/index.ts";
+import { warned } from "../../src/warn-once.ts";
+
+function watchWarnings(): () => string[] {
+  warned.delete("HOLDFAST_ARGUMENT");
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.map(([message]) => String(message));
+}
+
+/** As plain JavaScript would. */
+async function call(target: object, name: string, ...args: unknown[]): Promise<unknown> {
+  return await Reflect.apply(Reflect.get(target, name) as () => unknown, target, args);
+}
+
+function closing(locker: holdfast.Locker): holdfast.Locker {
+  onTestFinished(() => locker.close({ withinMs: 0 }));
+  return locker;
+}
+
+let lockers = 0;
+const open = () => closing(holdfast.createLocker({ mode: "memory", keyPrefix: `forms-${lockers++}:` }));
+const work = () => "done";
+
+describe.each<[string, () => object, string[]]>([
+  ["a locker", open, ["key"]],
+  ["a test locker", () => closing(createTestLocker()), ["key"]],
+  ["a workspace", () => open().workspace("tenant"), ["key"]],
+  ["a named lock", () => open().lock("key"), []],
+  ["a semaphore", () => open().semaphore("key", { permits: 2 }), []],
+])("%s", (_, target, key) => {
+  test.each<[string, unknown[]]>([
+    ["using", [work, { waitMs: 0 }]],
+    ["using", [work, { holdAtLeastMs: 1_000 }]],
+    ["using", [{}, work, work]],
+    ["using", [5_000, work]],
+    ["tryUsing", [work, 0]],
+    ["acquire", [5_000]],
+    ["acquire", [work]],
+    ["acquire", [{}, work]],
+    ["tryAcquire", [{}, work]],
+  ])("refuses %s with %j, and shows the right form", async (name, args) => {
+    await expect(call(target(), name, ...key, ...args)).rejects.toThrow(`write ${name}(`);
+  });
+
+  test.each<[string, unknown[], string[]]>([
+    ["using", [work, { ttlMs: 5_000 }], ["using ignores an object"]],
+    ["tryAcquire", [{ waitMs: 5_000 }], ["tryAcquire ignores waitMs"]],
+    ["acquire", [{ reentrant: true }], ["acquire ignores reentrant"]],
+    ["inspect", [work], ["inspect ignores a function"]],
+    ["tryAcquire", [{ waitMs: 0 }, undefined], []],
+    ["using", [{ waitMs: 0 }, work], []],
+  ])("goes on with %s and %j, and warns %j once", async (name, args, expected) => {
+    const warnings = watchWarnings();
+    for (const each of [target(), target()]) await call(each, name, ...key, ...args);
+    expect(warnings()).toEqual(expected.map((text): unknown => expect.stringContaining(text)));
+  });
+});
+
+test("lock with more than a name can't be awaited, but its methods work", async () => {
+  const warnings = watchWarnings();
+  for (const locks of [open(), open().workspace("tenant")]) {
+    const lock = locks.lock.bind(locks) as (...args: unknown[]) => holdfast.NamedLock;
+    expect(["key"].map(lock)[0]).toBe(locks.lock("key"));
+    await expect(call(locks, "lock", "key", 5_000)).rejects.toThrow("acquires nothing");
+    expect(() => lock("key", work)).toThrow("write using(key, body)");
+    expect(await lock("key", 5_000).using(work)).toBe("done");
+  }
+  expect(warnings()).toHaveLength(1);
+});
+
+test.each<[string, unknown[]]>([
+  ["release", [work]],
+  ["release", [{ don: false }]],
+  ["extend", [5_000, work]],
+  ["refresh", [5_000]],
+])("a lease's %s with %j goes on, and warns", async (name, args) => {
+  const warnings = watchWarnings();
+  const lease = await open().acquire("key");
+  await call(lease, name, ...args);
+  expect(lease.isHeld()).toBe(name !== "release");
+  expect(warnings()).toEqual([expect.stringContaining(`${name} ignores`)]);
+});
+
+test.each<[string, unknown[]]>([
+  ["exponentialRetry", [100]],
+  ["exponentialRetry", [{ retries: 3 }]],
+  ["fixedRetry", [100, 10, 3]],
+  ["logObserver", [work]],
+  ["loadConfig", [{ path: "holdfast.json", env: { HOLDFAST_MODE: "memory" } }]],
+])("%s warns of %j", async (name, args) => {
+  const warnings = watchWarnings();
+  await call(holdfast, name, ...args);
+  expect(warnings()).toEqual([expect.stringContaining(`${name} ignores`)]);
+});
