@@ -51,7 +51,7 @@ function storeRecord(server: SimServer): void {
 }
 
 /** Leaves Alice cut off from all servers. */
-async function afterLoss({ nodes, granted, restarted }: Loss) {
+async function afterLoss({ nodes, granted, restarted }: Loss, hasWitness = false) {
   const simulation = new Simulation({ seed: "mistakes", nodes });
   const { network, servers } = simulation;
   network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
@@ -64,6 +64,8 @@ async function afterLoss({ nodes, granted, restarted }: Loss) {
   for (const { name } of serversIn(simulation, ~granted)) network.cut("alice", name);
   const lease = await simulation.run(alice.acquire(KEY));
   for (const { name } of servers) network.cut("alice", name);
+  if (hasWitness) start("witness", LONG);
+  await simulation.pass(100);
   for (const server of serversIn(simulation, restarted)) {
     server.kill();
     server.start("nothing");
@@ -71,9 +73,13 @@ async function afterLoss({ nodes, granted, restarted }: Loss) {
   return { simulation, start, lease };
 }
 
-async function hasTwoAfterInit(loss: Loss, isInTouch: boolean, force: boolean): Promise<boolean> {
-  const { simulation, start, lease } = await afterLoss(loss);
-  if (isInTouch) for (const { name } of simulation.servers) simulation.network.heal("alice", name);
+async function hasTwoAfterInit(
+  loss: Loss,
+  inTouch: "holder" | "witness" | "none",
+  force: boolean,
+): Promise<boolean> {
+  const { simulation, start, lease } = await afterLoss(loss, inTouch === "witness");
+  if (inTouch === "holder") for (const { name } of simulation.servers) simulation.network.heal("alice", name);
   await simulation.pass(6_000);
   const bob = start("bob", LONG);
   await simulation.run(bob.init({ force }));
@@ -81,15 +87,18 @@ async function hasTwoAfterInit(loss: Loss, isInTouch: boolean, force: boolean): 
 }
 
 test.each([1, 2, 3, 5])(
-  "G16: with %d servers, init is harmless if one has kept the lock or the holder is in touch",
+  "G16: with %d servers, init is harmless if one has kept the lock or a client that knew of it is in touch",
   async (nodes) => {
     for (const loss of lossesOf(nodes)) {
-      expect(await hasTwoAfterInit(loss, true, false), JSON.stringify(loss)).toBe(false);
+      for (const inTouch of ["holder", "witness"] as const)
+        expect(await hasTwoAfterInit(loss, inTouch, false), JSON.stringify(loss)).toBe(false);
       const isInvisible = (loss.granted & ~loss.restarted) === 0;
-      expect(await hasTwoAfterInit(loss, false, false), JSON.stringify(loss)).toBe(isInvisible);
+      expect(await hasTwoAfterInit(loss, "none", false), JSON.stringify(loss)).toBe(isInvisible);
     }
     const all = 2 ** nodes - 1;
-    expect(await hasTwoAfterInit({ nodes, granted: all, restarted: all }, true, true), "forced").toBe(true);
+    expect(await hasTwoAfterInit({ nodes, granted: all, restarted: all }, "holder", true), "forced").toBe(
+      true,
+    );
   },
 );
 

@@ -2,7 +2,7 @@
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import { createLocker, type Locker } from "../../src/index.ts";
+import { createLocker, type InitOptions, type Locker } from "../../src/index.ts";
 import type { Redlock } from "../../src/redlock/index.ts";
 
 type ServerMode = "memory" | "single" | "quorum" | "cluster";
@@ -28,8 +28,8 @@ export async function startFleet(size: number): Promise<Cluster> {
 }
 
 /** A paused process may miss nodes, which `init` reports. Their quarantine would outlast a test with a long TTL. */
-export async function initialize(locker: Pick<Locker, "init">): Promise<void> {
-  const isDeclared = async () => (await locker.init()).every(({ state }) => state === "admitted");
+export async function initialize(locker: Pick<Locker, "init">, options?: InitOptions): Promise<void> {
+  const isDeclared = async () => (await locker.init(options)).every(({ state }) => state === "admitted");
   await waitFor(isDeclared, { what: "init has reached every node" });
 }
 

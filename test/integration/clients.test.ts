@@ -169,7 +169,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
     await lease.release();
     // It may not have reconnected yet.
-    await initialize(theirs);
+    await initialize(theirs, { force: true });
     await waitFor(async () => (await mine.attempt("a")).outcome === "acquired", { what: "it votes again" });
   });
 

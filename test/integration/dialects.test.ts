@@ -174,7 +174,7 @@ test("infoInScripts: false interoperates with auto-detection, and allows strict 
   expect(await lease.release()).toMatchObject({ outcome: "released" });
   expect(await theirs.using("k", ({ fence }) => fence)).toBeGreaterThan(lease.fence);
   const guarded = locker({ infoInScripts: false, restartGuard: "strict", waitReplicas: 1 });
-  await guarded.init();
+  await guarded.init({ force: true });
   expect(guarded.nodes()[0]?.state).toBe("admitted");
 });
 

@@ -177,7 +177,7 @@ describe("foreign values under holdfast's keys", () => {
       await node?.cli(command, ...args);
       for (let i = 0; i < 3; i++) await (await locker.acquire("marked")).release();
       await node?.cli("DEL", "holdfast:node");
-      await locker.init();
+      await locker.init({ force: true });
       await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), {
         what: "it is admitted again",
       });

@@ -97,7 +97,7 @@ test("a client waits for the quarantine that a later client has recorded (G15)",
 
 test("a user that may not read the record of clients still locks", async () => {
   const { servers, nodes, open } = await fleetOf("single", 1);
-  const keys = ["~holdfast:node", "~holdfast:waiting", "~holdfast:spent", "~*job*"];
+  const keys = ["~holdfast:node", "~holdfast:[^n]*", "~holdfast:node:{[^l]*", "~*job*"];
   await nodes[0].cli("ACL", "SETUSER", "app", "on", ">secret", "+@all", ...keys);
   const locker = open(
     600_000,
@@ -134,4 +134,29 @@ test("a command with one address refuses while a quorum's client is connected, h
   expect(await runCli(["run", "--wait", "1m", ...job])).toMatchObject({ code: 0, out: "ran\n" });
   await open().using("other", () => {});
   expect(await runCli(["run", "--mode", "single", "--wait", "1m", ...job])).toMatchObject({ code: 0 });
+});
+
+test("init leaves the quarantine of a promoted replica, which may lack the locks (G16)", async () => {
+  const [old, next] = [await fleetOf("single", 1), await fleetOf("single", 1)];
+  const [replica] = next.nodes;
+  await old.nodes[0].cli("CONFIG", "SET", "repl-diskless-sync-delay", "0");
+  const holder = old.open();
+  await initialize(holder);
+  await holder.acquire("job");
+  await replica.cli("REPLICAOF", "127.0.0.1", new URL(old.servers.urls[0] ?? "").port);
+  await waitFor(async () => String(await replica.cli("INFO")).includes("master_link_status:up"), {
+    what: "it has synced",
+  });
+  await replica.cli("REPLICAOF", "NO", "ONE");
+  await replica.cli("DEL", "job", "{job}:fence");
+  expect((await runCli(["init", "--yes", ...next.flags])).err).toContain("has replaced a primary");
+  expect(await next.open().init()).not.toMatchObject([{ state: "admitted" }]);
+});
+
+test("doctor names the quarantine that a long ttl costs", async () => {
+  const { flags } = await fleetOf("quorum", 3);
+  const { out } = await runCli(["doctor", "--ttl", "30s", ...flags]);
+  expect(out.replaceAll(/\s+/g, " ")).toContain(
+    "with maxTtlMs 30000, a restarted server stays in quarantine for 30.5 s",
+  );
 });

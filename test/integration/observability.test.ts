@@ -40,7 +40,7 @@ async function everything(observer: Observer): Promise<void> {
     observer,
   });
   await using other = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
-  await locker.init();
+  await locker.init({ force: true });
   await Promise.all([untilAllVote(locker), untilAllVote(other)]);
   const lease = await locker.acquire("a");
   await lease.extend();

@@ -37,7 +37,7 @@ function ttlIn(words: string, { declared }: Marker): number {
   return Math.max(valueOf("ttlMs"), valueOf("quarantineTtlMs"), assumesLimit ? valueOf("maxTtlMs") : 0);
 }
 
-/** Whether a client has noted that it holds a lease through a quarantine, and that lease may still be valid. */
+/** Whether a client has noted a lease from before a quarantine, which may still be valid. */
 export function isLeaseNoted({ clients = "" }: Recorded, nowUs: number): boolean {
   const notes = [...clients.matchAll(/^\["held","ttlMs=(\d+)"\]\t(\d+)$/gm)];
   return notes.some(([, ttlMs, seenUs]) => nowUs < Number(seenUs) + Number(ttlMs) * 1_000);

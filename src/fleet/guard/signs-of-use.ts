@@ -45,7 +45,7 @@ export async function readUse(
   const isQuarantined = isWaiting || marker === undefined || markers.some(isYoung);
   const wasPromoted = /^master_replid2:0*[1-9a-f]/m.test(textOf(info));
   const sign = async (keysMax: number) => {
-    if (isLeaseNoted(reading, nodeUs)) return "has a client that still holds a lease";
+    if (isLeaseNoted(reading, nodeUs)) return "lost its data while a client was using locks";
     if (isQuarantined && wasPromoted && markers.some(({ turnUs, ttlMs }) => turnUs + ttlMs > 0))
       return "has replaced a primary that granted locks";
     // N3: a noted ttl stays while no client runs, so only the records can show that its locks have ended.

@@ -42,7 +42,7 @@ export interface ListEntry extends NodeList {
  * - `guard`: clients with the options in `text` last ran at the time `value`, in µs.
  * - `guess`: the same, inferred from what a client without such a note has left.
  * - `quarantine`: a client quarantines the incarnation `text` for `value` ms, which is longer than its options show.
- * - `held`: at the time `value`, a client quarantined the server, and held a lease with the ttl in `text`.
+ * - `held`: at the time `value`, a client quarantined the server, and held or knew of a lock with the ttl in `text`.
  */
 export interface Note {
   readonly kind: (typeof NOTE_KINDS)[number];

@@ -66,6 +66,7 @@ export class ListWatch {
   readonly #admitterReports = new Map<NodeGuard, () => void>();
   /** The nodes that got our note before the first round. */
   readonly #notedEarly = new Set<NodeGuard>();
+  readonly #firstRunIds: (string | undefined)[] = [];
   /** Each node's marker and long quarantine at the last round. */
   #markers: readonly (Marker | undefined)[] = [];
   #longQuarantinesMs: readonly number[] = [];
@@ -179,9 +180,16 @@ export class ListWatch {
     ];
   }
 
-  /** G16: a holder can't restore a lock that a quorum has lost (E2), so only this note shows that the quarantine protects one. */
+  /**
+   * G16: a holder can't restore a lock that a quorum has lost (E2), so only this note shows that the quarantine protects one. After a flush,
+   * only our own leases count: test suites flush their servers and call `init`.
+   */
   #heldNotes(index: number, nowUs: number): Note[] {
-    const ttlMs = this.#nodes[index]?.quarantineLeftMs(this.#clock.coarseNow()) ? this.heldTtlMs() : 0;
+    const [node, now] = [this.#nodes[index], this.#clock.coarseNow()];
+    const runId = node?.server?.runId;
+    const hasRestarted = (this.#firstRunIds[index] ??= runId) !== runId;
+    if (!node?.quarantineLeftMs(now)) return [];
+    const ttlMs = Math.max(this.heldTtlMs(), hasRestarted ? node.watch.formerTtlMs(now) : 0);
     return ttlMs > 0 ? [{ kind: "held", text: `ttlMs=${Math.ceil(ttlMs)}`, value: nowUs }] : [];
   }
 
