@@ -137,12 +137,14 @@ export class Admission {
     const { clock, nodes } = this.#context;
     if (servers.length < nodes.length) return this.#listener.waitsForServers(servers.length);
     if (nodes.length === 1) return false;
-    if (this.#firstRound === undefined) {
-      this.#firstRound = { endedAt: clock.now(), incarnations: servers.map(incarnationOf) };
-      for (const node of nodes) void node.host.reread();
-    }
+    this.#firstRound ??= { endedAt: clock.now(), incarnations: servers.map(incarnationOf) };
     const { endedAt } = this.#firstRound;
-    return servers.some(({ askedAt }) => askedAt < endedAt);
+    // Asked each time: a reading that was already under way doesn't count.
+    const outdated = nodes.filter(
+      ({ status }) => status.server !== undefined && status.server.askedAt < endedAt,
+    );
+    for (const node of outdated) void node.host.reread();
+    return outdated.length > 0;
   }
 
   /** Writes or updates the node's marker, if q clocks agree with the time that the node will write (G3). */
