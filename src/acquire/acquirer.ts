@@ -72,7 +72,6 @@ const DIRECT_CALLS_MAX = 1_000;
 export class Acquisition extends Ticket implements LeaseTerms {
   readonly call: AcquireCall;
   readonly home: AcquireParts;
-  attempts = 0;
   state: CallState = NEW_CALL;
   /** Set by a hand-over, before the call wakes. */
   grant: Grant | undefined;
@@ -144,7 +143,6 @@ export class Acquirer {
     return protocol.attempt(call).then((first) => {
       if (first.kind === "denied")
         return new Promise((resolve) => new RunningCall(acquisition, resolve).onOutcome(first));
-      acquisition.attempts = 1;
       return this.#finish(acquisition, first);
     });
   }
@@ -251,18 +249,19 @@ export class Acquirer {
     if (acquisition.call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
     const control = new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
-    acquisition.state = NEW_CALL;
     acquisition.index = this.#held.push(acquisition) - 1;
     queue.noteLocked(acquisition);
     pace.noteGrant(acquisition.nodeKeys);
     if (events.isHeard) this.#emitAcquired(acquisition, control);
+    acquisition.state = NEW_CALL;
     if (acquisition.call.leavesQueue) queue.leave(acquisition);
     grant.compact();
     grant.tally?.onLateVote(() => grant.compact());
     return control.lease;
   }
 
-  #emitAcquired({ call, attempts }: Acquisition, control: LeaseControl): void {
+  #emitAcquired({ call, state }: Acquisition, control: LeaseControl): void {
+    const attempts = state.attempts + 1;
     const { clock, events } = this.#parts;
     const { keys, inCallerContext = (send) => send() } = call;
     const { holder, fence } = control.lock;
@@ -311,7 +310,6 @@ export class Acquirer {
       throw new QuorumUnreachableError(what, quorum, nodes());
     }
     if (queue.isIdle(nodeKeys)) queue.join(acquisition);
-    acquisition.attempts = 1;
     return this.#handOut(acquisition, outcome);
   }
 }

@@ -77,6 +77,7 @@ export type Step = Send | Wait | { readonly do: "settle"; readonly answer: Answe
 
 export interface CallState {
   readonly step: Step | undefined;
+  /** Those that ended without a grant. */
   readonly attempts: number;
   readonly last: Denial | undefined;
   /** The denial that an error describes: the last one, unless that only lost a probe. */
@@ -128,7 +129,7 @@ export function nextStep(state: CallState, event: CallEvent, terms: CallTerms, f
     case "woke":
       return facts.isCancelled ? settled(state) : woken(state, event.freed, facts);
     case "granted":
-      return { ...state, attempts: state.attempts + 1, step: GRANTED };
+      return { ...state, step: GRANTED };
     case "overdue":
       return settled({ ...state, attempts: state.attempts + 1 });
     case "denied":

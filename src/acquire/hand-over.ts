@@ -61,7 +61,6 @@ export class HandOver {
       pace.noteFailure(lock.nodeKeys, outcome);
     } else if (queue.handLockTo(next)) {
       next.grant = outcome;
-      next.attempts = 1;
       next.heldSince = from.heldSince;
       next.handOvers = from.handOvers + 1;
     } else {

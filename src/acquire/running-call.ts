@@ -73,7 +73,6 @@ export class RunningCall implements AttemptOptions {
     // Q9: the nodes would go on reserving keys for a claim that the call has given up.
     if (acquisition.state.claim.ms > 0 && state.claim.ms === 0) this.#subscription?.leaveQueues();
     acquisition.state = state;
-    acquisition.attempts = state.attempts;
     const { step } = state;
     if (step.do === "send") this.#send(step);
     else if (step.do === "settle") this.#end(grant ?? this.#failure(step.answer === "held"));

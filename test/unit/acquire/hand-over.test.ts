@@ -204,7 +204,7 @@ describe("the receiver of a handover", () => {
     expect(turns).toEqual(["handed"]);
     expect(report).toBe(HANDED);
     expect(next.grant?.lock).toBe(lock.next());
-    expect([next.heldSince, next.handOvers, next.attempts]).toEqual([since, 5, 1]);
+    expect([next.heldSince, next.handOvers]).toEqual([since, 5]);
     expect([next.hasLock, next.isInQueue, holder.isInQueue]).toEqual([true, true, false]);
     expect(settled).toHaveLength(1);
   });
