@@ -33,6 +33,7 @@ export const ABOUT = {
   "0.3.0": { marker: "node/marker-text.js", faults: [] },
   "0.4.0": { marker: "node/marker-text.js", faults: [] },
   "0.5.0": { marker: "node/marker-text.js", faults: [] },
+  "0.6.0": { marker: "node/marker-text.js", faults: [] },
 } as const satisfies Record<string, About>;
 export type Release = keyof typeof ABOUT;
 export const RELEASES = Object.keys(ABOUT) as Release[];

@@ -54,6 +54,7 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
   "0.3.0": [...ANY_TTL, ...AS_IN_REDLOCK, ...MORE_FAULTS],
   "0.4.0": [...ANY_TTL],
   "0.5.0": [...ANY_TTL],
+  "0.6.0": [...ANY_TTL],
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {
