@@ -1,7 +1,7 @@
 /** The rounds of `adopt`, which come before there is a lease (H1). */
 import { type Ends, Latch } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
-import { wasHindered } from "../node/hiccups.ts";
+import { watchRead } from "../node/hiccups.ts";
 import type { Adoption } from "../protocol/contract.ts";
 import type { Tally } from "../protocol/tally.ts";
 import { DECIDED, prospectOfReading, prospectOfWinning } from "./prospect.ts";
@@ -46,13 +46,8 @@ export class AdoptionRounds extends Rounds<Result> {
   }
 
   protected async send(): Promise<Result> {
-    const askedAt = this.now;
+    const wasHindered = watchRead(this.home, () => votersOf(this.home.fleet, this.#nodeKeys).outlook);
     const adoption = await this.#adopt();
-    const { outlook } = votersOf(this.home.fleet, this.#nodeKeys);
-    return {
-      adoption,
-      tally: adoption.tally,
-      wasHindered: wasHindered(outlook, this.now - askedAt, this.home.settings),
-    };
+    return { adoption, tally: adoption.tally, wasHindered: wasHindered() };
   }
 }

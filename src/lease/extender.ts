@@ -3,15 +3,13 @@ import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { QuorumUnreachableError } from "../errors.ts";
 import { votersOf } from "../node/fleet.ts";
-import { wasHindered } from "../node/hiccups.ts";
 import type { Renewal } from "../protocol/extend.ts";
 import { reportsOfTally } from "../protocol/report.ts";
 import type { Tally } from "../protocol/tally.ts";
-import type { Finding } from "../protocol/verify.ts";
 import { quoted } from "../text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import { DECIDED, prospectOfReading, prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
+import { DECIDED, prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
 import type { Goal, Job, Prospect } from "./round-step.ts";
 import { Rounds } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
@@ -24,9 +22,8 @@ const BATCHED = { type: "batched" } as const;
 const BATCH_REPLIED = { type: "replied" } as const;
 
 interface Result {
-  readonly kind?: Renewal["kind"] | Finding;
+  readonly kind?: Renewal["kind"];
   readonly tally?: Tally | undefined;
-  readonly wasHindered?: boolean;
 }
 
 export class Extender extends Rounds<Result> {
@@ -77,14 +74,22 @@ export class Extender extends Rounds<Result> {
     assert(this.#hasSucceeded(result), "a downgrade has given up under a valid lease");
   }
 
+  /** A read changes nothing, so it needs no turn among the rounds. If it is undecided, an extension decides. */
   async refresh(): Promise<"extended" | "verified"> {
-    const { lease, lock } = this.control;
-    if (this.home.clock.now() - lock.extendedAt >= Math.max(this.ttlMs / 10, REFRESH_INTERVAL_MS_MIN))
-      return this.extendBy().then(() => "extended");
-    const result = await this.pursue("verify");
-    this.control.throwIfEnded();
-    if (this.#hasSucceeded(result)) return "verified";
-    throw new QuorumUnreachableError(`${quoted(lease.keys)} not verified`, this.home.quorum, []);
+    const { control, home } = this;
+    const ageMs = home.clock.now() - control.lock.extendedAt;
+    if (ageMs < Math.max(this.ttlMs / 10, REFRESH_INTERVAL_MS_MIN)) {
+      control.throwIfEnded();
+      const finding = await control.lock.verify();
+      if (finding === "lost" && control.isHeld()) control.lose("gone");
+      control.throwIfEnded();
+      if (finding === "held") return "verified";
+      // The read may have taken all the time that the user allows.
+      if (home.settings.hasNodeTimeout)
+        throw new QuorumUnreachableError(`${quoted(control.lease.keys)} not verified`, home.quorum, []);
+    }
+    await this.extendBy();
+    return "extended";
   }
 
   /** Plans the next automatic extension. */
@@ -125,8 +130,7 @@ export class Extender extends Rounds<Result> {
   prospectOf(goal: Goal, results: readonly Result[]): Prospect {
     if (this.#hasSucceeded(results.at(-1))) return DECIDED;
     const { lock } = this.control;
-    const { nodes, outlook } = votersOf(this.home.fleet, lock.nodeKeys);
-    if (goal === "verify") return prospectOfReading(results, outlook);
+    const { nodes } = votersOf(this.home.fleet, lock.nodeKeys);
     const voting = { results, nodes, restores: lock.isRestorable ? "all" : "voters" } as const;
     return goal === "restore" ? prospectOfRestoring(voting) : prospectOfWinning(voting);
   }
@@ -134,7 +138,6 @@ export class Extender extends Rounds<Result> {
   protected send({ goal, ttlMs }: Job<Result>): Promise<Result> {
     const now = this.home.clock.now();
     if (!this.control.isOpenAt(now)) return Promise.resolve({});
-    if (goal === "verify") return this.#verify(now);
     if (goal === "restore") return this.control.lock.restore();
     if (goal === "downgrade") this.#share();
     return this.#extend(goal === "extend" ? ttlMs : this.ttlMs, now);
@@ -145,7 +148,7 @@ export class Extender extends Rounds<Result> {
   }
 
   #hasSucceeded({ kind, tally }: Result = {}): boolean {
-    return kind === "renewed" || kind === "held" || (tally !== undefined && tally === this.#wonLate);
+    return kind === "renewed" || (tally !== undefined && tally === this.#wonLate);
   }
 
   async #extend(ttlMs: number, beganAt: Instant): Promise<Result> {
@@ -159,15 +162,6 @@ export class Extender extends Rounds<Result> {
     else this.#emitFailure(renewal.kind);
     if (renewal.kind === "lost") control.lose(renewal.cause);
     return renewal;
-  }
-
-  async #verify(askedAt: Instant): Promise<Result> {
-    const { control, home } = this;
-    const kind = await control.lock.verify();
-    if (kind === "lost" && control.isHeld()) control.lose("gone");
-    if (kind !== "unknown") return { kind };
-    const { outlook } = votersOf(home.fleet, control.lock.nodeKeys);
-    return { kind, wasHindered: wasHindered(outlook, this.now - askedAt, home.settings) };
   }
 
   #share(): void {

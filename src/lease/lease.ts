@@ -181,7 +181,8 @@ export class Lease implements AsyncDisposable {
 
   /**
    * For frequent callers: extends if the last extension is older than a tenth of the ttl and than one second, and otherwise only asks the nodes
-   * whether they hold the lock. Rejects with `LeaseLostError` if the lease is lost, or a quorum of nodes no longer has the lock, and with
+   * whether they hold the lock, and extends if that stays undecided.
+   * Rejects with `LeaseLostError` if the lease is lost, or a quorum of nodes no longer has the lock, and with
    * `QuorumUnreachableError` if too few nodes answered.
    */
   refresh(): Promise<"extended" | "verified"> {

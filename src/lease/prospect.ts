@@ -6,13 +6,13 @@ import type { Tally } from "../protocol/tally.ts";
 import type { Prospect } from "./round-step.ts";
 
 export const DECIDED: Prospect = { kind: "decided", repeats: 0 };
-export const HOPELESS: Prospect = { kind: "hopeless", repeats: 0 };
+const HOPELESS: Prospect = { kind: "hopeless", repeats: 0 };
 
 /** Whether a server may grant the next round, in the words of `Prospect`, from best to worst. */
 const CHANCES = ["decided", "corrected", "recovered", "pending", "hopeless"] as const;
 type Chance = (typeof CHANCES)[number];
 
-export interface Voting {
+interface Voting {
   /** The rounds so far. */
   readonly results: readonly { readonly tally?: Tally | undefined }[];
   readonly nodes: readonly Pick<LockNode, "standing">[];

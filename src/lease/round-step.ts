@@ -6,7 +6,7 @@ import type { Instant } from "../clock/clock.ts";
 import { PATIENCE_MS } from "../node/hiccups.ts";
 
 /** `renew` is the automatic extension. `end` is a release or a detach: it needs no round, and none follows it. */
-export type Goal = "extend" | "renew" | "downgrade" | "restore" | "verify" | "adopt" | "end";
+export type Goal = "extend" | "renew" | "downgrade" | "restore" | "adopt" | "end";
 
 /** What another round could do for a goal, by the replies to the last one and the servers' present state. */
 export interface Prospect {
@@ -43,6 +43,7 @@ export interface RoundsState<Own> {
   readonly inFlight: { readonly jobs: readonly Own[]; readonly sentAt: Instant } | undefined;
   readonly waiting: readonly Own[];
   readonly hasEnded: boolean;
+  readonly step: RoundStep<Own>;
 }
 
 export type RoundsEvent<Own, Result> =
@@ -67,16 +68,14 @@ export interface RoundsFacts<Result> {
   prospectOf(goal: Goal, results: readonly Result[]): Prospect;
 }
 
-export type RoundStep<Own> =
+type RoundStep<Own> =
   | { readonly do: "send"; readonly job: Own }
   | { readonly do: "wait"; readonly until: Instant }
   | { readonly do: "settle"; readonly jobs: readonly Own[] };
 
-type Stepped<Own> = RoundsState<Own> & { readonly step: RoundStep<Own> };
-
 const NO_JOBS: readonly never[] = [];
 const FOR_AN_EVENT = { do: "wait", until: Infinity } as const;
-export const IDLE: Stepped<never> = {
+export const IDLE: RoundsState<never> = {
   inFlight: undefined,
   waiting: NO_JOBS,
   hasEnded: false,
@@ -96,8 +95,9 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
   state: RoundsState<Own>,
   event: RoundsEvent<Own, Result>,
   facts: RoundsFacts<Result>,
-): Stepped<Own> {
-  const { inFlight, waiting, hasEnded } = state;
+): RoundsState<Own> {
+  const { inFlight, hasEnded } = state;
+  const waiting = afterWait(state, facts);
   switch (event.type) {
     case "asked":
       return stepped(inFlight, [...waiting, event.job], hasEnded, facts);
@@ -110,6 +110,20 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
     case "ended":
       return stepped(inFlight, waiting, true, facts);
   }
+}
+
+/** A wait that ends late shows a pause of this process, which uses up no call's patience. */
+function afterWait<Result, Own extends Job<Result>>(
+  { waiting, step }: RoundsState<Own>,
+  facts: RoundsFacts<Result>,
+): readonly Own[] {
+  if (step.do !== "wait" || step.until === Infinity) return waiting;
+  const pausedMs = Math.max(0, facts.now - step.until - PAUSE_MS_MIN);
+  return waiting.map((job) => {
+    const { goal, tried } = job;
+    if (tried === undefined || startsOverMs(goal, facts.remainingMs) !== undefined) return job;
+    return { ...job, tried: { ...tried, patientUntil: tried.patientUntil + pausedMs } };
+  });
 }
 
 /** The jobs of the round wait behind the others, so that one that keeps failing starves none. */
@@ -141,7 +155,7 @@ function stepped<Result, Own extends Job<Result>>(
   waiting: readonly Own[],
   hasEnded: boolean,
   facts: RoundsFacts<Result>,
-): Stepped<Own> {
+): RoundsState<Own> {
   if (inFlight !== undefined) return { inFlight, waiting, hasEnded, step: FOR_AN_EVENT };
   if (waiting.length === 0) return hasEnded ? { ...IDLE, hasEnded } : IDLE;
   const plans = waiting.map((job) => (hasEnded ? "settle" : planOf(job, facts)));

@@ -55,24 +55,31 @@ export async function despiteHiccups<T>(
   { nodeKeys, ask, isDecided, signal, until = Infinity }: Question<T>,
 ): Promise<T> {
   for (let endsAt = until; ;) {
-    const askedAt = clock.coarseNow();
+    const wasHindered = watchRead({ clock, settings }, () => votersOf(fleet, nodeKeys).outlook);
     const result = await ask();
     if (isDecided(result)) return result;
     const [now, voters, ends] = [clock.now(), votersOf(fleet, nodeKeys), [signal, closing]];
     endsAt = Math.min(endsAt, now + PATIENCE_MS);
-    if (!wasHindered(voters.outlook, now - askedAt, settings)) return result;
+    if (!wasHindered()) return result;
     await sleep(clock, PAUSE_MS, ends);
     await within(clock, Math.max(0, endsAt - clock.now()), Promise.resolve(voters.recovery?.()), ends);
     if (hasAborted(ends) || clock.now() >= endsAt) return result;
   }
 }
 
-/** Whether an undecided read has met a hiccup, or a node that is reconnecting. */
-export function wasHindered(
-  outlook: Outlook = "votes",
-  tookMs: number,
-  { hasNodeTimeout, nodeTimeoutMs }: Timeouts,
-): boolean {
-  if (hasNodeTimeout) return false;
-  return outlook === "votes" ? tookMs >= TIMED_OUT * nodeTimeoutMs : outlook !== "out";
+/** Call before a read. The result tells afterwards whether it has met a hiccup, or nodes that were reconnecting. */
+export function watchRead(
+  { clock, settings }: Omit<HiccupContext, "closing">,
+  outlook: () => Outlook | undefined,
+): () => boolean {
+  const [askedAt, before = "votes"] = [clock.coarseNow(), outlook()];
+  return () => {
+    const after = outlook() ?? "votes";
+    if (settings.hasNodeTimeout || after === "out") return false;
+    return (
+      before !== "votes" ||
+      after !== "votes" ||
+      clock.coarseNow() - askedAt >= TIMED_OUT * settings.nodeTimeoutMs
+    );
+  };
 }

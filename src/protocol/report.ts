@@ -113,6 +113,8 @@ function grantDetail({ nowUs }: Granted, { votes }: Ballot, clockWindowMs: numbe
   const [behindMs, aheadMs] = [-Math.min(...apartMs), Math.max(...apartMs)];
   const mostMs = Math.max(behindMs, aheadMs);
   if (clockWindowMs === 0 || mostMs <= clockWindowMs) return "granted";
+  if (votes.some((vote) => vote?.kind === "granted" && (vote.tookMs ?? 0) >= mostMs))
+    return `granted, but ${Math.round(mostMs)} ms apart from another node, as after a late request, so the two do not count together (see clockWindowMs, ${clockWindowMs} ms)`;
   const where = `${Math.round(mostMs)} ms ${aheadMs > behindMs ? "ahead of" : "behind"}`;
   return `granted, but its clock is ${where} that of another node, so the two do not count together (see clockWindowMs, ${clockWindowMs} ms)`;
 }
@@ -161,7 +163,7 @@ function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs, agoMs = 
     case "stale":
       return staleDetail(vote.fence, outOfReachMs(vote, clockWindowMs));
     case "clock":
-      return clockDetail((vote.nowUs - tauUs) / 1_000, clockWindowMs);
+      return clockDetail((vote.nowUs - tauUs) / 1_000, clockWindowMs, vote.tookMs);
     case "unadmitted":
       return "lost its memory (restarted, flushed or promoted) and is not admitted yet";
     case "quarantined":
@@ -203,9 +205,11 @@ function staleDetail(fence: number, aheadMs: number | undefined): string {
 }
 
 /** A late request looks like a fast node clock, because the node compares τ with the time of arrival. */
-export function clockDetail(aheadMs: number, clockWindowMs: number): string {
+export function clockDetail(aheadMs: number, clockWindowMs: number, tookMs: number = 0): string {
   const by = `${Math.abs(Math.round(aheadMs))} ms`;
   if (Math.abs(aheadMs) <= clockWindowMs) return "the fence that was proposed is too far ahead of its clock";
+  if (aheadMs > 0 && aheadMs <= tookMs)
+    return `the request came ${by} late, as after a stall of this process, the network or the server (see clockWindowMs, ${clockWindowMs} ms)`;
   return aheadMs > 0
     ? `its clock is ${by} ahead of the other nodes', or the request came so late (see clockWindowMs, ${clockWindowMs} ms)`
     : `its clock is ${by} behind the other nodes' (see clockWindowMs, ${clockWindowMs} ms)`;

@@ -197,3 +197,23 @@ test.each([
     expect(ticks.map((results) => results.filter(({ ran }) => ran).length)).toEqual([1, 1]);
   },
 );
+
+test.each(["refresh", "verify", "adopt"] as const)(
+  "%s succeeds if connections return during its read",
+  async (call) => {
+    const { simulation, locker, lease } = await start("quorum", 3);
+    await simulation.pass(10);
+    const token = call === "adopt" ? await simulation.run(lease.detach()) : undefined;
+    simulation.network.distanceMs.set("n3", 40);
+    for (const server of simulation.servers.slice(0, 2)) server.resetConnections();
+    await simulation.pass(0.6);
+    const result = call === "adopt" ? locker.adopt(token!).then(() => "held") : lease[call]();
+    expect(await simulation.run<string>(result)).toBe(call === "refresh" ? "extended" : "held");
+  },
+);
+
+test("a request that a stall has made late is not blamed on a clock", async () => {
+  const { simulation, lease } = await start("quorum", 3, { nodeTimeoutMs: 1_000 });
+  for (const { name } of simulation.servers) simulation.network.path("a", name).delayMs = 300;
+  await expect(simulation.run(lease.extend())).rejects.toThrow(/the request came 30\d ms late/);
+});

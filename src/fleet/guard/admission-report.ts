@@ -81,7 +81,8 @@ function disagreement(
   if (known < quorum)
     return `not admitted yet: ${rule}, and only ${known} of ${nodes.length} ${known === 1 ? "is" : "are"} known`;
   const agreeing = nodeTime.agreeing(index, terms.clockWindowMs, clock.now());
-  if (agreeing >= quorum) return `not admitted yet: ${rule}, and their replies are too slow to tell`;
+  if (agreeing >= quorum)
+    return `not admitted yet: ${rule}, and their replies are too slow to tell, or this process reads them too late`;
   const skewMs = Math.round(nodeTime.skewMs(index) ?? 0);
   return `not admitted: ${rule}, and ${agreeing} of ${known} ${agreeing === 1 ? "does" : "do"} (its own is ${skewMs} ms from their median)`;
 }

@@ -99,3 +99,11 @@ test("a detach gives each earlier call one round", () => {
     jobs: [{ goal: "end" }, { goal: "restore" }, { goal: "extend" }],
   });
 });
+
+test("a pause of the process uses up no patience", () => {
+  const { facts, on, ask, reply } = rounds();
+  ask("extend");
+  reply("pending");
+  facts.now = 6_000;
+  expect(on({ type: "woke" })).toEqual({ do: "wait", until: 6_250 });
+});

@@ -225,3 +225,8 @@ test.each([
     expect(nodes.latest.map((request) => request?.op)).toEqual(sent);
   },
 );
+
+test("a round that fails to restore a lock keeps its votes for the error", async () => {
+  const { lock, restore } = await held();
+  expect((await restore("m m g")).tally).toBe(lock.failure);
+});

@@ -151,3 +151,7 @@ test.each([
   standings.recordVote(0, { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 });
   expect(standings.of(0)).toBe(standing);
 });
+
+test("a lone node never gets its lock back, since no other could show that nobody had it", () => {
+  expect(["H", "HH"].map((picture) => standingsOf(picture).isRestorable)).toEqual([false, true]);
+});
