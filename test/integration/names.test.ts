@@ -69,6 +69,7 @@ test.each<[string, (port: number) => Node]>([
   expect(await node.cli("GET", "holdfast:orders")).toBe(lease.holder);
   expect(await namesOn(node)).toEqual([
     "holdfast:node",
+    "holdfast:node:{records}",
     "holdfast:orders",
     "holdfast:{orders}",
     "holdfast:{orders}:fence",
@@ -111,7 +112,7 @@ test("x and {x} get separate fence and queue keys, and other key names are uncha
   const plain = ["b{x}", "b{x}:fence", "b{x}:line", "x", "{x}:fence", "{x}:line"];
   const braced = ["{x}", "holdfast:key:{x}:fence", "holdfast:key:{x}:line"];
   const tagged = ["{x}:a", "{x}:a:fence", "{x}:a:line"];
-  const ours = ["holdfast:node", "holdfast:waiting"];
+  const ours = ["holdfast:node", "holdfast:node:{records}", "holdfast:waiting"];
   expect(await namesOn(node)).toEqual([...plain, ...braced, ...tagged, ...ours].sort());
   await Promise.all(leases.map((lease) => lease.release()));
   for (const lease of await Promise.all(waiting)) await lease.release();

@@ -117,6 +117,13 @@ test("the records of another ACL user don't keep a locker from dropping its own"
   });
 });
 
+test("a user whose ACL lacks the list of records gets a lock at the first try", async () => {
+  const [node] = (await servers(1)).nodes;
+  await node?.cli("ACL", "SETUSER", "default", "resetkeys", "~holdfast:node", "~holdfast:waiting", "~*job*");
+  await using locker = createLocker({ mode: "single", nodes: [node?.url ?? ""], ...PATIENT });
+  expect(await locker.using("job", { waitMs: 0 }, () => "locked")).toBe("locked");
+});
+
 test("in a cluster, the hash slots of a server share its budget", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0, args: ["--maxmemory", MAXMEMORY] });
   cleanUp(() => cluster.stop());

@@ -110,6 +110,8 @@ export class NodeGuard {
   wasAdmitted = false;
   /** Whether an ADMIT is under way. */
   isAdmitting = false;
+  /** N11: the session whose user may not name the list of records. */
+  sessionWithoutList: number | undefined;
   /** Whether the server reports no ids, or refuses INFO in scripts. */
   #lacksInfo = false;
   #replicas: ReplicaWatch;
@@ -119,6 +121,7 @@ export class NodeGuard {
   readonly #clock: Clock;
   readonly #markerKey: string;
   readonly #callKeys: codec.CallKeys;
+  readonly #keysWithoutList: codec.CallKeys;
   /** Names no incarnation, so the script grants no lock (N1). */
   readonly #unadmittedHead: Wire;
   #head: Wire;
@@ -147,6 +150,7 @@ export class NodeGuard {
     this.#clock = clock;
     this.#markerKey = ownKeys.marker;
     this.#callKeys = codec.callKeysOf(ownKeys, Number.isFinite(terms.forgetAfterMs));
+    this.#keysWithoutList = codec.callKeysOf(ownKeys);
     this.#head = this.#unadmittedHead = this.#headFor(undefined, 0);
   }
 
@@ -305,7 +309,8 @@ export class NodeGuard {
     const askedAt = this.#clock.coarseNow();
     const isProven = session === this.#proof.session && askedAt < this.#proof.until;
     const provenUntilUs = this.skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proof.untilUs : 0;
-    const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, this.#callKeys);
+    const keys = session === this.sessionWithoutList ? this.#keysWithoutList : this.#callKeys;
+    const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const incarnation =
       head === this.#unadmittedHead ? undefined : this.#unconfirmedIncarnation(requests, askedAt);
     if (incarnation !== undefined) void this.host.reread();

@@ -115,7 +115,7 @@ export function evictionDoubtIn(info: Fields): string | undefined {
 
 function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
   const read = (command: string, ...args: string[]) =>
-    connection.read({ name: args[0] ?? command, ask: (server) => server.call(command, ...args) });
+    connection.read({ name: args.join(" ") || command, ask: (server) => server.call(command, ...args) });
   return readMarker(read, clock, markerKey);
 }
 

@@ -84,7 +84,7 @@ export class ScriptCalls {
 
   run({ wire, requests, answer, decode }: VoteCall): void {
     const { session } = this.#connection;
-    const { skipsInfo } = this.#guard;
+    const { skipsInfo, sessionWithoutList } = this.#guard;
     const fail = (fault: Faulted) => answer(requests.map(() => fault));
     this.#connection.run(
       VOTE,
@@ -98,8 +98,10 @@ export class ScriptCalls {
       },
       (error) => {
         const trouble = troubleOf(error);
-        if (!skipsInfo && this.#doesWithoutInfo(trouble.cause))
-          return this.run(this.#guard.vote(requests, answer));
+        const canAskForLess =
+          (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) ||
+          (sessionWithoutList !== session && this.#doesWithoutList(trouble.cause, session));
+        if (canAskForLess) return this.run(this.#guard.vote(requests, answer));
         if (!(error instanceof ConnectionEndedError))
           this.#noteRefusal({ ...trouble, probe: requests[0] && probeOf(requests[0]) }, session);
         fail(faultOf(error, trouble));
@@ -174,6 +176,13 @@ export class ScriptCalls {
     if (cause !== "no-info-in-scripts") return false;
     guard.noteInfo(true);
     return (this.refusesInfo = guard.skipsInfo);
+  }
+
+  /** N11: an ACL that names holdfast's keys one by one may lack the list of records. If more is missing, the repeat fails and ends the session. */
+  #doesWithoutList(cause: Cause, session: number): boolean {
+    if (cause !== "no-permission" || session !== this.#connection.session) return false;
+    this.#guard.sessionWithoutList = session;
+    return true;
   }
 
   #onVotes(requests: Requests, votes: readonly Vote[], session: number): void {

@@ -307,6 +307,10 @@ describe("what a node learns from a status or reply", () => {
     const lastKey = (forgetAfterMs: number) => nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.at(-1);
     expect(lastKey(1_000)).toBe("marker{1}:{records}");
     expect(lastKey(Infinity)).not.toContain("records");
+    const { node } = nodeOf({}, { ownKeys, forgetAfterMs: 1_000 });
+    node.sessionWithoutList = node.transport.session;
+    expect(node.send().keys[0]).toBe("marker{1}");
+    expect(node.send().keys.at(-1)).not.toContain("records");
   });
 
   test("G1: infoInScripts: false applies from the first call", () => {

@@ -32,3 +32,7 @@ test("one command gets at most as many values as Lua can unpack", () => {
   expect(lua.UNPACK_MAX).toBeGreaterThan(0);
   expect(lua.UNPACK_MAX).toBeLessThan(8_000);
 });
+
+test("N11: SPENT moves its due keys with one ZADD", () => {
+  expect(2 * lua.DUE_KEYS_MAX).toBeLessThanOrEqual(lua.UNPACK_MAX);
+});
