@@ -7,7 +7,7 @@ export function usage(message: string): never {
 }
 
 /** Reports an exception as a usage error. */
-export function orUsage<T>(parse: () => T): T {
+function orUsage<T>(parse: () => T): T {
   try {
     return parse();
   } catch (error) {

@@ -123,6 +123,11 @@ function latencyOf(row: Row): string[] {
   return trialsUnder(CALM, row).map((trial) => marked(`calm acquire ${row.calm.p50Ms.toFixed(2)} ms`, trial));
 }
 
+/** Keeps each number on one line with its unit. */
+function unbroken(text: string): string {
+  return text.replaceAll(/(?<=\d) /g, "\u00A0");
+}
+
 function rowOf({ label }: Row, cells: readonly Markup[]): Markup {
   return tag("tr", { class: "compared" }, tag("th", { scope: "row" }, label), cells);
 }
@@ -148,12 +153,12 @@ function faultsTable({ faults }: ModesPlan, rows: readonly Row[]): Markup {
         tag(
           "a",
           { href: `#${anchorOf(trialName(fault, row))}` },
-          costsIn(trialsUnder(fault.name, row)).map((cost) => tag("span", { class: "cost" }, cost)),
+          costsIn(trialsUnder(fault.name, row)).map((cost) => tag("span", { class: "cost" }, unbroken(cost))),
         ),
       ),
     );
   return wideTable(
-    ["lock", ...faults.map(({ name, title }) => [name, tag("small", {}, title)])],
+    ["lock", ...faults.map(({ name, title }) => [name, tag("small", {}, unbroken(title))])],
     rows.map((row) => rowOf(row, cellsIn(row))),
   );
 }
