@@ -102,6 +102,34 @@ test.each([1, 2, 3, 5])(
   },
 );
 
+test.each([1, 3])(
+  "G16: with %d servers, init is harmless however soon it follows their restart",
+  async (nodes) => {
+    for (const downMs of [0, 5_000, 20_000])
+      for (const gapMs of [0, 300, 900, 2_000]) {
+        const { simulation, start, lease } = await afterLoss({
+          nodes,
+          granted: 2 ** nodes - 1,
+          restarted: 0,
+        });
+        for (const server of simulation.servers) {
+          simulation.network.heal("alice", server.name);
+          server.resetConnections();
+          server.kill();
+        }
+        await simulation.pass(downMs);
+        for (const server of simulation.servers) server.start("nothing");
+        await simulation.pass(gapMs);
+        const states = await simulation.run(start("bob", LONG).init());
+        expect(lease.isHeld()).toBe(true);
+        expect(
+          states.map(({ state }) => state),
+          `down ${downMs}, gap ${gapMs}`,
+        ).not.toContain("admitted");
+      }
+  },
+);
+
 /** The clients start 1 s apart, and "wait" outlasts Bob's own quarantine. A sibling has Alice's options, and a peer has Bob's. */
 async function hasTwoWithShortTtl(loss: Loss, order: string): Promise<boolean> {
   const { simulation, start, lease } = await afterLoss(loss);

@@ -37,6 +37,8 @@ export interface Environment extends Embedding {
   readonly warn: (code: string, message: string) => void;
   /** N11: how long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour. */
   readonly forgetAfterMs?: number;
+  /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients (G16). */
+  readonly areServersNew?: () => boolean;
   /** For the simulation: called for each fleet. */
   readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */

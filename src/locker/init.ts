@@ -18,6 +18,8 @@ export interface Use {
   /** As a clause; undefined if nothing shows that locks are in use. */
   readonly sign: string | undefined;
   readonly hasQuarantine: boolean;
+  /** The longest of the servers: see `ServerUse`. */
+  readonly reconnectMs: number;
 }
 
 /** A few seconds of scanning. A larger server counts as in use until its noted ttls have aged (N3). */
@@ -46,8 +48,16 @@ export async function init(
   return shards.flatMap(({ fleet }) => fleet.state());
 }
 
+/** Servers that have just restarted look new, so they are read again once their clients have had the time to reconnect. */
+export async function findUse(shards: readonly Shard[], context: ShardContext): Promise<Use> {
+  const use = await readUntilComplete(shards, context);
+  if (use.sign !== undefined || use.reconnectMs === 0 || context.areServersNew?.() === true) return use;
+  await sleep(context.clock, use.reconnectMs, [context.closing]);
+  return readUntilComplete(shards, context);
+}
+
 /** A server that stops replying may be the only one with a sign, so all are read again until it is back or counts as down. */
-export async function findUse(shards: readonly Shard[], { clock, closing }: ShardContext): Promise<Use> {
+async function readUntilComplete(shards: readonly Shard[], { clock, closing }: ShardContext): Promise<Use> {
   const awaited = new Set<Link>();
   const deadline = clock.now() + SILENCE_MS;
   for (let round = 1; ; round++) {
@@ -63,7 +73,9 @@ export async function findUse(shards: readonly Shard[], { clock, closing }: Shar
     if (use.sign !== undefined || unread.length === 0 || closing.aborted) return use;
     if (round >= ROUNDS_MIN && clock.now() > deadline) {
       const node = unread.find(({ link }) => link.isReady)?.state.node;
-      return node === undefined ? use : { sign: `${printable(node)} could not be read`, hasQuarantine: true };
+      return node === undefined
+        ? use
+        : { ...use, sign: `${printable(node)} could not be read`, hasQuarantine: true };
     }
     await sleep(clock, PAUSE_MS, [closing]);
   }
@@ -81,7 +93,8 @@ async function readAll(servers: readonly Server[], clock: Clock): Promise<Use & 
   const keysMax = hasQuarantine ? SCANNED_KEYS_MAX : ROUTINE_KEYS_MAX;
   const signs = found.map(({ node, use }) => use.sign(keysMax).then((sign) => sign && `${node} ${sign}`));
   const sign = (await Promise.all(signs)).find((each) => each !== undefined);
-  return { sign, hasQuarantine, read: new Set(found.map(({ link }) => link)) };
+  const reconnectMs = Math.max(0, ...found.map(({ use }) => use.reconnectMs));
+  return { sign, hasQuarantine, reconnectMs, read: new Set(found.map(({ link }) => link)) };
 }
 
 /** The longest ttl of the shard's valid leases; 0 without one. */

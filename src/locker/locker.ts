@@ -412,6 +412,7 @@ export class Locker implements AsyncDisposable {
    * it changes nothing, and warns if a quarantine remains (`HOLDFAST_INIT`). It can't see a holder that has reached no server since they
    * all lost their data, so call it once and not at every start.
    *
+   * If a server has just started, it first gives its clients up to 1.5 s to reconnect.
    * It repeats late declarations for up to 5 s. Check the states: a node isn't declared
    * if it's unreachable, has a wrong clock, or needs a repeat and may have lost its data meanwhile.
    *

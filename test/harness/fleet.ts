@@ -23,7 +23,7 @@ export function keyFor(mode: ServerMode, name: string): string {
 export async function startFleet(size: number): Promise<Cluster> {
   const cluster = await startCluster(size);
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
-  await initialize(operator);
+  await initialize(operator, { force: true });
   return cluster;
 }
 

@@ -82,7 +82,7 @@ function testsOf(mode: Mode, servers: () => Servers) {
 async function prepare(mode: Mode, servers: Servers): Promise<void> {
   if (mode.mode === "cluster") await Promise.all(servers.nodes.map(preventFailover));
   await using operator = lockerOf(mode, servers);
-  await operator.init();
+  await operator.init({ force: true });
   await Promise.all(servers.nodes.slice(0, mode.dead ?? 0).map((node) => node.kill()));
 }
 

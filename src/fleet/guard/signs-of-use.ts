@@ -7,6 +7,7 @@ import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import { parseMarker, textOf } from "../../node/marker-text.ts";
 import { parseRecord } from "../../node/memory/lock-record.ts";
+import { REDIAL_MS_MAX } from "../../redis/session/dialled-connection.ts";
 import { troubleOf } from "../../redis/trouble.ts";
 import { readMarker } from "./node-status.ts";
 import { isLeaseNoted, RECENT_US, recordedTtlMs } from "./recorded-ttls.ts";
@@ -14,10 +15,14 @@ import { isLeaseNoted, RECENT_US, recordedTtlMs } from "./recorded-ttls.ts";
 export interface ServerUse {
   /** Whether a declaration would end a quarantine, of this client or of one that the server has recorded. */
   readonly isQuarantined: boolean;
+  /** How much longer the clients of a server that has just started may need to reconnect, and leave a sign. */
+  readonly reconnectMs: number;
   /** What shows the use, as a clause about the server. Scans at most `keysMax` keys. */
   sign(keysMax: number): Promise<string | undefined>;
 }
 
+/** A client dials at least once a second, and then needs a few round trips. A longer time delays `init` on new servers. */
+const RECONNECT_MS = REDIAL_MS_MAX + 500;
 /** More would delay the locks that share the connection. */
 const KEYS_AT_ONCE = 1_000;
 
@@ -52,7 +57,11 @@ export async function readUse(
     const isNoted = markers.some((each) => each.ttlMs > 0 || (each.earlierTtlMs > 0 && nodeUs < each.turnUs));
     return isNoted ? signInRecords(server, nodeUs, keysMax).catch(() => UNSCANNED) : undefined;
   };
-  return { isQuarantined, sign };
+  // Redis subtracts whole seconds.
+  const upMs =
+    Math.max(0, Number(/^uptime_in_seconds:(\d+)/m.exec(textOf(info))?.[1] ?? Infinity) - 1) * 1_000;
+  const reconnectMs = marker?.declared === "init" && !isQuarantined ? 0 : RECONNECT_MS - upMs;
+  return { isQuarantined, reconnectMs, sign };
 }
 
 const UNSCANNED = "has granted locks, and could not be scanned to see whether they have expired";

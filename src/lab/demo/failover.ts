@@ -17,7 +17,7 @@ export async function runsThroughFailover(timeline: Timeline, servers: ReplicaSe
   const options = { mode: "single", restartGuard: "strict", nodes: [sentinels.options], observer } as const;
   await using locker = createLocker(options);
   await using contender = createLocker(options);
-  await locker.init();
+  await locker.init({ force: true }); // The demo has just started these servers.
   await using lease = await locker.acquire(KEY, { autoExtend: true });
   const { fence } = lease;
   timeline.say("job", `acquires "${KEY}" with restartGuard "strict": fence ${fence}`);

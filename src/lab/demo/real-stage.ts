@@ -17,7 +17,7 @@ export async function onRealStage(steps: (stage: Stage) => Promise<void>): Promi
       nodes,
       async init() {
         await using locker = createLocker({ mode: "quorum", nodes: urls, ...LOCKER_OPTIONS });
-        await locker.init();
+        await locker.init({ force: true }); // The demo has just started these servers.
       },
       startClient(owner) {
         const child = spawnClient(builtScript("./client.ts", import.meta.url), [

@@ -114,7 +114,8 @@ export class Simulation {
     const nodeOf = (address: string): Dialler => named.get(address) ?? adapterTo(this.server(address));
     const watchSchedule = (neglected: () => readonly string[]) =>
       this.#schedules.push({ process, neglected });
-    const environment = { ...environmentOf(process, prng), watchSchedule, warn: this.warn };
+    const areServersNew = () => this.servers.every(({ starts }) => starts === 0);
+    const environment = { ...environmentOf(process, prng), watchSchedule, areServersNew, warn: this.warn };
     return {
       process,
       createLocker: ({ mode = "quorum", knows, shards, ...options }) => {
