@@ -91,6 +91,7 @@ export class RedisNode implements LockNode {
   #reportedShortage: WaitResult | undefined;
   /** Why the last script of an admission failed. */
   #admissionCause: Cause | undefined;
+  #wasAdmissionLate = false;
   #unsentInTurn = 0;
   #hiccupEnd: Timer | undefined;
 
@@ -359,11 +360,24 @@ export class RedisNode implements LockNode {
       renewMandate: () => this.#renewal.askForVote(),
       changed: this.#events.changed,
       replicasFellShort: () => this.#reportShortage(),
-      admit: (request) => (this.#dryRun ?? this.scripts).admit(request).then(noted),
+      admit: (request) =>
+        (this.#dryRun ?? this.scripts)
+          .admit(request)
+          .then(noted)
+          .then((reply) => {
+            this.#rereadIfLate(reply.kind === "clock");
+            return reply;
+          }),
       writeMandate: (request) =>
         writeUnlessPremature(this.#connection, this.#dryRun ?? this.scripts, request).then(noted),
       faultOf: (error = new ConnectionEndedError()) => faultOf(error),
     };
+  }
+
+  /** L10: a stall may have delayed the admission, and a reading begins the next. A second refusal in a row waits for the schedule. */
+  #rereadIfLate(isLate: boolean): void {
+    if (isLate && !this.#wasAdmissionLate) void this.reread();
+    this.#wasAdmissionLate = isLate;
   }
 
   #facts(now: Instant): NodeFacts {
