@@ -89,6 +89,8 @@ export interface CallState {
   readonly claim: Claim;
   /** Not from the call's start: a wait for the limit (C8) or for the first connection must not use up its patience. */
   readonly patientUntil: Instant;
+  /** When the wait before a repeat ends at the latest. Any time beyond is a pause of this process, which uses up no patience. */
+  readonly wakesBy: Instant;
   /** By when the next attempt must have ended. Undefined if the present wait has no room for one, and only a notice brings another. */
   readonly attemptEndsBy: Instant | undefined;
   /** The deadline when the present wait began. */
@@ -107,6 +109,7 @@ export const NEW_CALL: CallState = {
   evidence: NO_EVIDENCE,
   claim: NO_CLAIM,
   patientUntil: Infinity,
+  wakesBy: Infinity,
   attemptEndsBy: Infinity,
   deadline: Infinity,
 };
@@ -201,7 +204,7 @@ function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: Cal
   if (pause === undefined || attemptEndsBy <= now) return undefined;
   const afterMs = Math.min(Math.max(pause.ms, paceMs), attemptEndsBy - now);
   const step = { do: "wait", on: pause.on, afterMs, notBeforeMs: Math.min(paceMs, afterMs) } as const;
-  return { ...state, attemptEndsBy, step };
+  return { ...state, attemptEndsBy, wakesBy: now + afterMs, step };
 }
 
 /** Undefined if the next attempt would fail in the same way. */
@@ -301,6 +304,8 @@ function woken(state: CallState, freed: readonly string[], { now, deadline, queu
   return {
     ...state,
     claim,
+    patientUntil: state.patientUntil + Math.max(0, now - state.wakesBy),
+    wakesBy: Infinity,
     step: { do: "send", probeFirst, isNotified, withinMs: Math.max(0, endsBy - now) },
   };
 }
