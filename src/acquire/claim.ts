@@ -3,7 +3,7 @@
  * earns its claim by losing races: each of them was a release that the nodes left open to all clients (L11). Pure.
  */
 import type { Instant } from "../clock/clock.ts";
-import { isReservation } from "../node/memory/claims.ts";
+import { claimantIn, isReservation } from "../node/memory/claims.ts";
 import { READERS } from "../node/memory/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
 import { hadQuorum } from "../protocol/denial.ts";
@@ -96,10 +96,12 @@ function afterLoss(claim: Claim, denial: Denial, loss: Loss, now: Instant): Clai
   };
 }
 
-/** Each node sends its own notice of one release, so a winner counts once. All readers share one value, which can't tell them apart. */
+/** Each node sends its own notice of one release, so a winner counts once. An older call's claim has left no race open. */
 function isLostRace(claim: Claim, { blocker, why }: Denial, { isNotified }: Loss): boolean {
   if (blocker === undefined) return isNotified || why !== "held";
-  return isNotified && !isReservation(blocker) && (blocker !== claim.blocker || blocker === READERS);
+  if (!isNotified || claimantIn(blocker) !== undefined) return false;
+  // Readers leave the same value at each turn: their own, or the reservation for the next writer (J7).
+  return blocker !== claim.blocker || blocker === READERS || isReservation(blocker);
 }
 
 /**

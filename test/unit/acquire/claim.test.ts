@@ -39,6 +39,7 @@ test.each<[string, Step[], number]>([
   ["one that then met a reservation", [by("a"), by("eve#1++64")], 0],
   ["a call that was overtaken twice", [by("a"), by("b")], 30],
   ["one that readers overtook twice", [by(READERS), by(READERS)], 30],
+  ["a reader that twice came after the other readers had left", [by("eve#1++"), by("eve#1++")], 30],
   ["one that lost two split votes", [{ why: "split" }, { why: "split" }, {}], 30],
   ["a distant call, by its slowest attempt", [far, overtaken], 225],
   ["a call that found too few nodes", [far, far, { why: "unreachable" }, { at: 3_249 }], 0],
