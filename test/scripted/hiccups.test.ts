@@ -168,6 +168,26 @@ describe.each(MODES)("in %s mode", (mode, nodes) => {
   });
 });
 
+describe.each([400, 1_500])("a stall of %d ms only delays the first lock on new servers", (ms) => {
+  async function outcomeOf(options: SimLockerOptions, atMs: number): Promise<string> {
+    const simulation = new Simulation({ seed: 1, nodes: 3 });
+    for (const server of simulation.servers) {
+      simulation.clock.at(atMs, () => server.pause());
+      simulation.clock.at(atMs + ms, () => server.resume());
+    }
+    return (await simulation.run(simulation.start("a", options).locker.attempt("k"))).outcome;
+  }
+
+  test("under trust, in whichever round trip it begins", async () => {
+    for (let atMs = 0; atMs < 3; atMs += 0.25)
+      expect(await outcomeOf({ restartGuard: "trust" }, atMs), `at ${atMs} ms`).toBe("acquired");
+  });
+
+  test("under first-use, if it delays the first readings", async () => {
+    expect(await outcomeOf({ restartGuard: "first-use" }, 0.4)).toBe("acquired");
+  });
+});
+
 test("a semaphore whose reading of the slots meets a stall doesn't call its free permit held", async () => {
   const { simulation, locker, stall } = await start("single", 1);
   const other = simulation.start("b", { mode: "single" }).locker;
