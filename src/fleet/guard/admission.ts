@@ -325,10 +325,10 @@ export class Admission {
     return nodes.filter((other) => other !== node && isRead(other) && remembers(other)).length >= quorum;
   }
 
-  /** G15: 0 while at least half of the reachable nodes remember, so that a minority's restart waits only for the locks in use. */
+  /** G15: our own while at least half of the reachable nodes remember, so that a minority's restart waits only for the locks in use. */
   #recordedTtlMs(node: NodeGuard, server: ServerInfo, marker: Marker): number {
     const others = this.#context.nodes.filter((each) => each !== node && each.status.kind !== "unreachable");
-    if (2 * others.filter(remembers).length > others.length) return 0;
+    if (2 * others.filter(remembers).length > others.length) return this.#context.terms.quarantineTtlMs;
     const servers = [server, ...others.flatMap(({ status }) => status.server ?? [])];
     return Math.max(...servers.map((each) => recordedTtlMs(each, marker)));
   }
