@@ -1,5 +1,6 @@
 /** What a locker knows of a server's memory: whether it is full, and how much of it records may take (N11). No grant rests on this file. */
 import { mayEvict, type ServerInfo } from "./guard/node-status.ts";
+import type { Keyspace } from "./guard/server-info.ts";
 
 /** About 25,000 keys. More would let clocks step back further without blocking a busy server's other keys. */
 const BUDGET_BYTES = 16_000_000;
@@ -10,6 +11,7 @@ const ROOM_BYTES = 100_000;
 export class ServerMemory {
   #isFull = false;
   #limit = Infinity;
+  #databases = 1;
   #used: number | undefined;
   #hasRefusedSinceReading = false;
 
@@ -32,10 +34,16 @@ export class ServerMemory {
     return (this.#used ?? Infinity) > this.budget;
   }
 
-  noteReading(server: ServerInfo): void {
+  /** How many databases may have records. */
+  get databases(): number {
+    return this.#databases;
+  }
+
+  noteReading(server: ServerInfo & Keyspace): void {
     const { maxMemory, usedMemory } = server;
     this.#limit = maxMemory > 0 ? maxMemory : Infinity;
     this.#used = usedMemory;
+    this.#databases = server.databases || 1;
     // A server that evicts lives at its limit, so only its refusals tell.
     if (usedMemory === undefined || mayEvict(server)) this.#isFull &&= this.#hasRefusedSinceReading;
     else this.#isFull = usedMemory > this.#limit - (this.#isFull ? ROOM_BYTES : 0);

@@ -76,7 +76,13 @@ export async function isUnchanged(connection: Reader, known: ServerInfo, periodM
   return !isFull && CHANGING.every((name) => Object.is(facts[name], known[name]));
 }
 
-function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {
+/** Comes with each reading. No vote depends on it. */
+export interface Keyspace {
+  /** How many databases have keys that expire, as records do. */
+  readonly databases?: number;
+}
+
+function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> & Keyspace {
   const evictionDoubt = evictionDoubtIn(info);
   return {
     ...identityIn(info),
@@ -91,6 +97,7 @@ function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {
     version: info.get("redis_version") ?? "",
     maxMemory: Number(info.get("maxmemory") ?? 0),
     usedMemory: usedMemoryIn(info),
+    databases: [...info.values()].filter((value) => /^keys=\d+,expires=[1-9]/.test(value)).length,
     maxMemoryPolicy: info.get("maxmemory_policy") ?? "noeviction",
     ...(evictionDoubt !== undefined && { evictionDoubt }),
   };

@@ -64,8 +64,8 @@ export class SpentRecords {
   note({ keys, holder, shared }: Pick<AcquireRequest, "keys" | "holder" | "shared">): void {
     // The most that a key can leave: its entry in the list, its record, an expired lock, and its readers.
     const entries = shared === undefined ? 3 : 4;
-    const bytes = entries * (ENTRY_BYTES + this.#connection.keyPrefix.length) + 2 * holder.length;
-    for (const key of keys) this.#added.bytes += bytes + entries * key.length;
+    const bytes = entries * (ENTRY_BYTES + this.#connection.keyPrefix.length) + 2 * Buffer.byteLength(holder);
+    for (const key of keys) this.#added.bytes += bytes + entries * Buffer.byteLength(key);
     this.#added.keys += keys.length;
     const isFirst = this.#memory.mayExceedBudget && !this.#wasCrowded;
     if (isFirst || this.#added.bytes >= STEP * this.#memory.budget) this.#sweep();
@@ -100,12 +100,12 @@ export class SpentRecords {
       this.#keyBytes = bytes / keys;
       this.#addedAt = this.#sweptAt;
     }
-    this.#sweeping = this.#forgetDue()
+    this.#sweeping = this.#forgetDue(keys > 0)
       .catch(() => {}) // The keys stay listed for the next sweep.
       .finally(() => (this.#sweeping = undefined));
   }
 
-  async #forgetDue(): Promise<void> {
+  async #forgetDue(hasAdded: boolean): Promise<void> {
     for (;;) {
       const request = { tauUs: this.#terms.nodeTime.estimateUs(this.#clock.now()), ...this.#limits() };
       const call = spentCall(request, this.#terms.ownKeys.marker);
@@ -116,16 +116,17 @@ export class SpentRecords {
       const calls = [];
       for (let first = 0; first < keys.length; first += KEYS_PER_CALL)
         calls.push(this.#forget({ keys: keys.slice(first, first + KEYS_PER_CALL), floor, isShort }));
-      await Promise.all(calls);
-      if (keys.length < KEYS_PER_CALL) return;
+      const isFruitless = (await Promise.all(calls)).every((count) => count === 0);
+      // Held leases are listed too, and a locker that adds no key needn't walk through them all.
+      if (keys.length < KEYS_PER_CALL || (isFruitless && !hasAdded)) return;
     }
   }
 
   #limits() {
-    const { budget, mayExceedBudget, isHalfFull } = this.#memory;
+    const { budget, mayExceedBudget, isHalfFull, databases } = this.#memory;
     const keysOfServer = budget / this.#keyBytes;
-    // No script sees the lists of other hash slots, so each gets an equal part once they may be too much together.
-    const share = mayExceedBudget ? (this.#connection.shareOfServer ?? 1) : 1;
+    // No script sees the lists of other databases or hash slots, so each gets an equal part once they may be too much together.
+    const share = mayExceedBudget ? (this.#connection.shareOfServer ?? 1) / databases : 1;
     // The time in which 1,000 keys a second take half of the budget.
     const fittingMs = isHalfFull ? 0 : Math.min(keysOfServer / 2, KEPT_IF_SHORT_MS, this.#keptMs / 2);
     const keptIfShortMs = Math.max(fittingMs, KEPT_MS_MIN, 2 * this.#terms.safety.clockWindowMs);
@@ -137,14 +138,14 @@ export class SpentRecords {
   }
 
   /** ACL users with different key patterns share the list, and one forbidden key fails a whole call. */
-  async #forget(request: ForgetRequest): Promise<void> {
+  async #forget(request: ForgetRequest): Promise<unknown> {
     const run = (keys: readonly string[]) =>
       runScript(this.#connection, FORGET, forgetCall({ ...request, keys }, this.#terms.ownKeys.marker));
     try {
-      await run(request.keys);
+      return await run(request.keys);
     } catch (error) {
       if (troubleOf(error).cause !== "no-permission") throw error;
-      await Promise.any(request.keys.map((key) => run([key])));
+      return Promise.any(request.keys.map((key) => run([key])));
     }
   }
 }

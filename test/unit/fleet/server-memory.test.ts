@@ -50,3 +50,9 @@ test.each(["used_memory:9", "maxmemory:1", "maxmemory:1 used_memory:9 maxmemory_
     expect((await after(info, memory)).isFull).toBe(false);
   },
 );
+
+test("only databases with expiring keys share the budget", async () => {
+  const keyspace = "db0:keys=5,expires=1 db1:keys=5,expires=0 db7:keys=50,expires=40";
+  expect((await after(keyspace)).databases).toBe(2);
+  expect((await after("role:master")).databases).toBe(1);
+});

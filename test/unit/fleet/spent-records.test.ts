@@ -148,6 +148,14 @@ describe("on a server with room for about 40 records", () => {
     expect(kept(here).slice(-25)).toEqual(KEYS.slice(-25));
   });
 
+  test("a name counts by its bytes", async () => {
+    const here = await small();
+    const long = (key: string) => key + "鍵".repeat(300);
+    await burst(here, (locker, key) => ENDS.released(locker, long(key)));
+    await here.simulation.pass(30_000);
+    expect(KEYS.filter((key) => fences(here, [long(key)])[0] !== 0).length).toBeLessThan(10);
+  });
+
   test("a burst is swept although its locker makes no further call", async () => {
     const here = await small();
     await burst(here, (locker, key) => locker.acquire(key, { ...BRIEFLY, ttlMs: 2_000 }));
