@@ -51,8 +51,7 @@ export function prospectOfReading(
 
 function read({ results, nodes, restores }: Voting) {
   const tally = results.at(-1)?.tally;
-  const pictures = results.map((result) => result.tally?.votes.map(replyOf).join());
-  const repeats = pictures.filter((picture) => picture === pictures.at(-1)).length - 1;
+  const repeats = results.filter((result) => haveSameReplies(result.tally, tally)).length - 1;
   const windowMs = tally?.context.rules.clockWindowMs ?? 0;
   const servers = (tally?.votes ?? []).map((vote, index) => {
     const standing = nodes[index]?.standing?.().kind;
@@ -61,6 +60,14 @@ function read({ results, nodes, restores }: Voting) {
     return { isQuarantined, chance: chanceOf(vote, { standing, isRestored, repeats, windowMs }) };
   });
   return { servers, repeats };
+}
+
+/** A round may end before its last reply, so a missing one makes no difference. */
+function haveSameReplies(one: Tally | undefined, other: Tally | undefined): boolean {
+  return (one?.votes ?? []).every((vote, index) => {
+    const replies = [replyOf(vote), replyOf(other?.votes[index])];
+    return replies[0] === replies[1] || replies.includes("timeout");
+  });
 }
 
 interface Server {

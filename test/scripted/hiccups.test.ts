@@ -235,5 +235,7 @@ test.each(["refresh", "verify", "adopt"] as const)(
 test("a request that a stall has made late is not blamed on a clock", async () => {
   const { simulation, lease } = await start("quorum", 3, { nodeTimeoutMs: 1_000 });
   for (const { name } of simulation.servers) simulation.network.path("a", name).delayMs = 300;
+  const beganAt = simulation.clock.now();
   await expect(simulation.run(lease.extend())).rejects.toThrow(/the request came 30\d ms late/);
+  expect(simulation.clock.now() - beganAt, "two rounds").toBeCloseTo(600, -2);
 });
