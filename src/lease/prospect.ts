@@ -62,11 +62,12 @@ function read({ results, nodes, restores }: Voting) {
   return { servers, repeats };
 }
 
-/** A round may end before its last reply, so a missing one makes no difference. */
+/** A round may end before its last reply, and an adoption asks only a quorum, so a missing reply makes no difference. */
 function haveSameReplies(one: Tally | undefined, other: Tally | undefined): boolean {
   return (one?.votes ?? []).every((vote, index) => {
     const replies = [replyOf(vote), replyOf(other?.votes[index])];
-    return replies[0] === replies[1] || replies.includes("timeout");
+    const wasAskedTwice = one?.asked[index] === true && other?.asked[index] === true;
+    return replies[0] === replies[1] || replies.includes("timeout") || !wasAskedTwice;
   });
 }
 
