@@ -1,26 +1,25 @@
-// Which file of src/ may import which. `npm run lint` checks it; .oxlintrc.json says which packages may be imported where.
+// Which shipped file may import which. `npm run lint` checks it; .oxlintrc.json says which packages may be imported where.
 
 import { kernelFiles } from "./scripts/kernel.mjs";
+import { SHIPPED } from "./scripts/sources.mjs";
 
 /** @import { IConfiguration, IForbiddenRuleType } from "dependency-cruiser" */
 
 /** Lowest first, as in the table of CONTRIBUTING.md. A module is a folder or a single file. */
 const LAYERS = [
-  ["assert.ts", "callbacks.ts", "cause.ts", "text.ts", "variables.ts"],
-  ["errors.ts", "warn-once.ts"],
+  ["support/"],
+  ["errors.ts"],
   ["clock/", "events.ts", "call-forms.ts"],
   ["node/", "observe/"],
-  ["mandate/"],
-  ["protocol/", "redis/"],
-  ["quorum/", "single/", "fleet/", "lease/"],
+  ["quorum/", "redis/"],
+  ["single/", "fleet/", "lease/"],
   ["options/", "cluster/"],
   ["acquire/"],
   ["locker/"],
-  ["index.ts", "clients/", "plugins/", "redlock/", "testing/", "usage.ts"],
-  ["lab/"],
-  ["cli/"],
+  ["index.ts", "integrations/"],
 ];
-const LAB_LAYERS = [["history/", "make-folder.ts"], ["sim/"], ["chaos/"], ["demo/"]];
+const INTEGRATIONS = [["clients/", "plugins/", "redlock/", "testing/"]];
+const LAB_LAYERS = [["usage.ts"], ["history/", "make-folder.ts"], ["sim/"], ["chaos/"], ["demo/"]];
 
 const KERNEL = patterns("src/", kernelFiles());
 
@@ -28,7 +27,8 @@ const KERNEL = patterns("src/", kernelFiles());
 export default {
   forbidden: [
     ...layerRules("src/", LAYERS),
-    ...layerRules("src/lab/", LAB_LAYERS),
+    ...layerRules("src/integrations/", INTEGRATIONS),
+    ...layerRules("lab/", LAB_LAYERS),
     {
       name: "kernel",
       comment: "The kernel imports only itself. Each of its files says so in its header.",
@@ -36,13 +36,7 @@ export default {
       from: { path: KERNEL },
       to: { dependencyTypes: ["local"], pathNot: KERNEL },
     },
-    {
-      name: "outside-src",
-      comment: "Files in src/ never import from elsewhere in the repository.",
-      severity: "error",
-      from: { path: "^src/" },
-      to: { dependencyTypes: ["local"], pathNot: "^src/" },
-    },
+    ...SHIPPED.map(outsideRule),
     {
       name: "unresolved",
       comment: "The imported file does not exist, so no other rule could check it.",
@@ -54,9 +48,24 @@ export default {
   options: {
     // Imports of types count too.
     tsPreCompilationDeps: true,
-    doNotFollow: { path: "^(?!src/)" },
+    doNotFollow: { path: `^(?!(?:${SHIPPED.join("|")})/)` },
   },
 };
+
+/**
+ * @param {string} folder
+ * @param {number} index
+ * @returns {IForbiddenRuleType}
+ */
+function outsideRule(folder, index) {
+  return {
+    name: `outside-${folder}`,
+    comment: "src/ imports only itself, lab/ also src/, and cli/ also both.",
+    severity: "error",
+    from: { path: `^${folder}/` },
+    to: { dependencyTypes: ["local"], pathNot: SHIPPED.slice(0, index + 1).map((each) => `^${each}/`) },
+  };
+}
 
 /**
  * A module may import itself and the modules of lower layers.

@@ -3,15 +3,15 @@
 import { posix } from "node:path";
 
 import { ENTRIES } from "./scripts/entries.mjs";
-import { programsIn } from "./scripts/sources.mjs";
+import { programsIn, SHIPPED } from "./scripts/sources.mjs";
 
 /** @type {import("knip").KnipConfig} */
 export default {
   workspaces: {
     ".": {
       entry: [
-        ...Object.values(ENTRIES).map((file) => `src/${file}.ts`),
-        ...["src", "demo", "benchmarks"].flatMap(programsIn),
+        ...Object.values(ENTRIES).map((file) => posix.join("src", `${file}.ts`)),
+        ...[...SHIPPED, "demo", "benchmarks"].flatMap(programsIn),
         "examples/**/*.ts",
         "scripts/*.mjs",
         "spec/**/*.test.ts",
@@ -19,7 +19,7 @@ export default {
         "src/**/lua/*.ts",
       ],
       project: [
-        "src/**/*.ts",
+        "{src,lab,cli}/**/*.ts",
         "demo/**/*.ts",
         "examples/**/*.ts",
         "benchmarks/**/*.ts",

@@ -9,6 +9,7 @@ import type { Plugin } from "vite";
 import { defineConfig } from "vitest/config";
 
 import { findServer } from "./scripts/find-server.mjs";
+import { SHIPPED } from "./scripts/sources.mjs";
 import SummaryReporter from "./scripts/summary-reporter.mjs";
 import WaitingFirst from "./scripts/waiting-first.mjs";
 import { SEED } from "./test/harness/seed.ts";
@@ -57,7 +58,7 @@ const reloads = (file: string) =>
   file.endsWith(".test.ts") && /\bvi\.(?:resetModules|mock|doMock)\(/.test(readFileSync(file, "utf8"));
 
 /**
- * Resolves imports of src/ to build/tested/ (scripts/build-tested.mjs). `--changed`, watch mode and the ioredis alias need the
+ * Resolves imports of shipped modules to build/tested/ (scripts/build-tested.mjs). `--changed`, watch mode and the ioredis alias need the
  * sources instead.
  */
 const compiled: Plugin = {
@@ -65,7 +66,8 @@ const compiled: Plugin = {
   enforce: "pre",
   resolveId(source, importer = "") {
     const file = resolve(dirname(importer), source);
-    if (!source.startsWith(".") || !file.endsWith(".ts") || !isIn("src", file)) return null;
+    if (!source.startsWith(".") || !file.endsWith(".ts") || !SHIPPED.some((folder) => isIn(folder, file)))
+      return null;
     if (!isIn("test", importer) || reloads(importer)) return null;
     return join(root, "build", "tested", relative(root, file)).replace(/\.ts$/, ".js");
   },

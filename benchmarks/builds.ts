@@ -4,14 +4,14 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
 import type * as Holdfast from "../src/index.ts";
-import { holdfast } from "../src/lab/chaos/compare/bindings.ts";
+import { holdfast } from "../lab/chaos/compare/bindings.ts";
 import {
   DESCRIPTIONS,
   type Library,
   type LibraryName,
   openLibrary,
   type OpenOptions,
-} from "../src/lab/chaos/compare/libraries.ts";
+} from "../lab/chaos/compare/libraries.ts";
 import { ROOT } from "./chaos/places.ts";
 
 /** Workers inherit it. */

@@ -1,6 +1,6 @@
 /** Resource counters of this process and of the servers. */
-import { sleep } from "../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../src/lab/chaos/servers/cluster.ts";
+import { sleep } from "../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../lab/chaos/servers/cluster.ts";
 import { sum } from "./output.ts";
 
 export function cpuUs(): number {

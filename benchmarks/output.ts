@@ -2,11 +2,11 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 
-import { type LibraryName, versionOf } from "../src/lab/chaos/compare/libraries.ts";
-import { environmentOf } from "../src/lab/chaos/command/environment-of.ts";
-import { columns } from "../src/lab/chaos/report/columns.ts";
+import { type LibraryName, versionOf } from "../lab/chaos/compare/libraries.ts";
+import { environmentOf } from "../lab/chaos/command/environment-of.ts";
+import { columns } from "../lab/chaos/report/columns.ts";
 
-export { columns, median, quantile } from "../src/lab/chaos/report/columns.ts";
+export { columns, median, quantile } from "../lab/chaos/report/columns.ts";
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 export const grouped = (value: number): string => value.toFixed(0).replace(/\B(?=(\d{3})+$)/g, " ");

@@ -1,7 +1,7 @@
 /** The frame of the benchmarks' HTML pages. */
-import { type Content, tag } from "../src/lab/chaos/report/markup.ts";
-import { facts, pageOf } from "../src/lab/chaos/report/page.ts";
-import { STYLE } from "../src/lab/chaos/report/style.ts";
+import { type Content, tag } from "../lab/chaos/report/markup.ts";
+import { facts, pageOf } from "../lab/chaos/report/page.ts";
+import { STYLE } from "../lab/chaos/report/style.ts";
 
 export const paragraph = (text: Content) => tag("p", { class: "title" }, text);
 

@@ -1,6 +1,6 @@
 /** Runs each library in its own process, so that libraries share no heap or compiled code. */
-import type { LibraryName, OpenOptions } from "../src/lab/chaos/compare/libraries.ts";
-import { builtScript, serveClient, spawnClient } from "../src/lab/chaos/machine/processes.ts";
+import type { LibraryName, OpenOptions } from "../lab/chaos/compare/libraries.ts";
+import { builtScript, serveClient, spawnClient } from "../lab/chaos/machine/processes.ts";
 import { openInWorker } from "./builds.ts";
 
 type Methods = Record<string, (...args: never[]) => unknown>;

@@ -3,12 +3,12 @@
  * `npm run demo:cluster`: moves the slot of a held lock on a real Redis Cluster, then kills its master. Exits with 0 only if the
  * lock stayed exclusive throughout.
  */
-import { waitForValue } from "../src/lab/chaos/machine/wait-for.ts";
-import { serversUnavailable } from "../src/lab/chaos/servers/redis-binary.ts";
-import { type RedisCluster, startRedisCluster } from "../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../src/lab/chaos/servers/server-node.ts";
+import { waitForValue } from "../lab/chaos/machine/wait-for.ts";
+import { serversUnavailable } from "../lab/chaos/servers/redis-binary.ts";
+import { type RedisCluster, startRedisCluster } from "../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../lab/chaos/servers/server-node.ts";
 import { slotOf } from "../src/cluster/slots.ts";
-import { Timeline } from "../src/lab/demo/timeline.ts";
+import { Timeline } from "../lab/demo/timeline.ts";
 import { createLocker, type Lease, type Locker } from "../src/index.ts";
 
 const KEY = "invoice:42";

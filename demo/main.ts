@@ -1,8 +1,8 @@
 #!/usr/bin/env node
-/** `npm run demo`: runs src/lab/demo from the sources, on simulated servers if there is no real one. Exits with 0 only if every claim held. */
-import { handleBrokenPipes } from "../src/cli/output/broken-pipe.ts";
-import { serversUnavailable } from "../src/lab/chaos/servers/redis-binary.ts";
-import { demo, simulatedDemo } from "../src/lab/demo/demo.ts";
+/** `npm run demo`: runs lab/demo from the sources, on simulated servers if there is no real one. Exits with 0 only if every claim held. */
+import { handleBrokenPipes } from "../cli/output/broken-pipe.ts";
+import { serversUnavailable } from "../lab/chaos/servers/redis-binary.ts";
+import { demo, simulatedDemo } from "../lab/demo/demo.ts";
 
 handleBrokenPipes();
 const run = serversUnavailable() === undefined ? demo : simulatedDemo;

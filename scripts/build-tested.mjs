@@ -1,14 +1,14 @@
-// Compiles each module of src/ into build/tested/, in about a second. vitest would otherwise compile them on demand, while tests wait.
+// Compiles each shipped module into build/tested/, in about a second. vitest would otherwise compile them on demand, while tests wait.
 
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { bundle } from "./bundle.mjs";
-import { filesIn, withoutEnding } from "./sources.mjs";
+import { filesIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-const sources = filesIn("src", ".ts")
+const sources = SHIPPED.flatMap((folder) => filesIn(folder, ".ts"))
   .filter((file) => !file.endsWith(".d.ts"))
   .map(withoutEnding);
 

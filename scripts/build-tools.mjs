@@ -3,21 +3,21 @@
 //
 // vitest runs this before tests that start processes.
 
-import { join } from "node:path";
+import { join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { bundle, copyCFiles } from "./bundle.mjs";
 import { ENTRIES } from "./entries.mjs";
-import { programsIn, withoutEnding } from "./sources.mjs";
+import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
 /** Tests start them thousands of times. */
-const PROGRAMS = ["src", "test", "demo"].flatMap(programsIn).map(withoutEnding);
+const PROGRAMS = [...SHIPPED, "test", "demo"].flatMap(programsIn).map(withoutEnding);
 /** These measure packages as their users load them. */
 const BENCHMARKS = programsIn("benchmarks").map(withoutEnding);
 /** Imported by programs that tests generate. */
-const MODULES = Object.values(ENTRIES).map((file) => `src/${file}`);
+const MODULES = Object.values(ENTRIES).map((file) => posix.join("src", file));
 
 /**
  * @param {readonly string[]} files
@@ -37,7 +37,7 @@ const build = (files, shared, packages = []) =>
     packages,
   });
 
-copyCFiles(join(root, "build", "src"));
+copyCFiles(join(root, "build"));
 await build([...BENCHMARKS, ...MODULES], "modules");
 // Bundles ioredis too: resolving its hundred files takes half of the startup time.
 await build(PROGRAMS, "programs", ["ioredis", "uuid", "cluster-key-slot"]);

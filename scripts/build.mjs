@@ -1,8 +1,8 @@
-// `npm run build`: makes the package, src/ → dist/.
+// `npm run build`: makes the package, src/, lab/ and cli/ → dist/.
 //
 // The code is in dist/commonjs, and the ESM files re-export it, so a process that loads both has one copy and one set of types.
 // Modules are bundled into a few files, which load several times faster. They lie in lock/, cli/ and lab/ (parts.mjs), and ship as
-// the bundler wrote them: without comments, and with source maps that lead to the package's copy of src/.
+// the bundler wrote them: without comments, and with source maps that lead to the package's copy of the sources.
 // The build never runs that code, so it needs none of the optional peers.
 //
 // --if-needed skips an up-to-date build. npm runs it before packing, and when installing from git or from a clone.
@@ -28,19 +28,18 @@ import { checkDeclared } from "./declared.mjs";
 import { BIN, ENTRIES } from "./entries.mjs";
 import { orSay, withPackages } from "./packages.mjs";
 import { fileInPart, GROUPS } from "./parts.mjs";
-import { programsIn, withoutEnding } from "./sources.mjs";
+import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 /** TypeScript 7. The package named `typescript` is version 6, for the tools that need its API. */
 const TSC = join(root, "node_modules", "@typescript", "native", "bin", "tsc");
-const SOURCES = join(root, "src");
-/** The declarations of src/, in a git-ignored folder. */
+/** The declarations of the sources, in a git-ignored folder. */
 const TYPES = join(root, "build", "types");
 const BUILT = join(root, "dist", "commonjs");
 /** Written last, so its presence proves a complete build. */
 const LAST = join(root, "dist", "cli", "main.js");
 
-/** Matches the one import from src/ in the `bin`, which is copied without compiling. */
+/** Matches the one relative import in the `bin`, which is copied without compiling. */
 const COMMAND_IMPORT = /(?<=from ")\.[^"]*\.ts(?=")/;
 /** The packages that are bundled, each with the file of its license. */
 const BUNDLED = {
@@ -62,7 +61,7 @@ if (isNeeded && orSay(() => withPackages("build"))) await build();
 
 function isUpToDate() {
   if (!existsSync(LAST)) return false;
-  const files = ["src", "scripts"].flatMap((folder) =>
+  const files = [...SHIPPED, "scripts"].flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((file) => join(folder, file)),
   );
   const built = statSync(LAST).mtimeMs;
@@ -88,14 +87,17 @@ async function build() {
 async function writeCode() {
   const { bundle, copyCFiles } = await import("./bundle.mjs");
   copyCFiles(BUILT);
-  const started = programsIn("src")
-    .map((file) => withoutEnding(posix.relative("src", file)))
+  const started = SHIPPED.flatMap(programsIn)
+    .map(withoutEnding)
     .filter((file) => file !== BIN);
   const alone = Object.fromEntries([command(), ...started].map((file) => [file, file]));
   const comments = { legal: false, annotation: false, jsdoc: false };
   return bundle({
-    root: SOURCES,
-    entries: { ...ENTRIES, ...alone },
+    root,
+    entries: {
+      ...Object.fromEntries(Object.entries(ENTRIES).map(([entry, source]) => [entry, `src/${source}`])),
+      ...alone,
+    },
     packages: Object.keys(BUNDLED),
     output: {
       dir: BUILT,
@@ -137,7 +139,7 @@ function editTypes(folder, change) {
 async function writeTypes() {
   const [{ rollup }, { dts }] = await Promise.all([import("rollup"), import("rollup-plugin-dts")]);
   const input = Object.fromEntries(
-    Object.entries(ENTRIES).map(([entry, source]) => [entry, join(TYPES, `${source}.d.ts`)]),
+    Object.entries(ENTRIES).map(([entry, source]) => [entry, join(TYPES, "src", `${source}.d.ts`)]),
   );
   const isPackage = (/** @type {string} */ id) => !id.startsWith(".") && !isAbsolute(id);
   // Ignores warnings about types that an entry uses without exporting: they are private on purpose.
@@ -192,13 +194,13 @@ function passOn(entry, names) {
 }
 
 function binSource() {
-  return readFileSync(join(SOURCES, `${BIN}.ts`), "utf8");
+  return readFileSync(join(root, `${BIN}.ts`), "utf8");
 }
 
-/** The module of src/ that the `bin` imports. */
+/** The module that the `bin` imports. */
 function command() {
   const [imported] = COMMAND_IMPORT.exec(binSource()) ?? [];
-  if (imported === undefined) throw new Error(`src/${BIN}.ts must import the command from src/`);
+  if (imported === undefined) throw new Error(`${BIN}.ts must import the command`);
   return withoutEnding(posix.join(posix.dirname(BIN), imported));
 }
 

@@ -62,14 +62,14 @@ export async function bundle({
 }
 
 /**
- * Copies the C files of src/, which their modules compile at run time.
+ * Copies the C files of lab/, which their modules compile at run time.
  *
- * @param {string} folder what stands for src/ in the output
+ * @param {string} folder of the output
  */
 export function copyCFiles(folder) {
-  for (const file of filesIn("src", ".c")) {
+  for (const file of filesIn("lab", ".c")) {
     const content = readFileSync(fileURLToPath(new URL(`../${file}`, import.meta.url)));
-    update(join(folder, relative("src", file)), content);
+    update(join(folder, file), content);
   }
 }
 

@@ -4,19 +4,19 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 
-import { filesIn } from "./sources.mjs";
+import { filesIn, SHIPPED } from "./sources.mjs";
 
 /** From the top of the repository. An end in capitals is a placeholder. */
-const PATH = /`((?:src|test|docs|scripts|demo|benchmarks|examples|spec)\/[\w./-]+)(?<![A-Z])`/g;
+const PATH = /`((?:src|lab|cli|test|docs|scripts|demo|benchmarks|examples|spec)\/[\w./-]+)(?<![A-Z])`/g;
 /** The end of a source file's path, such as `lease/lease.ts` or `vote.lua`. */
 const SOURCE_IN_PAGE = /`((?:[\w-]+\/)*[\w-]+(?:\.test)?\.(?:ts|lua))`/g;
 const SOURCE_IN_DIAGRAM = /((?:[\w-]+\/)*[\w-]+\.(?:ts|lua))\b/g;
 
 const pages = [
   ...readdirSync(".").filter((name) => name.endsWith(".md")),
-  ...["docs", "scripts", "test", "benchmarks", "spec"].flatMap((folder) => filesIn(folder, ".md")),
+  ...["src", "docs", "scripts", "test", "benchmarks", "spec"].flatMap((folder) => filesIn(folder, ".md")),
 ].filter((page) => !page.startsWith("docs/api/"));
-const sources = ["src", "test", "demo", "examples", "benchmarks", "spec"].flatMap((folder) =>
+const sources = [...SHIPPED, "test", "demo", "examples", "benchmarks", "spec"].flatMap((folder) =>
   filesIn(folder, ""),
 );
 

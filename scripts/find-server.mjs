@@ -1,5 +1,5 @@
 // Finds a server binary: HOLDFAST_REDIS_SERVER (a path), then redis-server, then valkey-server on PATH. Under npm, that
-// includes the server that setup.mjs has fetched. Tests and the demo look in the same places (src/lab/chaos/servers/redis-binary.ts).
+// includes the server that setup.mjs has fetched. Tests and the demo look in the same places (lab/chaos/servers/redis-binary.ts).
 
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";

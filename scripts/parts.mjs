@@ -7,20 +7,20 @@ import { ENTRIES } from "./entries.mjs";
 
 /** @import { ChunkingContext, CodeSplittingGroup, PreRenderedChunk } from "rolldown" */
 
-const SOURCES = fileURLToPath(new URL("../src", import.meta.url));
+const SOURCES = fileURLToPath(new URL("..", import.meta.url));
 
 /**
- * @param {RegExp} paths inside src/
+ * @param {RegExp} paths from the top of the repository
  * @returns {(module: string) => boolean}
  */
 const among = (paths) => (module) => paths.test(relative(SOURCES, module).replaceAll(sep, "/"));
 
-const isCli = among(/^(?:cli\/|usage\.ts)/);
+const isCli = among(/^(?:cli\/|lab\/usage\.ts)/);
 const isLab = among(/^lab\//);
 
-const isLibrary = among(new RegExp(`^${ENTRIES.index}\\.ts$`));
+const isLibrary = among(new RegExp(`^src/${ENTRIES.index}\\.ts$`));
 /** The entries in these folders take no lock and must start fast: `holdfast --help`, the watchdog of `holdfast run`, the observers. */
-const startsFast = among(/^(?:cli|observe)\//);
+const startsFast = among(/^(?:cli|src\/observe)\//);
 
 /**
  * Whether the library shares this module with an entry that must start fast.

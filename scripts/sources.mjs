@@ -6,6 +6,9 @@ import { fileURLToPath } from "node:url";
 
 const repository = fileURLToPath(new URL("..", import.meta.url));
 
+/** What the package is made of: the library, the laboratory and the command line. */
+export const SHIPPED = ["src", "lab", "cli"];
+
 /**
  * The files with this ending, at any depth. Installed packages are left out.
  *

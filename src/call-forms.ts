@@ -4,8 +4,8 @@
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
  */
 import { ConfigError } from "./errors.ts";
-import { shown } from "./text.ts";
-import { warnOnce } from "./warn-once.ts";
+import { shown } from "./support/text.ts";
+import { warnOnce } from "./support/warn-once.ts";
 
 export interface CallForm {
   /** The names of the parameters. `options` may be left out before `body`. */

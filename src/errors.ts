@@ -1,6 +1,6 @@
 /** Every error of this library. Each code has a section in docs/troubleshooting.md. */
-import type { Cause } from "./cause.ts";
-import { counted, listed, printable, QUARANTINE_ADVICE, quoted, shown } from "./text.ts";
+import type { Cause } from "./support/cause.ts";
+import { counted, listed, printable, QUARANTINE_ADVICE, quoted, shown } from "./support/text.ts";
 
 /** One node's reply to an attempt. */
 export interface NodeReport {

@@ -1,9 +1,9 @@
 /** Events, the only source of metrics, spans and logs. */
 import { channel } from "node:diagnostics_channel";
 
-import { callGuarded, outside, warn } from "./callbacks.ts";
+import { callGuarded, outside, warn } from "./support/callbacks.ts";
 import type { LossCause, NodeReport } from "./errors.ts";
-import { textOf } from "./text.ts";
+import { textOf } from "./support/text.ts";
 
 /** The events of a locker, for its `observer` and the diagnostics channel `holdfast`. Times are in milliseconds. */
 export type HoldfastEvent =

@@ -20,7 +20,7 @@ export type {
   SemaphoreInspection,
   TryPermitOptions,
 } from "./locker/semaphore/semaphore.ts";
-export type { ReleaseReport } from "./protocol/contract.ts";
+export type { ReleaseReport } from "./quorum/contract.ts";
 export type { Inspection, NodeInspection, Reader } from "./node/inspection.ts";
 export type { FleetNodeState } from "./node/fleet.ts";
 

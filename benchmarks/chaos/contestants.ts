@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from "node:fs";
 
 import { INSTALLED, JAVA_CLASSES, ROOT } from "./places.ts";
-import { type Contestant, libraryContestant } from "../../src/lab/chaos/compare/contestants.ts";
-import { type Documented, LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
+import { type Contestant, libraryContestant } from "../../lab/chaos/compare/contestants.ts";
+import { type Documented, LIBRARIES } from "../../lab/chaos/compare/libraries.ts";
 
 type Listed = Contestant & { readonly language: string };
 

@@ -3,7 +3,7 @@
  * `npm run bench:growth`: how cost scales with locks, calls and lockers. redis-semaphore is the reference, since it also extends
  * and waits.
  */
-import { versionOf } from "../../src/lab/chaos/compare/libraries.ts";
+import { versionOf } from "../../lab/chaos/compare/libraries.ts";
 import { environmentWith, save } from "../output.ts";
 import { flagsOf, usage, wholeNumbers } from "../usage.ts";
 import { CASES } from "./measure.ts";

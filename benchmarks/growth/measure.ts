@@ -1,8 +1,8 @@
 /** The growth cases. Each measurement gets a fresh server and fresh processes. */
-import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
-import { sleep, within } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { LibraryName } from "../../lab/chaos/compare/libraries.ts";
+import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
+import { sleep, within } from "../../lab/chaos/machine/wait-for.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { cpuPercent, serverCpuUs } from "../counters.ts";
 import { sum } from "../output.ts";
 import { startWorkers, type Worker } from "../workers.ts";

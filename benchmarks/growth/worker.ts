@@ -3,9 +3,9 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
-import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
-import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Held } from "../../lab/chaos/compare/bindings.ts";
+import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
 import { cpuPercent, cpuUs } from "../counters.ts";
 import { openInstances, serve } from "../workers.ts";
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** `npm run bench:hand-over`: hand-over latency and fairness between processes, for each library with its documented settings. */
-import { LIBRARIES, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { counted } from "../../src/text.ts";
+import { LIBRARIES, type LibraryName } from "../../lab/chaos/compare/libraries.ts";
+import { counted } from "../../src/support/text.ts";
 import { columns, environmentWith, quantile, rounded, save, tableOf } from "../output.ts";
 import { isOurs, oursFor } from "../speed/contestants.ts";
 import { chosen, flagsOf, wholeNumber } from "../usage.ts";

@@ -1,8 +1,8 @@
 /** Measures hand-overs and contention for one library, on fresh servers. */
-import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { LibraryName } from "../../lab/chaos/compare/libraries.ts";
+import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { requestsTo } from "../counters.ts";
 import { sum } from "../output.ts";
 import { startWorkers, type Worker } from "../workers.ts";

@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /** A contending process of the hand-over benchmark. */
-import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
-import type { Library } from "../../src/lab/chaos/compare/libraries.ts";
-import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Held } from "../../lab/chaos/compare/bindings.ts";
+import type { Library } from "../../lab/chaos/compare/libraries.ts";
+import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
 import { openInstances, serve } from "../workers.ts";
 
 const libraries = await openInstances();

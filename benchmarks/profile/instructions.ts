@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 
-import { findRedisServer } from "../../src/lab/chaos/servers/redis-binary.ts";
+import { findRedisServer } from "../../lab/chaos/servers/redis-binary.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { holderOf } from "../../src/node/holder.ts";
 import { MARKER_KEY, OWN_KEYS, WAITING_KEY } from "../../src/node/key-names.ts";

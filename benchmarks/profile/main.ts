@@ -5,8 +5,8 @@
  */
 import { Session } from "node:inspector/promises";
 
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { counted } from "../../src/text.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { counted } from "../../src/support/text.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";
 import { open, oursFor } from "../speed/contestants.ts";
 import { loadWith } from "../speed/measure.ts";

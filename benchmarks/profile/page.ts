@@ -1,7 +1,7 @@
 /** Flame graphs: width is time, and callees are below their callers. */
-import { barChart } from "../../src/lab/chaos/report/bars.ts";
-import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
-import { sideways } from "../../src/lab/chaos/report/page.ts";
+import { barChart } from "../../lab/chaos/report/bars.ts";
+import { type Content, type Markup, tag } from "../../lab/chaos/report/markup.ts";
+import { sideways } from "../../lab/chaos/report/page.ts";
 import { page, section } from "../page.ts";
 import { type Flame, WAITING } from "./profile.ts";
 

@@ -5,7 +5,7 @@
 import { Redis } from "ioredis";
 
 import { createLocker, type Lease } from "../../src/index.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { callHead, encodeRequest, voteCall } from "../../src/node/wire/script-codec.ts";

@@ -4,9 +4,9 @@
  */
 import { Redis } from "ioredis";
 
-import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
+import type { LibraryName } from "../../lab/chaos/compare/libraries.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 import { isOurs, librariesFor } from "../speed/contestants.ts";
 import { startWorkers } from "../workers.ts";
 import type { methods } from "./worker.ts";

@@ -1,9 +1,9 @@
 /** Counts the round trips of the first lock, and times it and `using`, through proxies that put the servers at a distance. */
 import { createLocker } from "../../src/index.ts";
-import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { proxied } from "../../src/lab/chaos/network/proxy.ts";
-import { setRoundTrip } from "../../src/lab/chaos/network/round-trip.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { LibraryName } from "../../lab/chaos/compare/libraries.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
+import { setRoundTrip } from "../../lab/chaos/network/round-trip.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { isOurs, librariesFor } from "../speed/contestants.ts";
 import { leftOut } from "../speed/overview.ts";
 import { startWorkers } from "../workers.ts";

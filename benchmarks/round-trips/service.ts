@@ -3,9 +3,9 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 
 import { createLocker } from "../../src/index.ts";
-import { proxied } from "../../src/lab/chaos/network/proxy.ts";
-import { setRoundTrip } from "../../src/lab/chaos/network/round-trip.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
+import { setRoundTrip } from "../../lab/chaos/network/round-trip.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { entryOf, thisBuild } from "../builds.ts";
 import { ROOT } from "../chaos/places.ts";
 import { median } from "../output.ts";

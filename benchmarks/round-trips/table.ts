@@ -1,5 +1,5 @@
 /** The table of round trips, in 80 columns: a row per figure, and each library's own value. */
-import { counted } from "../../src/text.ts";
+import { counted } from "../../src/support/text.ts";
 import { grouped } from "../output.ts";
 import { isOurs, type Name, PEERS } from "../speed/contestants.ts";
 import { PEER_HEADINGS, ratioText, tableLine } from "../speed/summary.ts";

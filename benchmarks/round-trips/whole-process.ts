@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 
 import { createLocker } from "../../src/index.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { entryOf, thisBuild } from "../builds.ts";
 import { ROOT } from "../chaos/places.ts";
 import { median } from "../output.ts";

@@ -5,8 +5,8 @@ import "ioredis";
 import { Redis } from "ioredis5";
 
 import { createLocker } from "../../src/index.ts";
-import type { Binding } from "../../src/lab/chaos/compare/bindings.ts";
-import { DESCRIPTIONS, installed, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
+import type { Binding } from "../../lab/chaos/compare/bindings.ts";
+import { DESCRIPTIONS, installed, type LibraryName } from "../../lab/chaos/compare/libraries.ts";
 import { median } from "../output.ts";
 import { serve } from "../workers.ts";
 

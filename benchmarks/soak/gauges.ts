@@ -1,7 +1,7 @@
 /** What the soak measures in its own process, and when it calls that a leak. Each verdict is printed, and a bad one sets the exit code. */
 import { EventEmitter } from "node:events";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { median, sum } from "../output.ts";
 
 export const GAUGES = ["heapMb", "rssMb", "sockets", "timers", "listeners"] as const;

@@ -7,8 +7,8 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import { builtScript } from "../../src/lab/chaos/machine/processes.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import { builtScript } from "../../lab/chaos/machine/processes.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
 import { save, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
 import { GAUGES, judgeGrowth, judgeReturn, readGauges } from "./gauges.ts";

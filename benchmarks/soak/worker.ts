@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** The soak's servers. The lockers saturate their own event loop, where a server that has started would seem not to answer. */
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 
 // The exit also ends the servers, and removes their files.
 process.on("disconnect", () => process.exit());

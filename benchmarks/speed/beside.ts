@@ -1,6 +1,6 @@
 /** `npm run bench -- --beside FOLDER`: this build and another one take turns. */
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { counted } from "../../src/text.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { counted } from "../../src/support/text.ts";
 import { withBuild } from "../builds.ts";
 import { waiting } from "../growth/measure.ts";
 import { handOvers } from "../hand-over/measure.ts";

@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 
 import { Redis } from "ioredis";
 
-import { quorumOf } from "../../src/node/quorum.ts";
-import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
-import { LIBRARIES, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
+import { quorumOf } from "../../src/node/majority.ts";
+import type { Held } from "../../lab/chaos/compare/bindings.ts";
+import { LIBRARIES, type LibraryName } from "../../lab/chaos/compare/libraries.ts";
 import { openInWorker } from "../builds.ts";
 
 export const FLOORS = ["floor", "floor, pipelined"] as const;

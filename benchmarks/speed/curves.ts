@@ -1,7 +1,7 @@
 /** Line charts with a table of their values. On narrow pages, the table's markers replace the labels at the line ends. */
-import { caption } from "../../src/lab/chaos/report/bars.ts";
-import { markAt, share, spaced } from "../../src/lab/chaos/report/fluid.ts";
-import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
+import { caption } from "../../lab/chaos/report/bars.ts";
+import { markAt, share, spaced } from "../../lab/chaos/report/fluid.ts";
+import { type Content, type Markup, tag } from "../../lab/chaos/report/markup.ts";
 
 export interface Curve {
   readonly name: string;

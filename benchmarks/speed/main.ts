@@ -3,9 +3,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
 
-import { LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
-import { watchOwnStalls } from "../../src/lab/chaos/machine/stalls.ts";
-import { lengthOf, type Span } from "../../src/lab/history/spans.ts";
+import { LIBRARIES } from "../../lab/chaos/compare/libraries.ts";
+import { watchOwnStalls } from "../../lab/chaos/machine/stalls.ts";
+import { lengthOf, type Span } from "../../lab/history/spans.ts";
 import { entryOf, thisBuild } from "../builds.ts";
 import { ROOT } from "../chaos/places.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";

@@ -3,7 +3,7 @@ import type { IdleCommands } from "../round-trips/idle.ts";
 import { DISTANCES, type Latencies, type Step } from "../round-trips/latency.ts";
 import type { Place, ServiceCost } from "../round-trips/service.ts";
 import type { ProcessCost } from "../round-trips/whole-process.ts";
-import { counted } from "../../src/text.ts";
+import { counted } from "../../src/support/text.ts";
 import { isOurs, type Name, oursFor, PEERS, PIPELINED } from "./contestants.ts";
 import { bestOf, valuesOf } from "./ratios.ts";
 import type { Row } from "./suites.ts";

@@ -1,5 +1,5 @@
 /** Times acquire-release pairs, serially and under load, in interleaved rounds. */
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { serverCpuUs } from "../counters.ts";
 import { quantile } from "../output.ts";
 import { startWorkers, type Worker } from "../workers.ts";

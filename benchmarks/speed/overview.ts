@@ -2,7 +2,7 @@
  * The default run of `npm run bench`, within a time budget. Noise only makes figures worse, so each is the best of its rounds;
  * throughput is that of the fastest window.
  */
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { librariesFor, PIPELINED } from "./contestants.ts";
 import {
   combined,

@@ -1,7 +1,7 @@
 /** The HTML page of `npm run bench`. */
-import { type Bar, barChart } from "../../src/lab/chaos/report/bars.ts";
-import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
-import { counted } from "../../src/text.ts";
+import { type Bar, barChart } from "../../lab/chaos/report/bars.ts";
+import { type Content, type Markup, tag } from "../../lab/chaos/report/markup.ts";
+import { counted } from "../../src/support/text.ts";
 import { page, paragraph, section } from "../page.ts";
 import { type Name, FLOORS, isFloor, isOurs, PEERS, PIPELINED } from "./contestants.ts";
 import { type Curve, CURVE_STYLE, curveChart, grouped } from "./curves.ts";

@@ -1,10 +1,10 @@
 /** The suites of `npm run bench`. Each starts its own servers. */
 import { createLocker } from "../../src/index.ts";
-import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { proxied } from "../../src/lab/chaos/network/proxy.ts";
-import { setRoundTrip } from "../../src/lab/chaos/network/round-trip.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
+import type { LibraryName } from "../../lab/chaos/compare/libraries.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
+import { setRoundTrip } from "../../lab/chaos/network/round-trip.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 import { cpuPercent } from "../counters.ts";
 import { contention } from "../hand-over/measure.ts";
 import { quantile, sum } from "../output.ts";

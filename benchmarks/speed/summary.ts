@@ -1,5 +1,5 @@
 /** The table of the default run, in 80 columns: a row per figure and a column per library. */
-import { counted } from "../../src/text.ts";
+import { counted } from "../../src/support/text.ts";
 import { grouped, rounded } from "../output.ts";
 import { isOurs, type Name, PEERS, PIPELINED } from "./contestants.ts";
 import { PARTS } from "./overview.ts";

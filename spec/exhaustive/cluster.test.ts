@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 
-import * as production from "../../src/mandate/cluster.ts";
+import * as production from "../../src/redis/mandate/cluster.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 interface Setup {

@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../src/lab/sim/index.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 import { MARKER_KEY } from "../../src/node/key-names.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 

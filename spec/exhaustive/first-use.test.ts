@@ -1,7 +1,7 @@
 /** G4: the production `first-use` on three simulated servers, in every combination of their states and of the stored wait. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../src/lab/sim/index.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 import { MARKER_KEY } from "../../src/node/key-names.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { storeWaits } from "../../test/scripted/support/stored-waits.ts";

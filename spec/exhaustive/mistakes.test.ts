@@ -5,9 +5,9 @@
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
-import { LISTS_KEY } from "../../src/mandate/record.ts";
+import { Simulation } from "../../lab/sim/index.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
+import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 
 const KEY = "invoice";
 const LONG = { ttlMs: 30_000 };

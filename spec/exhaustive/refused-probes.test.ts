@@ -5,8 +5,8 @@
 import { describe, expect, test } from "vitest";
 
 import type { Clock } from "../../src/clock/clock.ts";
-import * as production from "../../src/mandate/address.ts";
-import type { Refusal } from "../../src/mandate/authority.ts";
+import * as production from "../../src/redis/mandate/address.ts";
+import type { Refusal } from "../../src/redis/mandate/authority.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 const TERMS = { addressMoveMs: 5_000, driftFactor: 0.085 };

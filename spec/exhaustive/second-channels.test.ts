@@ -1,7 +1,7 @@
 /** P6: Valkey's counters after up to two of each event. The second connections of dual-channel syncs never hide a replica that has left. */
 import { expect, test } from "vitest";
 
-import * as address from "../../src/mandate/address.ts";
+import * as address from "../../src/redis/mandate/address.ts";
 import { weakened } from "./weakened.ts";
 
 interface Event {

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 
-import * as production from "../../src/mandate/sentinel.ts";
+import * as production from "../../src/redis/mandate/sentinel.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 const RUNNING_MAX = 7;

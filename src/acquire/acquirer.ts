@@ -1,5 +1,5 @@
 /** Turns a call into a lease: a ticket in the local queue, its turn, and attempts until one is granted. */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Clock, Entropy, Instant, Paced } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
@@ -15,10 +15,10 @@ import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import { despiteHiccups } from "../node/hiccups.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
-import type { AttemptLimit } from "../protocol/attempt-limit.ts";
-import type { AttemptRequest, DetachedLock, LockProtocol } from "../protocol/contract.ts";
-import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
-import { reportsOfTally } from "../protocol/report.ts";
+import type { AttemptLimit } from "../quorum/attempt-limit.ts";
+import type { AttemptRequest, DetachedLock, LockProtocol } from "../quorum/contract.ts";
+import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
+import { reportsOfTally } from "../quorum/report.ts";
 import { type CallEvent, type CallState, NEW_CALL } from "./call-step.ts";
 import { type AcquireCall, isSingleTry } from "./call.ts";
 import { deadlineOf } from "./deadline.ts";

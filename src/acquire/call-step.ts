@@ -1,12 +1,12 @@
 /**
  * The life of one call that asks the nodes: from its state and an event to its next step, which is to send, wait or settle. Pure:
- * running-call.ts gathers the facts and takes the step. No grant rests on this file, since protocol/attempt.ts alone makes one.
+ * running-call.ts gathers the facts and takes the step. No grant rests on this file, since quorum/attempt.ts alone makes one.
  */
 import type { Instant } from "../clock/clock.ts";
 import type { Outlook } from "../node/fleet.ts";
 import type { RetryFunction } from "../options/retry-strategies.ts";
-import type { Denial } from "../protocol/contract.ts";
-import { hadQuorum } from "../protocol/denial.ts";
+import type { Denial } from "../quorum/contract.ts";
+import { hadQuorum } from "../quorum/denial.ts";
 import { type Claim, claimAfter, gathering, NO_CLAIM, type QueueFacts, settlesByAge } from "./claim.ts";
 import { type Evidence, evidenceAfter, NO_EVIDENCE } from "./evidence.ts";
 import * as pauses from "./pauses.ts";

@@ -15,8 +15,8 @@ import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../option
 import type { AcquireOptions, UsingOptions } from "../options/options.ts";
 import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
 import { checkTtl, limitAdvice, type Settings, TTL_MS_MIN } from "../options/settings.ts";
-import type { AttemptRequest } from "../protocol/contract.ts";
-import { shownName } from "../text.ts";
+import type { AttemptRequest } from "../quorum/contract.ts";
+import { shownName } from "../support/text.ts";
 import type { Wait } from "./deadline.ts";
 
 /** `ttlMs` and `minValidityMs` apply to the lock, and include `lockDelayMs` and `reserveMs`. */

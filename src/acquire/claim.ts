@@ -5,8 +5,8 @@
 import type { Instant } from "../clock/clock.ts";
 import { claimantIn, isReservation } from "../node/memory/claims.ts";
 import { READERS } from "../node/memory/readers.ts";
-import type { Denial } from "../protocol/contract.ts";
-import { hadQuorum } from "../protocol/denial.ts";
+import type { Denial } from "../quorum/contract.ts";
+import { hadQuorum } from "../quorum/denial.ts";
 
 export interface QueueFacts {
   /** In the nodes' queues. `asked`: the last attempt asked for a place. `watched`: queue-watch.ts polls for this call. */

@@ -2,7 +2,7 @@
 import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, Latch } from "../clock/latch.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../clock/validity.ts";
-import { handOverMs } from "../mandate/mandate.ts";
+import { handOverMs } from "../redis/mandate/mandate.ts";
 import type { SafetyValues } from "../node/configuration.ts";
 import { type Fleet, votersOf } from "../node/fleet.ts";
 

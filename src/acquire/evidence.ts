@@ -3,7 +3,7 @@
  * suggest it, and later attempts must confirm them. Pure.
  */
 import type { Instant } from "../clock/clock.ts";
-import type { Denial, Split } from "../protocol/contract.ts";
+import type { Denial, Split } from "../quorum/contract.ts";
 
 export interface Evidence {
   readonly showsHolder: boolean;

@@ -1,6 +1,6 @@
 /** After a lease: releases its lock, or hands it to the next call of this locker for the same keys (X1–X3). */
 import type { Instant } from "../clock/clock.ts";
-import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
+import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 import { UnconfirmedReleases } from "./unconfirmed-releases.ts";
 

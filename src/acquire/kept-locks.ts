@@ -8,8 +8,8 @@ import { OpenCalls } from "../clock/open-calls.ts";
 import type { LeaseControl } from "../lease/lease-control.ts";
 import type { Work } from "../lease/terms.ts";
 import { slotIn } from "../node/slot-names.ts";
-import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
-import type { Renewal } from "../protocol/extend.ts";
+import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
+import type { Renewal } from "../quorum/extend.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 import type { HandOver } from "./hand-over.ts";
 

@@ -2,7 +2,7 @@
  * Orders the calls of one locker by arrival: for each key, only the first asks the nodes. A ticket stays until
  * its lease has ended: first it waits, then it is active. A call for several keys queues for all of them at once, so calls cannot deadlock.
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { isShared } from "../node/memory/readers.ts";
 import { latchUntil } from "./deadline.ts";

@@ -3,7 +3,7 @@
  * A first attempt yields to the waiter that our own release notified, or a loop would starve it (Q6).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
-import type { Denial } from "../protocol/contract.ts";
+import type { Denial } from "../quorum/contract.ts";
 
 /** Contenders need fewer attempts than this to settle a split vote. */
 export const BURST = 16;

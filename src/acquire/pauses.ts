@@ -1,8 +1,8 @@
 /** How long a call pauses before its next attempt, in ms. call-step.ts decides which pause applies. `chance` is uniform in [0, 1). */
-import { syncResult } from "../callbacks.ts";
+import { syncResult } from "../support/callbacks.ts";
 import { OptionRangeError } from "../errors.ts";
 import type { RetryFunction, RetryState } from "../options/retry-strategies.ts";
-import type { Denial } from "../protocol/contract.ts";
+import type { Denial } from "../quorum/contract.ts";
 import type { Claim, QueueFacts } from "./claim.ts";
 
 /** A loopback round trip is too short to spread contenders over. */

@@ -7,7 +7,7 @@ import { Fifo } from "../clock/fifo.ts";
 import { Latch, sleep } from "../clock/latch.ts";
 import type { NoticeSource } from "../node/fleet.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
-import type { Denial, QueuePlace } from "../protocol/contract.ts";
+import type { Denial, QueuePlace } from "../quorum/contract.ts";
 import type { AcquirerContext } from "./acquirer.ts";
 import type { Claim, QueueFacts } from "./claim.ts";
 import { QueueWatch } from "./queue-watch.ts";

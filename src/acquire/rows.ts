@@ -1,5 +1,5 @@
 /** Lists by key. An empty list is dropped, so memory follows the keys in use. */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 
 export function addTo<T>(rows: Map<string, T[]>, key: string, each: T): void {
   const row = rows.get(key);

@@ -2,13 +2,13 @@
  * Takes the steps that call-step.ts decides on, and decides nothing itself. Written with callbacks, because a suspended async function
  * would add to the memory of each waiting call.
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep, within } from "../clock/latch.ts";
 import { LockerClosedError } from "../errors.ts";
 import { votersOf } from "../node/fleet.ts";
 import { contactMsOf, PATIENCE_MS } from "../node/hiccups.ts";
-import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
+import type { AttemptOptions, Denial, Grant, QueuePlace } from "../quorum/contract.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import {
   type CallEvent,

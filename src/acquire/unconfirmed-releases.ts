@@ -1,6 +1,6 @@
 /** Releases whose caller waits only until they are written to the sockets: `using` with `awaitRelease: false` (K5). */
 import type { Clock } from "../clock/clock.ts";
-import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
+import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 
 /** Bounds memory. A forgotten key costs its next waiter one turn. */

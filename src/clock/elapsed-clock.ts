@@ -4,7 +4,7 @@
  * leases end early.
  * Kernel: S1 hangs on this file (docs/audit.md).
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { TimeSource, Instant, Paced } from "./clock.ts";
 
 /** Date.now() is truncated to 1 ms and the clocks are read up to 1 ms apart: smaller differences are not steps. */

@@ -1,4 +1,4 @@
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 
 /** Counts calls in progress, so that `close()` can wait for them. */
 export class OpenCalls {

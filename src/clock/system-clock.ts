@@ -2,8 +2,8 @@
  * Timers on the elapsed clock. They share one alarm of the machine.
  * Trusted: the kernel relies on this file to report the machine's clocks as they are (docs/audit.md).
  */
-import { outside } from "../callbacks.ts";
-import { messageOf } from "../text.ts";
+import { outside } from "../support/callbacks.ts";
+import { messageOf } from "../support/text.ts";
 import type { Clock, Instant, Timer, TimeSource } from "./clock.ts";
 import { ElapsedClock } from "./elapsed-clock.ts";
 import { TimerQueue } from "./timer-queue.ts";

@@ -24,7 +24,7 @@ import type {
   HandOver,
   HeldLock,
   LockProtocol,
-} from "../protocol/contract.ts";
+} from "../quorum/contract.ts";
 import type { NodeInput } from "../redis/connection.ts";
 import { keyPrefixOf } from "../redis/ioredis/ioredis-dialler.ts";
 import { declareSlots, type AdmittedMaster, UnusedSlots } from "./slot-admissions.ts";

@@ -9,7 +9,7 @@ import { guardWords } from "../fleet/guard/admission-report.ts";
 import { namesIncarnationOf, reportedFacts } from "../fleet/guard/admission-rules.ts";
 import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
 import { incarnationOf, type ServerInfo } from "../fleet/guard/node-status.ts";
-import type { Confirmation } from "../mandate/authority.ts";
+import type { Confirmation } from "../redis/mandate/authority.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";

@@ -3,9 +3,9 @@
  * Trusted: the kernel relies on this file to tell a hash slot when its server changes, and to pass on the client's key prefix
  * (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import { type Clock, nextMicrotask, type Timer } from "../clock/clock.ts";
-import type { Authority } from "../mandate/authority.ts";
+import type { Authority } from "../redis/mandate/authority.ts";
 import {
   type Answered,
   type Connection,

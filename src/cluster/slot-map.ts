@@ -2,7 +2,7 @@
  * Parses CLUSTER SLOTS.
  * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (docs/audit.md).
  */
-import type { OwnedSlots } from "../mandate/cluster.ts";
+import type { OwnedSlots } from "../redis/mandate/cluster.ts";
 import type { Address } from "../redis/address/address-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 

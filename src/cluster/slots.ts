@@ -6,7 +6,7 @@ import calculateSlot from "cluster-key-slot";
 
 import { OptionRangeError } from "../errors.ts";
 import { canShareSlot } from "../node/reserved-names.ts";
-import { shownName } from "../text.ts";
+import { shownName } from "../support/text.ts";
 
 export const SLOT_COUNT = 16_384;
 

@@ -5,7 +5,7 @@
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
-import { messageOf } from "../text.ts";
+import { messageOf } from "../support/text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { atAddress } from "../redis/address/other-address.ts";
 import { hasRemedy } from "../redis/remedies.ts";
@@ -13,9 +13,9 @@ import { otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/tr
 import { isOfService } from "../fleet/guard/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
-import { quorumOf } from "../node/quorum.ts";
-import { type Confirmation, MANDATE_MS } from "../mandate/authority.ts";
-import { ClusterMandate, ownerIn, SETTLE_MS } from "../mandate/cluster.ts";
+import { quorumOf } from "../node/majority.ts";
+import { type Confirmation, MANDATE_MS } from "../redis/mandate/authority.ts";
+import { ClusterMandate, ownerIn, SETTLE_MS } from "../redis/mandate/cluster.ts";
 import type { SafetyValues } from "../node/configuration.ts";
 import { rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (docs/audit.md).
  */
 import type { Instant } from "../clock/clock.ts";
-import { MANDATE_MS } from "../mandate/authority.ts";
+import { MANDATE_MS } from "../redis/mandate/authority.ts";
 import type { SlotRange } from "./slot-map.ts";
 
 /** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */

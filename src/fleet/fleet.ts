@@ -7,7 +7,7 @@ import { type Events, watchable } from "../events.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Fleet, FleetNodeState, Outlook, Pause } from "../node/fleet.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
-import { quorumOf } from "../node/quorum.ts";
+import { quorumOf } from "../node/majority.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
 import type { Servers } from "../redis/servers.ts";
 import { Activity } from "./schedule/activity.ts";

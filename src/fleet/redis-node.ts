@@ -4,11 +4,11 @@
  * Trusted: the kernel relies on this file to forward requests, replies and `INFO` unchanged, and to report a lost connection
  * (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { ReplyWatch } from "../clock/reply-watch.ts";
-import { MandateRenewal } from "../mandate/renewal.ts";
+import { MandateRenewal } from "../redis/mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
 import * as codec from "../node/wire/script-codec.ts";

@@ -4,14 +4,14 @@
  *
  * No grant rests on this file: node-guard.ts and the scripts check every vote themselves.
  */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
-import type { MandateState } from "../mandate/authority.ts";
+import type { MandateState } from "../redis/mandate/authority.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { Faulted, QuarantineCause, Vote } from "../node/lock-node.ts";
-import { quorumOf } from "../node/quorum.ts";
-import { prolongedBy, sinceFailover } from "../protocol/report.ts";
+import { quorumOf } from "../node/majority.ts";
+import { prolongedBy, sinceFailover } from "../quorum/report.ts";
 import type { ConnectionPhase } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";

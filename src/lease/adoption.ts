@@ -2,8 +2,8 @@
 import { type Ends, Latch } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
 import { watchRead } from "../node/hiccups.ts";
-import type { Adoption } from "../protocol/contract.ts";
-import type { Tally } from "../protocol/tally.ts";
+import type { Adoption } from "../quorum/contract.ts";
+import type { Tally } from "../quorum/tally.ts";
 import { DECIDED, prospectOfReading, prospectOfWinning } from "./prospect.ts";
 import type { Goal, Prospect } from "./round-step.ts";
 import { type Home, Rounds } from "./rounds.ts";

@@ -4,7 +4,7 @@
  */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { LOCKS_PER_CALL_MAX } from "../node/wire/commands.ts";
-import type { LockProtocol } from "../protocol/contract.ts";
+import type { LockProtocol } from "../quorum/contract.ts";
 import type { Extender } from "./extender.ts";
 
 /** A longer beat makes larger batches, and extends leases earlier than they need. */

@@ -1,12 +1,12 @@
 /** What the rounds of a held lease send, and what their results mean to its holder. round-step.ts decides when they run. */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { QuorumUnreachableError } from "../errors.ts";
 import { votersOf } from "../node/fleet.ts";
-import type { Renewal } from "../protocol/extend.ts";
-import { reportsOfTally } from "../protocol/report.ts";
-import type { Tally } from "../protocol/tally.ts";
-import { quoted } from "../text.ts";
+import type { Renewal } from "../quorum/extend.ts";
+import { reportsOfTally } from "../quorum/report.ts";
+import type { Tally } from "../quorum/tally.ts";
+import { quoted } from "../support/text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
 import { DECIDED, prospectOfRestoring, prospectOfWinning } from "./prospect.ts";

@@ -2,13 +2,13 @@
  * The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid.
  * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (docs/audit.md).
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { LeaseLostError, type NodeReport } from "../errors.ts";
-import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
-import { reportsForAll, reportsOfTally } from "../protocol/report.ts";
-import type { Tally } from "../protocol/tally.ts";
+import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
+import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
+import type { Tally } from "../quorum/tally.ts";
 import { Extender } from "./extender.ts";
 import { type Cause, LeaseState } from "./lease-state.ts";
 import { Lease } from "./lease.ts";

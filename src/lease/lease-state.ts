@@ -3,12 +3,12 @@
  * before the validity ends (K2), and never revives a lease that is lost or released.
  * Kernel: S1 hangs on this file, which decides `isHeld()` (docs/audit.md).
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { guardMs } from "../clock/validity.ts";
 import type { Configuration } from "../node/configuration.ts";
-import type { Grant, HeldLock, LockLease } from "../protocol/held-lock.ts";
-import type { Tally } from "../protocol/tally.ts";
+import type { Grant, HeldLock, LockLease } from "../quorum/held-lock.ts";
+import type { Tally } from "../quorum/tally.ts";
 import type { LockKeys } from "./lock-keys.ts";
 
 export type Cause = "expired" | "gone" | "max-hold" | "closed";

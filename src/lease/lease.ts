@@ -3,11 +3,11 @@
  * The lock as its user sees it.
  * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (docs/audit.md).
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
-import { OwnAbort } from "../callbacks.ts";
+import { OwnAbort } from "../support/callbacks.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
-import type { ReleaseReport } from "../protocol/held-lock.ts";
+import type { ReleaseReport } from "../quorum/held-lock.ts";
 import type { LeaseControl } from "./lease-control.ts";
 import type { LeaseLimits } from "./lease-state.ts";
 import type { LeaseToken, ReleaseOptions } from "./terms.ts";

@@ -2,10 +2,10 @@
  * Which keys a call locks on the nodes, and which of them it shares with other readers.
  * Kernel: S1 hangs on this file, by which a lease covers the keys that its caller named (docs/audit.md).
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Configuration, Configured } from "../node/configuration.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
-import type { AttemptRequest } from "../protocol/attempt.ts";
+import type { AttemptRequest } from "../quorum/attempt.ts";
 
 type NodeKeys = Pick<AttemptRequest, "nodeKeys" | "sharedKeys">;
 type Reentry = Readonly<{ within?: object | undefined; reentrant?: boolean | undefined }>;

@@ -1,8 +1,8 @@
 /** Reads from the replies to a lease's round, and the servers' present state, what the next round could do. */
 import type { Outlook } from "../node/fleet.ts";
 import type { LockNode, Vote } from "../node/lock-node.ts";
-import { quorumOf } from "../node/quorum.ts";
-import type { Tally } from "../protocol/tally.ts";
+import { quorumOf } from "../node/majority.ts";
+import type { Tally } from "../quorum/tally.ts";
 import type { Prospect } from "./round-step.ts";
 
 export const DECIDED: Prospect = { kind: "decided", repeats: 0 };

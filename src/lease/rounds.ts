@@ -1,7 +1,7 @@
 /** Takes the steps of round-step.ts for one lease, and decides nothing itself. A subclass says what a round sends. */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
-import type { Tally } from "../protocol/tally.ts";
+import type { Tally } from "../quorum/tally.ts";
 import {
   type Goal,
   IDLE,

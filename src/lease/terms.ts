@@ -3,7 +3,7 @@ import type { Clock } from "../clock/clock.ts";
 import type { Events } from "../events.ts";
 import type { Fleet } from "../node/fleet.ts";
 import type { Question, Timeouts } from "../node/hiccups.ts";
-import type { ReleaseReport } from "../protocol/held-lock.ts";
+import type { ReleaseReport } from "../quorum/held-lock.ts";
 import type { Beats } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
 import type { LeaseLimits } from "./lease-state.ts";

@@ -3,7 +3,7 @@ import { constants } from "node:os";
 
 import { warnOfSurplus } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
-import { shown } from "../text.ts";
+import { shown } from "../support/text.ts";
 import { flag, namedOptions } from "../options/checks.ts";
 import { closeWithinMs } from "../options/call-options.ts";
 import type { CloseOptions } from "../options/options.ts";

@@ -3,7 +3,7 @@
  * with this reading alone, so no setting can be lost or changed on its way to them.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import type { Configuration, Declaring, SafetyTerms, Voter } from "../node/configuration.ts";
 import { type SafetyOptions, safetyValuesOf } from "../options/safety-terms.ts";
 import { rendezvous } from "./rendezvous.ts";

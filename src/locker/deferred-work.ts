@@ -1,9 +1,9 @@
 /** A lock ends with its body, so it cannot protect work that the body only returns: generators, streams and Observables run when consumed. */
-import { warn } from "../callbacks.ts";
+import { warn } from "../support/callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { checkFunction, isObject } from "../options/checks.ts";
-import { quoted } from "../text.ts";
+import { quoted } from "../support/text.ts";
 
 /** For each shard of a locker and each kind of result. More would flood the log of a busy route. */
 const WARNINGS_MAX = 10;

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to pass on the user's options, the machine's clocks and unique names (docs/audit.md).
  */
 import { type CallKind, type CallKinds, callKindsOf } from "../acquire/call.ts";
-import { outside } from "../callbacks.ts";
+import { outside } from "../support/callbacks.ts";
 import type { Clock, Entropy } from "../clock/clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
 import { systemEntropy } from "../clock/machine-time.ts";
@@ -19,8 +19,8 @@ import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { isWorkerd } from "../redis/workerd.ts";
-import { variable } from "../variables.ts";
-import { warnOnce } from "../warn-once.ts";
+import { variable } from "../support/variables.ts";
+import { warnOnce } from "../support/warn-once.ts";
 import type { FleetTerms } from "../fleet/fleet.ts";
 import type { ShardContext } from "./build.ts";
 import { type Embedding, LockerConfiguration } from "./configuration.ts";

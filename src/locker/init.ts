@@ -5,7 +5,7 @@ import { readUse } from "../fleet/guard/signs-of-use.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Link } from "../redis/link.ts";
-import { printable } from "../text.ts";
+import { printable } from "../support/text.ts";
 import type { ShardContext } from "./build.ts";
 import type { Shard } from "./shard.ts";
 

@@ -7,7 +7,7 @@ import { setMaxListeners } from "node:events";
 
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
-import { assert } from "../assert.ts";
+import { assert } from "../support/assert.ts";
 import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
 import { Lease, ownLease } from "../lease/lease.ts";

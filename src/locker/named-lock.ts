@@ -8,7 +8,7 @@ import { ConfigError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
-import { shown } from "../text.ts";
+import { shown } from "../support/text.ts";
 import { NAMED_LOCK_FORMS } from "./forms.ts";
 import { type RunResult, tryUsingArguments } from "./try-using.ts";
 import { type Body, usingArguments } from "./using.ts";

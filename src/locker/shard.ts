@@ -11,8 +11,8 @@ import { controlOf } from "../lease/lease.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import { contactMsOf } from "../node/hiccups.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
-import { reportsOfStates } from "../protocol/report.ts";
-import { printable } from "../text.ts";
+import { reportsOfStates } from "../quorum/report.ts";
+import { printable } from "../support/text.ts";
 import { type Backend, createBackend, type ShardContext } from "./build.ts";
 import { leasesAround } from "./using.ts";
 

@@ -13,7 +13,7 @@ import { assertCovers } from "../lease/lock-keys.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/memory/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
-import { shown, shownName } from "../text.ts";
+import { shown, shownName } from "../support/text.ts";
 import { BodyContext } from "./body-context.ts";
 import { checkBody, warnIfDeferred } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";

@@ -1,7 +1,7 @@
 /** Waits for a key without taking it: probes with a proposal that no node grants, and queues for the release notice (Q8). */
 import { nodeKeyOf } from "../acquire/call.ts";
 import type { NoticeSubscription } from "../acquire/release-notices.ts";
-import { outside } from "../callbacks.ts";
+import { outside } from "../support/callbacks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Latch, sleep } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
@@ -12,7 +12,7 @@ import { isReservation, scoreOf } from "../node/memory/claims.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
 import { namedOptions, number } from "../options/checks.ts";
 import type { FreeOptions } from "../options/options.ts";
-import { reportsOf } from "../protocol/report.ts";
+import { reportsOf } from "../quorum/report.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shard } from "./shard.ts";
 

@@ -1,5 +1,5 @@
 /** The nodes of a locker as a group, and their release notices. */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { LeaveRequest, LockNode, StayRequest, Vote } from "./lock-node.ts";
 

@@ -2,7 +2,7 @@
  * Requests to a node, and its votes: the same for Redis, memory mode and the simulation.
  * Kernel: S1 to S3 hang on this file, which defines what requests and votes mean (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { Voter } from "./configuration.ts";
 import type { KeySnapshot } from "./memory/lock-record.ts";

@@ -2,11 +2,11 @@
 import { writeSync } from "node:fs";
 
 import { warnOfUnknownOptions } from "../call-forms.ts";
-import { syncResult, warn } from "../callbacks.ts";
+import { syncResult, warn } from "../support/callbacks.ts";
 import { wallTime } from "../clock/machine-clocks.ts";
 import type { LossCause, NodeReport } from "../errors.ts";
 import { type HoldfastEvent, type Observer, ORDINARY_CODES } from "../events.ts";
-import { counted, printable, shownName, textOf } from "../text.ts";
+import { counted, printable, shownName, textOf } from "../support/text.ts";
 
 /** Options of `logObserver`. */
 export interface LogOptions {

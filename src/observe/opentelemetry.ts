@@ -3,7 +3,7 @@ import { context, metrics, SpanStatusCode, trace } from "@opentelemetry/api";
 import type { Attributes, MeterProvider, Span, Tracer, TracerProvider } from "@opentelemetry/api";
 
 import { warnOfUnknownOptions } from "../call-forms.ts";
-import { warn } from "../callbacks.ts";
+import { warn } from "../support/callbacks.ts";
 import { wallMs } from "../clock/machine-time.ts";
 import { type Observer, ORDINARY_CODES } from "../events.ts";
 import { measured, leaseId } from "./metrics.ts";

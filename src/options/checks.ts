@@ -6,7 +6,7 @@ import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:even
 
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { mayBeNote, mayBeOwner } from "../node/holder-parts.ts";
-import { shown } from "../text.ts";
+import { shown } from "../support/text.ts";
 import { didYouMean } from "./suggestion.ts";
 
 /** Rejects unknown option names and an invalid `signal`. The compiler ensures that `known` lists every option. */

@@ -2,8 +2,8 @@
  * Earlier releases take a key prefix or a shard name literally, with its quotes and white space. Processes that read it differently use
  * different keys or servers, so they do not exclude each other.
  */
-import { printableJson } from "../text.ts";
-import { plainText, type Variables } from "../variables.ts";
+import { printableJson } from "../support/text.ts";
+import { plainText, type Variables } from "../support/variables.ts";
 import { isObject } from "./checks.ts";
 
 type Options = Readonly<Record<string, unknown>>;

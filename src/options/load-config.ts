@@ -3,10 +3,10 @@ import { existsSync } from "node:fs";
 
 import { warnOfUnknownOptions } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
-import { messageOf, shown, shownName } from "../text.ts";
+import { messageOf, shown, shownName } from "../support/text.ts";
 import { addressesIn } from "../redis/address/redis-url.ts";
-import { flagIn, plainText, variable as valueOf, type Variables } from "../variables.ts";
-import { warnOnce } from "../warn-once.ts";
+import { flagIn, plainText, variable as valueOf, type Variables } from "../support/variables.ts";
+import { warnOnce } from "../support/warn-once.ts";
 import { isObject } from "./checks.ts";
 import { dataInFile, numberIn, withTexts } from "./data-file.ts";
 import { warningsOnReadings } from "./earlier-readings.ts";

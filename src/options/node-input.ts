@@ -2,7 +2,7 @@
  * Checks nodes before connecting. Options without an address would reach localhost:6379, where each container may have its own Redis and so
  * its own lock. Messages never show values that may be secrets.
  */
-import { shown, shownName } from "../text.ts";
+import { shown, shownName } from "../support/text.ts";
 import { isClusterClient } from "../redis/ioredis/cluster-client.ts";
 import { faultInUrl, isHost, isServerUrl } from "../redis/address/redis-url.ts";
 import {

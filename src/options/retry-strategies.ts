@@ -1,7 +1,7 @@
 /** Retry strategies, which apply only when no release notice can arrive. */
 import { warnOfSurplus, warnOfUnknownOptions } from "../call-forms.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { shown } from "../text.ts";
+import { shown } from "../support/text.ts";
 import { integer, number } from "./checks.ts";
 
 /** The input of a retry strategy. */

@@ -6,9 +6,9 @@ import { hostname } from "node:os";
 
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, validityMs } from "../clock/validity.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { shown } from "../text.ts";
+import { shown } from "../support/text.ts";
 import type { Observer } from "../events.ts";
-import { MANDATE_MS } from "../mandate/authority.ts";
+import { MANDATE_MS } from "../redis/mandate/authority.ts";
 import type { Configured, SafetyValues } from "../node/configuration.ts";
 import { CONNECT_TIMEOUT_MS } from "../node/hiccups.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
  */
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { shown } from "../text.ts";
+import { shown } from "../support/text.ts";
 import { addressOf } from "../redis/ioredis/client-options.ts";
 import { isSentinelUrl, SENTINEL_ADVICE, suggestsSentinel } from "../redis/address/sentinel-url.ts";
 import { seedsOf } from "../redis/ioredis/cluster-client.ts";

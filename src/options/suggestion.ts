@@ -1,5 +1,5 @@
 /** Suggests the known name closest to a misspelt one. */
-import { messageOf } from "../text.ts";
+import { messageOf } from "../support/text.ts";
 
 /** Shorter parts match too many names. */
 const PART_MIN = 3;

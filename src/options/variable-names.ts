@@ -1,5 +1,5 @@
 /** The names of environment variables, and warnings for misspelt and mangled ones. */
-import { intendedName, plainText, variable, type Variables } from "../variables.ts";
+import { intendedName, plainText, variable, type Variables } from "../support/variables.ts";
 import { OPTIONS } from "./settings.ts";
 import { nearest } from "./suggestion.ts";
 

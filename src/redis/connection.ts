@@ -5,12 +5,12 @@
  */
 import type { RedisOptions } from "ioredis";
 
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Clock } from "../clock/clock.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import type { Authority, Confirmation } from "../mandate/authority.ts";
+import type { Authority, Confirmation } from "./mandate/authority.ts";
 import type { Reader } from "./reader.ts";
-import type { Address } from "../mandate/sentinel.ts";
+import type { Address } from "./mandate/sentinel.ts";
 import type { Server } from "./server.ts";
 import { otherTrouble, type Trouble, TroubleError } from "./trouble.ts";
 

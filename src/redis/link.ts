@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to pass on the client's key prefix, and whether the server is behind Sentinel
  * (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import { nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../node/key-names.ts";
 import type { Wire } from "../node/wire/wire.ts";
@@ -26,7 +26,7 @@ import {
 import type { Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis/ioredis-dialler.ts";
-import type { Authority } from "../mandate/authority.ts";
+import type { Authority } from "./mandate/authority.ts";
 import type { Channel } from "./requests/notices.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";

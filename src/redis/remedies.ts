@@ -1,5 +1,5 @@
 /** What an operator must do about each cause. A cause that passes by itself (a failover, loading, full memory, no connection) has none. */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Trouble } from "./trouble.ts";
 
 const IN_CLUSTER_MODE = 'this server runs in cluster mode: give mode: "cluster", or standalone servers';

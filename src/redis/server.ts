@@ -3,7 +3,7 @@
  * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
  * Trusted: the kernel relies on this file to give no older reading than was asked for (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { AddressProbe, type Prober, type UnsentProbes } from "./address/address-probe.ts";

@@ -4,8 +4,8 @@
  * Trusted: the kernel relies on this file to tell a refused request from one that may have run, since only the first lets `init`
  * repeat a declaration (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
-import { messageOf } from "../text.ts";
+import type { Cause } from "../support/cause.ts";
+import { messageOf } from "../support/text.ts";
 
 /** An error after its classification. */
 export interface Trouble {

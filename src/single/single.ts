@@ -1,9 +1,9 @@
-/** Single mode: one node, whose vote ends the round. The algorithm is the same as with a quorum: see protocol/attempt.ts. */
+/** Single mode: one node, whose vote ends the round. The algorithm is the same as with a quorum: see quorum/attempt.ts. */
 import type { Clock } from "../clock/clock.ts";
 import type { LockNode } from "../node/lock-node.ts";
-import type { Poll, Voters } from "../protocol/context.ts";
-import { Round } from "../protocol/round.ts";
-import type { Tally } from "../protocol/tally.ts";
+import type { Poll, Voters } from "../quorum/context.ts";
+import { Round } from "../quorum/round.ts";
+import type { Tally } from "../quorum/tally.ts";
 
 export class Single implements Voters {
   readonly nodes: readonly [LockNode];

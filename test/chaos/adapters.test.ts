@@ -7,9 +7,9 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, describe, expect, test } from "vitest";
 
-import { checkAdapter, type Finding } from "../../src/lab/chaos/adapters/check.ts";
-import { messageIn, problemsOfAnswer, problemsOfHello } from "../../src/lab/chaos/adapters/messages.ts";
-import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
+import { checkAdapter, type Finding } from "../../lab/chaos/adapters/check.ts";
+import { messageIn, problemsOfAnswer, problemsOfHello } from "../../lab/chaos/adapters/messages.ts";
+import { onPath } from "../../lab/chaos/machine/on-path.ts";
 
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 const script = fileURLToPath(new URL("../../build/test/chaos/main.js", import.meta.url));

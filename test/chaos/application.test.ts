@@ -11,7 +11,7 @@ import { PGlite } from "@electric-sql/pglite";
 import { transform } from "rolldown/utils";
 import { afterAll, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { runScript } from "../harness/program.ts";
 import { descendantsOf, isRunning, isStopped } from "./processes.ts";
 import { block, CHAOS, chaos, ENV, LOCKER, project, read, removeProjects } from "./project.ts";

@@ -9,8 +9,8 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, describe, expect, test } from "vitest";
 
-import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { onPath } from "../../lab/chaos/machine/on-path.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { SEED } from "../harness/seed.ts";
 import { childrenOf, isRunning } from "./processes.ts";
 import { notRun, withoutLinux } from "../harness/system.ts";

@@ -7,13 +7,13 @@ import { promisify } from "node:util";
 
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { childrenOf, isRunning } from "./processes.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 
 const DEMO = fileURLToPath(new URL("../../build/demo/main.js", import.meta.url));
 const CLUSTER_DEMO = fileURLToPath(new URL("../../build/demo/cluster.js", import.meta.url));
-const CLI = fileURLToPath(new URL("../../build/src/cli/main.js", import.meta.url));
+const CLI = fileURLToPath(new URL("../../build/cli/main.js", import.meta.url));
 
 const withoutFigures = (text: string): string => text.replaceAll(/ *\d+(?:\.\d+)?/g, " 0");
 const README = readFileSync(new URL("../../README.md", import.meta.url), "utf8");

@@ -23,10 +23,7 @@ test("the example worker in fault-injection.md passes the example scenario", asy
     writeFileSync(join(folder, "pay.mjs"), worker);
     // Simulated, to be independent of machine load; worker.test.ts uses real servers.
     const simulated = scenario
-      .replace(
-        "holdfast/chaos",
-        fileURLToPath(new URL("../../build/src/lab/chaos/index.js", import.meta.url)),
-      )
+      .replace("holdfast/chaos", fileURLToPath(new URL("../../build/lab/chaos/index.js", import.meta.url)))
       .replace("./pay.mjs", join(folder, "pay.mjs"))
       .replace("\n]);", `\n], { simulated: true, seed: "${SEED}" });`);
     expect(await runProgram(simulated)).toMatch(/✓ rack-failure/);

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /** `npm run chaos`: see `npm run chaos -- --help`. */
-import { chaosCommand } from "../../src/lab/chaos/command/command.ts";
-import { exitSoon } from "../../src/usage.ts";
-import { handleBrokenPipes } from "../../src/cli/output/broken-pipe.ts";
+import { chaosCommand } from "../../lab/chaos/command/command.ts";
+import { exitSoon } from "../../lab/usage.ts";
+import { handleBrokenPipes } from "../../cli/output/broken-pipe.ts";
 
 handleBrokenPipes();
 process.exitCode = await chaosCommand(process.argv.slice(2), {

@@ -4,9 +4,9 @@ import { join } from "node:path";
 
 import { afterAll, expect, test } from "vitest";
 
-import type { Row } from "../../src/lab/chaos/modes/answer.ts";
-import { MODE_FAULTS } from "../../src/lab/chaos/modes/faults.ts";
-import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
+import type { Row } from "../../lab/chaos/modes/answer.ts";
+import { MODE_FAULTS } from "../../lab/chaos/modes/faults.ts";
+import type { ScenarioRecord } from "../../lab/chaos/results/record.ts";
 import { chaos, project, read, removeProjects } from "./project.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";
 

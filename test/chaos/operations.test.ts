@@ -3,11 +3,11 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { OPERATIONS } from "../../src/lab/chaos/operations/operations.ts";
-import { operationTrials } from "../../src/lab/chaos/operations/trials.ts";
-import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
-import { SENTINEL_PERMISSIONS, SERVER_PERMISSIONS } from "../../src/lab/chaos/servers/users.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { OPERATIONS } from "../../lab/chaos/operations/operations.ts";
+import { operationTrials } from "../../lab/chaos/operations/trials.ts";
+import type { ScenarioRecord } from "../../lab/chaos/results/record.ts";
+import { SENTINEL_PERMISSIONS, SERVER_PERMISSIONS } from "../../lab/chaos/servers/users.ts";
 import { runCli } from "../harness/cli.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";
 

@@ -4,11 +4,11 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import type { Scenario } from "../../src/lab/chaos/definition/scenario.ts";
-import type { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
-import type { PlayedScenario } from "../../src/lab/chaos/results/result.ts";
-import { runIn } from "../../src/lab/chaos/run/runner.ts";
-import { linesOf } from "../../src/lab/history/history.ts";
+import type { Scenario } from "../../lab/chaos/definition/scenario.ts";
+import type { RealWorld } from "../../lab/chaos/real/real-world.ts";
+import type { PlayedScenario } from "../../lab/chaos/results/result.ts";
+import { runIn } from "../../lab/chaos/run/runner.ts";
+import { linesOf } from "../../lab/history/history.ts";
 import { askJudge } from "../judge/ask-judge.ts";
 
 const FOLDER = join("reports", "chaos-failures");

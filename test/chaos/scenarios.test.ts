@@ -3,12 +3,12 @@ import { execFileSync } from "node:child_process";
 
 import { describe, expect, test } from "vitest";
 
-import { REPAIRS } from "../../src/lab/chaos/definition/faults.ts";
-import { obstacleTo } from "../../src/lab/chaos/real/abilities.ts";
-import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
-import { runIn } from "../../src/lab/chaos/run/runner.ts";
-import type { Scenario } from "../../src/lab/chaos/definition/scenario.ts";
-import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
+import { REPAIRS } from "../../lab/chaos/definition/faults.ts";
+import { obstacleTo } from "../../lab/chaos/real/abilities.ts";
+import { RealWorld } from "../../lab/chaos/real/real-world.ts";
+import { runIn } from "../../lab/chaos/run/runner.ts";
+import type { Scenario } from "../../lab/chaos/definition/scenario.ts";
+import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
 import { SEED as TEST_SEED } from "../harness/seed.ts";
 import { play } from "./play.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";

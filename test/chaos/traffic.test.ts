@@ -5,8 +5,8 @@ import { connect } from "node:net";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import type { Work } from "../../src/lab/chaos/definition/scenario.ts";
-import { Traffic } from "../../src/lab/chaos/traffic/traffic.ts";
+import type { Work } from "../../lab/chaos/definition/scenario.ts";
+import { Traffic } from "../../lab/chaos/traffic/traffic.ts";
 
 test("the balancer drops a reply whose caller has left, and serves the next one", async () => {
   let printed: (line: string) => void = () => {};

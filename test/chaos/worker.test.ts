@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { runScenarios, type OwnScenario, type RunOptions, startNodes } from "../../src/lab/chaos/index.ts";
+import { runScenarios, type OwnScenario, type RunOptions, startNodes } from "../../lab/chaos/index.ts";
 import { SEED } from "../harness/seed.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-worker-"));

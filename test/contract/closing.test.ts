@@ -6,7 +6,7 @@ import { setImmediate } from "node:timers/promises";
 import { expect } from "vitest";
 
 import { LeaseLostError, LockerClosedError } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { aborted, failure } from "../harness/failure.ts";
 import { Gate } from "../harness/gate.ts";
 import { inEachMode, MODES, untilWaitedFor } from "../harness/modes.ts";

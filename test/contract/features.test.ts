@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers/promises";
 import { describe, expect } from "vitest";
 
 import { type AcquireOptions, ConfigError, DeadlockError, type Lease, type Locks } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
 import { Gate } from "../harness/gate.ts";
 import { inEachMode, MODES, TTL_MS, untilWaitedFor } from "../harness/modes.ts";

@@ -1,7 +1,7 @@
 /** Leaders, locks that stay for a least time, and questions about the locks of others: the same in every mode. */
 import { expect } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type Leader, type Term } from "../../src/index.ts";
 import { inEachMode, MODES, TTL_MS } from "../harness/modes.ts";
 

@@ -7,9 +7,9 @@ import { readFileSync } from "node:fs";
 import { describe, expect } from "vitest";
 
 import { AcquireTimeoutError, type HoldfastEvent, type Locker, LockerClosedError } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import type { Servers } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import type { Servers } from "../../lab/chaos/servers/server-node.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
 import { isWhole } from "../harness/extent.ts";
 import { failure } from "../harness/failure.ts";

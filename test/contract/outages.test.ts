@@ -2,8 +2,8 @@
 import { expect, onTestFinished, test } from "vitest";
 
 import { createLocker, type LockerOptions, QuorumUnreachableError } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { failure } from "../harness/failure.ts";
 import { untilOnAllNodes } from "../harness/fleet.ts";
 import { clientsOf, patientOptions, TTL_MS } from "../harness/modes.ts";

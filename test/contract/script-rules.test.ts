@@ -5,8 +5,8 @@ import { type AddressInfo, createServer } from "node:net";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { waiterName } from "../../src/node/client-name.ts";
 import { MARKER_KEY, noticeChannel } from "../../src/node/key-names.ts";

@@ -7,8 +7,8 @@ import fc from "fast-check";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";

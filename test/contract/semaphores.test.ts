@@ -1,7 +1,7 @@
 /** A semaphore never exceeds its permits, hands out a free one at once, and starves no waiter, in every mode. */
 import { expect } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { AcquireTimeoutError, LockerClosedError, QueueFullError } from "../../src/index.ts";
 import { failure } from "../harness/failure.ts";
 import { Gate } from "../harness/gate.ts";

@@ -5,7 +5,7 @@
 import { expect } from "vitest";
 
 import { type HoldfastEvent, LeaseLostError, type Lease, UpgradeError } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
 import { Gate } from "../harness/gate.ts";
 import { inEachMode, MODES, untilWaitedFor } from "../harness/modes.ts";

@@ -1,7 +1,7 @@
 /** Cleans up after each test, in reverse order, whether it passed or failed. */
 import { afterEach } from "vitest";
 
-import { type Cluster, type ClusterOptions, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { type Cluster, type ClusterOptions, startCluster } from "../../lab/chaos/servers/cluster.ts";
 
 export type CleanUp = (action: () => unknown) => void;
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 import type { CleanUp } from "./clean-up.ts";
 
-export const CLI_MAIN: string = fileURLToPath(new URL("../../build/src/cli/main.js", import.meta.url));
+export const CLI_MAIN: string = fileURLToPath(new URL("../../build/cli/main.js", import.meta.url));
 
 export interface Ended {
   readonly code: number | null;

@@ -3,7 +3,7 @@
  * they share one clock.
  */
 import { type Lease, type Locker, LockerClosedError } from "../../src/index.ts";
-import { Prng } from "../../src/lab/sim/prng.ts";
+import { Prng } from "../../lab/sim/prng.ts";
 import { SEED } from "./seed.ts";
 
 export interface Contest {

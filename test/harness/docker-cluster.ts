@@ -5,21 +5,11 @@
 import type { Redis } from "ioredis";
 import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from "testcontainers";
 
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import {
-  CLI_TIMEOUT_MS,
-  connectedTo,
-  type DumpedKey,
-  dumpOf,
-} from "../../src/lab/chaos/servers/connected.ts";
-import { together } from "../../src/lab/chaos/servers/cluster.ts";
-import type {
-  ChaosNode,
-  ClusterOptions,
-  Servers,
-  ServerState,
-} from "../../src/lab/chaos/servers/server-node.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { CLI_TIMEOUT_MS, connectedTo, type DumpedKey, dumpOf } from "../../lab/chaos/servers/connected.ts";
+import { together } from "../../lab/chaos/servers/cluster.ts";
+import type { ChaosNode, ClusterOptions, Servers, ServerState } from "../../lab/chaos/servers/server-node.ts";
 
 type Engine = Awaited<ReturnType<typeof getContainerRuntimeClient>>;
 type Container = ReturnType<Engine["container"]["getById"]>;

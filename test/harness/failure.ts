@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 
 import type { Lease, NodeReport } from "../../src/index.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
 
 /** Resolves to the rejection, and fails the test if the promise resolves. */
 export function failure(promise: Promise<unknown>): Promise<Error & { nodes?: readonly NodeReport[] }> {

@@ -1,9 +1,9 @@
 /** Starts servers for each locker mode. */
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { createLocker, type InitOptions, type Locker } from "../../src/index.ts";
-import type { Redlock } from "../../src/redlock/index.ts";
+import type { Redlock } from "../../src/integrations/redlock/index.ts";
 
 type ServerMode = "memory" | "single" | "quorum" | "cluster";
 

@@ -6,7 +6,7 @@ import process from "node:process";
 import { Logger } from "@valkey/valkey-glide";
 import { afterAll } from "vitest";
 
-import { removeWhenWeDie } from "../../src/lab/chaos/machine/scratch.ts";
+import { removeWhenWeDie } from "../../lab/chaos/machine/scratch.ts";
 
 /** GLIDE logs every lost connection on stderr, and leaves its socket in /tmp, whatever the temporary folder of the process is. */
 export function tidyGlide(): void {

@@ -1,7 +1,7 @@
 /** A vitest global setup that redirects temporary files into one folder per run. The folder is removed even if the run is killed. */
 import { realpathSync } from "node:fs";
 
-import type { Scratch } from "../../src/lab/chaos/machine/scratch.ts";
+import type { Scratch } from "../../lab/chaos/machine/scratch.ts";
 
 /** Global, because every load of this file has its own variables. */
 const RUN = Symbol.for("holdfast.leave-nothing");
@@ -13,7 +13,7 @@ interface Runs {
 /** Workers start later, and inherit this environment. */
 export async function setup(project: { readonly tmpDir: string }): Promise<() => void> {
   // vitest loads this file before the build that it imports from.
-  const { makeScratch, removeWhenWeDie } = await import("../../src/lab/chaos/machine/scratch.ts");
+  const { makeScratch, removeWhenWeDie } = await import("../../lab/chaos/machine/scratch.ts");
   const runs = globalThis as Runs;
   runs[RUN] ??= { scratch: makeScratch("tests"), projects: 0 };
   const run = runs[RUN];

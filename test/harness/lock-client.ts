@@ -4,7 +4,7 @@
  * sends commands, and passes the options as JSON in the first argument.
  */
 import { createLocker, type Lease, LeaseLostError, type LockerOptions } from "../../src/index.ts";
-import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
+import { serveClient } from "../../lab/chaos/machine/processes.ts";
 
 export interface LeaseState {
   readonly isHeld: boolean;

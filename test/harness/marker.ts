@@ -1,5 +1,5 @@
 /** Reads the current marker of a real node. */
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { MARKER_KEY } from "../../src/node/key-names.ts";
 import type { Marker } from "../../src/node/lock-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, test } from "vitest";
 
 import { createLocker, type Lease, type Locker, type LockerOptions } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ChaosNode, Servers } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ChaosNode, Servers } from "../../lab/chaos/servers/server-node.ts";
 import { keyFor, startServers, untilAllContacted } from "./fleet.ts";
 
 export interface Mode {

@@ -2,8 +2,8 @@
 import { vi } from "vitest";
 
 import { NoticeSubscription } from "../../src/acquire/release-notices.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 
 // oxlint-disable-next-line typescript/unbound-method -- It is called on a subscription.
 const { sleep } = NoticeSubscription.prototype;

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** A client process that takes no lock, for the tests of `spawnClient`. Its argument is added to each sum. */
-import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
+import { serveClient } from "../../lab/chaos/machine/processes.ts";
 
 const emit = serveClient({
   add: (a, b) => Number(a) + Number(b) + Number(process.argv[2] ?? 0),

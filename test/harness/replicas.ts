@@ -1,8 +1,8 @@
 /** Replication between servers that a test has started itself. */
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { sentinelOf } from "../../src/lab/chaos/servers/sentinels.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startNode } from "../../lab/chaos/servers/cluster.ts";
+import { sentinelOf } from "../../lab/chaos/servers/sentinels.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { replicates } from "./sentinel.ts";
 
 /** Resolves once the replica has the primary's data. `port` is that of a proxy to the primary, if there is one. */

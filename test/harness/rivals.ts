@@ -4,7 +4,7 @@
  * holder's requests past the clock window.
  */
 import * as current from "../../src/index.ts";
-import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
+import { serveClient } from "../../lab/chaos/machine/processes.ts";
 
 /** The first argument, as JSON. */
 export interface Rivalry {

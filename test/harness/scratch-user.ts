@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** A program for scratch.test.ts: starts a server, which uses a temporary folder, and runs until it is stopped. */
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 
 await startCluster(1);
 makeScratch("other");

@@ -1,8 +1,8 @@
 /** One Sentinel for a server that a test has started itself. */
-import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { replicationOf } from "../../src/lab/chaos/servers/replica-set.ts";
-import { sentinelOf } from "../../src/lab/chaos/servers/sentinels.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { startNode } from "../../lab/chaos/servers/cluster.ts";
+import { replicationOf } from "../../lab/chaos/servers/replica-set.ts";
+import { sentinelOf } from "../../lab/chaos/servers/sentinels.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 
 export interface Sentinel {
   readonly port: number;

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 
 import type { Lease, Locker } from "../../src/index.ts";
-import { Redlock } from "../../src/redlock/index.ts";
-import { messageOf } from "../../src/text.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
+import { messageOf } from "../../src/support/text.ts";
 
 export interface Cost {
   readonly failedCalls: readonly string[];

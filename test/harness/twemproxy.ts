@@ -4,10 +4,10 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 
-import { killWhenWeExit } from "../../src/lab/chaos/machine/mortality.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { killWhenWeExit } from "../../lab/chaos/machine/mortality.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { CleanUp } from "./clean-up.ts";
 
 const HOST = "127.0.0.1";

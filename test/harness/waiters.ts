@@ -1,7 +1,7 @@
 /** Observes the channels on which waiting lockers receive release notices. */
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 
 export async function waiterChannels(node: ServerNode): Promise<string[]> {
   return (await node.cli("PUBSUB", "CHANNELS", "holdfast:wake:*")) as string[];

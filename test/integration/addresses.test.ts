@@ -10,8 +10,12 @@ import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis, type NodeRedisClient, nodeRedisSentinel } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import {
+  nodeRedis,
+  type NodeRedisClient,
+  nodeRedisSentinel,
+} from "../../src/integrations/clients/node-redis.ts";
 import { remedyFor } from "../../src/redis/remedies.ts";
 import { troubleOf } from "../../src/redis/trouble.ts";
 import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";

@@ -1,7 +1,7 @@
 /** Adoption over a slow network: it gives the requested validity like an acquire (S6), and a token can be retried after a late reply. */
 import { expect, test } from "vitest";
 
-import { proxied } from "../../src/lab/chaos/network/proxy.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
 import { createLocker, type Locker, type LockerOptions, QuorumUnreachableError } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";

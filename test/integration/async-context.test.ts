@@ -7,7 +7,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { expect } from "vitest";
 
 import { CHANNEL_NAME, type HoldfastEvent, type Locker } from "../../src/index.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { aborted } from "../harness/failure.ts";
 import { inEachMode, MODES } from "../harness/modes.ts";
 import { untilCollected, inRequest, currentRequest } from "../harness/requests.ts";

@@ -2,7 +2,7 @@
 import { Registry } from "prom-client";
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { prometheusObserver } from "../../src/observe/prometheus.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";

@@ -1,7 +1,7 @@
 /** A short `holdfast bench` run with real processes and servers. Its advice is tested separately, with fixed figures. */
 import { expect, test } from "vitest";
 
-import { measureLoad } from "../../src/lab/chaos/load/measure.ts";
+import { measureLoad } from "../../lab/chaos/load/measure.ts";
 import { runCli } from "../harness/cli.ts";
 
 test("bench alternates between single and quorum mode, and runs nothing once aborted", async () => {

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";

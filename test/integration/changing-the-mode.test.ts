@@ -3,10 +3,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, test } from "vitest";
 
-import { LISTS_KEY } from "../../src/mandate/record.ts";
+import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import type * as holdfast from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { Locker } from "../../src/locker/locker.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";

@@ -1,8 +1,8 @@
 /** `holdfast hold`, `init --dry-run` and `demo` without a server: real processes, real signals. */
 import { describe, expect, test } from "vitest";
 
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";

@@ -1,7 +1,7 @@
 /** `holdfast lead`: one of several processes runs the command, and another one when the first has ended. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";

@@ -1,7 +1,7 @@
 /** `holdfast list`, and what `inspect` and `release` know of a whole fleet: real processes, real servers. */
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";

@@ -4,8 +4,8 @@ import { request } from "node:http";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { onPath } from "../../lab/chaos/machine/on-path.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";

@@ -4,11 +4,11 @@ import { Redis as Valkey } from "iovalkey";
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type Locker, type LockerOptions, type NodeInput } from "../../src/index.ts";
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake } from "../harness/notices.ts";

@@ -12,9 +12,9 @@ import { describe, expect, test } from "vitest";
 
 import { tidyGlide } from "../harness/glide.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import {
   createLocker,
   type Locker,
@@ -22,10 +22,10 @@ import {
   type QuorumOptions,
   QuorumUnreachableError,
 } from "../../src/index.ts";
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
+import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake } from "../harness/notices.ts";

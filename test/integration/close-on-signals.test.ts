@@ -1,7 +1,7 @@
 /** A signalled process releases its locks, then exits with the signal's code. Uses real processes and a real server. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { closeOnSignals, createLocker, type Locker } from "../../src/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runScript } from "../harness/program.ts";

@@ -3,10 +3,10 @@ import { expect, test } from "vitest";
 
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 
 import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Lease } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 
 const KEY = "b";
 const OPTIONS = { mode: "cluster", restartGuard: "strict", ttlMs: 6_000 } as const;

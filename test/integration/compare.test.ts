@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, expect, test } from "vitest";
 
-import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
+import type { ScenarioRecord } from "../../lab/chaos/results/record.ts";
 import { runCli } from "../harness/cli.ts";
 
 const template = fileURLToPath(new URL("../../docs/adapters/adapter.mjs", import.meta.url));

@@ -7,11 +7,11 @@ import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
 
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../src/index.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const HOLDFAST = `holdfast() { "${process.execPath}" "${join(root, "build/src/cli/main.js")}" "$@"; }`;
+const HOLDFAST = `holdfast() { "${process.execPath}" "${join(root, "build/cli/main.js")}" "$@"; }`;
 
 /** A command says this if a busy machine delays its first lock by half a second. */
 const SLOW_START =

@@ -1,11 +1,11 @@
 /** What an adapter claims when it is killed or replies late. Pauses are in unit/lab/chaos/verdict.test.ts. */
 import { afterEach, expect, test } from "vitest";
 
-import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
-import { AdapterProcess } from "../../src/lab/chaos/adapters/adapter-process.ts";
-import { Contender } from "../../src/lab/chaos/adapters/contender.ts";
-import { Witness } from "../../src/lab/chaos/client/witness.ts";
-import { type HistoryEvent, leasesOf } from "../../src/lab/history/history.ts";
+import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
+import { AdapterProcess } from "../../lab/chaos/adapters/adapter-process.ts";
+import { Contender } from "../../lab/chaos/adapters/contender.ts";
+import { Witness } from "../../lab/chaos/client/witness.ts";
+import { type HistoryEvent, leasesOf } from "../../lab/history/history.ts";
 
 /** Grants every lock at once, but never replies to a request with a TTL of 1 ms. */
 const ADAPTER = `

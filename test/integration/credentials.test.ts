@@ -2,10 +2,10 @@
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { createLocker, type NodeInput } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { follow } from "../harness/replicas.ts";
 

@@ -8,8 +8,8 @@ import cron, { type ScheduledTask } from "node-cron";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createLocker, type Locker, type WorkspaceLocks } from "../../src/index.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { type RunCoordinator, runCoordinator } from "../../src/plugins/node-cron.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { type RunCoordinator, runCoordinator } from "../../src/integrations/plugins/node-cron.ts";
 import { startFleet } from "../harness/fleet.ts";
 
 const LEASE_MS = 600_000;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type Proxy, proxied, type ServerNode, waitFor } from "../harness/index.ts";
 

@@ -5,13 +5,13 @@ import { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Proxy, startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { keepKeys } from "../../src/lab/chaos/servers/commands.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type Proxy, startProxy } from "../../lab/chaos/network/proxy.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { keepKeys } from "../../lab/chaos/servers/commands.ts";
 import { waiterName } from "../../src/node/client-name.ts";
 import { reservationFor, scoreOf } from "../../src/node/memory/claims.ts";
-import { Redlock } from "../../src/redlock/index.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 
 /** Without Q9, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */

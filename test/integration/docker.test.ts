@@ -1,9 +1,9 @@
 /** Faults and scenarios on servers in containers. `npm run test:docker` runs this file, or reports that no engine is available. */
 import { afterEach, describe, expect, test } from "vitest";
 
-import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
-import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
-import type { Servers } from "../../src/lab/chaos/servers/server-node.ts";
+import { RealWorld } from "../../lab/chaos/real/real-world.ts";
+import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
+import type { Servers } from "../../lab/chaos/servers/server-node.ts";
 import { play } from "../chaos/play.ts";
 import { MISSING_MS, Verdicts } from "../chaos/verdicts.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";

@@ -1,23 +1,22 @@
 /** Every `@example` in a docstring type-checks and runs. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
 
+import { filesIn, SHIPPED } from "../../scripts/sources.mjs";
 import { startFleet } from "../harness/fleet.ts";
 import { runModules } from "../harness/program.ts";
 
-const src = fileURLToPath(new URL("../../src", import.meta.url));
+const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** Keyed by file and index. */
 function examples(): Readonly<Record<string, string>> {
-  const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((file) =>
-    file.endsWith(".ts"),
-  );
+  const files = SHIPPED.flatMap((folder) => filesIn(folder, ".ts"));
   return Object.fromEntries(
     files.flatMap((file) => {
-      const text = readFileSync(join(src, file), "utf8");
+      const text = readFileSync(join(root, file), "utf8");
       const found = [...text.matchAll(/^ *\* @example\n(.*?)(?=^ *\*\/|^ *\* @)/gms)];
       const name = file.replaceAll(/\W/g, "-");
       return found.map(([, lines = ""], index) => [`${name}-${index}`, lines.replaceAll(/^ *\* ?/gm, "")]);

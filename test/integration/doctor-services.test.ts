@@ -4,9 +4,9 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
-import type { Finding } from "../../src/cli/commands/doctor/finding.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Finding } from "../../cli/commands/doctor/finding.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";

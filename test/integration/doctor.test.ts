@@ -1,8 +1,8 @@
 /** The verdict of `holdfast doctor` matches what a client gets, on healthy and broken fleets. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
 import { isReserved } from "../../src/node/reserved-names.ts";
 import { LETTER } from "../../src/node/wire/opcodes.ts";

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { dockerUnavailable } from "../harness/docker-cluster.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";

@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 
 import type { LockerOptions } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { Locker } from "../../src/locker/locker.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 
 test("only a locker without a chosen guard warns of a replica, and names both choices", async () => {
   await using fleet = await startCluster(2, { args: ["--repl-diskless-sync-delay", "0"] });

@@ -2,10 +2,10 @@
 import { describe, expect, test } from "vitest";
 
 import { afterEachTest } from "../harness/clean-up.ts";
-import { type Proxy, startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import { waitFor, waitForValue } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { type Proxy, startProxy } from "../../lab/chaos/network/proxy.ts";
+import { waitFor, waitForValue } from "../../lab/chaos/machine/wait-for.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import {
   createLocker,
   type HoldfastEvent,

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { fenceKey, noticeChannel } from "../../src/node/key-names.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { STATUS } from "../../src/node/wire/opcodes.ts";

@@ -17,7 +17,7 @@ import {
   QuorumUnreachableError,
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
 import { aborted, failure } from "../harness/failure.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
@@ -32,11 +32,11 @@ import {
   replicaOfCycle,
   requirePassword,
   scriptFlush,
-} from "../../src/lab/chaos/servers/commands.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import { type Proxy, proxied } from "../../src/lab/chaos/network/proxy.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+} from "../../lab/chaos/servers/commands.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
+import { type Proxy, proxied } from "../../lab/chaos/network/proxy.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { stall } from "../harness/stall.ts";

@@ -1,9 +1,9 @@
 /** A call with `waitMs: 0` still waits for the first connection, or it could never succeed over a slow link. */
 import { expect, test } from "vitest";
 
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";

@@ -7,8 +7,8 @@ import { Redis as Valkey } from "iovalkey";
 import { createClient } from "redis";
 import { describe, expect, test } from "vitest";
 
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type ServerNode, waitFor } from "../harness/index.ts";

@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 
 import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { runCli } from "../harness/cli.ts";
 
 const KEY = "b";

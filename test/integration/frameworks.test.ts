@@ -6,13 +6,13 @@ import { NestFactory } from "@nestjs/core";
 import fastify, { type FastifyInstance, type FastifyServerOptions } from "fastify";
 import { expect, test } from "vitest";
 
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { noPassword, requirePassword } from "../../src/lab/chaos/servers/commands.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { noPassword, requirePassword } from "../../lab/chaos/servers/commands.ts";
 import type { LockerOptions } from "../../src/options/options.ts";
-import { holdfast } from "../../src/plugins/fastify.ts";
-import { HoldfastModule, Locker } from "../../src/plugins/nestjs.ts";
+import { holdfast } from "../../src/integrations/plugins/fastify.ts";
+import { HoldfastModule, Locker } from "../../src/integrations/plugins/nestjs.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 /** An application, and what it logs as a warning or worse. */

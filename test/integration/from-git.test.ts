@@ -35,6 +35,8 @@ const IN_GIT = [
   "tsconfig.build.json",
   "scripts",
   "src",
+  "lab",
+  "cli",
   "test/package.json",
 ];
 

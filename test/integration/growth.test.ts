@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { CASES } from "../../benchmarks/growth/measure.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 
 const cleanUp = afterEachTest();

@@ -4,12 +4,12 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Proxy, startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { configure, evictionPolicy, replicaOfCycle } from "../../src/lab/chaos/servers/commands.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type Proxy, startProxy } from "../../lab/chaos/network/proxy.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { configure, evictionPolicy, replicaOfCycle } from "../../lab/chaos/servers/commands.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import {
   createLocker,
   type HoldfastEvent,

@@ -6,14 +6,14 @@ import { join } from "node:path";
 import { describe, test, type TestContext } from "vitest";
 
 import { createLocker, type Lease, type Locker } from "../../src/index.ts";
-import { diesWithUs, kill } from "../../src/lab/chaos/machine/mortality.ts";
-import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { freePort, releasePort } from "../../src/lab/chaos/machine/ports.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { connectedTo } from "../../src/lab/chaos/servers/connected.ts";
-import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
-import type { ChaosNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { diesWithUs, kill } from "../../lab/chaos/machine/mortality.ts";
+import { onPath } from "../../lab/chaos/machine/on-path.ts";
+import { freePort, releasePort } from "../../lab/chaos/machine/ports.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { connectedTo } from "../../lab/chaos/servers/connected.ts";
+import { startReplicaSet } from "../../lab/chaos/servers/replica-set.ts";
+import type { ChaosNode } from "../../lab/chaos/servers/server-node.ts";
 
 const MANUAL = readFileSync(new URL("../../docs/failover.md", import.meta.url), "utf8");
 const ADVISED = /^```\w*\n(backend [^]*?)```$/m.exec(MANUAL)?.[1] ?? "the manual has no backend";

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 
-import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
+import { startReplicaSet } from "../../lab/chaos/servers/replica-set.ts";
 import {
   clientPauseWrite,
   type ClientProcess,

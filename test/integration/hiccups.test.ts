@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 
 const cleanUp = afterEachTest();

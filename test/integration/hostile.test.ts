@@ -2,8 +2,8 @@
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";

@@ -1,7 +1,7 @@
 /** Commands that are given only part of a fleet, whose markers record the full size. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";

@@ -2,9 +2,9 @@
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Locker, LockerClosedError, QuorumUnreachableError } from "../../src/index.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { proxied, type Trigger } from "../../src/lab/chaos/network/proxy.ts";
-import { scriptFlush } from "../../src/lab/chaos/servers/commands.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { proxied, type Trigger } from "../../lab/chaos/network/proxy.ts";
+import { scriptFlush } from "../../lab/chaos/servers/commands.ts";
 import { serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { afterAllTests } from "../harness/concurrent.ts";

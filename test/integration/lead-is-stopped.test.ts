@@ -1,7 +1,7 @@
 /** `holdfast lead` exits on a stop signal, whenever the signal arrives. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { afterAllTests } from "../harness/concurrent.ts";

@@ -4,9 +4,9 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import {
   type AcquireOptions,
   createLocker,

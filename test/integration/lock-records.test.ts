@@ -1,12 +1,12 @@
 /** N10: how a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../src/cli/fleet/force-release.ts";
+import { forceRelease } from "../../cli/fleet/force-release.ts";
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";

@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 
 import { createLocker, type HoldfastEvent, logObserver } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
 import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
@@ -114,7 +114,7 @@ test("with HOLDFAST_DEBUG, the CLI logs events to stderr and keeps its JSON outp
 
 test("a debug log to a closed stderr pipe doesn't crash the command", async () => {
   const { urls } = await fleet();
-  const script = `"${process.execPath}" build/src/cli/main.js hold k --max 1500ms --wait 60s --quiet 2> >(head -c 1 >/dev/null); echo "code $?"`;
+  const script = `"${process.execPath}" build/cli/main.js hold k --max 1500ms --wait 60s --quiet 2> >(head -c 1 >/dev/null); echo "code $?"`;
   const env = { ...process.env, ...PATIENT_ENV, HOLDFAST_NODES: urls.join(","), HOLDFAST_DEBUG: "1" };
   const { stdout } = await promisify(execFile)("bash", ["-c", script], { env, timeout: HANG_MS });
   expect(stdout).toMatch(/^\d{16}\ncode 0\n$/);

@@ -10,11 +10,11 @@ import { describe, expect, test } from "vitest";
 
 import { RECENT_US } from "../../src/fleet/guard/recorded-ttls.ts";
 import { createLocker, type HoldfastEvent } from "../../src/index.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { hasChannelAcl } from "../../src/lab/chaos/servers/redis-binary.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { hasChannelAcl } from "../../lab/chaos/servers/redis-binary.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { Locker } from "../../src/locker/locker.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { CLI_MAIN, runCli } from "../harness/cli.ts";
 import { type Cost, NO_COST, startLoad, startRedlockLoad } from "../harness/steady-load.ts";
 

@@ -4,12 +4,12 @@ import { Redis as Valkey } from "iovalkey";
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedisSentinel } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedisSentinel } from "../../src/integrations/clients/node-redis.ts";
 import { createLocker, type NodeInput } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startNode } from "../../lab/chaos/servers/cluster.ts";
+import { startReplicaSet } from "../../lab/chaos/servers/replica-set.ts";
 import {
   decodeMandate,
   keptRecord,
@@ -19,7 +19,7 @@ import {
   mandateText,
   parseMandate,
   recordMandate,
-} from "../../src/mandate/record.ts";
+} from "../../src/redis/mandate/record.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { markerText } from "../../src/node/marker-text.ts";
 import { MANDATE_SCRIPT } from "../../src/node/scripts.ts";

@@ -4,8 +4,8 @@ import { Mutex, RedlockMutex } from "redis-semaphore";
 import { createLock, createRedlock, IoredisAdapter } from "redlock-universal";
 import { describe, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";

@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { LISTS_KEY } from "../../src/mandate/record.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { initialize, startServers, untilOnAllNodes } from "../harness/fleet.ts";

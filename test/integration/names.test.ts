@@ -3,8 +3,8 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { expect, test, vi } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import {
   ConfigError,
   createLocker,
@@ -12,9 +12,9 @@ import {
   type QuorumOptions,
   type SingleOptions,
 } from "../../src/index.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
-import { Redlock } from "../../src/redlock/index.ts";
-import { LISTS_KEY } from "../../src/mandate/record.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
+import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 
 import { describe, expect, test } from "vitest";
 
-import { namespacesUnavailable, startNamespaceCluster } from "../../src/lab/chaos/servers/namespaces.ts";
+import { namespacesUnavailable, startNamespaceCluster } from "../../lab/chaos/servers/namespaces.ts";
 
 const why = namespacesUnavailable();
 

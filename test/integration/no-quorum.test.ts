@@ -4,9 +4,9 @@ import { connect, createServer } from "node:net";
 import { expect, test } from "vitest";
 
 import { ConfigError, createLocker, Locker, type QuorumOptions } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { proxied } from "../../src/lab/chaos/network/proxy.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
 import { runScript } from "../harness/program.ts";
 
 interface Seen {

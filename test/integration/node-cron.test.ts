@@ -2,8 +2,8 @@
 import cron from "node-cron";
 import { expect, test } from "vitest";
 
-import { runCoordinator } from "../../src/plugins/node-cron.ts";
-import { createTestLocker } from "../../src/testing/index.ts";
+import { runCoordinator } from "../../src/integrations/plugins/node-cron.ts";
+import { createTestLocker } from "../../src/integrations/testing/index.ts";
 
 test("node-cron skips a run and reports why if the servers are unreachable or the key is held", async () => {
   await using locker = createTestLocker();

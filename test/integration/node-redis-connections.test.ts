@@ -3,10 +3,10 @@ import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
 import { expect, test } from "vitest";
 
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
-import { nodeRedis, type NodeRedisClient } from "../../src/clients/node-redis.ts";
+import { nodeRedis, type NodeRedisClient } from "../../src/integrations/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { PATIENT } from "../harness/patient.ts";
 

@@ -15,8 +15,8 @@ import {
 import { Registry } from "prom-client";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Observer } from "../../src/index.ts";
 import { METRICS } from "../../src/observe/metrics.ts";
 import { openTelemetryObserver } from "../../src/observe/opentelemetry.ts";

@@ -2,9 +2,9 @@
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type Locker, type SingleOptions } from "../../src/index.ts";
 import type { ClientAdapter } from "../../src/redis/connection.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";

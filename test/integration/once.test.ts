@@ -12,7 +12,7 @@ import { text } from "node:stream/consumers";
 import { PGlite } from "@electric-sql/pglite";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";
 

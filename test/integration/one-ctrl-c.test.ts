@@ -1,7 +1,7 @@
 /** npm delivers one Ctrl-C twice. The commands must treat it as one. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";

@@ -4,12 +4,12 @@ import { type AddressInfo, connect, createServer } from "node:net";
 
 import { describe, expect, test } from "vitest";
 
-import type { Finding } from "../../src/cli/commands/doctor/finding.ts";
+import type { Finding } from "../../cli/commands/doctor/finding.ts";
 import { createLocker, loadConfig, type Locker } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { replicates } from "../harness/sentinel.ts";

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { createLocker, loadConfig, QuorumUnreachableError } from "../../src/index.ts";
-import { fillMemory } from "../../src/lab/chaos/servers/commands.ts";
-import type { Cluster, ClusterOptions, ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { fillMemory } from "../../lab/chaos/servers/commands.ts";
+import type { Cluster, ClusterOptions, ServerNode } from "../../lab/chaos/servers/cluster.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { skipFor } from "../harness/system.ts";

@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { CONTESTANTS } from "../../benchmarks/chaos/contestants.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
-import { AdapterProcess } from "../../src/lab/chaos/adapters/adapter-process.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { AdapterProcess } from "../../lab/chaos/adapters/adapter-process.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
 import { failure } from "../harness/failure.ts";
 import { startFleet } from "../harness/fleet.ts";

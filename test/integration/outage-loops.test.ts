@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Proxy, proxied } from "../../src/lab/chaos/network/proxy.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type Proxy, proxied } from "../../lab/chaos/network/proxy.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 
 const cleanUp = afterEachTest();

@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";

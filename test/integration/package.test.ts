@@ -20,7 +20,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { kernelFiles } from "../../scripts/kernel.mjs";
 import { filesIn as sourceFilesIn } from "../../scripts/sources.mjs";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
@@ -90,9 +90,9 @@ test("the package contains the required files, and no tests", () => {
     "dist/cli/main.js",
   ])
     expect(files).toContain(file);
-  const shims = files.filter((file) => /^src\/.*\.c$/.test(file));
+  const shims = files.filter((file) => /^lab\/.*\.c$/.test(file));
   expect(shims).not.toEqual([]);
-  for (const file of shims) expect(files).toContain(file.replace("src/", "dist/commonjs/"));
+  for (const file of shims) expect(files).toContain(`dist/commonjs/${file}`);
   expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual([]);
   // An alarm for something packed by mistake, such as a dependency, or sources copied into the source maps.
   expect(packed.unpackedSize).toBeLessThan(8_000_000);
@@ -107,7 +107,9 @@ describe("for an auditor", () => {
   function sourcesOf(file: string): string[] {
     if (!existsSync(join(installed, `${file}.map`))) return [];
     const { sources } = JSON.parse(textOf(`${file}.map`)) as { sources: string[] };
-    return sources.map((source) => join(dirname(file), source)).filter((source) => source.startsWith("src/"));
+    return sources
+      .map((source) => join(dirname(file), source))
+      .filter((source) => /^(?:src|lab|cli)\//.test(source));
   }
 
   /** The packed source file that declares this function. */
@@ -119,8 +121,9 @@ describe("for an auditor", () => {
   }
 
   test("every path that a packed page names is in the package", () => {
-    // All of src/ is packed, and `npm run lint` finds a dead path in it.
-    expect(filesIn(/^src\//).toSorted()).toEqual(sourceFilesIn("src", ""));
+    // All sources are packed, and `npm run lint` finds a dead path in them.
+    for (const part of ["src", "lab", "cli"])
+      expect(filesIn(new RegExp(`^${part}/`)).toSorted()).toEqual(sourceFilesIn(part, ""));
     const path = /`((?:dist|docs|test|scripts|spec|benchmarks|demo|examples|site)\/[\w./-]*|[A-Z]+\.md)`/g;
     const isPacked = (named: string) =>
       packed.files.some((file) => `/${file.path}/`.includes(`/${named.replace(/\/$/, "")}/`));
@@ -146,8 +149,7 @@ describe("for an auditor", () => {
     const built = filesIn(/^dist\/.*\.js$/);
     const foreign = built.flatMap((file) =>
       sourcesOf(file).filter(
-        (source) =>
-          /^src\/(?:cli|lab)\//.test(source) && !/^dist\/commonjs\/(?:cli|lab|sim|chaos)\//.test(file),
+        (source) => /^(?:cli|lab)\//.test(source) && !/^dist\/commonjs\/(?:cli|lab|sim|chaos)\//.test(file),
       ),
     );
     expect(foreign).toEqual([]);
@@ -429,8 +431,10 @@ test("the package's top level contains no build leftovers", () => {
     "LICENSE",
     "README.md",
     "SECURITY.md",
+    "cli",
     "dist",
     "docs",
+    "lab",
     "package.json",
     "src",
   ]);

@@ -8,8 +8,8 @@ import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimEnv, clockShimUnavailable, NodeClock } from "../../src/lab/chaos/servers/node-clock.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { clockShimEnv, clockShimUnavailable, NodeClock } from "../../lab/chaos/servers/node-clock.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";
 

@@ -1,10 +1,10 @@
 /** A waiting command reports progress: one line in a pipe, a live line on a terminal. */
 import { expect, test } from "vitest";
 
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import type { Terminal } from "../../src/cli/output/terminal.ts";
-import { reportingWait } from "../../src/cli/waiting.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
+import type { Terminal } from "../../cli/output/terminal.ts";
+import { reportingWait } from "../../cli/waiting.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";

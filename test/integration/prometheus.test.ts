@@ -12,9 +12,9 @@ import { promisify } from "node:util";
 import { Registry } from "prom-client";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { onPath } from "../../lab/chaos/machine/on-path.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type HoldfastEvent, type NodeReport } from "../../src/index.ts";
 import { prometheusObserver } from "../../src/observe/prometheus.ts";
 

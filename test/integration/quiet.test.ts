@@ -4,7 +4,7 @@ import { describe, type TestContext, test, vi } from "vitest";
 import { Activity } from "../../src/fleet/schedule/activity.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
 import { slotOf } from "../../src/cluster/slots.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { type ServerNode, startCluster, waitFor } from "../harness/index.ts";
 
 /** No request times out, no lease expires and no quarantine ends on a busy machine. */

@@ -7,9 +7,9 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { runCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runModules, runProgram, runScript } from "../harness/program.ts";

@@ -19,12 +19,12 @@ import {
   type RedisNodeOptions,
   type SingleOptions,
 } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { loadSlowly } from "../../src/lab/chaos/servers/commands.ts";
-import { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { loadSlowly } from "../../lab/chaos/servers/commands.ts";
+import { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { movingName } from "../harness/moving-name.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";

@@ -11,14 +11,14 @@ import { Redlock as TheirRedlock } from "@sesamecare-oss/redlock";
 import { Redis } from "ioredis5";
 import { describe, expect, test } from "vitest";
 
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import Redlock, {
   ExecutionError,
   type ExecutionStats,
   Lock,
   ResourceLockedError,
-} from "../../src/redlock/index.ts";
+} from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { HANG_MS, MUST_EXIT } from "../harness/program.ts";
@@ -314,7 +314,7 @@ describe("client lifecycle", () => {
     const cluster = await servers(1);
     const script = `
       import { Redis } from "ioredis";
-      import Redlock from ${JSON.stringify(new URL("../../build/src/redlock/index.js", import.meta.url).href)};
+      import Redlock from ${JSON.stringify(new URL("../../build/src/integrations/redlock/index.js", import.meta.url).href)};
       const client = new Redis(${JSON.stringify(cluster.urls[0])}, { retryStrategy: () => null });
       client.on("error", () => {});
       const redlock = new Redlock([client], { retryCount: 1 });

@@ -5,10 +5,10 @@ import { inspect } from "node:util";
 import { Cluster as ClusterClient, Redis } from "ioredis5";
 import { describe, expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import * as ours from "../../src/redlock/index.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import * as ours from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { untilAllGrant } from "../harness/fleet.ts";

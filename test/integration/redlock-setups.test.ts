@@ -4,11 +4,11 @@ import { createRequire } from "node:module";
 import { type Cluster, Redis } from "ioredis5";
 import { describe, expect, test, vi } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import Redlock, { ExecutionError, type Lock } from "../../src/redlock/index.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
+import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import Redlock, { ExecutionError, type Lock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 

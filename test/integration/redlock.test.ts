@@ -6,15 +6,15 @@ import { Redis as Redis5 } from "ioredis5";
 import { describe, expect, test } from "vitest";
 
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import Redlock, {
   ExecutionError,
   Lock,
   Redlock as NamedRedlock,
   type RedlockAbortSignal,
   ResourceLockedError,
-} from "../../src/redlock/index.ts";
+} from "../../src/integrations/redlock/index.ts";
 import { failure, isSignalledInTime } from "../harness/failure.ts";
 import { untilAllGrant } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";

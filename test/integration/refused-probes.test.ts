@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { replicationOf } from "../../src/lab/chaos/servers/replica-set.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { replicationOf } from "../../lab/chaos/servers/replica-set.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { afterAllTests } from "../harness/concurrent.ts";

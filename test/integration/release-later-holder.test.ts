@@ -1,8 +1,8 @@
 /** `holdfast release` leaves a lock alone if it changed hands after it was shown to the operator. */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../src/cli/fleet/force-release.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { forceRelease } from "../../cli/fleet/force-release.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { READERS } from "../../src/node/memory/readers.ts";
 import { afterEachTest } from "../harness/clean-up.ts";

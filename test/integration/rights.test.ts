@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
 import { isMendedByRedial, troubleOf } from "../../src/redis/trouble.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";

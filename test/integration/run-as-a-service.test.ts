@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
 import { notRun, withoutLinux } from "../harness/system.ts";

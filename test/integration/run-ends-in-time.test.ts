@@ -9,16 +9,16 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 import { PATIENT_ENV } from "../harness/patient.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 
 const cleanUp = afterAllTests();
 const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];

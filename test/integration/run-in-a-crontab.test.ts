@@ -5,8 +5,8 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { CLI_MAIN, runCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";

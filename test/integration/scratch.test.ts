@@ -8,8 +8,8 @@ import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 
 const cleanUp = afterEachTest();

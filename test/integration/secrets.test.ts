@@ -4,7 +4,7 @@ import { inspect } from "node:util";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type HoldfastEvent } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";

@@ -6,9 +6,9 @@ import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type ServerNode, startNode } from "../../src/lab/chaos/servers/cluster.ts";
-import { mandateKey, mandateText, parseMandate } from "../../src/mandate/record.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type ServerNode, startNode } from "../../lab/chaos/servers/cluster.ts";
+import { mandateKey, mandateText, parseMandate } from "../../src/redis/mandate/record.ts";
 import { startSentinel } from "../harness/sentinel.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
 

@@ -5,8 +5,8 @@ import type { AddressInfo } from "node:net";
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { onPath } from "../../lab/chaos/machine/on-path.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { afterEachTest } from "../harness/clean-up.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker, type Lease, type Locker, QuorumUnreachableError } from "../../src/index.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";

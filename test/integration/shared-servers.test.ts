@@ -4,12 +4,12 @@ import { Valkey } from "iovalkey";
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { createLocker, type Locker, type LockerOptions, type NodeInput } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { listeners, published, waiterChannels } from "../harness/waiters.ts";
 import { PATIENT } from "../harness/patient.ts";

@@ -5,11 +5,11 @@ import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import { Redlock } from "../../src/redlock/index.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { skipFor } from "../harness/system.ts";
 

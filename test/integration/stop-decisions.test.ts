@@ -1,7 +1,7 @@
 /** `closeOnSignals` and the ways in which programs are really stopped: one Ctrl-C that arrives twice, a closed terminal, a restart by nodemon. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runScript } from "../harness/program.ts";

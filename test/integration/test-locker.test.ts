@@ -1,8 +1,8 @@
 /** `holdfast/testing` always runs on the real clock. */
 import { expect, test } from "vitest";
 
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { createTestLocker } from "../../src/testing/index.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
+import { createTestLocker } from "../../src/integrations/testing/index.ts";
 
 test("lose() also works on an older lease with waiters", async () => {
   await using locker = createTestLocker();

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker, type HoldfastErrorCode } from "../../src/index.ts";
-import Redlock, { type ExecutionError } from "../../src/redlock/index.ts";
+import Redlock, { type ExecutionError } from "../../src/integrations/redlock/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { aborted, failure } from "../harness/failure.ts";
 

@@ -1,8 +1,8 @@
 /** G10: a master with two replicas, where a lock waits for one of them. One is promoted; the other follows the old master for a while. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { replicationOf } from "../../src/lab/chaos/servers/replica-set.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { replicationOf } from "../../lab/chaos/servers/replica-set.ts";
 import { createLocker } from "../../src/index.ts";
 import { replicasIn } from "../../src/redis/requests/replica-waits.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";

@@ -14,8 +14,8 @@ import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
 import { describe, expect, test } from "vitest";
 
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import {
   createLocker,
   type HoldfastEvent,
@@ -24,12 +24,12 @@ import {
   type NodeInput,
   type QuorumOptions,
 } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { proxied } from "../../src/lab/chaos/network/proxy.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { HoldfastModule, Locked, Locker } from "../../src/plugins/nestjs.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { HoldfastModule, Locked, Locker } from "../../src/integrations/plugins/nestjs.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";

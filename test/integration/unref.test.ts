@@ -1,8 +1,8 @@
 /** The option `unref`: a script ends without `close()`, but not while it holds a lock or waits for an answer. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";
 

@@ -11,9 +11,9 @@ import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
 import { VOTE } from "../../src/fleet/scripts/node-scripts.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { fillMemory, freeMemory } from "../../src/lab/chaos/servers/commands.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { fillMemory, freeMemory } from "../../lab/chaos/servers/commands.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { PATIENT } from "../harness/patient.ts";

@@ -5,10 +5,10 @@ import { Redis } from "ioredis";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { machine } from "../../src/locker/environment.ts";
-import { Redlock } from "../../src/redlock/index.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 

@@ -14,12 +14,12 @@ import {
   type NodeInput,
   QuorumUnreachableError,
 } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { evictionPolicy } from "../../src/lab/chaos/servers/commands.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../src/clients/node-redis.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { evictionPolicy } from "../../lab/chaos/servers/commands.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure, wordsOf } from "../harness/failure.ts";

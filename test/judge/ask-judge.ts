@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 
-import { type History, linesOf } from "../../src/lab/history/history.ts";
+import { type History, linesOf } from "../../lab/history/history.ts";
 
 const PROGRAM = fileURLToPath(new URL("main.mjs", import.meta.url));
 

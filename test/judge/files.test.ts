@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { afterAll, expect, test } from "vitest";
 
-import { linesOf } from "../../src/lab/history/history.ts";
+import { linesOf } from "../../lab/history/history.ts";
 import { DOCTORED } from "../unit/lab/history/histories.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-judge-"));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { describe, expect, test } from "vitest";
 
-import { runSeed } from "../../src/lab/sim/swarm.ts";
+import { runSeed } from "../../lab/sim/swarm.ts";
 import { DOCTORED, EXCUSED, KEPT, MORE_DOCTORED } from "../unit/lab/history/histories.ts";
 import { PROGRESSING, STALLED } from "../unit/lab/history/probed-histories.ts";
 import { askJudge } from "./ask-judge.ts";

@@ -1,4 +1,4 @@
-/** Derives leases from the facts described in `src/lab/history/history.ts`. */
+/** Derives leases from the facts described in `lab/history/history.ts`. */
 
 /** @typedef {{ at: number, type: string, [field: string]: any }} Fact */
 

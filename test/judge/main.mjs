@@ -1,5 +1,5 @@
 /**
- * The second judge of histories: a program of its own that shares no code with the library or with the first judge (`src/lab/history`). It needs
+ * The second judge of histories: a program of its own that shares no code with the library or with the first judge (`lab/history`). It needs
  * Node and nothing else.
  */
 import { basename } from "node:path";

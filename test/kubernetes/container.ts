@@ -5,9 +5,9 @@ import { join } from "node:path";
 
 import { parseAllDocuments } from "yaml";
 
-import { diesWithUs, kill, killWhenWeExit } from "../../src/lab/chaos/machine/mortality.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { findRedisServer } from "../../src/lab/chaos/servers/redis-binary.ts";
+import { diesWithUs, kill, killWhenWeExit } from "../../lab/chaos/machine/mortality.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { findRedisServer } from "../../lab/chaos/servers/redis-binary.ts";
 
 export const MANIFEST = "docs/kubernetes.yaml";
 

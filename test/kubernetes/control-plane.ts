@@ -5,10 +5,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { diesWithUs, kill, killWhenWeExit } from "../../src/lab/chaos/machine/mortality.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { diesWithUs, kill, killWhenWeExit } from "../../lab/chaos/machine/mortality.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 
 export const PROGRAMS: readonly string[] = [
   "etcd",

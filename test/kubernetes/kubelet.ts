@@ -1,5 +1,5 @@
 /** Stands in for the kubelets of all hosts: runs each scheduled pod's container, reports what its probe says, and ends it with the pod. */
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import { sleep } from "../../lab/chaos/machine/wait-for.ts";
 import { Container, type ContainerSpec } from "./container.ts";
 import type { ControlPlane } from "./control-plane.ts";
 

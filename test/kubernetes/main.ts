@@ -7,8 +7,8 @@ import { spawnSync } from "node:child_process";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 
 import { createLocker } from "../../src/index.ts";
-import { freePort } from "../../src/lab/chaos/machine/ports.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { freePort } from "../../lab/chaos/machine/ports.ts";
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startLoad, startRedlockLoad } from "../harness/steady-load.ts";
 import { MANIFEST, readManifest, urlOf } from "./container.ts";
 import { ControlPlane, PROGRAMS } from "./control-plane.ts";

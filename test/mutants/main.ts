@@ -3,7 +3,7 @@
 import { flagsOf, usage, wholeNumber } from "../../benchmarks/usage.ts";
 import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
 import { filesIn } from "../../scripts/sources.mjs";
-import { Prng } from "../../src/lab/sim/prng.ts";
+import { Prng } from "../../lab/sim/prng.ts";
 import { SEED } from "../harness/seed.ts";
 import { share } from "../harness/share.ts";
 import { EQUIVALENT } from "./equivalent.ts";
@@ -44,8 +44,8 @@ const QUICK_STEPS = 300_000;
 const LONG_STEPS = 20_000_000;
 /** An endless test costs as much as ten others, so a mutant's search ends after this many. */
 const ENDLESS_TESTS_MAX = 2;
-/** The simulator and the command line, and the folder whose virtual clock the simulator runs on. */
-const NOT_THE_LOCK = /^src\/(?:lab|cli|clock)\//;
+/** The folder whose virtual clock the simulator runs on. */
+const NOT_THE_LOCK = /^src\/clock\//;
 
 const isWholeRun = flags.only.includes("");
 const kernelSources = kernelFiles()

@@ -11,9 +11,9 @@ import process from "node:process";
 import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { createLocker } from "../../src/index.ts";
 
 interface Project {

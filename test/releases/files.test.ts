@@ -5,8 +5,8 @@ import { gunzipSync } from "node:zlib";
 
 import { expect, test } from "vitest";
 
-import { check, CHECKERS, type Property } from "../../src/lab/history/checkers.ts";
-import { type History, leasesOf } from "../../src/lab/history/history.ts";
+import { check, CHECKERS, type Property } from "../../lab/history/checkers.ts";
+import { type History, leasesOf } from "../../lab/history/history.ts";
 import { loadConfig } from "../../src/index.ts";
 import { askJudge } from "../judge/ask-judge.ts";
 import { RELEASES } from "./released.ts";

@@ -45,6 +45,8 @@ async function buildInto(today: string): Promise<void> {
   const copy = join(folder, "copy");
   for (const name of [
     "src",
+    "lab",
+    "cli",
     "scripts",
     "package.json",
     "package-lock.json",

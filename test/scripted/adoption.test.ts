@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { Lease, LeaseToken } from "../../src/index.ts";
-import { type Client, Simulation } from "../../src/lab/sim/index.ts";
+import { type Client, Simulation } from "../../lab/sim/index.ts";
 import { extent } from "../harness/extent.ts";
 
 const TTL_MS = 2_000;

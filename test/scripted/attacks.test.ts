@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 
 import { ADMIT } from "../../src/fleet/scripts/node-scripts.ts";
 import type { Lease } from "../../src/index.ts";
-import { CALM, type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { CALM, type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 import { extent } from "../harness/extent.ts";
 
 const TTL_MS = 2_000;

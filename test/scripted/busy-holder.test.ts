@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 
 /** Less than a round trip. */
 const YIELD_MS = 3;

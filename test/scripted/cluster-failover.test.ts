@@ -1,10 +1,10 @@
 /** A cluster of the primaries n1 to n3 and their replicas n4 to n6, in which n4 replaces n1. */
 import { expect, test } from "vitest";
 
-import { Recorder } from "../../src/lab/sim/recorder.ts";
-import { planOf } from "../../src/lab/sim/swarm.ts";
-import { ClusterDeployment } from "../../src/lab/sim/topologies/cluster.ts";
-import type { Topology } from "../../src/lab/sim/topologies/topology.ts";
+import { Recorder } from "../../lab/sim/recorder.ts";
+import { planOf } from "../../lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
+import type { Topology } from "../../lab/sim/topologies/topology.ts";
 import { KEY, Site } from "./support/site.ts";
 
 /** A routine election takes a fixed time, and no server starts one by itself within a script. */

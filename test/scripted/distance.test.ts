@@ -1,7 +1,7 @@
 /** What a locker says of a server that is too far for its options, and that its advice works (T2). */
 import { expect, test } from "vitest";
 
-import { Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 
 async function quorumAt(tripsMs: readonly number[], options: SimLockerOptions = {}) {
   const simulation = new Simulation({ seed: tripsMs.join(), nodes: tripsMs.length });

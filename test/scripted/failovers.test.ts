@@ -2,9 +2,9 @@
 import { describe, expect, test, vi } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
-import { type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
 import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 

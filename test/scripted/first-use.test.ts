@@ -1,7 +1,7 @@
 /** `restartGuard: "first-use"` (rule G4): a new fleet votes at once, and a node that lost its data later does not. */
 import { describe, expect, test } from "vitest";
 
-import { Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 
 const TTL_MS = 2_000;
 /** How long a client that cannot reach all nodes waits for another client to declare the fleet. */

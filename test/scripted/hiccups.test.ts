@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import type { Lease, Locker } from "../../src/index.ts";
-import { Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 import { reasonOf } from "../unit/support/sim-world.ts";
 
 const MODES = [

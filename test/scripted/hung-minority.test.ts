@@ -1,7 +1,7 @@
 /** A server that calls can do without is reported as soon as its silent connection is dropped. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../src/lab/sim/index.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 
 test("nodes() and the event report one hung server of three after 1 s", async () => {
   const simulation = new Simulation({ seed: 1, nodes: 3 });

@@ -1,7 +1,7 @@
 /** K11: a lock lasts for `holdAtLeastMs` even if most of its nodes lose their data one after another. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../src/lab/sim/index.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 
 const LONGEST_MS = 10_000;
 

@@ -2,9 +2,9 @@
 import { expect, test, vi } from "vitest";
 
 import type { Locker } from "../../src/index.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
-import { sentinelDialler, SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
-import { parseMandate } from "../../src/mandate/record.ts";
+import { Simulation } from "../../lab/sim/index.ts";
+import { sentinelDialler, SimReplicaSet } from "../../lab/sim/replica-set.ts";
+import { parseMandate } from "../../src/redis/mandate/record.ts";
 import { MARKER_KEY } from "../../src/node/key-names.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { ONE_WAY_MS } from "../unit/support/sim-world.ts";

@@ -2,9 +2,9 @@
 import { describe, expect, test, vi } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
-import type { Client } from "../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
+import type { Client } from "../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
 import { Site } from "./support/site.ts";
 
 const OPTIONS = { mode: "single", knows: [SimReplicaSet.BY_ADDRESS], ttlMs: 2_000 } as const;

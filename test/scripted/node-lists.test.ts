@@ -1,7 +1,7 @@
 /** Clients with different node lists: during a stepwise change, and in programs that share some servers. */
 import { expect, test } from "vitest";
 
-import { type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 
 const LONG_MS = 600_000;
 const MINUTE_MS = 60_000;

@@ -1,9 +1,9 @@
 /** With default options and no disaster, a call says only what it knows, none fails, and fairness costs nobody their lock. */
 import { describe, expect, test } from "vitest";
 
-import { type AnsweredCall, REDLOCK } from "../../src/lab/history/answers.ts";
-import type { Day } from "../../src/lab/sim/days/day.ts";
-import { type DayRun, runDay } from "../../src/lab/sim/days/run-day.ts";
+import { type AnsweredCall, REDLOCK } from "../../lab/history/answers.ts";
+import type { Day } from "../../lab/sim/days/day.ts";
+import { type DayRun, runDay } from "../../lab/sim/days/run-day.ts";
 
 /** Nine rounds, one for each form of call. */
 const CALM_DAY: Day = {

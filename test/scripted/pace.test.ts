@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { QuorumUnreachableError } from "../../src/index.ts";
-import type { SimLockerOptions, SimServer } from "../../src/lab/sim/index.ts";
+import type { SimLockerOptions, SimServer } from "../../lab/sim/index.ts";
 import { extent } from "../harness/extent.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
 

@@ -1,7 +1,7 @@
 /** L10: a pause of the caller's own process says nothing about the servers. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../src/lab/sim/index.ts";
+import { Simulation } from "../../lab/sim/index.ts";
 
 test.each([6_000, 60_000])("a pause of %d ms during a reconnect only delays a single try", async (ms) => {
   const simulation = new Simulation({ seed: 1, nodes: 3 });

@@ -6,7 +6,7 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { type Client, Simulation } from "../../src/lab/sim/simulation.ts";
+import { type Client, Simulation } from "../../lab/sim/simulation.ts";
 import { isReservation } from "../../src/node/memory/claims.ts";
 
 interface Worker {

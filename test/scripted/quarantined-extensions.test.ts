@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 
 import type { Lease, Locker } from "../../src/index.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
+import { Simulation } from "../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 
 const [TTL_MS, LONG_MS] = [1_000, 4_000];
 

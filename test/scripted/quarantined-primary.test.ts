@@ -1,7 +1,7 @@
 /** E4: what a new primary may grant during its quarantine, after Sentinels have replaced a primary that keeps running. */
 import { expect, test } from "vitest";
 
-import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import { KEY, Site } from "./support/site.ts";
 
 function behindSentinels(ttlMs: number) {

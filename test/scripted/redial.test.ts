@@ -1,9 +1,9 @@
 /** How soon, and how often, a client dials again while its server refuses it. The open connection never breaks. */
 import { expect, test, vi } from "vitest";
 
-import type { SimAdapter } from "../../src/lab/sim/adapter.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
+import type { SimAdapter } from "../../lab/sim/adapter.ts";
+import { Simulation } from "../../lab/sim/index.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
 
 /** The longest reconnect delay, plus the time to connect. */
 const SOON_MS = 2_000;

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { describe, expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
-import { Simulation } from "../../src/lab/sim/index.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
+import { Simulation } from "../../lab/sim/index.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
 
 const TTL_MS = 10_000;
 /** The longest reconnect delay, and the rounds that restore a lock. */

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { QuorumUnreachableError } from "../../src/index.ts";
 import { client, reasonOf, TTL_MS, world } from "../unit/support/sim-world.ts";
-import { type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { type SimLockerOptions } from "../../lab/sim/index.ts";
 
 /** `holder` has the key on every server, and extends it automatically. */
 async function held(nodes: number, options: SimLockerOptions = {}) {

@@ -2,8 +2,8 @@
 import { afterEach, expect, test, vi } from "vitest";
 
 import { type HoldfastEvent, type Locker, QuorumUnreachableError } from "../../src/index.ts";
-import { SimAdapter } from "../../src/lab/sim/adapter.ts";
-import type { SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { SimAdapter } from "../../lab/sim/adapter.ts";
+import type { SimLockerOptions } from "../../lab/sim/index.ts";
 import { NodeState } from "../../src/node/memory/node-state.ts";
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../unit/support/sim-world.ts";
 

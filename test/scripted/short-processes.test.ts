@@ -2,12 +2,12 @@
 import { describe, expect, test } from "vitest";
 
 import type { Locker } from "../../src/index.ts";
-import { Recorder } from "../../src/lab/sim/recorder.ts";
-import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
-import type { HostOptions } from "../../src/lab/sim/simulation.ts";
-import { planOf } from "../../src/lab/sim/swarm.ts";
-import { ClusterDeployment } from "../../src/lab/sim/topologies/cluster.ts";
+import { Recorder } from "../../lab/sim/recorder.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
+import type { HostOptions } from "../../lab/sim/simulation.ts";
+import { planOf } from "../../lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
 import { storeWaits } from "./support/stored-waits.ts";
 import { KEY, Site } from "./support/site.ts";
 

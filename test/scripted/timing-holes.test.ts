@@ -5,9 +5,9 @@
 import { describe, expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
-import type { Client } from "../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
+import type { Client } from "../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
+import type { SimServer } from "../../lab/sim/server.ts";
 import { KEY, Site } from "./support/site.ts";
 
 const DAY_MS = 86_400_000;

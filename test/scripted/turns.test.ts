@@ -5,9 +5,9 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { stalledCalls, starvedCalls, type TimedCall } from "../../src/lab/history/overtaking.ts";
-import { type Client, Simulation } from "../../src/lab/sim/simulation.ts";
-import { CONTESTS, HOLD_MS_MAX, type Rival, runTurns, turnsPlanOf } from "../../src/lab/sim/turns.ts";
+import { stalledCalls, starvedCalls, type TimedCall } from "../../lab/history/overtaking.ts";
+import { type Client, Simulation } from "../../lab/sim/simulation.ts";
+import { CONTESTS, HOLD_MS_MAX, type Rival, runTurns, turnsPlanOf } from "../../lab/sim/turns.ts";
 import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 

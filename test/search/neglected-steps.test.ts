@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 
 import { RedisNode } from "../../src/fleet/redis-node.ts";
 import { Schedule } from "../../src/fleet/schedule/schedule.ts";
-import { runSeed } from "../../src/lab/sim/swarm.ts";
+import { runSeed } from "../../lab/sim/swarm.ts";
 
 test("a random run fails if a refused mandate is never asked for again", async () => {
   const warning = vi.spyOn(process, "emitWarning").mockReturnValue();

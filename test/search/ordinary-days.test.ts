@@ -1,8 +1,8 @@
 /** Random ordinary days, drawn from the run's seed. */
 import { expect, test } from "vitest";
 
-import { dayOf } from "../../src/lab/sim/days/day.ts";
-import { runDay } from "../../src/lab/sim/days/run-day.ts";
+import { dayOf } from "../../lab/sim/days/day.ts";
+import { runDay } from "../../lab/sim/days/run-day.ts";
 import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 

@@ -1,8 +1,8 @@
 /** Runs whole simulations. A failure prints the command that replays it. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 
-import { TRAITS } from "../../src/lab/sim/plan.ts";
-import { runSeed } from "../../src/lab/sim/swarm.ts";
+import { TRAITS } from "../../lab/sim/plan.ts";
+import { runSeed } from "../../lab/sim/swarm.ts";
 import { Server } from "../../src/redis/server.ts";
 import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";

@@ -1,10 +1,10 @@
 /** The random runs behind Sentinels, behind a moving address and in a cluster. */
 import { beforeEach, expect, test, vi } from "vitest";
 
-import { eventsOf } from "../../src/lab/history/history.ts";
-import { survivorsOf } from "../../src/lab/sim/summary.ts";
-import { planOf, runSeed } from "../../src/lab/sim/swarm.ts";
-import { isVariant } from "../../src/lab/sim/variants.ts";
+import { eventsOf } from "../../lab/history/history.ts";
+import { survivorsOf } from "../../lab/sim/summary.ts";
+import { planOf, runSeed } from "../../lab/sim/swarm.ts";
+import { isVariant } from "../../lab/sim/variants.ts";
 import { extent } from "../harness/extent.ts";
 
 // Some observers throw on purpose.

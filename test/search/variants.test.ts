@@ -1,10 +1,10 @@
 /** Every promise holds in every variant of the swarm. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 
-import { withVariants, VARIANTS, type Variant } from "../../src/lab/sim/variants.ts";
-import { drawPlan } from "../../src/lab/sim/plan.ts";
-import { Prng } from "../../src/lab/sim/prng.ts";
-import { runSeed } from "../../src/lab/sim/swarm.ts";
+import { withVariants, VARIANTS, type Variant } from "../../lab/sim/variants.ts";
+import { drawPlan } from "../../lab/sim/plan.ts";
+import { Prng } from "../../lab/sim/prng.ts";
+import { runSeed } from "../../lab/sim/swarm.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 
 // Some observers throw on purpose.

@@ -1,9 +1,9 @@
 /** `npm run sim -- --days`: ordinary days, with one line for each day that has a finding. */
 import { parseArgs } from "node:util";
 
-import { groupedBy } from "../../src/lab/history/history.ts";
-import { type Day, dayOf } from "../../src/lab/sim/days/day.ts";
-import { runDay } from "../../src/lab/sim/days/run-day.ts";
+import { groupedBy } from "../../lab/history/history.ts";
+import { type Day, dayOf } from "../../lab/sim/days/day.ts";
+import { runDay } from "../../lab/sim/days/run-day.ts";
 
 const HELP = `usage: npm run sim -- --days [options]
 

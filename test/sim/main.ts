@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** `npm run sim`: see `npm run sim -- --help` and `npm run sim -- --days --help`. */
-import { handleBrokenPipes } from "../../src/cli/output/broken-pipe.ts";
-import { simCommand } from "../../src/lab/sim/command.ts";
+import { handleBrokenPipes } from "../../cli/output/broken-pipe.ts";
+import { simCommand } from "../../lab/sim/command.ts";
 import { daysCommand } from "./days.ts";
 
 handleBrokenPipes();

@@ -6,7 +6,7 @@ import { dirname, join, resolve } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "--output-type", "err"];
+const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "lab", "--output-type", "err"];
 const CHECK_KERNEL = ["scripts/check-kernel.mjs"];
 
 const [IN_KERNEL, LUA_IN_KERNEL] = ["/**\n * Kernel: S1.\n */\n", "--[[\n  Kernel: S1.\n]]\n"];
@@ -15,12 +15,12 @@ const SOURCES = {
   "errors.ts": "export type Failure = 1;",
   "node/lua/now.lua": LUA_IN_KERNEL,
   "node/lua/vote.lua": `${LUA_IN_KERNEL}-- include now.lua`,
-  "protocol/attempt.ts": `${IN_KERNEL}import "./tally.ts";`,
-  "protocol/tally.ts": IN_KERNEL,
-  "protocol/contract.ts": "export type Contract = 1;",
+  "quorum/attempt.ts": `${IN_KERNEL}import "./tally.ts";`,
+  "quorum/tally.ts": IN_KERNEL,
+  "quorum/contract.ts": "export type Contract = 1;",
   "redis/link.ts": 'import "../errors.ts";',
-  "locker/locker.ts": 'import type { Contract } from "../protocol/contract.ts";',
-  "lab/sim/network.ts": 'import "../../locker/locker.ts";',
+  "locker/locker.ts": 'import type { Contract } from "../quorum/contract.ts";',
+  "lab/sim/network.ts": 'import "../../src/locker/locker.ts";',
   "lab/chaos/run.ts": 'import "../sim/network.ts";',
 };
 
@@ -31,7 +31,7 @@ function repository(added: Readonly<Record<string, string>> = {}): string {
   for (const file of [".dependency-cruiser.mjs", "scripts/kernel.mjs", "scripts/sources.mjs"])
     cpSync(file, join(folder, file));
   for (const [name, line] of [...Object.entries(SOURCES), ...Object.entries(added)]) {
-    const file = join(folder, "src", name);
+    const file = join(folder, name.startsWith("lab/") ? "" : "src", name);
     mkdirSync(dirname(file), { recursive: true });
     appendFileSync(file, `${line}\n`);
   }
@@ -56,23 +56,23 @@ test("accepts imports from lower layers and within the kernel", () => {
 test("reports each forbidden import with its rule", () => {
   const folder = repository({
     "errors.ts": 'await import("./locker/locker.ts");',
-    "redis/link.ts": 'export * from "../protocol/tally.ts";',
+    "redis/link.ts": 'export * from "../quorum/tally.ts";',
     "lab/sim/network.ts": 'import "../chaos/run.ts";',
-    "protocol/attempt.ts": 'import type { Failure } from "../errors.ts";',
-    "protocol/tally.ts": 'import "./missing.ts";',
+    "quorum/attempt.ts": 'import type { Failure } from "../errors.ts";',
+    "quorum/tally.ts": 'import "./missing.ts";',
     "locker/locker.ts": 'import "../../scripts/kernel.mjs";',
     "extras/new.ts": 'import "../errors.ts";',
   });
   const { hasFailed, output } = run(folder, DEPCRUISE);
   expect(hasFailed).toBe(true);
   expect([...output.matchAll(/^ *error (.*)$/gm)].map(([, violation = ""]) => violation).sort()).toEqual([
-    "kernel: src/protocol/attempt.ts → src/errors.ts",
+    "kernel: src/quorum/attempt.ts → src/errors.ts",
+    "layers: lab/sim/network.ts → lab/chaos/run.ts",
     "layers: src/errors.ts → src/locker/locker.ts",
-    "layers: src/lab/sim/network.ts → src/lab/chaos/run.ts",
-    "layers: src/redis/link.ts → src/protocol/tally.ts",
+    "layers: src/redis/link.ts → src/quorum/tally.ts",
     "no-layer: src/extras/new.ts → src/errors.ts",
     "outside-src: src/locker/locker.ts → scripts/kernel.mjs",
-    "unresolved: src/protocol/tally.ts → ./missing.ts",
+    "unresolved: src/quorum/tally.ts → ./missing.ts",
   ]);
 });
 
@@ -85,6 +85,6 @@ test("reports a Lua include from outside the kernel", () => {
 
 test("fails if no file is in the kernel", () => {
   const folder = repository();
-  for (const name of ["node", "protocol"]) rmSync(join(folder, "src", name), { recursive: true });
+  for (const name of ["node", "quorum"]) rmSync(join(folder, "src", name), { recursive: true });
   expect(run(folder, CHECK_KERNEL)).toEqual({ hasFailed: true, output: expect.stringContaining("no file") });
 });

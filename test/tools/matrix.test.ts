@@ -5,7 +5,7 @@ import { dirname, join, resolve } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 
 const CLIENTS = "test/integration/clients.test.ts";
 const SERVER = "#!/bin/sh\necho Redis server v=7.0.0";

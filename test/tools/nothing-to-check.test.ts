@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, expect, test } from "vitest";
 
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const { folder, remove } = makeScratch("nothing");
@@ -22,7 +22,7 @@ function run(program: string, ...args: string[]) {
   return [status, stdout + stderr];
 }
 
-const CLI = "build/src/cli/main.js";
+const CLI = "build/cli/main.js";
 const CHAOS = [CLI, "chaos", "--simulated", "--out", join(folder, "report")] as const;
 
 test.each<[string, [string, ...string[]], number, string]>([

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 
 import { beforeEach, expect, test } from "vitest";
 
-import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 import { onWindows, skipFor } from "../harness/system.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));

@@ -1,13 +1,13 @@
 /** Assertions stay on in production: a broken internal contract throws instead of producing an unsafe lock. */
 import { expect, test } from "vitest";
 
-import { assert } from "../../src/assert.ts";
+import { assert } from "../../src/support/assert.ts";
 import type { ClockSource } from "../../src/clock/system-clock.ts";
 import { SystemClock } from "../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
-import { NodeStandings } from "../../src/protocol/node-standings.ts";
-import { Quorum } from "../../src/quorum/quorum.ts";
+import { NodeStandings } from "../../src/quorum/node-standings.ts";
+import { Quorum } from "../../src/quorum/polling.ts";
 import { createShares } from "../../src/redis/requests/limit.ts";
 import { Single } from "../../src/single/single.ts";
 import { pollOf } from "./support/votes.ts";

@@ -2,8 +2,8 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 import * as holdfast from "../../src/index.ts";
-import { createTestLocker } from "../../src/testing/index.ts";
-import { warned } from "../../src/warn-once.ts";
+import { createTestLocker } from "../../src/integrations/testing/index.ts";
+import { warned } from "../../src/support/warn-once.ts";
 
 function watchWarnings(): () => string[] {
   warned.delete("HOLDFAST_ARGUMENT");

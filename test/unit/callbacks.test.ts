@@ -8,7 +8,7 @@ test("the module loads without triggerAsyncId, as in Deno", async () => {
   onTestFinished(() => void Object.defineProperties(prototype, members));
   Reflect.deleteProperty(prototype, "triggerAsyncId");
   vi.resetModules();
-  const { outside } = await import("../../src/callbacks.ts");
+  const { outside } = await import("../../src/support/callbacks.ts");
   const storage = new AsyncLocalStorage<string>();
   expect(storage.run("request", () => outside(() => storage.getStore()))).toBeUndefined();
 });

@@ -21,7 +21,7 @@ import {
   UpgradeError,
 } from "../../src/index.ts";
 import type { Faulted, Refused } from "../../src/node/lock-node.ts";
-import { ExecutionError, ResourceLockedError } from "../../src/redlock/index.ts";
+import { ExecutionError, ResourceLockedError } from "../../src/integrations/redlock/index.ts";
 import { failure } from "../harness/failure.ts";
 
 /** One error of each code; a code that is missing here does not compile. */

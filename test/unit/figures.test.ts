@@ -5,8 +5,8 @@ import { describe, expect, test } from "vitest";
 
 import { HAND_OVERS_MAX, HELD_MS_MAX } from "../../src/acquire/hand-over.ts";
 import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
-import { TTL_MS as RUN_TTL_MS } from "../../src/cli/commands/run.ts";
-import { EXIT } from "../../src/cli/exit.ts";
+import { TTL_MS as RUN_TTL_MS } from "../../cli/commands/run.ts";
+import { EXIT } from "../../cli/exit.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
 import { PROOF_MS } from "../../src/fleet/guard/node-guard.ts";
 import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
@@ -18,8 +18,8 @@ import { FOREIGN_SLOTS_MAX } from "../../src/locker/semaphore/waiting-calls.ts";
 import { KEYS_MAX } from "../../src/options/call-options.ts";
 import { NOTE_LENGTH_MAX } from "../../src/options/checks.ts";
 import { OPTIONS, resolveOptions, TTL_MS_MIN } from "../../src/options/settings.ts";
-import { PART_OF_TIMEOUT, START_MS_MAX } from "../../src/plugins/application.ts";
-import { QUARANTINE_TTL_MS as REDLOCK_QUARANTINE_TTL_MS } from "../../src/redlock/settings.ts";
+import { PART_OF_TIMEOUT, START_MS_MAX } from "../../src/integrations/plugins/application.ts";
+import { QUARANTINE_TTL_MS as REDLOCK_QUARANTINE_TTL_MS } from "../../src/integrations/redlock/settings.ts";
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
 const { engines, dependencies } = JSON.parse(read("package.json")) as {

@@ -1,7 +1,7 @@
 /** GLIDE renames the server's error codes; the adapter restores them. */
 import { expect, test } from "vitest";
 
-import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
+import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";
 
 const client = (message: string) => ({
   customCommand: () => Promise.reject(new Error(message)),

@@ -4,7 +4,7 @@ import { runInNewContext } from "node:vm";
 
 import { expect, test } from "vitest";
 
-import { messageOf } from "../../src/text.ts";
+import { messageOf } from "../../src/support/text.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 
 /** Node's error when both addresses of a host refuse the connection. */

@@ -25,7 +25,7 @@ describe.each(Object.entries(MOCKS))("with ioredis mocked by %s", (_, mock) => {
     vi.resetModules();
     vi.doMock("ioredis", () => mock);
     const { createLocker } = await import("../../src/index.ts");
-    const { createTestLocker } = await import("../../src/testing/index.ts");
+    const { createTestLocker } = await import("../../src/integrations/testing/index.ts");
     for (const make of [createTestLocker, () => createLocker({ mode: "memory" })]) {
       await using locker = make();
       expect(await locker.using("k", () => "works")).toBe("works");

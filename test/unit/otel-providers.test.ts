@@ -4,7 +4,7 @@ import { MeterProvider, MetricReader } from "@opentelemetry/sdk-metrics";
 import { expect, onTestFinished, test } from "vitest";
 
 import { openTelemetryObserver } from "../../src/observe/opentelemetry.ts";
-import { createTestLocker } from "../../src/testing/index.ts";
+import { createTestLocker } from "../../src/integrations/testing/index.ts";
 
 class Reader extends MetricReader {
   protected async onForceFlush(): Promise<void> {}

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
 
-import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
+import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const PAGES = ["", "docs", "scripts", "test", "test/chaos", "benchmarks"].flatMap((folder) =>

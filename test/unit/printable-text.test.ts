@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { AcquireTimeoutError, LeaseLostError } from "../../src/errors.ts";
-import { printable, printableJson } from "../../src/text.ts";
+import { printable, printableJson } from "../../src/support/text.ts";
 import { logObserver } from "../../src/observe/log.ts";
 
 /** Clears the screen in two ways, starts a line and reverses the text direction. */

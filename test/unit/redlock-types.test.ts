@@ -11,7 +11,7 @@ import Redlock, {
   type RedlockAbortSignal,
   ResourceLockedError,
   type Settings,
-} from "../../src/redlock/index.ts";
+} from "../../src/integrations/redlock/index.ts";
 
 type Routine<T> = (signal: RedlockAbortSignal) => Promise<T>;
 

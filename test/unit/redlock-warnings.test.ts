@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { QuorumUnreachableError } from "../../src/errors.ts";
-import { warnOfRejectedServers } from "../../src/redlock/warnings.ts";
+import { warnOfRejectedServers } from "../../src/integrations/redlock/warnings.ts";
 
 test("holdfast/redlock warns once for each reason why a server that replies has no vote", () => {
   const emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});

@@ -12,7 +12,7 @@ const DEFINITION = /^<a id="([^"]*)"><\/a>\*\*([A-Z]\d+)\.\*\*/gm;
 const PAGE = "docs/algorithm.md";
 const OTHER_PAGES = ["docs/scheduling.md", "docs/keys.md"];
 
-const FOLDERS = ["src", "test", "docs", "scripts", "spec", "benchmarks", "demo", "examples"];
+const FOLDERS = ["src", "lab", "cli", "test", "docs", "scripts", "spec", "benchmarks", "demo", "examples"];
 const TEXT = /\.(?:ts|mjs|pml|md|svg)$/;
 
 interface Definition {

@@ -4,7 +4,11 @@ import { setImmediate } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
 
 import { createLocker, type Lease } from "../../src/index.ts";
-import { createTestLocker, type TestLocker, type TestLockerOptions } from "../../src/testing/index.ts";
+import {
+  createTestLocker,
+  type TestLocker,
+  type TestLockerOptions,
+} from "../../src/integrations/testing/index.ts";
 
 const lockers: TestLocker[] = [];
 afterEach(() => Promise.all(lockers.splice(0).map((locker) => locker.close({ withinMs: 0 }))));

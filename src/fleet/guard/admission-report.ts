@@ -2,7 +2,7 @@
 import type { ConfigError } from "../../errors.ts";
 import type { Events } from "../../events.ts";
 import { otherVersionDetail } from "../../node/marker-text.ts";
-import { clockDetail } from "../../protocol/report.ts";
+import { clockDetail } from "../../quorum/report.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
 import { Duplicates } from "./duplicates.ts";

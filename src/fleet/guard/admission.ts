@@ -3,11 +3,11 @@
  * stays in quarantine until every lock that it may have forgotten has expired. The script checks the marker again with every vote.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
 import { unslewed } from "../../clock/validity.ts";
-import type { Confirmation } from "../../mandate/authority.ts";
+import type { Confirmation } from "../../redis/mandate/authority.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker, QuarantineCause } from "../../node/lock-node.ts";
 import {

@@ -4,9 +4,9 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
-import type { OpenSession } from "../../mandate/address.ts";
-import type { MandateState } from "../../mandate/authority.ts";
-import { Mandate, type NamedConnection, type WriteRecord } from "../../mandate/mandate.ts";
+import type { OpenSession } from "../../redis/mandate/address.ts";
+import type { MandateState } from "../../redis/mandate/authority.ts";
+import { Mandate, type NamedConnection, type WriteRecord } from "../../redis/mandate/mandate.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
 import type {

@@ -2,10 +2,10 @@
  * What a client has read from a server, and what it concluded.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Cause } from "../../cause.ts";
+import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
-import type { Replication } from "../../mandate/history.ts";
-import { LISTS_KEY } from "../../mandate/record.ts";
+import type { Replication } from "../../redis/mandate/history.ts";
+import { LISTS_KEY } from "../../redis/mandate/record.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker, QuarantineCause } from "../../node/lock-node.ts";
 import { otherVersionOf, parseMarker, textOf } from "../../node/marker-text.ts";

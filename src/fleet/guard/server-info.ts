@@ -3,7 +3,7 @@
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
-import { departedReplicasIn } from "../../mandate/address.ts";
+import { departedReplicasIn } from "../../redis/mandate/address.ts";
 import type { Query, Reader } from "../../redis/reader.ts";
 import { replicasIn } from "../../redis/requests/replica-waits.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";

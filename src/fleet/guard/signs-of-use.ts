@@ -1,6 +1,6 @@
 /** G16: reads whether one server shows that locks are in use. It can only keep `init` from declaring, so no grant rests on this file. */
 import type { Clock } from "../../clock/clock.ts";
-import type { OpenSession } from "../../mandate/address.ts";
+import type { OpenSession } from "../../redis/mandate/address.ts";
 import type { FleetNodeState } from "../../node/fleet.ts";
 import { FENCE_KEY_PATTERN, isFenceKey } from "../../node/key-scan.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";

@@ -2,7 +2,7 @@
  * The lists of nodes that clients use with a server, and notes on how long they quarantine it. A marker describes only the client that
  * admitted it, and its format is fixed (A3), so this is a key of its own. Its content can only lengthen a quarantine (G15, G16).
  */
-import { LISTS_KEY } from "../../mandate/record.ts";
+import { LISTS_KEY } from "../../redis/mandate/record.ts";
 import type { Connection } from "../../redis/connection.ts";
 
 /** Each combination of nodes and key prefix has an entry. The one that was written longest ago goes first. */

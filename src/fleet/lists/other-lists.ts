@@ -4,8 +4,8 @@
  * list, and not whether they still run.
  */
 import type { Marker } from "../../node/lock-node.ts";
-import { quorumOf } from "../../node/quorum.ts";
-import { counted, printable } from "../../text.ts";
+import { quorumOf } from "../../node/majority.ts";
+import { counted, printable } from "../../support/text.ts";
 import { outstandingTtlMs } from "../guard/admission-rules.ts";
 import { RECENT_US } from "../guard/recorded-ttls.ts";
 import { idOf, type ListedNode, type ListEntry, type ListRecord, type NodeList } from "./list-record.ts";

@@ -1,5 +1,5 @@
 /** Whether a locker is active, quiet or waking (G13), and so which checks of its servers are due. No vote depends on it. */
-import { outside } from "../../callbacks.ts";
+import { outside } from "../../support/callbacks.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { ActivityPhase, FleetActivity } from "../../node/fleet.ts";
 

@@ -6,8 +6,8 @@
  * ended dials by itself (redis/session/dialled-connection.ts). No grant rests on this file.
  */
 import type { Instant } from "../../clock/clock.ts";
-import { MANDATE_MS } from "../../mandate/authority.ts";
-import type { MandateNeed } from "../../mandate/renewal.ts";
+import { MANDATE_MS } from "../../redis/mandate/authority.ts";
+import type { MandateNeed } from "../../redis/mandate/renewal.ts";
 import type { FleetNodeState } from "../../node/fleet.ts";
 import type { ReplicaChecks } from "../../redis/requests/replica-waits.ts";
 import type { Distance } from "../distance.ts";

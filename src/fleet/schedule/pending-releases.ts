@@ -2,7 +2,7 @@
  * Retries the releases that a node has not confirmed, until their locks expire (C5, K5).
  * A release without a complete tombstone is retried too, since it cannot stop a late acquire (R2).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { ReleaseRequest, Vote } from "../../node/lock-node.ts";
 

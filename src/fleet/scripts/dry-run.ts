@@ -1,6 +1,6 @@
 /** For the command line: computes what ADMIT and MANDATE would store, so that a locker decides as any other and writes nothing. */
 import type { Clock } from "../../clock/clock.ts";
-import { type MandateRecord, recordMandate, type RecordRequest } from "../../mandate/record.ts";
+import { type MandateRecord, recordMandate, type RecordRequest } from "../../redis/mandate/record.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker } from "../../node/lock-node.ts";
 import { markerText } from "../../node/marker-text.ts";

@@ -3,9 +3,14 @@
  * Trusted: the kernel relies on this file to run the script that was asked for, and to forward its arguments and reply unchanged
  * (docs/audit.md).
  */
-import type { Cause } from "../../cause.ts";
+import type { Cause } from "../../support/cause.ts";
 import { type Clock, nextMicrotask } from "../../clock/clock.ts";
-import { decodeMandate, mandateCall, type MandateRecord, type RecordRequest } from "../../mandate/record.ts";
+import {
+  decodeMandate,
+  mandateCall,
+  type MandateRecord,
+  type RecordRequest,
+} from "../../redis/mandate/record.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";

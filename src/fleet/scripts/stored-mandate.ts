@@ -2,7 +2,12 @@
  * Reads the record of P5 without the script. What it reads can only postpone an admission.
  * Trusted: the kernel relies on this file to forward the record unchanged (docs/audit.md).
  */
-import { mandateKey, type MandateRecord, parseMandate, type RecordRequest } from "../../mandate/record.ts";
+import {
+  mandateKey,
+  type MandateRecord,
+  parseMandate,
+  type RecordRequest,
+} from "../../redis/mandate/record.ts";
 import type { Faulted } from "../../node/lock-node.ts";
 import { type Connection, ConnectionEndedError } from "../../redis/connection.ts";
 import { faultOf, unsent } from "../faults.ts";

@@ -1,5 +1,5 @@
 /** Leader election: the leader holds a lock, and its term is the lock's fence, so terms are unique and increasing. */
-import { OwnAbort } from "../../callbacks.ts";
+import { OwnAbort } from "../../support/callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
 import { checkOwner, namedOptions } from "../../options/checks.ts";

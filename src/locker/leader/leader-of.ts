@@ -6,9 +6,9 @@ import { ownerIn } from "../../node/holder-parts.ts";
 import type { Inspection } from "../../node/inspection.ts";
 import { watchTerms } from "../../options/call-options.ts";
 import type { WatchOptions } from "../../options/options.ts";
-import { reportsOfStates } from "../../protocol/report.ts";
-import { quorumOf } from "../../node/quorum.ts";
-import { shownName } from "../../text.ts";
+import { reportsOfStates } from "../../quorum/report.ts";
+import { quorumOf } from "../../node/majority.ts";
+import { shownName } from "../../support/text.ts";
 import type { LockerParts } from "../environment.ts";
 
 /** The leader, as the nodes report it. */

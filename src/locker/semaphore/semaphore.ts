@@ -9,7 +9,7 @@ import {
   withKeys,
 } from "../../acquire/call.ts";
 import { type AcquireFailure, type Attempt, isByRivals, isFinal } from "../../acquire/failures.ts";
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import { checkCalls } from "../../call-forms.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";

@@ -7,7 +7,7 @@ import { AsyncResource } from "node:async_hooks";
 import type { AcquireCall } from "../../acquire/call.ts";
 import { latchUntil } from "../../acquire/deadline.ts";
 import type { AcquireFailure } from "../../acquire/failures.ts";
-import { outside } from "../../callbacks.ts";
+import { outside } from "../../support/callbacks.ts";
 import type { Instant } from "../../clock/clock.ts";
 import { type Latch, sleep } from "../../clock/latch.ts";
 import { OpenCalls } from "../../clock/open-calls.ts";

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to use the one memory of the process (docs/audit.md).
  */
 import { ConfigError } from "../../errors.ts";
-import { shown } from "../../text.ts";
+import { shown } from "../../support/text.ts";
 import type { Fleet, FleetNodeState, NoticeSource } from "../fleet.ts";
 import type { LockNode } from "../lock-node.ts";
 import { type Memory, memoryVoter } from "./memory-node.ts";

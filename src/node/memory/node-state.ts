@@ -3,7 +3,7 @@
  * lua/vote.lua has the same rules; test/contract/scripts.test.ts compares the two.
  * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 import { failed } from "../faults.ts";
 import type {

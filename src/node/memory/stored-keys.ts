@@ -2,7 +2,7 @@
  * The four Redis keys of a lock, with their expiries: lock, record, readers and queue (N9, N10, E3, R1, R2, J1 to J4).
  * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "../lock-node.ts";
 import { type Claimant, claimantIn, isReservation, type Reservation } from "./claims.ts";
 import { type KeyState, keyStateOf, type LockRecord, OTHER_TYPE } from "./lock-record.ts";

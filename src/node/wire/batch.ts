@@ -2,7 +2,7 @@
  * The requests of one script call. It hands each of them its own vote.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { Vote } from "../lock-node.ts";
 import type { EncodedRequest } from "./script-codec.ts";
 

@@ -2,7 +2,7 @@
  * Decodes the replies of the scripts. A malformed reply, which a proxy may have made up, never counts as a vote.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import { failed } from "../faults.ts";
 import type { Faulted, Granted, NodeSnapshot, Refusal, Vote } from "../lock-node.ts";
 import { keySnapshotOf } from "../memory/lock-record.ts";

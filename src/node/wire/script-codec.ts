@@ -2,7 +2,7 @@
  * Encodes requests as calls of the scripts in lua/. replies.ts decodes what they return.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { Configured } from "../configuration.ts";
 import {
   FENCE_SUFFIX,

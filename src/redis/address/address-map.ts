@@ -3,9 +3,9 @@
  * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
  * (docs/audit.md).
  */
-import { callGuarded, warn } from "../../callbacks.ts";
-import { messageOf } from "../../text.ts";
-import type { Address } from "../../mandate/sentinel.ts";
+import { callGuarded, warn } from "../../support/callbacks.ts";
+import { messageOf } from "../../support/text.ts";
+import type { Address } from "../mandate/sentinel.ts";
 
 export type { Address };
 

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to try the address again for each mandate, and to say when it last led to this server, and
  * what it refused (docs/audit.md).
  */
-import { outside } from "../../callbacks.ts";
+import { outside } from "../../support/callbacks.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
@@ -15,7 +15,7 @@ import {
   type Endpoint,
   SESSION_DONE,
 } from "../connection.ts";
-import type { Authority, Refusal } from "../../mandate/authority.ts";
+import type { Authority, Refusal } from "../mandate/authority.ts";
 import { withRemedy } from "../remedies.ts";
 import { runIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";

@@ -7,8 +7,8 @@
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 
-import type { Cause } from "../../cause.ts";
-import type { Refusal } from "../../mandate/authority.ts";
+import type { Cause } from "../../support/cause.ts";
+import type { Refusal } from "../mandate/authority.ts";
 import { commandOf } from "../../node/wire/commands.ts";
 import type { Endpoint } from "../connection.ts";
 import { replyTo } from "../session/diagnosis.ts";

@@ -5,7 +5,7 @@
  * (docs/audit.md).
  */
 
-import { flagIn } from "../../variables.ts";
+import { flagIn } from "../../support/variables.ts";
 
 interface Parts {
   /** `redis://` or `rediss://`, also for the schemes of Valkey. */

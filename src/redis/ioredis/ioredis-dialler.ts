@@ -7,7 +7,7 @@ import { Socket } from "node:net";
 
 import type { Redis, RedisOptions } from "ioredis";
 
-import { syncResult } from "../../callbacks.ts";
+import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
 import { patiently } from "../../clock/patiently.ts";
 import { ConfigError } from "../../errors.ts";

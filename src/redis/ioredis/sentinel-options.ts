@@ -5,7 +5,7 @@
 import { mapped } from "../address/address-map.ts";
 import type { ServerOptions } from "./client-options.ts";
 import type { DialTerms, SentinelAccess, Session } from "../connection.ts";
-import type { Address } from "../../mandate/sentinel.ts";
+import type { Address } from "../mandate/sentinel.ts";
 import { foundThrough } from "../address/server-name.ts";
 
 export const SENTINEL_PORT = 26_379;

@@ -4,7 +4,7 @@
  * Operations wait here before they read the clock, because nodes refuse a request that is older than W (N8).
  * Without the limit, 20,000 acquires at once took 22 s instead of less than 1 s.
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { Clock, Instant, Timer } from "../../clock/clock.ts";
 import { Fifo } from "../../clock/fifo.ts";
 import { patiently } from "../../clock/patiently.ts";

@@ -2,7 +2,7 @@
  * Which primary a client connects to while its Sentinels disagree. No vote rests on this choice: under a guard, a majority must confirm the
  * primary (P2).
  */
-import { isSamePrimary, type Primary, type SentinelView, type Tally } from "../../mandate/sentinel.ts";
+import { isSamePrimary, type Primary, type SentinelView, type Tally } from "../mandate/sentinel.ts";
 
 /** The reply at one address of a Sentinel. */
 export interface Claim {

@@ -1,6 +1,6 @@
 /** What operators are told about the Sentinels of a primary. */
-import type { Cause } from "../../cause.ts";
-import type { Primary } from "../../mandate/sentinel.ts";
+import type { Cause } from "../../support/cause.ts";
+import type { Primary } from "../mandate/sentinel.ts";
 import { hasRemedy, remedyFor } from "../remedies.ts";
 import { isUnreachable, type Trouble } from "../trouble.ts";
 

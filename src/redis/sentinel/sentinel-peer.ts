@@ -4,12 +4,12 @@
  * (docs/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
-import { messageOf } from "../../text.ts";
+import { messageOf } from "../../support/text.ts";
 import { ConnectionEndedError, type ConnectionEvents } from "../connection.ts";
 import type { DialledConnection } from "../session/dialled-connection.ts";
 import { runIdIn } from "../run-id.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
-import { type Address, fieldsIn, isSamePrimary, type SentinelView, viewIn } from "../../mandate/sentinel.ts";
+import { type Address, fieldsIn, isSamePrimary, type SentinelView, viewIn } from "../mandate/sentinel.ts";
 
 /**
  * The leader of a failover names the new primary from `+promoted-slave` on, which can be seconds before its `+switch-master`. `+sentinel`

@@ -4,14 +4,14 @@
  * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches
  * (docs/audit.md).
  */
-import type { Cause } from "../../cause.ts";
+import type { Cause } from "../../support/cause.ts";
 import type { Clock, Timer } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
 import type { AuthorityReply, Dialler, DialTerms, SentinelAccess, Session } from "../connection.ts";
 import { DialledConnection, type DialTimes } from "../session/dialled-connection.ts";
-import { quorumOf } from "../../node/quorum.ts";
-import type { Authority } from "../../mandate/authority.ts";
+import { quorumOf } from "../../node/majority.ts";
+import type { Authority } from "../mandate/authority.ts";
 import { withRemedy } from "../remedies.ts";
 import { otherTrouble, type Trouble, TroubleError } from "../trouble.ts";
 import {
@@ -34,7 +34,7 @@ import {
   type SentinelView,
   type Tally,
   tally,
-} from "../../mandate/sentinel.ts";
+} from "../mandate/sentinel.ts";
 
 const REPLACED = "a Sentinel has found another server at the address of the primary";
 const ALL_UNREACHABLE = "All sentinels are unreachable";

@@ -4,7 +4,7 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
-import { messageOf } from "../../text.ts";
+import { messageOf } from "../../support/text.ts";
 import { ConnectionEndedError, type DialTerms, type Session } from "../connection.ts";
 import { otherTrouble, refusesLogin, TroubleError, troubleOf } from "../trouble.ts";
 import { isLoading } from "./greeting.ts";

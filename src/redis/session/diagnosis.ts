@@ -5,7 +5,7 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
-import type { Cause } from "../../cause.ts";
+import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";

@@ -3,8 +3,8 @@
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
  * reconnect (docs/audit.md).
  */
-import { outside } from "../../callbacks.ts";
-import type { Cause } from "../../cause.ts";
+import { outside } from "../../support/callbacks.ts";
+import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";

@@ -2,7 +2,7 @@
  * Is the server busy or dead? A server that replies to any request of this process is busy, however late its replies are (C3).
  * Only the time since its last reply counts against it.
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../support/assert.ts";
 import type { Clock, Instant, Timer } from "../../clock/clock.ts";
 import { deadline } from "../../clock/deadline.ts";
 

@@ -1,12 +1,12 @@
 /** The modules of today's code, and the same modules of a released build. */
 import { type Release, releasedModule } from "../released.ts";
 
-/** Paths are the same in `dist/` and `src/`. Internal modules are loaded only to read the defaults. */
+/** By their paths in a release's `dist/`. Internal modules are loaded only to read the defaults. */
 const MODULES = {
   index: () => import("../../../src/index.ts"),
-  "redlock/index": () => import("../../../src/redlock/index.ts"),
-  "redlock/settings": () => import("../../../src/redlock/settings.ts"),
-  "testing/index": () => import("../../../src/testing/index.ts"),
+  "redlock/index": () => import("../../../src/integrations/redlock/index.ts"),
+  "redlock/settings": () => import("../../../src/integrations/redlock/settings.ts"),
+  "testing/index": () => import("../../../src/integrations/testing/index.ts"),
   "observe/prometheus": () => import("../../../src/observe/prometheus.ts"),
   "observe/opentelemetry": () => import("../../../src/observe/opentelemetry.ts"),
   "options/settings": () => import("../../../src/options/settings.ts"),

@@ -1,7 +1,7 @@
 /** Uses every kind of lock in memory mode, and records the results and events. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 
-import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
 import type { HoldfastEvent, Locker, MemoryOptions } from "../../../src/index.ts";
 import type { Build } from "./builds.ts";
 import { plain, type Said } from "./differences.ts";

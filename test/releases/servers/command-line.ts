@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { startCluster } from "../../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../../lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../../src/index.ts";
 import { CLI_MAIN } from "../../harness/cli.ts";
 import type { Said } from "../program/differences.ts";

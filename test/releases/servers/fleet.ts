@@ -1,9 +1,9 @@
 /** Released and current lockers on the same servers and keys, as in a rolling upgrade. */
 import { Redis } from "ioredis";
 
-import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../../src/lab/chaos/servers/redis-cluster.ts";
+import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../../lab/chaos/servers/redis-cluster.ts";
 import * as today from "../../../src/index.ts";
 import type { TestServers } from "../../harness/fleet.ts";
 import { type Release, releasedModule } from "../released.ts";

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
 
-import { startCluster } from "../../../src/lab/chaos/servers/cluster.ts";
+import { startCluster } from "../../../lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../../src/index.ts";
 
 /** The build of commit 22a097e, before 0.1.0. It kept the marker as a hash and had no records, so its clients cannot run alongside today's. */

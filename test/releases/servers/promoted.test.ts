@@ -2,12 +2,12 @@
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
-import type { ServerNode } from "../../../src/lab/chaos/servers/server-node.ts";
-import { LISTS_KEY } from "../../../src/mandate/record.ts";
+import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../../lab/chaos/servers/server-node.ts";
+import { LISTS_KEY } from "../../../src/redis/mandate/record.ts";
 import { MARKER_KEY } from "../../../src/node/key-names.ts";
 import { markerText, parseMarker } from "../../../src/node/marker-text.ts";
-import Redlock from "../../../src/redlock/index.ts";
+import Redlock from "../../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../../harness/clean-up.ts";
 import { failure } from "../../harness/failure.ts";
 import { releasedModule } from "../released.ts";

@@ -1,7 +1,7 @@
 /** Scenarios for two builds on the same servers. Each runs with either build going first. */
 import { expect } from "vitest";
 
-import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
 import type { Lease, LeaseToken, Locker, LockerOptions } from "../../../src/index.ts";
 import { RunningCli } from "../../harness/cli.ts";
 import { aborted } from "../../harness/failure.ts";

@@ -4,7 +4,7 @@
  */
 import { expect } from "vitest";
 
-import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
+import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
 import type { Lease, Locker } from "../../../src/index.ts";
 import { extent } from "../../harness/extent.ts";
 import { type Build, isWanted, type Mode } from "./fleet.ts";

@@ -4,11 +4,11 @@ import { MemoryNode } from "../../../src/node/memory/memory-node.ts";
 import { Locker } from "../../../src/locker/locker.ts";
 import { SystemClock } from "../../../src/clock/system-clock.ts";
 import { Servers } from "../../../src/redis/servers.ts";
-import { SimAdapter } from "../../../src/lab/sim/adapter.ts";
-import { entropyFrom, Prng } from "../../../src/lab/sim/prng.ts";
-import { SimProcess } from "../../../src/lab/sim/process.ts";
-import type { SimServer } from "../../../src/lab/sim/server.ts";
-import { Simulation } from "../../../src/lab/sim/simulation.ts";
+import { SimAdapter } from "../../../lab/sim/adapter.ts";
+import { entropyFrom, Prng } from "../../../lab/sim/prng.ts";
+import { SimProcess } from "../../../lab/sim/process.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
+import { Simulation } from "../../../lab/sim/simulation.ts";
 import { type Release, releasedModule } from "../released.ts";
 import { ScriptServer, startRedis } from "./script-server.ts";
 

@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { Lua } from "wasmoon-lua5.1";
 
 import type { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { Prng } from "../../../src/lab/sim/prng.ts";
-import type { Subscriber } from "../../../src/lab/sim/channels.ts";
-import { type Disk, type Reply, SimServer } from "../../../src/lab/sim/server.ts";
+import { Prng } from "../../../lab/sim/prng.ts";
+import type { Subscriber } from "../../../lab/sim/channels.ts";
+import { type Disk, type Reply, SimServer } from "../../../lab/sim/server.ts";
 
 /** The functions of redis.lua. */
 interface Redis {

@@ -1,7 +1,7 @@
 /** Timing promises between a release and today's code, on a virtual clock. */
 import { expect, test } from "vitest";
 
-import type { Simulation } from "../../../src/lab/sim/simulation.ts";
+import type { Simulation } from "../../../lab/sim/simulation.ts";
 import { isWhole } from "../../harness/extent.ts";
 import { hasFault, RELEASES } from "../released.ts";
 import { type Client, fleetOf } from "./fleet.ts";

@@ -5,9 +5,9 @@
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../../src/index.ts";
-import { Prng } from "../../../src/lab/sim/prng.ts";
-import type { Disk, SimServer } from "../../../src/lab/sim/server.ts";
-import type { Simulation } from "../../../src/lab/sim/simulation.ts";
+import { Prng } from "../../../lab/sim/prng.ts";
+import type { Disk, SimServer } from "../../../lab/sim/server.ts";
+import type { Simulation } from "../../../lab/sim/simulation.ts";
 import { extent } from "../../harness/extent.ts";
 import { SEED } from "../../harness/seed.ts";
 import { RELEASES } from "../released.ts";

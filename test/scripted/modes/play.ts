@@ -1,10 +1,10 @@
 /** Runs a script against real lockers on virtual time, in each mode. test/contract has what needs no clock. */
 import type { Locker } from "../../../src/index.ts";
-import { Recorder } from "../../../src/lab/sim/recorder.ts";
-import { PORT } from "../../../src/lab/sim/replica-set.ts";
-import { type HostOptions, Simulation } from "../../../src/lab/sim/simulation.ts";
-import { planOf } from "../../../src/lab/sim/swarm.ts";
-import { ClusterDeployment } from "../../../src/lab/sim/topologies/cluster.ts";
+import { Recorder } from "../../../lab/sim/recorder.ts";
+import { PORT } from "../../../lab/sim/replica-set.ts";
+import { type HostOptions, Simulation } from "../../../lab/sim/simulation.ts";
+import { planOf } from "../../../lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../../lab/sim/topologies/cluster.ts";
 import { ONE_WAY_MS } from "../../unit/support/sim-world.ts";
 
 export interface Mode {

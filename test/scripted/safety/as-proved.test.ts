@@ -5,8 +5,8 @@
 import { describe, expect, test } from "vitest";
 
 import type { Lease } from "../../../src/index.ts";
-import { Simulation } from "../../../src/lab/sim/index.ts";
-import type { Execution } from "../../../src/lab/sim/server.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
+import type { Execution } from "../../../lab/sim/server.ts";
 
 const [TTL_MS, MAX_TTL_MS, WINDOW_MS] = [10_000, 20_000, 100];
 const REQUEST_MS = 1;

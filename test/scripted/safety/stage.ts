@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 
 import { HoldfastError } from "../../../src/errors.ts";
 import type { AcquireOptions, Lease } from "../../../src/index.ts";
-import type { SimServer } from "../../../src/lab/sim/server.ts";
-import { type Client, type SimLockerOptions, Simulation } from "../../../src/lab/sim/simulation.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
+import { type Client, type SimLockerOptions, Simulation } from "../../../lab/sim/simulation.ts";
 import { SEED } from "../../harness/seed.ts";
 import { claimsLock, Referee } from "./referee.ts";
 import { PROBE_LEAD_MS, TTL_MS } from "./uses.ts";

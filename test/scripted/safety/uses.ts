@@ -1,8 +1,8 @@
 /** The ways in which the callers of a contest get, keep and give up a lease. */
 import type { AcquireOptions, Lease } from "../../../src/index.ts";
-import type { Prng } from "../../../src/lab/sim/prng.ts";
-import { semaphoreOf } from "../../../src/lab/sim/semaphores.ts";
-import type { Client } from "../../../src/lab/sim/simulation.ts";
+import type { Prng } from "../../../lab/sim/prng.ts";
+import { semaphoreOf } from "../../../lab/sim/semaphores.ts";
+import type { Client } from "../../../lab/sim/simulation.ts";
 import { claimsLock, type Referee, type Wanted } from "./referee.ts";
 
 export const TTL_MS = 1_000;

@@ -2,9 +2,9 @@
 import { expect } from "vitest";
 
 import type { AcquireOptions, Lease } from "../../../src/index.ts";
-import { type Client, Simulation, type SimLockerOptions } from "../../../src/lab/sim/index.ts";
-import type { SimServer } from "../../../src/lab/sim/server.ts";
-import type { HostOptions } from "../../../src/lab/sim/simulation.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
+import type { HostOptions } from "../../../lab/sim/simulation.ts";
 import { ONE_WAY_MS } from "../../unit/support/sim-world.ts";
 
 /** In a cluster, n1 serves it. */

@@ -1,5 +1,5 @@
 /** Lets a simulated server store the wait of G4, which uses plain commands. A restart or a flush doesn't remove it. */
-import type { SimServer } from "../../../src/lab/sim/server.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
 
 export interface StoredWait {
   value?: string | undefined;

@@ -1,7 +1,7 @@
 /** The `attempts` of the `acquired` event. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 test("a first grant and a handover count as one attempt, and each denial adds one", async () => {
   const simulation = new Simulation({ seed: 1, nodes: 1 });

@@ -14,7 +14,7 @@ import {
 import { NO_CLAIM, type QueueFacts } from "../../../src/acquire/claim.ts";
 import { OptionRangeError } from "../../../src/errors.ts";
 import type { RetryState } from "../../../src/options/retry-strategies.ts";
-import type { Denial, RefusalKind } from "../../../src/protocol/contract.ts";
+import type { Denial, RefusalKind } from "../../../src/quorum/contract.ts";
 
 type Said = Partial<Denial>;
 

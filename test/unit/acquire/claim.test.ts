@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { type Claim, claimAfter, gathering, NO_CLAIM } from "../../../src/acquire/claim.ts";
 import { READERS } from "../../../src/node/memory/readers.ts";
-import type { Denial } from "../../../src/protocol/contract.ts";
+import type { Denial } from "../../../src/quorum/contract.ts";
 
 type Step = {
   why?: Denial["why"];

@@ -6,7 +6,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { LockerClosedError } from "../../../src/errors.ts";
 import { Events } from "../../../src/events.ts";
 import type { Fleet } from "../../../src/node/fleet.ts";
-import type { Denial } from "../../../src/protocol/contract.ts";
+import type { Denial } from "../../../src/quorum/contract.ts";
 
 test("a failed call that waits for late votes needs no timer to settle once its locker closes (L5)", async () => {
   const [clock, closing] = [new VirtualClock(), new AbortController()];

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import type { Locker } from "../../../src/index.ts";
-import type { SimLockerOptions } from "../../../src/lab/sim/index.ts";
+import type { SimLockerOptions } from "../../../lab/sim/index.ts";
 import { client, reasonOf, timed, world } from "../support/sim-world.ts";
 
 /** The default wait, and the quarantine. */

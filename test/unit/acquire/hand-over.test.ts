@@ -18,7 +18,7 @@ import type {
   HeldLock,
   LockProtocol,
   ReleaseReport,
-} from "../../../src/protocol/contract.ts";
+} from "../../../src/quorum/contract.ts";
 import { createShares } from "../../../src/redis/requests/limit.ts";
 
 const HELD_MS_MAX = 100;

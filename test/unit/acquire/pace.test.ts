@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import { AttemptPace } from "../../../src/acquire/pace.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import type { Denial } from "../../../src/protocol/contract.ts";
+import type { Denial } from "../../../src/quorum/contract.ts";
 
 function denied(heldNodeKeys: readonly string[] = [], why: Denial["why"] = "held"): Denial {
   return {

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import { sleep } from "../../../src/clock/latch.ts";
 import type { Locker } from "../../../src/index.ts";
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 const ROUND_TRIP_MS = 20;
 

@@ -10,14 +10,14 @@ import {
   SCRIPTS,
   describeVerdict,
   verdictsOn,
-} from "../../../src/lab/chaos/compare/comparison.ts";
-import type { Contestant } from "../../../src/lab/chaos/compare/contestants.ts";
-import { majorityOf } from "../../../src/lab/chaos/compare/site.ts";
-import { tablesOf } from "../../../src/lab/chaos/compare/table.ts";
-import { obstacleToTrial, trialOf } from "../../../src/lab/chaos/compare/trial.ts";
-import { pace } from "../../../src/lab/chaos/compare/turns.ts";
-import { Counter } from "../../../src/lab/chaos/compare/updates.ts";
-import type { ScenarioRecord } from "../../../src/lab/chaos/results/record.ts";
+} from "../../../lab/chaos/compare/comparison.ts";
+import type { Contestant } from "../../../lab/chaos/compare/contestants.ts";
+import { majorityOf } from "../../../lab/chaos/compare/site.ts";
+import { tablesOf } from "../../../lab/chaos/compare/table.ts";
+import { obstacleToTrial, trialOf } from "../../../lab/chaos/compare/trial.ts";
+import { pace } from "../../../lab/chaos/compare/turns.ts";
+import { Counter } from "../../../lab/chaos/compare/updates.ts";
+import type { ScenarioRecord } from "../../../lab/chaos/results/record.ts";
 
 const lock = (name: string): Contestant => ({
   ...CONTESTANTS.find((each) => each.name === name)!,

@@ -1,7 +1,7 @@
 /** Times as people type them, and as the commands print them. */
 import { expect, test } from "vitest";
 
-import { parseDuration, formatDuration } from "../../../src/cli/flags.ts";
+import { parseDuration, formatDuration } from "../../../cli/flags.ts";
 
 test.each([0.4, 30, 2_700, 90_000, 5_400_000])(
   "a duration of %d ms survives formatting and parsing",

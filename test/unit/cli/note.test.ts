@@ -1,8 +1,8 @@
 /** The note of a holder: people see it beside the owner, and text that could command a terminal stays text. */
 import { expect, test } from "vitest";
 
-import { lockView } from "../../../src/cli/fleet/fleet-view.ts";
-import { lockCells } from "../../../src/cli/output/lock-rows.ts";
+import { lockView } from "../../../cli/fleet/fleet-view.ts";
+import { lockCells } from "../../../cli/output/lock-rows.ts";
 import { createLocker } from "../../../src/index.ts";
 import { fenceIn, noteIn, ownerIn, withoutNote } from "../../../src/node/holder-parts.ts";
 import { holderOf } from "../../../src/node/holder.ts";

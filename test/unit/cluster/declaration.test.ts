@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 
 import { slotOf, tagOf } from "../../../src/cluster/slots.ts";
-import { Recorder } from "../../../src/lab/sim/recorder.ts";
-import type { SimServer } from "../../../src/lab/sim/server.ts";
-import { Simulation } from "../../../src/lab/sim/simulation.ts";
-import { planOf } from "../../../src/lab/sim/swarm.ts";
-import { ClusterDeployment } from "../../../src/lab/sim/topologies/cluster.ts";
+import { Recorder } from "../../../lab/sim/recorder.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
+import { Simulation } from "../../../lab/sim/simulation.ts";
+import { planOf } from "../../../lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../../lab/sim/topologies/cluster.ts";
 import { parseMarker } from "../../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 

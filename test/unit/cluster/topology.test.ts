@@ -5,7 +5,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";
-import type { Confirmation } from "../../../src/mandate/authority.ts";
+import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
 import { Servers } from "../../../src/redis/servers.ts";
 

@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 
 import { IncarnationWatch } from "../../../src/fleet/guard/incarnation-watch.ts";
-import type { Confirmation } from "../../../src/mandate/authority.ts";
-import { recordMandate } from "../../../src/mandate/record.ts";
+import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
+import { recordMandate } from "../../../src/redis/mandate/record.ts";
 import { AdmittingFleet, EPOCH_US } from "../support/admitting-fleet.ts";
 import { markerOf } from "../support/markers.ts";
 

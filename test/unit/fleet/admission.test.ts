@@ -6,8 +6,8 @@ import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import { failed } from "../../../src/node/faults.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { type MandateRecord, recordMandate } from "../../../src/mandate/record.ts";
-import type { Confirmation } from "../../../src/mandate/authority.ts";
+import { type MandateRecord, recordMandate } from "../../../src/redis/mandate/record.ts";
+import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
 import { serverOf } from "../support/admission.ts";
 import { AdmittingFleet, EPOCH_US } from "../support/admitting-fleet.ts";
 

@@ -1,10 +1,10 @@
 /** An idle locker is quiet (G13), and its next call is as safe as any other (G14): the production code on a virtual clock. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 
-import { type Client, Simulation, type SimLockerOptions } from "../../../src/lab/sim/index.ts";
-import { Stream } from "../../../src/lab/sim/network.ts";
-import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../../src/lab/sim/server.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
+import { Stream } from "../../../lab/sim/network.ts";
+import { SimReplicaSet } from "../../../lab/sim/replica-set.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
 
 const ONE_WAY_MS = 5;
 const TTL_MS = 2_000;

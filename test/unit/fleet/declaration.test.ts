@@ -1,7 +1,7 @@
 /** `init` repeats what was only late, and never declares a later incarnation (G4): the production code on a virtual clock. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 /** Three new servers in quarantine, and an operator who has just read them. */
 async function newFleet(runningMs = 100) {

@@ -9,8 +9,8 @@ import {
 } from "../../../src/fleet/schedule/next-step.ts";
 import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import { Schedule } from "../../../src/fleet/schedule/schedule.ts";
-import { Simulation } from "../../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../../lab/sim/replica-set.ts";
 import type { FleetNodeState } from "../../../src/node/fleet.ts";
 
 const NOW = 10_100;

@@ -3,7 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
-import type { Authority, Confirmation } from "../../../src/mandate/authority.ts";
+import type { Authority, Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Request, Vote } from "../../../src/node/lock-node.ts";
 import { markerText } from "../../../src/node/marker-text.ts";

@@ -2,9 +2,9 @@
 import { describe, expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../../src/events.ts";
-import { Simulation } from "../../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../../src/lab/sim/server.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../../lab/sim/replica-set.ts";
+import type { SimServer } from "../../../lab/sim/server.ts";
 import { client, ROUND_TRIP_MS, world } from "../support/sim-world.ts";
 
 const STRICT = { restartGuard: "strict", ttlMs: 2_000, nodeTimeoutMs: 200 } as const;

@@ -1,7 +1,7 @@
 /** For how long a refused login lets a new locker say that waiting will not help (T1). */
 import { describe, expect, test } from "vitest";
 
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 const HOPELESS = /waiting will not help[^]*WRONGPASS/;
 const AFTER_MS = Array.from({ length: 16 }, (_, index) => 650 * index);

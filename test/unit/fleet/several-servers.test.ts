@@ -1,7 +1,7 @@
 /** What the quarantine warning promises where one name has led to several servers. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 /** The first call of a locker whose one name has led to these servers in turn. */
 async function warningAfter(...turns: string[]): Promise<string | undefined> {

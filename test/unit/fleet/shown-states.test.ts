@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { QuorumUnreachableError } from "../../../src/errors.ts";
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 async function withoutServer() {
   const simulation = new Simulation({ seed: "cause", nodes: 1 });

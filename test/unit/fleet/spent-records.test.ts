@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import { QUIET_CHECK_MS } from "../../../src/fleet/schedule/activity.ts";
 import type { Locker } from "../../../src/index.ts";
-import type { SimLockerOptions } from "../../../src/lab/sim/index.ts";
+import type { SimLockerOptions } from "../../../lab/sim/index.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
 import { inspectCall } from "../../../src/node/wire/script-codec.ts";

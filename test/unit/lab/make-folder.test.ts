@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { afterAll, expect, test } from "vitest";
 
-import { makeFolder } from "../../../src/lab/make-folder.ts";
+import { makeFolder } from "../../../lab/make-folder.ts";
 import { skipFor, withoutLinux } from "../../harness/system.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-folder-"));

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 import { SENTINEL_OUTAGE_MS, ttlThatOutlasts } from "../../../src/lease/outlasting.ts";
-import { handOverMs } from "../../../src/mandate/mandate.ts";
+import { handOverMs } from "../../../src/redis/mandate/mandate.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 
 const page = readFileSync(new URL("../../../docs/failover.md", import.meta.url), "utf8").replaceAll(

@@ -5,7 +5,7 @@ import { of } from "rxjs";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 import type { Locker } from "../../../src/index.ts";
-import { createTestLocker } from "../../../src/testing/index.ts";
+import { createTestLocker } from "../../../src/integrations/testing/index.ts";
 
 async function* rows() {
   yield 1;

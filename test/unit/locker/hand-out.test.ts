@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent, Lease, Locker } from "../../../src/index.ts";
-import type { Client } from "../../../src/lab/sim/index.ts";
+import type { Client } from "../../../lab/sim/index.ts";
 import { world } from "../support/sim-world.ts";
 
 const PATIENT = { waitMs: 60_000 };

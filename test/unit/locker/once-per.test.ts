@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { maxHoldMsOf } from "../../../src/locker/once-per.ts";
-import { createTestLocker } from "../../../src/testing/index.ts";
+import { createTestLocker } from "../../../src/integrations/testing/index.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
 
 const PERIOD_MS = 12_000;

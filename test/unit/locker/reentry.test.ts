@@ -8,7 +8,7 @@ import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../src/index.ts";
-import { createTestLocker } from "../../../src/testing/index.ts";
+import { createTestLocker } from "../../../src/integrations/testing/index.ts";
 
 test("more lockers add no async context entries to a process's promises", async () => {
   const first = createLocker({ mode: "memory" });

@@ -2,7 +2,7 @@
 import { describe, expect, expectTypeOf, test, vi } from "vitest";
 
 import type { Locker, OncePer, RunResult } from "../../../src/index.ts";
-import { createTestLocker } from "../../../src/testing/index.ts";
+import { createTestLocker } from "../../../src/integrations/testing/index.ts";
 import { failure, wordsOf } from "../../harness/failure.ts";
 
 /** As a JavaScript program calls it. */

@@ -11,7 +11,7 @@ import { afterAll, describe, expect, test } from "vitest";
 import { ConfigError } from "../../../src/index.ts";
 import { loadConfig } from "../../../src/options/load-config.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
-import type { Variables } from "../../../src/variables.ts";
+import type { Variables } from "../../../src/support/variables.ts";
 import { refusalOf } from "../../harness/config-file.ts";
 import { notRun, onWindows } from "../../harness/system.ts";
 

@@ -11,14 +11,14 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { wordsOf } from "../../harness/failure.ts";
 import { ConfigError, createLocker, loadConfig, type NodeInput } from "../../../src/index.ts";
-import { iovalkey, type IovalkeyClient } from "../../../src/clients/iovalkey.ts";
-import { valkeyGlide } from "../../../src/clients/valkey-glide.ts";
+import { iovalkey, type IovalkeyClient } from "../../../src/integrations/clients/iovalkey.ts";
+import { valkeyGlide } from "../../../src/integrations/clients/valkey-glide.ts";
 import {
   nodeRedis,
   nodeRedisCluster,
   type NodeRedisClient,
   type NodeRedisCluster,
-} from "../../../src/clients/node-redis.ts";
+} from "../../../src/integrations/clients/node-redis.ts";
 import { nearest } from "../../../src/options/suggestion.ts";
 import { notRun, onWindows } from "../../harness/system.ts";
 

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { createLocker, loadConfig, type LockerOptions, logObserver } from "../../../src/index.ts";
 import { OPTIONS } from "../../../src/options/settings.ts";
 import { VARIABLES } from "../../../src/options/variable-names.ts";
-import { shown, shownName } from "../../../src/text.ts";
+import { shown, shownName } from "../../../src/support/text.ts";
 import { extent } from "../../harness/extent.ts";
 import { leaksIn, valuesWithSecret } from "../../harness/secrets.ts";
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 
 import { configOf } from "../../../src/options/load-config.ts";
-import type { Variables } from "../../../src/variables.ts";
+import type { Variables } from "../../../src/support/variables.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-variables-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -2,10 +2,10 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import type { Cause } from "../../../src/cause.ts";
-import { valkeyGlide } from "../../../src/clients/valkey-glide.ts";
+import type { Cause } from "../../../src/support/cause.ts";
+import { valkeyGlide } from "../../../src/integrations/clients/valkey-glide.ts";
 import { type ClientAdapter, createLocker } from "../../../src/index.ts";
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 import type { Dialler, Session } from "../../../src/redis/connection.ts";
 import { remedyFor, withRemedy } from "../../../src/redis/remedies.ts";
 import { troubleOf } from "../../../src/redis/trouble.ts";

@@ -6,7 +6,7 @@ import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/memory/node-admission.ts";
-import { quorumOf } from "../../../src/node/quorum.ts";
+import { quorumOf } from "../../../src/node/majority.ts";
 import { serverOf } from "./admission.ts";
 import { infoOf, type Place, safetyOf, ScriptedNode } from "./guarded-nodes.ts";
 import { markerOf } from "./markers.ts";

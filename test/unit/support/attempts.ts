@@ -1,6 +1,6 @@
 /** Helpers for tests of the protocol on in-memory nodes and a virtual clock. */
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import type { Denial, Grant, HeldLock } from "../../../src/protocol/contract.ts";
+import type { Denial, Grant, HeldLock } from "../../../src/quorum/contract.ts";
 import { type TestNode, testNodes } from "./test-nodes.ts";
 
 export const TTL_MS = 10_000;

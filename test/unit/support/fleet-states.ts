@@ -1,7 +1,7 @@
 /** A simulated quorum that holds a lease, with each server in a chosen state. */
 import { expect } from "vitest";
 
-import { Simulation } from "../../../src/lab/sim/index.ts";
+import { Simulation } from "../../../lab/sim/index.ts";
 
 export const WINDOW_MS = 100;
 export const NODE_TIMEOUT_MS = 10 * WINDOW_MS;

@@ -7,7 +7,7 @@ import {
   type NodeTerms,
 } from "../../../src/fleet/guard/node-guard.ts";
 import type { NodeStatus, ServerInfo } from "../../../src/fleet/guard/node-status.ts";
-import type { Authority } from "../../../src/mandate/authority.ts";
+import type { Authority } from "../../../src/redis/mandate/authority.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import { failed } from "../../../src/node/faults.ts";
 import { OWN_KEYS } from "../../../src/node/key-names.ts";

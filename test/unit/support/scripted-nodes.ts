@@ -3,10 +3,10 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { type Cause, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import type { Faulted, LockNode, Request, Vote } from "../../../src/node/lock-node.ts";
-import { attempt, type AttemptRequest, type RefusalKind } from "../../../src/protocol/attempt.ts";
-import type { KernelContext, Poll } from "../../../src/protocol/context.ts";
-import { Grant, type VotedLock } from "../../../src/protocol/held-lock.ts";
-import type { Tally } from "../../../src/protocol/tally.ts";
+import { attempt, type AttemptRequest, type RefusalKind } from "../../../src/quorum/attempt.ts";
+import type { KernelContext, Poll } from "../../../src/quorum/context.ts";
+import { Grant, type VotedLock } from "../../../src/quorum/held-lock.ts";
+import type { Tally } from "../../../src/quorum/tally.ts";
 import { votesOf } from "./votes.ts";
 
 export const TTL_MS = 10_000;

@@ -1,5 +1,5 @@
 /** Simulated clients and servers on a virtual clock, with a constant network delay, for tests of waiting. */
-import { type Client, Simulation, type SimLockerOptions } from "../../../src/lab/sim/index.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
 
 export const TTL_MS = 2_000;
 export const ONE_WAY_MS = 0.2;

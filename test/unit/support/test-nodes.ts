@@ -2,8 +2,8 @@
 import type { Instant } from "../../../src/clock/clock.ts";
 import { NodeTime } from "../../../src/clock/node-time.ts";
 import type { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { VotingProtocol } from "../../../src/protocol/lock-protocol.ts";
-import { Proposals } from "../../../src/protocol/proposals.ts";
+import { VotingProtocol } from "../../../src/quorum/lock-protocol.ts";
+import { Proposals } from "../../../src/quorum/proposals.ts";
 import { createShares } from "../../../src/redis/requests/limit.ts";
 import type {
   Faulted,
@@ -14,7 +14,7 @@ import type {
   Vote,
 } from "../../../src/node/lock-node.ts";
 import { NodeState, type NodeTerms } from "../../../src/node/memory/node-state.ts";
-import { Quorum } from "../../../src/quorum/quorum.ts";
+import { Quorum } from "../../../src/quorum/polling.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 const EPOCH_US = 1_800_000_000_000_000;

@@ -1,7 +1,7 @@
 /** A short notation for ballots: one word per node, such as `g g h`. */
-import type { Poll, Voters } from "../../../src/protocol/context.ts";
-import { Tally } from "../../../src/protocol/tally.ts";
-import type { Ballot } from "../../../src/protocol/report.ts";
+import type { Poll, Voters } from "../../../src/quorum/context.ts";
+import { Tally } from "../../../src/quorum/tally.ts";
+import type { Ballot } from "../../../src/quorum/report.ts";
 import type { Vote } from "../../../src/node/lock-node.ts";
 
 /** The time of every node. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
-import { RecentEvents } from "../../../../src/cli/commands/serve/recent-events.ts";
-import { type FleetView, lockView, type NodeView } from "../../../../src/cli/fleet/fleet-view.ts";
+import { RecentEvents } from "../../../../cli/commands/serve/recent-events.ts";
+import { type FleetView, lockView, type NodeView } from "../../../../cli/fleet/fleet-view.ts";
 
 const UP = { node: "n1", shard: "", state: "admitted", answered: true, votes: true, detail: "" } as NodeView;
 const DOWN: NodeView = { ...UP, state: "unreachable", answered: false, votes: false, trouble: "refused" };

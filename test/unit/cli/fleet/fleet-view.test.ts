@@ -9,7 +9,7 @@ import {
   lockView,
   clockSkews,
   sortLocks,
-} from "../../../../src/cli/fleet/fleet-view.ts";
+} from "../../../../cli/fleet/fleet-view.ts";
 
 const NOW_US = 1_000_000_000_000;
 /** Five seconds before that. */

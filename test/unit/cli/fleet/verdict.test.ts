@@ -1,7 +1,7 @@
 /** Whether a lock can be acquired now, as `doctor`, `serve` and `top` say it. */
 import { expect, test } from "vitest";
 
-import { fleetVerdict, type NodeHealth, lockVerdict } from "../../../../src/cli/fleet/verdict.ts";
+import { fleetVerdict, type NodeHealth, lockVerdict } from "../../../../cli/fleet/verdict.ts";
 
 const STATES: Readonly<Record<string, Omit<NodeHealth, "node">>> = {
   "+": { state: "admitted", detail: "", votes: true },

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 
-import { formatDuration, lockerOptions } from "../../../../src/cli/flags.ts";
-import { extensionPauseMs, planGrace, type GracePlan, killMarginMs } from "../../../../src/cli/job/grace.ts";
+import { formatDuration, lockerOptions } from "../../../../cli/flags.ts";
+import { extensionPauseMs, planGrace, type GracePlan, killMarginMs } from "../../../../cli/job/grace.ts";
 import { validityMs } from "../../../../src/clock/validity.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";

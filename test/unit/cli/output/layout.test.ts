@@ -11,7 +11,7 @@ import {
   tableLines,
   widthOf,
   wrapText,
-} from "../../../../src/cli/output/layout.ts";
+} from "../../../../cli/output/layout.ts";
 
 const ESC = "\u001b";
 const BOLD = (text: string): string => `${ESC}[1m${text}${ESC}[0m`;

@@ -7,12 +7,12 @@ import {
   type Played,
   SCRIPTS,
   verdictsOn,
-} from "../../../../src/lab/chaos/compare/comparison.ts";
-import { libraryContestant } from "../../../../src/lab/chaos/compare/contestants.ts";
-import type { LibraryName } from "../../../../src/lab/chaos/compare/libraries.ts";
-import { runVerdictOf } from "../../../../src/lab/chaos/judge/run-verdict.ts";
-import { figuresOf } from "../../../../src/lab/chaos/results/figures.ts";
-import type { ScenarioRecord } from "../../../../src/lab/chaos/results/record.ts";
+} from "../../../../lab/chaos/compare/comparison.ts";
+import { libraryContestant } from "../../../../lab/chaos/compare/contestants.ts";
+import type { LibraryName } from "../../../../lab/chaos/compare/libraries.ts";
+import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
+import { figuresOf } from "../../../../lab/chaos/results/figures.ts";
+import type { ScenarioRecord } from "../../../../lab/chaos/results/record.ts";
 
 function run(library: LibraryName, script: string, record: Partial<ScenarioRecord> = {}): Played {
   const [entry] = entriesOf(

@@ -1,12 +1,12 @@
 /** What a scenario has shown about an application, on forged histories. */
 import { expect, test } from "vitest";
 
-import { noLockFault } from "../../../../src/lab/chaos/definition/faults.ts";
-import type { Fault, Scenario } from "../../../../src/lab/chaos/definition/scenario.ts";
-import { applicationCoverage } from "../../../../src/lab/chaos/judge/coverage.ts";
-import type { ClientNote, Note } from "../../../../src/lab/chaos/run/notes.ts";
-import { subjectOf } from "../../../../src/lab/chaos/subject/subject.ts";
-import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
+import { noLockFault } from "../../../../lab/chaos/definition/faults.ts";
+import type { Fault, Scenario } from "../../../../lab/chaos/definition/scenario.ts";
+import { applicationCoverage } from "../../../../lab/chaos/judge/coverage.ts";
+import type { ClientNote, Note } from "../../../../lab/chaos/run/notes.ts";
+import { subjectOf } from "../../../../lab/chaos/subject/subject.ts";
+import type { HistoryEvent } from "../../../../lab/history/history.ts";
 
 const SCENARIO: Scenario = {
   name: "a",

@@ -1,9 +1,9 @@
 /** What a run leaves behind for debugging: its output, and the command that repeats it. */
 import { afterEach, expect, test, vi } from "vitest";
 
-import { argumentsIn } from "../../../../src/lab/chaos/command/command-arguments.ts";
-import { repeatCommand } from "../../../../src/lab/chaos/command/repeat-command.ts";
-import { Output } from "../../../../src/lab/chaos/program/output.ts";
+import { argumentsIn } from "../../../../lab/chaos/command/command-arguments.ts";
+import { repeatCommand } from "../../../../lab/chaos/command/repeat-command.ts";
+import { Output } from "../../../../lab/chaos/program/output.ts";
 
 afterEach(() => void vi.unstubAllEnvs());
 

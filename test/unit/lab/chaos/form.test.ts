@@ -1,11 +1,11 @@
 /** Validation of hand-written scenarios. */
 import { expect, test } from "vitest";
 
-import { scenarioErrors } from "../../../../src/lab/chaos/definition/scenario-form.ts";
-import { drawScenario } from "../../../../src/lab/chaos/definition/random.ts";
-import { runScenarios } from "../../../../src/lab/chaos/run/run-scenarios.ts";
-import type { Scenario } from "../../../../src/lab/chaos/definition/scenario.ts";
-import { SCENARIOS } from "../../../../src/lab/chaos/scenarios/index.ts";
+import { scenarioErrors } from "../../../../lab/chaos/definition/scenario-form.ts";
+import { drawScenario } from "../../../../lab/chaos/definition/random.ts";
+import { runScenarios } from "../../../../lab/chaos/run/run-scenarios.ts";
+import type { Scenario } from "../../../../lab/chaos/definition/scenario.ts";
+import { SCENARIOS } from "../../../../lab/chaos/scenarios/index.ts";
 
 const GOOD: Scenario = {
   name: "mine",

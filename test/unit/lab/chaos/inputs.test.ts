@@ -4,9 +4,9 @@ import { join } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import { withCheck } from "../../../../src/lab/chaos/application/application.ts";
-import { makeScratch } from "../../../../src/lab/chaos/machine/scratch.ts";
-import { summaryIn } from "../../../../src/lab/chaos/report/side-by-side.ts";
+import { withCheck } from "../../../../lab/chaos/application/application.ts";
+import { makeScratch } from "../../../../lab/chaos/machine/scratch.ts";
+import { summaryIn } from "../../../../lab/chaos/report/side-by-side.ts";
 
 const SCENARIO = { name: "any", title: "", work: { kind: "mutex" }, steps: [], expect: {} } as const;
 

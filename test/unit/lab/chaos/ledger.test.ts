@@ -1,11 +1,11 @@
 /** The ledger distinguishes a late grant from a pause after the grant. */
 import { expect, test } from "vitest";
 
-import { Ledger } from "../../../../src/lab/chaos/client/ledger.ts";
+import { Ledger } from "../../../../lab/chaos/client/ledger.ts";
 import type { NodeReport } from "../../../../src/errors.ts";
 import type { HoldfastEvent } from "../../../../src/events.ts";
-import { check } from "../../../../src/lab/history/checkers.ts";
-import { type HistoryEvent, leasesOf } from "../../../../src/lab/history/history.ts";
+import { check } from "../../../../lab/history/checkers.ts";
+import { type HistoryEvent, leasesOf } from "../../../../lab/history/history.ts";
 import type { Lease } from "../../../../src/lease/lease.ts";
 
 const TTL_MS = 1_000;

@@ -1,14 +1,14 @@
 /** What `chaos --modes` plans and concludes, and that no figure of a report misleads. */
 import { expect, test } from "vitest";
 
-import { argumentsIn, HELP } from "../../../../src/lab/chaos/command/command-arguments.ts";
-import { guardCautions } from "../../../../src/lab/chaos/command/guard-cautions.ts";
-import { isDistorted } from "../../../../src/lab/chaos/judge/interference.ts";
-import { planOfModes } from "../../../../src/lab/chaos/modes/plan.ts";
-import { presentModes } from "../../../../src/lab/chaos/modes/presentation.ts";
-import { callsPicture } from "../../../../src/lab/chaos/report/calls.ts";
-import { renderReport } from "../../../../src/lab/chaos/report/report.ts";
-import type { ReportedScenario } from "../../../../src/lab/chaos/results/result.ts";
+import { argumentsIn, HELP } from "../../../../lab/chaos/command/command-arguments.ts";
+import { guardCautions } from "../../../../lab/chaos/command/guard-cautions.ts";
+import { isDistorted } from "../../../../lab/chaos/judge/interference.ts";
+import { planOfModes } from "../../../../lab/chaos/modes/plan.ts";
+import { presentModes } from "../../../../lab/chaos/modes/presentation.ts";
+import { callsPicture } from "../../../../lab/chaos/report/calls.ts";
+import { renderReport } from "../../../../lab/chaos/report/report.ts";
+import type { ReportedScenario } from "../../../../lab/chaos/results/result.ts";
 import { forgedModes, PLAN, USUAL } from "./forged-modes.ts";
 import { forgedRun } from "./forged-run.ts";
 

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { roomFor, spaced } from "../../../../src/lab/chaos/report/fluid.ts";
-import { timeAxis, timeTicks } from "../../../../src/lab/chaos/report/time-axis.ts";
+import { roomFor, spaced } from "../../../../lab/chaos/report/fluid.ts";
+import { timeAxis, timeTicks } from "../../../../lab/chaos/report/time-axis.ts";
 
 test("the time axis cuts out a long idle period, so that a short burst gets most of the width", () => {
   const axis = timeAxis({ from: 1_000, to: 5_000 }, [

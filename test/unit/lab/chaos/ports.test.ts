@@ -1,7 +1,7 @@
 /** Port reservations, which keep concurrent runs off the ports of each other's killed servers. */
 import { expect, test } from "vitest";
 
-import { freePort, releasePort, reservePort } from "../../../../src/lab/chaos/machine/ports.ts";
+import { freePort, releasePort, reservePort } from "../../../../lab/chaos/machine/ports.ts";
 
 test("a port without a listener is not given out twice, nor is its cluster bus port", async () => {
   const port = await freePort(10_000);

@@ -1,13 +1,13 @@
 /** Rendering and escaping of reports, from hand-written histories. */
 import { describe, expect, test } from "vitest";
 
-import { figuresOf } from "../../../../src/lab/chaos/results/figures.ts";
-import { unmet } from "../../../../src/lab/chaos/judge/outcomes.ts";
-import { renderReport, type ReportAbout } from "../../../../src/lab/chaos/report/report.ts";
-import { renderTable } from "../../../../src/lab/chaos/report/table.ts";
-import type { FinishedScenario, ScenarioResult } from "../../../../src/lab/chaos/results/result.ts";
-import type { Outcome, Scenario } from "../../../../src/lab/chaos/definition/scenario.ts";
-import type { History, ScenarioEvent } from "../../../../src/lab/history/history.ts";
+import { figuresOf } from "../../../../lab/chaos/results/figures.ts";
+import { unmet } from "../../../../lab/chaos/judge/outcomes.ts";
+import { renderReport, type ReportAbout } from "../../../../lab/chaos/report/report.ts";
+import { renderTable } from "../../../../lab/chaos/report/table.ts";
+import type { FinishedScenario, ScenarioResult } from "../../../../lab/chaos/results/result.ts";
+import type { Outcome, Scenario } from "../../../../lab/chaos/definition/scenario.ts";
+import type { History, ScenarioEvent } from "../../../../lab/history/history.ts";
 
 const ABOUT: ReportAbout = {
   title: "Chaos",

@@ -1,7 +1,7 @@
 /** The fenced resource over HTTP. */
 import { expect, test } from "vitest";
 
-import { remoteResource, ResourceState, serveResource } from "../../../../src/lab/chaos/client/resource.ts";
+import { remoteResource, ResourceState, serveResource } from "../../../../lab/chaos/client/resource.ts";
 import { afterEachTest } from "../../../harness/clean-up.ts";
 
 const cleanUp = afterEachTest();

@@ -5,18 +5,18 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
-import { argumentsIn } from "../../../../src/lab/chaos/command/command-arguments.ts";
-import { explainingStall, type Findings } from "../../../../src/lab/chaos/judge/interference.ts";
-import { figuresOf } from "../../../../src/lab/chaos/results/figures.ts";
-import { Witness } from "../../../../src/lab/chaos/client/witness.ts";
-import { overlapsOf } from "../../../../src/lab/history/overlaps.ts";
-import { limitIn, spanIn } from "../../../../src/lab/chaos/judge/limits.ts";
-import type { ScenarioRecord } from "../../../../src/lab/chaos/results/record.ts";
-import type { WorkerWorld } from "../../../../src/lab/chaos/client/worker.ts";
-import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
-import { junitOf } from "../../../../src/lab/chaos/report/junit.ts";
-import { sideBySide, summaryIn } from "../../../../src/lab/chaos/report/side-by-side.ts";
-import { runVerdictOf } from "../../../../src/lab/chaos/judge/run-verdict.ts";
+import { argumentsIn } from "../../../../lab/chaos/command/command-arguments.ts";
+import { explainingStall, type Findings } from "../../../../lab/chaos/judge/interference.ts";
+import { figuresOf } from "../../../../lab/chaos/results/figures.ts";
+import { Witness } from "../../../../lab/chaos/client/witness.ts";
+import { overlapsOf } from "../../../../lab/history/overlaps.ts";
+import { limitIn, spanIn } from "../../../../lab/chaos/judge/limits.ts";
+import type { ScenarioRecord } from "../../../../lab/chaos/results/record.ts";
+import type { WorkerWorld } from "../../../../lab/chaos/client/worker.ts";
+import type { HistoryEvent } from "../../../../lab/history/history.ts";
+import { junitOf } from "../../../../lab/chaos/report/junit.ts";
+import { sideBySide, summaryIn } from "../../../../lab/chaos/report/side-by-side.ts";
+import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
 
 function record(name: string, overlapMs: number, more: Partial<ScenarioRecord> = {}): ScenarioRecord {
   const figures = { ...figuresOf([]), overlapMs };

@@ -5,8 +5,8 @@ import { join } from "node:path";
 
 import { afterAll, expect, test } from "vitest";
 
-import { scenariosInFile } from "../../../../src/lab/chaos/definition/scenario-file.ts";
-import { SCENARIOS } from "../../../../src/lab/chaos/scenarios/index.ts";
+import { scenariosInFile } from "../../../../lab/chaos/definition/scenario-file.ts";
+import { SCENARIOS } from "../../../../lab/chaos/scenarios/index.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-scenarios-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -7,13 +7,13 @@ import { getEventListeners } from "node:events";
 
 import { describe, expect, test } from "vitest";
 
-import { drawScenario } from "../../../../src/lab/chaos/definition/random.ts";
-import type { PlayedScenario } from "../../../../src/lab/chaos/results/result.ts";
-import { runEach } from "../../../../src/lab/chaos/run/run-scenarios.ts";
-import { runIn } from "../../../../src/lab/chaos/run/runner.ts";
-import type { Scenario } from "../../../../src/lab/chaos/definition/scenario.ts";
-import { SCENARIOS } from "../../../../src/lab/chaos/scenarios/index.ts";
-import { SimulatedWorld, simulationObstacleTo } from "../../../../src/lab/chaos/simulated/simulated-world.ts";
+import { drawScenario } from "../../../../lab/chaos/definition/random.ts";
+import type { PlayedScenario } from "../../../../lab/chaos/results/result.ts";
+import { runEach } from "../../../../lab/chaos/run/run-scenarios.ts";
+import { runIn } from "../../../../lab/chaos/run/runner.ts";
+import type { Scenario } from "../../../../lab/chaos/definition/scenario.ts";
+import { SCENARIOS } from "../../../../lab/chaos/scenarios/index.ts";
+import { SimulatedWorld, simulationObstacleTo } from "../../../../lab/chaos/simulated/simulated-world.ts";
 import { isWhole } from "../../../harness/extent.ts";
 
 function simulated(scenario: Scenario, seed: string): Promise<PlayedScenario> {

@@ -1,11 +1,11 @@
 /** The referee on forged runs: what fails, in which words, and what a pause or a busy machine explains. */
 import { expect, test } from "vitest";
 
-import { doubt } from "../../../../src/lab/chaos/judge/doubt.ts";
-import { runVerdictOf } from "../../../../src/lab/chaos/judge/run-verdict.ts";
-import { checked } from "../../../../src/lab/chaos/judge/user-check.ts";
-import { recordOf } from "../../../../src/lab/chaos/results/record.ts";
-import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
+import { doubt } from "../../../../lab/chaos/judge/doubt.ts";
+import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
+import { checked } from "../../../../lab/chaos/judge/user-check.ts";
+import { recordOf } from "../../../../lab/chaos/results/record.ts";
+import type { HistoryEvent } from "../../../../lab/history/history.ts";
 import { forgedRun } from "./forged-run.ts";
 
 const fault = (at: number, name: string, target: string): HistoryEvent => ({

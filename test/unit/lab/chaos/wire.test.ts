@@ -2,13 +2,13 @@
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 
-import { makeScratch } from "../../../../src/lab/chaos/machine/scratch.ts";
-import { Journal } from "../../../../src/lab/chaos/run/journal.ts";
-import { ForeignLocks } from "../../../../src/lab/chaos/wire/foreign-locks.ts";
-import { correctGuesses } from "../../../../src/lab/chaos/wire/guesses.ts";
-import { lockCommandIn } from "../../../../src/lab/chaos/wire/lock-commands.ts";
-import { Push, RespReader } from "../../../../src/lab/chaos/wire/resp.ts";
-import { overlapsOf } from "../../../../src/lab/history/overlaps.ts";
+import { makeScratch } from "../../../../lab/chaos/machine/scratch.ts";
+import { Journal } from "../../../../lab/chaos/run/journal.ts";
+import { ForeignLocks } from "../../../../lab/chaos/wire/foreign-locks.ts";
+import { correctGuesses } from "../../../../lab/chaos/wire/guesses.ts";
+import { lockCommandIn } from "../../../../lab/chaos/wire/lock-commands.ts";
+import { Push, RespReader } from "../../../../lab/chaos/wire/resp.ts";
+import { overlapsOf } from "../../../../lab/history/overlaps.ts";
 
 const STREAM = Buffer.from(
   "+OK\r\n$-1\r\n_\r\n:0\r\n-NOSCRIPT\r\n*2\r\n$4\r\na\r\nb\r\n*0\r\n%1\r\n+k\r\n#t\r\n>1\r\n$0\r\n\r\n",

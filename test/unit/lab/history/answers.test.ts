@@ -1,7 +1,7 @@
 /** Each judge of an ordinary day, with forged calls on both sides of its limit. */
 import { describe, expect, test } from "vitest";
 
-import { type AnsweredCall, judgeAnswers, REDLOCK } from "../../../../src/lab/history/answers.ts";
+import { type AnsweredCall, judgeAnswers, REDLOCK } from "../../../../lab/history/answers.ts";
 
 type More = Partial<AnsweredCall>;
 

@@ -1,8 +1,8 @@
 /** Every checker refuses a history that was doctored to break its property, and none of them a sound one. */
 import { describe, expect, test } from "vitest";
 
-import { check, CHECKERS, type Property } from "../../../../src/lab/history/checkers.ts";
-import { type History, type HistoryEvent, leasesOf } from "../../../../src/lab/history/history.ts";
+import { check, CHECKERS, type Property } from "../../../../lab/history/checkers.ts";
+import { type History, type HistoryEvent, leasesOf } from "../../../../lab/history/history.ts";
 import { DOCTORED, EXCUSED, KEPT, extended, lease, MORE_DOCTORED, releasing } from "./histories.ts";
 
 const ALL = Object.keys(CHECKERS) as Property[];

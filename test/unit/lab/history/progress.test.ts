@@ -1,7 +1,7 @@
 /** The checkers of progress and truth refuse each history that breaks their promise, and no sound one. */
 import { expect, test } from "vitest";
 
-import { checkProgress, PROGRESS_PROPERTIES } from "../../../../src/lab/history/progress.ts";
+import { checkProgress, PROGRESS_PROPERTIES } from "../../../../lab/history/progress.ts";
 import { PROGRESSING, STALLED } from "./probed-histories.ts";
 
 test.each(PROGRESSING)("the progress checkers accept a history with %s", (_, history) => {

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 
-const SWARM = "../../../../src/lab/sim/swarm.ts";
+const SWARM = "../../../../lab/sim/swarm.ts";
 
 test.each([
   [0, []],
@@ -12,7 +12,7 @@ test.each([
     vi.doUnmock(SWARM);
     vi.resetModules();
   });
-  const { simCommand } = await import("../../../../src/lab/sim/command.ts");
+  const { simCommand } = await import("../../../../lab/sim/command.ts");
   const output = { line: () => {}, error: () => {}, name: "sim" };
   expect(await simCommand(["--seed", "1", "--jsonl"], output)).toBe(code);
 });

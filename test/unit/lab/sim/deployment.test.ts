@@ -1,10 +1,10 @@
 /** A run checks progress only once its deployment has settled, so every failover must come to an end. */
 import { expect, test } from "vitest";
 
-import { Simulation } from "../../../../src/lab/sim/index.ts";
-import { Recorder } from "../../../../src/lab/sim/recorder.ts";
-import { planOf } from "../../../../src/lab/sim/swarm.ts";
-import { AddressDeployment } from "../../../../src/lab/sim/topologies/address.ts";
+import { Simulation } from "../../../../lab/sim/index.ts";
+import { Recorder } from "../../../../lab/sim/recorder.ts";
+import { planOf } from "../../../../lab/sim/swarm.ts";
+import { AddressDeployment } from "../../../../lab/sim/topologies/address.ts";
 
 test("a provider demotes a replaced primary again if it restarts as a primary while the address still moves", async () => {
   const simulation = new Simulation({ seed: 1, nodes: 3 });

@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../../../src/index.ts";
-import { eventsOf } from "../../../../src/lab/history/history.ts";
-import { Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
-import { LockerRecorder, Recorder } from "../../../../src/lab/sim/recorder.ts";
-import { planOf } from "../../../../src/lab/sim/swarm.ts";
+import { eventsOf } from "../../../../lab/history/history.ts";
+import { Simulation, type SimLockerOptions } from "../../../../lab/sim/index.ts";
+import { LockerRecorder, Recorder } from "../../../../lab/sim/recorder.ts";
+import { planOf } from "../../../../lab/sim/swarm.ts";
 import { ONE_WAY_MS, ROUND_TRIP_MS } from "../../support/sim-world.ts";
 
 /** Alice's locker on three servers, with a recorder for the leases that are passed to `record`. */

@@ -1,12 +1,7 @@
 /** How the library sees events of a simulated server, with and without data loss. */
 import { describe, expect, test } from "vitest";
 
-import {
-  type Client,
-  Simulation,
-  type SimLockerOptions,
-  type SimServer,
-} from "../../../../src/lab/sim/index.ts";
+import { type Client, Simulation, type SimLockerOptions, type SimServer } from "../../../../lab/sim/index.ts";
 
 const TTL_MS = 2_000;
 

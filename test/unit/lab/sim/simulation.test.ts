@@ -2,9 +2,9 @@
 import { describe, expect, test, vi } from "vitest";
 
 import { AcquireTimeoutError, LeaseLostError, QuorumUnreachableError } from "../../../../src/index.ts";
-import { Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
-import { CALM } from "../../../../src/lab/sim/network.ts";
-import { runSeed } from "../../../../src/lab/sim/swarm.ts";
+import { Simulation, type SimLockerOptions } from "../../../../lab/sim/index.ts";
+import { CALM } from "../../../../lab/sim/network.ts";
+import { runSeed } from "../../../../lab/sim/swarm.ts";
 import { extent } from "../../../harness/extent.ts";
 import { CALLS, UNKNOWN } from "../../../harness/outcomes.ts";
 

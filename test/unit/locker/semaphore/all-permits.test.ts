@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { Permit } from "../../../../src/index.ts";
-import type { Client } from "../../../../src/lab/sim/index.ts";
+import type { Client } from "../../../../lab/sim/index.ts";
 import { client, ROUND_TRIP_MS, timed, world } from "../../support/sim-world.ts";
 
 const PERMITS = 4;

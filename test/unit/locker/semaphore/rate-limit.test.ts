@@ -1,7 +1,7 @@
 /** A semaphore with `holdAtLeastMs` is a rate limit, even across process pauses. */
 import { expect, test } from "vitest";
 
-import type { Client } from "../../../../src/lab/sim/index.ts";
+import type { Client } from "../../../../lab/sim/index.ts";
 import { client, ONE_WAY_MS, world } from "../../support/sim-world.ts";
 
 const SPAN_MS = 800;

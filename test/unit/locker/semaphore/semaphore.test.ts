@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { Permit } from "../../../../src/index.ts";
-import { type Client, Simulation } from "../../../../src/lab/sim/index.ts";
+import { type Client, Simulation } from "../../../../lab/sim/index.ts";
 import { extent } from "../../../harness/extent.ts";
 import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-world.ts";
 

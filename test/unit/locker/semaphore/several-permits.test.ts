@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 
 import type { PermitOptions } from "../../../../src/index.ts";
-import { waitFor, waitForValue } from "../../../../src/lab/chaos/machine/wait-for.ts";
-import type { Client } from "../../../../src/lab/sim/index.ts";
-import { createTestLocker } from "../../../../src/testing/index.ts";
+import { waitFor, waitForValue } from "../../../../lab/chaos/machine/wait-for.ts";
+import type { Client } from "../../../../lab/sim/index.ts";
+import { createTestLocker } from "../../../../src/integrations/testing/index.ts";
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-world.ts";
 
 const poolOf = ({ locker }: Client, permits = 5) => locker.semaphore("pool", { permits });

@@ -1,7 +1,7 @@
 /** P6: which count of the server a refused probe must have raised. */
 import { expect, test } from "vitest";
 
-import type { Cause } from "../../../../src/cause.ts";
+import type { Cause } from "../../../../src/support/cause.ts";
 import { Knock } from "../../../../src/redis/address/knock.ts";
 
 /** Without an `answer`, the client has no way to knock. */

@@ -7,8 +7,8 @@ import { createClient as createClient6 } from "redis6";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
-import { iovalkey } from "../../../../src/clients/iovalkey.ts";
-import { nodeRedis } from "../../../../src/clients/node-redis.ts";
+import { iovalkey } from "../../../../src/integrations/clients/iovalkey.ts";
+import { nodeRedis } from "../../../../src/integrations/clients/node-redis.ts";
 import type { SessionTerms } from "../../../../src/redis/connection.ts";
 import { IoredisDialler } from "../../../../src/redis/ioredis/ioredis-dialler.ts";
 import { resolvable } from "../../../../src/redis/address/name-lookups.ts";

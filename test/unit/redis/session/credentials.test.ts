@@ -6,7 +6,7 @@ import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
 import type { DialTerms, Session } from "../../../../src/redis/connection.ts";
 import { Credentials } from "../../../../src/redis/session/credentials.ts";
 import { DialledConnection } from "../../../../src/redis/session/dialled-connection.ts";
-import { messageOf } from "../../../../src/text.ts";
+import { messageOf } from "../../../../src/support/text.ts";
 
 const WRONGPASS = "WRONGPASS invalid username-password pair or user is disabled.";
 

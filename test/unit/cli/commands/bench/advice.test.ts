@@ -1,9 +1,9 @@
 /** The recommendation of `holdfast bench`, by forged measurements. */
 import { expect, test } from "vitest";
 
-import { recommendMode, renderBars } from "../../../../../src/cli/commands/bench/advice.ts";
-import { parseLoad } from "../../../../../src/cli/commands/bench/load.ts";
-import { type LoadMode, type LoadRun, summed } from "../../../../../src/lab/chaos/load/measure.ts";
+import { recommendMode, renderBars } from "../../../../../cli/commands/bench/advice.ts";
+import { parseLoad } from "../../../../../cli/commands/bench/load.ts";
+import { type LoadMode, type LoadRun, summed } from "../../../../../lab/chaos/load/measure.ts";
 
 const LOAD = { processes: 8, sectionMs: 20, keys: 4, distanceMs: 1 };
 

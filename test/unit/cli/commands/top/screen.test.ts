@@ -7,15 +7,15 @@ import {
   type KeyReading,
   type LockView,
   lockView,
-} from "../../../../../src/cli/fleet/fleet-view.ts";
-import { widthOf } from "../../../../../src/cli/output/layout.ts";
+} from "../../../../../cli/fleet/fleet-view.ts";
+import { widthOf } from "../../../../../cli/output/layout.ts";
 import {
   frame,
   handleKey,
   shownLocks,
   INITIAL_STATE,
   type TopState,
-} from "../../../../../src/cli/commands/top/screen.ts";
+} from "../../../../../cli/commands/top/screen.ts";
 
 const same = (text: string): string => text;
 const PLAIN = { good: same, bad: same, dim: same, strong: same, chosen: same };

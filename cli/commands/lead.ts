@@ -1,0 +1,119 @@
+/** `holdfast lead`: runs a command on one of several machines. If that one dies or is cut off, another takes over. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Locker, Term } from "../../src/index.ts";
+import { codeOfSignal } from "../../lab/usage.ts";
+import type { Command } from "../command.ts";
+import { EXIT, UsageError } from "../exit.ts";
+import {
+  splitAtCommand,
+  parseDuration,
+  isGiven,
+  lockerOptions,
+  NODE_FLAGS,
+  parsedFlags,
+  requireCommand,
+  withLocker,
+} from "../flags.ts";
+import { checkGuessedMode } from "../fleet/guessed-mode.ts";
+import { planGrace } from "../job/grace.ts";
+import { Job, type JobEnd } from "../job/job.ts";
+import { watchObstacles } from "../obstacles.ts";
+import { printableKey } from "../output/layout.ts";
+import { isQuit, Signals } from "../job/signals.ts";
+import { remarksTo } from "../output/remarks.ts";
+import type { Terminal } from "../output/terminal.ts";
+
+const HELP = `usage: holdfast lead --key KEY [options] -- COMMAND [ARGS]
+
+Leader election: start this on several machines. The leader runs your command,
+the others wait. If the leader crashes, another machine takes over within one
+ttl. If the leader loses its lock, it stops your command and waits again.
+
+  --key KEY       the key of the election
+  --value TEXT    what the leader publishes, such as its address (default: host
+                  name and process id). holdfast inspect KEY shows it
+  --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
+                  short ttl). If yours does not fit into the ttl, holdfast raises
+                  the ttl; with a restart guard, it shortens the grace
+  --ttl 10s       another machine takes over within this time (default: ttlMs, or
+                  13.4s within maxTtlMs; with a restart guard, maxTtlMs is 10s
+                  unless you set it)
+  --quiet         write only errors to stderr, and why no machine can lead if
+                  that lasts for 10 s
+  and --nodes, --mode, --config (see holdfast --help)
+
+Your command has these variables in its environment:
+  HOLDFAST_TERM     the fencing token of the term, larger than that of every
+                    earlier leader. Send it with every write, and let the
+                    database reject a smaller one
+  HOLDFAST_KEY, HOLDFAST_FENCE, HOLDFAST_HOLDER   as with holdfast run
+
+When your command ends, another machine leads. Let it run until it gets SIGTERM.
+
+exit codes: that of your command; 128 + n if signal n ended it, or came while
+another machine led; ${EXIT.unreachable} too few nodes answer, and waiting will not help; 127
+command not found
+
+  holdfast lead --key scheduler --value "$(hostname)" -- node scheduler.mjs`;
+
+export const leadCommand: Command = {
+  help: HELP,
+  run,
+};
+
+async function run(args: readonly string[], out: Terminal): Promise<number> {
+  const [flags, command] = splitAtCommand(args);
+  const { values, positionals } = parsedFlags(flags, {
+    ...NODE_FLAGS,
+    key: { type: "string", multiple: true },
+    value: { type: "string" },
+    grace: { type: "string", default: "5s" },
+    quiet: { type: "boolean", default: false },
+  });
+  const { value } = values;
+  const [key, ...others] = values.key ?? [];
+  if (key === undefined) throw new UsageError("no key: give --key KEY");
+  if (others.length > 0) throw new UsageError("an election has one key: give --key once");
+  const [program, ...programArgs] = requireCommand(positionals, command);
+  const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
+  const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace);
+  const remark = remarksTo(out, values.quiet);
+  if (notice !== undefined) remark(notice);
+  const checkModeAgain = await checkGuessedMode(values);
+
+  const work = async (locker: Locker): Promise<number> => {
+    const interrupted = new AbortController();
+    const interrupt = (signal: NodeJS.Signals): void => interrupted.abort(signal);
+    const onSignal = (signal: NodeJS.Signals, isEnding: boolean): void => {
+      if (isEnding || isQuit(signal)) interrupt(signal);
+    };
+    const signals = new Signals(interrupt);
+    const { signal } = interrupted;
+    const terms = { ttlMs, graceMs, remark, signals, onSignal, interrupted: signal };
+    let stopWatching = (): void => {};
+    const runAsLeader = async ({ lease, term }: Term): Promise<JobEnd> => {
+      stopWatching();
+      await checkModeAgain();
+      const end = await new Job(lease, terms).run(program, programArgs, { HOLDFAST_TERM: String(term) });
+      signals.handler = interrupt;
+      return end;
+    };
+    try {
+      remark(`is a candidate for ${printableKey(key)}`);
+      for (;;) {
+        stopWatching = watchObstacles({ locker, keys: [key], isQuiet: values.quiet }, out.error);
+        const end = await locker.lead(key, runAsLeader, { value, ttlMs, signal }).finally(stopWatching);
+        if (end?.isLost === false) return end.code;
+        if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);
+        // This leader could not extend its lock. Give a candidate with a better connection a head start.
+        await sleep(PAUSE_MS, undefined, { signal }).catch(() => {});
+      }
+    } finally {
+      signals.stop();
+    }
+  };
+  return withLocker(values, work, limits);
+}
+
+const PAUSE_MS = 500;

@@ -1,0 +1,48 @@
+/** Only a client begins a restarted server's quarantine. In case none runs, this one does so as a strict client, which never declares (G4). */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { RedisFleet } from "../../../src/fleet/fleet.ts";
+import type { LockerOptions } from "../../../src/index.ts";
+import { CommandLocker, type Member } from "../../fleet/dry-locker.ts";
+import { TIMEOUT_MS } from "../../fleet/server-link.ts";
+
+/** Covers the coarse clock of the locker. */
+const MARGIN_MS = 50;
+
+export class Admitter extends CommandLocker {
+  constructor(options: LockerOptions) {
+    super({ ...options, restartGuard: "strict" } as LockerOptions, false);
+    for (const { lists } of this.#fleets()) if (lists) lists.isUnlisted = true;
+  }
+
+  /** Admits each server that needs it, and gives it the notes of the others. A server that refuses shows in the examination. */
+  async admitAll(): Promise<void> {
+    await this.#readAgain();
+    // G3: only a later reading of the other markers shows what a server has forgotten. Until then, new clients assume their `maxTtlMs`.
+    if (this.members().some(lacksForgot)) {
+      await sleep(2 * this.settings.clockWindowMs + MARGIN_MS);
+      await this.#readAgain();
+    }
+    await orLate(this.#fleets().map(async ({ lists }) => lists?.settled()));
+  }
+
+  async #readAgain(): Promise<void> {
+    await this.opened();
+    await orLate(this.members().map(async ({ voter }) => voter?.server.reread()));
+    await this.until(({ voter }) => voter?.server.guard.isAdmitting !== true);
+  }
+
+  #fleets(): RedisFleet[] {
+    return [...new Set(this.members().map(({ voter }) => voter?.home.fleet))].filter(
+      (fleet) => fleet instanceof RedisFleet,
+    );
+  }
+}
+
+function lacksForgot({ marker }: Member): boolean {
+  return marker !== undefined && marker.declared !== "init" && marker.forgotTtlMs === undefined;
+}
+
+function orLate(work: readonly Promise<unknown>[]): Promise<unknown> {
+  return Promise.race([Promise.all(work), sleep(TIMEOUT_MS, undefined, { ref: false })]);
+}

@@ -1,0 +1,105 @@
+/** The fleet as Prometheus gauges. Keys are not used as labels, since there may be millions. */
+import { printable } from "../../../src/support/text.ts";
+import { type FleetView, LOCK_STATES, type LockView, type NodeView } from "../../fleet/fleet-view.ts";
+import { groupByShard, lockVerdict } from "../../fleet/verdict.ts";
+
+interface Sample {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly value: number | undefined;
+}
+
+export function renderMetrics(view: FleetView): string {
+  const complete = [{ labels: {}, value: Number(view.isComplete) }];
+  const polledAt = [{ labels: {}, value: view.atMs / 1_000 }];
+  return [
+    ...nodeGauges(view),
+    ...lockGauges(view),
+    gauge("complete", "1 if no held lock can be missing from these figures", complete),
+    gauge("seen_timestamp_seconds", "Time of the last poll of the nodes", polledAt),
+  ].join("");
+}
+
+function nodeGauges({ nodes }: FleetView): string[] {
+  const samples = (valueOf: (node: NodeView) => number | undefined): Sample[] =>
+    nodes.map((each) => ({ labels: { shard: each.shard, node: each.node }, value: valueOf(each) }));
+  const states = nodes.map(({ shard, node, state }) => ({ labels: { shard, node, state }, value: 1 }));
+  return [
+    gauge("node_state", "1 for the current state of the node", states),
+    gauge(
+      "node_up",
+      "1 if the node answered",
+      samples(({ answered }) => Number(answered)),
+    ),
+    gauge(
+      "node_latency_seconds",
+      "Duration of its last answer",
+      samples(({ latencyMs }) => toSeconds(latencyMs)),
+    ),
+    gauge(
+      "node_clock_skew_seconds",
+      "Clock of the node, ahead of the median of all nodes",
+      samples(({ skewMs }) => toSeconds(skewMs)),
+    ),
+    gauge(
+      "quorum",
+      "1 if a lock can be acquired now",
+      [...groupByShard(nodes)].map(([shard, members]) => ({
+        labels: { shard },
+        value: Number(lockVerdict(members).canLock),
+      })),
+    ),
+  ];
+}
+
+function lockGauges({ nodes, locks }: FleetView): string[] {
+  const shards = [...groupByShard(nodes).keys()].map((shard) => ({
+    shard,
+    members: locks.filter((lock) => lock.shard === shard),
+  }));
+  const samples = (valueOf: (members: readonly LockView[]) => number): Sample[] =>
+    shards.map(({ shard, members }) => ({ labels: { shard }, value: valueOf(members) }));
+  const counts = shards.flatMap(({ shard, members }) =>
+    LOCK_STATES.map((state) => ({
+      labels: { shard, state },
+      value: members.filter((lock) => lock.state === state).length,
+    })),
+  );
+  return [
+    gauge(
+      "locks",
+      "Locks on the nodes: held by a quorum, only on a minority (so not held), or unknown",
+      counts,
+    ),
+    gauge(
+      "waiting",
+      "Clients that wait for a lock",
+      samples((members) => members.reduce((sum, { waiting }) => sum + waiting, 0)),
+    ),
+    gauge(
+      "oldest_lock_seconds",
+      "Age of the oldest lock; 0 without one",
+      samples((members) => members.reduce((oldest, { ageMs = 0 }) => Math.max(oldest, ageMs), 0) / 1_000),
+    ),
+  ];
+}
+
+function gauge(name: string, help: string, samples: readonly Sample[]): string {
+  const lines = samples.flatMap(({ labels, value }) =>
+    value === undefined ? [] : [`holdfast_fleet_${name}${formatLabels(labels)} ${value}\n`],
+  );
+  return `# HELP holdfast_fleet_${name} ${help}\n# TYPE holdfast_fleet_${name} gauge\n${lines.join("")}`;
+}
+
+function formatLabels(labels: Readonly<Record<string, string>>): string {
+  const pairs = Object.entries(labels).filter(([, value]) => value !== "");
+  if (pairs.length === 0) return "";
+  return `{${pairs.map(([name, value]) => `${name}="${escapeLabel(value)}"`).join(",")}}`;
+}
+
+function escapeLabel(value: string): string {
+  return printable(value).replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("\n", "\\n");
+}
+
+function toSeconds(ms: number | undefined): number | undefined {
+  return ms === undefined ? undefined : ms / 1_000;
+}

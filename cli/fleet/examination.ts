@@ -1,0 +1,91 @@
+/** Collects what `doctor` and `ok-to-stop` judge: the servers of a real locker, their INFO, and a test lock on each. */
+import type { OwnList } from "../../src/fleet/lists/other-lists.ts";
+import type { LockerOptions } from "../../src/index.ts";
+import type { Settings } from "../../src/options/settings.ts";
+import type { SentinelReport } from "../../src/redis/sentinel/report.ts";
+import type { Member } from "./dry-locker.ts";
+import { type NoticeResult, NoticeTrial } from "./notice-trial.ts";
+import { buildOwnList } from "./part-of-fleet.ts";
+import { ServerLink } from "./server-link.ts";
+import { readServer, type ServerReport } from "./server-report.ts";
+import { Trial, trialLocker } from "./trial.ts";
+import { groupByShard, type NodeHealth } from "./verdict.ts";
+
+export interface CheckedNode {
+  readonly server: ServerReport;
+  /** Undefined unless Sentinels name the server. */
+  readonly sentinels: SentinelReport | undefined;
+  readonly trial: NodeHealth;
+  /** The one that the trial was about. The report may be of an earlier one. */
+  readonly incarnation: string | undefined;
+  /** P4: what a failover adds to its quarantine. */
+  readonly failoverMs: number;
+  /** Undefined if no lock was released, or notices are off. */
+  readonly notice: NoticeResult | undefined;
+}
+
+export interface Examination {
+  readonly settings: Settings;
+  /** `list` is the node list of this client; a cluster has none. */
+  readonly shards: readonly { shard: string; checked: readonly CheckedNode[]; list: OwnList | undefined }[];
+}
+
+interface Visit {
+  readonly server: ServerReport;
+  readonly sentinels: SentinelReport | undefined;
+  readonly noticeTrial: NoticeTrial | undefined;
+}
+
+export async function examine(options: LockerOptions, probePrefix: string): Promise<Examination> {
+  await using locker = trialLocker(options);
+  const { settings } = locker;
+  const links: ServerLink[] = [];
+  const visits = new Map<Member["link"], Promise<Visit>>();
+  const visit = ({ link: own }: Member): Promise<Visit> => {
+    const known = visits.get(own);
+    if (known !== undefined) return known;
+    const link = new ServerLink(own.input, settings);
+    const visiting = visitServer(link, settings.notify);
+    links.push(link);
+    visits.set(own, visiting);
+    return visiting;
+  };
+  try {
+    await locker.mapped();
+    // In parallel, so that a silent server costs one timeout.
+    await Promise.all([locker.opened(), ...locker.members().map(visit)]);
+    const noticeTrialOf = async (member: Member) => (await visit(member)).noticeTrial;
+    const trial = new Trial(locker, { keyPrefix: settings.keyPrefix + probePrefix, noticeTrialOf });
+    const checking = (await trial.run(locker.members())).map(async (member) => {
+      const { noticeTrial, ...found } = await visit(member);
+      const { shard, health, marker, voter } = member;
+      const failoverMs = (marker && voter?.server.guard.mandate.extraQuarantineMs(marker)) ?? 0;
+      const notice = await noticeTrial?.result();
+      return { ...found, shard, trial: health, incarnation: marker?.incarnation, failoverMs, notice };
+    });
+    const shards = [...groupByShard(await Promise.all(checking))].map(([shard, checked]) => {
+      // A cluster has no list of nodes, and its shards have the names of its masters.
+      const nodes = settings.shards.find(({ name }) => name === shard)?.nodes;
+      const list =
+        nodes &&
+        buildOwnList(
+          nodes,
+          checked.map(({ server }) => server),
+          settings,
+        );
+      return { shard, checked, list };
+    });
+    return { settings, shards };
+  } finally {
+    await Promise.all(links.map((link) => link.close()));
+  }
+}
+
+async function visitServer(link: ServerLink, triesNotices: boolean): Promise<Visit> {
+  const authority = link.server?.authority;
+  const [server, sentinels] = await Promise.all([
+    readServer(link),
+    authority?.kind === "sentinel" ? authority.report() : undefined,
+  ]);
+  return { server, sentinels, noticeTrial: triesNotices ? await NoticeTrial.subscribed(link) : undefined };
+}

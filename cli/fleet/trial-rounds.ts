@@ -1,0 +1,158 @@
+/** Repeats the trial for `top` and `serve`. Each round has a new locker, so it says what a process that starts now would find. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { RedisFleet } from "../../src/fleet/fleet.ts";
+import { conflictingList, describedList } from "../../src/fleet/lists/other-lists.ts";
+import type { LockerOptions } from "../../src/index.ts";
+import { machine } from "../../src/locker/environment.ts";
+import { PROBE_PREFIX } from "../../src/node/key-scan.ts";
+import type { Settings } from "../../src/options/settings.ts";
+import { ConnectionEndedError } from "../../src/redis/connection.ts";
+import { troubleOf } from "../../src/redis/trouble.ts";
+import type { DryLocker, Member } from "./dry-locker.ts";
+import { FleetReader } from "./fleet-reader.ts";
+import { TIMEOUT_MS } from "./server-link.ts";
+import { Trial, trialLocker } from "./trial.ts";
+
+/** The pause between two rounds. */
+const ROUND_PAUSE_MS = 3_000;
+/** The shorter pause after a node's state has changed. */
+const ROUND_PAUSE_MIN_MS = 250;
+
+/** Runs `work` with a reader whose node states come from repeated trials. */
+export async function withTrials<T>(
+  options: LockerOptions,
+  work: (reader: FleetReader) => Promise<T>,
+): Promise<T> {
+  await using rounds = new TrialRounds(options);
+  await using reader = new FleetReader(rounds);
+  return await work(reader);
+}
+
+class TrialRounds implements AsyncDisposable {
+  readonly settings: Settings;
+  readonly #options: LockerOptions;
+  readonly #closing = new AbortController();
+  readonly #firstRound: Promise<void>;
+  /** Stays open until the next one exists, which takes over its connections. */
+  #locker: DryLocker;
+  #last: readonly Member[] | undefined;
+  /** The states with which the last round began. */
+  #statesTried = "";
+  /** By node, for the servers that have replied. */
+  readonly #isReadOnly = new Map<string, boolean>();
+
+  constructor(options: LockerOptions) {
+    this.#options = options;
+    this.#locker = trialLocker(options);
+    this.settings = this.#locker.settings;
+    this.#firstRound = this.#round();
+    void this.#firstRound.then(() => this.#repeat());
+  }
+
+  members(): readonly Member[] {
+    const untried = (member: Member): Member => ({
+      ...member,
+      health: { ...member.health, state: "connecting", votes: false },
+    });
+    return this.#last ?? this.#locker.members().map(untried);
+  }
+
+  mapped(): Promise<void> {
+    return this.#locker.mapped();
+  }
+
+  /** A node that hangs must not delay the first view for longer. */
+  opened(): Promise<void> {
+    return Promise.race([this.#firstRound, sleep(TIMEOUT_MS, undefined, { ref: false })]);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#closing.abort();
+    return this.#locker[Symbol.asyncDispose]();
+  }
+
+  async #repeat(): Promise<void> {
+    const { signal } = this.#closing;
+    for (;;) {
+      const dueAt = performance.now() + ROUND_PAUSE_MS;
+      do await sleep(ROUND_PAUSE_MIN_MS, undefined, { signal }).catch(() => {});
+      while (
+        !signal.aborted &&
+        performance.now() < dueAt &&
+        statesOf(this.#locker.members()) === this.#statesTried
+      );
+      if (signal.aborted) return;
+      const former = this.#locker;
+      this.#locker = trialLocker(this.#options);
+      void former[Symbol.asyncDispose]();
+      await this.#round();
+    }
+  }
+
+  async #round(): Promise<void> {
+    const locker = this.#locker;
+    await locker.opened();
+    if (this.#closing.signal.aborted) return;
+    // With a hash tag, the fence and queue keys share the prefix, which the ACL pattern `~holdfast:*` allows.
+    const keyPrefix = PROBE_PREFIX + (this.settings.mode === "cluster" ? "" : "{0}");
+    const trial = new Trial(locker, {
+      keyPrefix,
+      hasReadOnlyUser: (member) => this.#hasReadOnlyUser(member, keyPrefix),
+    });
+    const members = locker.members();
+    this.#statesTried = statesOf(members);
+    const [tried, warnings] = await Promise.all([trial.run(members), listWarnings(members)]);
+    this.#last = tried.map((member) => ({
+      ...member,
+      health: { ...member.health, warning: warnings.get(member.health.node) },
+    }));
+  }
+
+  /**
+   * Whether the server denies both SET and DEL. A user that may run only one of them is a misconfigured client, which the test lock
+   * should report. The key does not exist, so the check changes nothing.
+   */
+  async #hasReadOnlyUser({ link }: Member, keyPrefix: string): Promise<boolean> {
+    const key = link.keyPrefix + keyPrefix + machine.entropy.unique();
+    try {
+      const isReadOnly =
+        this.#isReadOnly.get(link.name) ??
+        ((await isDenied(link.call("SET", key, "", "XX"))) && (await isDenied(link.call("DEL", key))));
+      this.#isReadOnly.set(link.name, isReadOnly);
+      return isReadOnly;
+    } catch {
+      return false;
+    }
+  }
+}
+
+function statesOf(members: readonly Member[]): string {
+  return members.map(({ health }) => `${health.node} ${health.state}`).join();
+}
+
+/** Redis checks permissions first, so any other error reply, such as MOVED or OOM, means that the user has them. */
+function isDenied(reply: Promise<unknown>): Promise<boolean> {
+  return reply.then(
+    () => false,
+    (error: unknown) => {
+      if (error instanceof ConnectionEndedError) throw error;
+      return troubleOf(error).cause === "no-permission";
+    },
+  );
+}
+
+/** By the node that knows of a client with a conflicting list of nodes. */
+async function listWarnings(members: readonly Member[]): Promise<ReadonlyMap<string, string>> {
+  const fleets = new Set(members.map(({ voter }) => voter?.home.fleet));
+  const found = [...fleets].map(async (fleet) => {
+    if (!(fleet instanceof RedisFleet)) return [];
+    // A node that hangs must not block the round.
+    const own = await Promise.race([fleet.lists?.read(), sleep(TIMEOUT_MS, undefined, { ref: false })]);
+    const other = own && conflictingList(own);
+    if (other === undefined) return [];
+    const risk = "if both lists are in use for one key, it can have two holders";
+    return [[other.node, `${describedList(other, fleet.nodes.length)}: ${risk}`] as const];
+  });
+  return new Map((await Promise.all(found)).flat());
+}

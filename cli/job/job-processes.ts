@@ -1,0 +1,170 @@
+/**
+ * Finds a command and all its descendants. A signal to the process group misses orphans and processes with their own group
+ * (`timeout`, `setsid`, job control). On Linux they are recognised by the inherited HOLDFAST_HOLDER, so a daemon that should
+ * outlive the lock must be started without it. A process title overwrites that variable: such a process is found only by its
+ * session or its parent.
+ */
+import { spawnSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+
+import type { Variables } from "../../src/support/variables.ts";
+
+/** Terminates each entry of HOLDFAST_OUTER_HOLDERS. */
+const OUTER_END = "\n";
+
+/**
+ * The variables that identify a command's processes. A nested `holdfast run` also lists the outer holders, so that its command
+ * stops if an outer lock is lost.
+ */
+export function holderVariables(
+  holder: string,
+  { HOLDFAST_HOLDER: around, HOLDFAST_OUTER_HOLDERS: outer = "" }: Variables = process.env,
+): Variables {
+  const outerHolders = around === undefined ? undefined : outer + around + OUTER_END;
+  return { HOLDFAST_HOLDER: holder, HOLDFAST_OUTER_HOLDERS: outerHolders };
+}
+
+export interface JobIdentity {
+  /** Undefined while the command is being started. */
+  readonly pid?: number;
+  /** Whether the command leads its own session and process group. */
+  readonly hasOwnGroup: boolean;
+  /** The command's HOLDFAST_HOLDER, which is unique. */
+  readonly holder: string;
+}
+
+interface ProcessInfo {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  readonly session: number;
+  /** The start time in ticks since boot; 0 if unknown. */
+  readonly started: number;
+  readonly isZombie: boolean;
+}
+
+export class JobProcesses {
+  readonly #job: JobIdentity;
+  readonly #started: number;
+  /** The start time by pid of each process that got SIGTERM. Its parent may exit first, and leave no other trace of it. */
+  readonly #terminated = new Map<number, number>();
+
+  constructor(job: JobIdentity) {
+    this.#job = job;
+    this.#started = job.pid === undefined ? 0 : (readProcess(job.pid)[0]?.started ?? 0);
+  }
+
+  /** Signals the command and its group, as a terminal would. */
+  send(signal: NodeJS.Signals): void {
+    const { pid, hasOwnGroup } = this.#job;
+    if (pid !== undefined) sendTo(hasOwnGroup ? -pid : pid, signal);
+  }
+
+  /** Sends the signals in order, once to each process. */
+  sendToAll(...signals: readonly NodeJS.Signals[]): void {
+    const { pid, hasOwnGroup } = this.#job;
+    const others = this.living().filter((info) => info.pid !== pid && !(hasOwnGroup && info.group === pid));
+    if (signals.includes("SIGTERM")) for (const info of others) this.#terminated.set(info.pid, info.started);
+    for (const signal of signals) {
+      this.send(signal);
+      for (const other of others) sendTo(other.pid, signal);
+    }
+  }
+
+  /** A service manager signals one control group, which a process may have left (`systemd-run --scope`, `su -l`). */
+  sendOutsideService(signal: NodeJS.Signals): void {
+    const own = readControlGroup(process.pid);
+    for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
+  }
+
+  /** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
+  kill(): void {
+    this.send("SIGKILL");
+    const killed = new Set<number>();
+    for (;;) {
+      const others = this.living().filter(({ pid }) => !killed.has(pid));
+      if (others.length === 0) return;
+      for (const { pid } of others) {
+        killed.add(pid);
+        sendTo(pid, "SIGKILL");
+      }
+    }
+  }
+
+  /** The command's processes, except daemons that started their own session. */
+  inSession(): readonly ProcessInfo[] {
+    const { pid, hasOwnGroup } = this.#job;
+    const session = hasOwnGroup ? pid : processTable().find((info) => info.pid === process.pid)?.session;
+    return this.living().filter((info) => info.session === session);
+  }
+
+  killSession(): void {
+    for (const { pid } of this.inSession()) sendTo(pid, "SIGKILL");
+  }
+
+  living(): readonly ProcessInfo[] {
+    const all = processTable();
+    const children = new Map<number, ProcessInfo[]>();
+    for (const info of all) children.set(info.parent, [...(children.get(info.parent) ?? []), info]);
+    const found = new Set(all.filter((info) => this.#isOurs(info)));
+    for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
+    return [...found].filter(({ isZombie }) => !isZombie);
+  }
+
+  #isOurs({ pid, group, session, started }: ProcessInfo): boolean {
+    const { pid: first, hasOwnGroup, holder } = this.#job;
+    if (pid === first || (hasOwnGroup && (group === first || session === first))) return true;
+    if (started < this.#started) return false;
+    if (started > 0 && this.#terminated.get(pid) === started) return true;
+    try {
+      const environment = readFileSync(`/proc/${pid}/environ`);
+      if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
+      return environment.includes("HOLDFAST_HOLDER=") && environment.includes(`${holder}${OUTER_END}`);
+    } catch {
+      return false; // The process has exited or belongs to another user, or there is no /proc.
+    }
+  }
+}
+
+function sendTo(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // The process has exited or belongs to another user.
+  }
+}
+
+function readControlGroup(pid: number): string | undefined {
+  try {
+    return readFileSync(`/proc/${pid}/cgroup`, "latin1");
+  } catch {
+    return undefined;
+  }
+}
+
+function processTable(): readonly ProcessInfo[] {
+  if (process.platform === "linux") return readdirSync("/proc").flatMap((name) => readProcess(Number(name)));
+  const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], { encoding: "utf8" });
+  return (stdout ?? "").split("\n").flatMap((line) => {
+    const [pid = 0, parent = 0, group = 0] = line.trim().split(/\s+/).map(Number);
+    return pid > 0 ? [{ pid, parent, group, session: 0, started: 0, isZombie: /Z\S*$/.test(line) }] : [];
+  });
+}
+
+/** The index of `starttime` in /proc/PID/stat, counted after the program name. */
+const START_TIME_FIELD = 19;
+
+/** Empty if the entry of /proc is not a process, or the process has just exited. */
+function readProcess(pid: number): readonly ProcessInfo[] {
+  if (!Number.isInteger(pid)) return [];
+  try {
+    const text = readFileSync(`/proc/${pid}/stat`, "latin1");
+    // The program name is in parentheses and may itself contain any character.
+    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", START_TIME_FIELD + 1);
+    const [parent = 0, group = 0, session = 0] = fields.slice(1).map(Number);
+    const started = Number(fields[START_TIME_FIELD]);
+    return [{ pid, parent, group, session, started, isZombie: "ZX".includes(fields[0] ?? "") }];
+  } catch {
+    return [];
+  }
+}

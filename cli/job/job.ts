@@ -1,0 +1,209 @@
+/** Runs the command of `holdfast run` or `holdfast lead`, and stops it before the lock expires. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Lease } from "../../src/index.ts";
+import { codeOfSignal } from "../../lab/usage.ts";
+import { shown } from "../../src/support/text.ts";
+import { Termination } from "./termination.ts";
+import { EXIT } from "../exit.ts";
+import { formatDuration } from "../flags.ts";
+import { withOriginalBytes } from "./raw-arguments.ts";
+import { killMarginMs } from "./grace.ts";
+import { JobProcesses, holderVariables } from "./job-processes.ts";
+import { printable, printableKey } from "../output/layout.ts";
+import { type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
+import { SignalWitness } from "./signal-witness.ts";
+import { isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
+import { Watchdog } from "./watchdog.ts";
+
+export interface JobOptions extends KeeperOptions {
+  readonly remark: (text: string) => void;
+  readonly signals: Signals;
+  /** Aborts if a signal arrives before the command has started. */
+  readonly interrupted: AbortSignal;
+  /** Sees each signal before it is forwarded. `isEnding`: the command is already being stopped because of the lock. */
+  readonly onSignal?: (signal: NodeJS.Signals, isEnding: boolean) => void;
+}
+
+export interface JobEnd {
+  /** The command's exit code, or `EXIT.lost`. */
+  readonly code: number;
+  /** Whether the command was stopped because of the lock or of --max. */
+  readonly isLost: boolean;
+}
+
+/** These start before the command. The first two protect the lock while this process is suspended. */
+interface Guards {
+  readonly watchdog: Watchdog;
+  readonly pauses: Pauses;
+  /** Only without a terminal, where holdfast may run as a service. */
+  readonly witness: SignalWitness | undefined;
+}
+
+const LOST: JobEnd = { code: EXIT.lost, isLost: true };
+const NO_WATCHDOG =
+  "the watchdog did not start: if holdfast is killed or suspended, the command runs on without the lock";
+const POLL_MS = 50;
+/** On a busy machine, a signal sent to both may reach this process up to this time after the command. */
+const LATE_SIGNAL_MS = 250;
+
+export class Job {
+  readonly #lease: Lease;
+  readonly #options: JobOptions;
+  /** A separate group can be killed as a whole, but would get no input or signals from a terminal. */
+  readonly #hasOwnGroup: boolean = process.stdin.isTTY !== true;
+
+  constructor(lease: Lease, options: JobOptions) {
+    this.#lease = lease;
+    this.#options = options;
+  }
+
+  /** Resolves when the command has ended. `extraEnv` has additional environment variables. */
+  async run(
+    program: string,
+    args: readonly string[],
+    extraEnv: Readonly<Record<string, string>> = {},
+  ): Promise<JobEnd> {
+    const { graceMs, ttlMs } = this.#options;
+    const watchdog = new Watchdog({ graceMs, delayMs: killMarginMs(ttlMs) / 4 });
+    const pauses = new Pauses();
+    const witness = this.#hasOwnGroup ? new SignalWitness() : undefined;
+    try {
+      if (!(await watchdog.ready()) && !this.#options.interrupted.aborted) this.#options.remark(NO_WATCHDOG);
+      const isLongEnough = await lastsLongEnough(this.#lease, this.#options);
+      // Checked after the last await: once the command runs, signals are forwarded to it.
+      this.#options.interrupted.throwIfAborted();
+      if (isLongEnough) return await this.#spawn(program, args, extraEnv, { watchdog, pauses, witness });
+      const { keys } = this.#lease;
+      this.#options.remark(
+        `the lock on ${keys.map(printableKey).join(", ")} expires too soon to start ${programName(program)}: try again, or raise --ttl`,
+      );
+      return LOST;
+    } finally {
+      witness?.close();
+      pauses.close();
+      watchdog.close();
+    }
+  }
+
+  async #spawn(
+    program: string,
+    args: readonly string[],
+    extraEnv: Readonly<Record<string, string>>,
+    guards: Guards,
+  ): Promise<JobEnd> {
+    const { key, keys, fence, holder } = this.#lease;
+    this.#options.remark(`holds ${keys.map(printableKey).join(", ")} with fence ${fence}`);
+    const lock = { HOLDFAST_KEY: key, HOLDFAST_FENCE: String(fence), ...holderVariables(holder) };
+    const hasOwnGroup = this.#hasOwnGroup;
+    const env = { ...process.env, ...lock, ...extraEnv };
+    // Arm the watchdog first: this process may be suspended or killed right after the spawn.
+    guards.watchdog.watch({ hasOwnGroup, holder });
+    guards.watchdog.allow(this.#lease.remainingMs() - killMarginMs(this.#options.ttlMs));
+    const child = spawn(...withOriginalBytes(program, args), {
+      stdio: "inherit",
+      detached: hasOwnGroup,
+      env,
+    });
+    const ended = waitForExit(child, programName(program), this.#options.remark);
+    if (child.pid === undefined) return { code: await ended, isLost: false };
+    const job = { pid: child.pid, hasOwnGroup, holder };
+    guards.watchdog.watch(job);
+    return this.#supervise(new JobProcesses(job), printable(program), ended, guards);
+  }
+
+  async #supervise(
+    processes: JobProcesses,
+    program: string,
+    ended: Promise<number>,
+    { watchdog, pauses, witness }: Guards,
+  ): Promise<JobEnd> {
+    const { graceMs, remark } = this.#options;
+    const termination = new Termination(processes, graceMs);
+    watchdog.onAction = () => {
+      if (!termination.hasBegun) remark(`the lock was not extended in time, and ${program} was stopped`);
+      termination.startGrace();
+    };
+    const keeper = new LockKeeper(this.#lease, this.#options, {
+      terminate: (why) => {
+        if (termination.hasBegun) return;
+        remark(`${why}\nholdfast: stopping ${program}, with a grace of ${formatDuration(graceMs)}`);
+        watchdog.noteSigterm();
+        termination.terminate();
+      },
+      kill: (why) => {
+        remark(`${why}\nholdfast: killing ${program}`);
+        termination.kill();
+      },
+      allow: (leftMs) => watchdog.allow(leftMs),
+    });
+    const wasStopped = this.#forwardSignals(processes, termination, witness);
+    // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
+    pauses.pause = () => processes.sendToAll(this.#hasOwnGroup ? "SIGSTOP" : "SIGTSTP");
+    pauses.resume = () =>
+      void setImmediate(() => {
+        keeper.check();
+        if (!termination.hasBegun) processes.sendToAll("SIGCONT");
+      });
+    keeper.start();
+    try {
+      const code = await ended;
+      // Ctrl-C reaches the command and this process in either order, so ours may still be pending.
+      const isStopped = () => wasStopped() || isStopExitCode(code);
+      if (!isStopped() && processes.inSession().length > 0) await sleep(LATE_SIGNAL_MS);
+      if (isStopped() && !termination.hasBegun) await waitForStragglers(processes, graceMs);
+      if (termination.hasBegun) await termination.finished();
+      return termination.hasBegun ? LOST : { code, isLost: false };
+    } finally {
+      keeper.stop();
+    }
+  }
+
+  /** Forwards signals to the command. The returned function tells whether one of them was a stop signal. */
+  #forwardSignals(
+    processes: JobProcesses,
+    termination: Termination,
+    witness: Guards["witness"],
+  ): () => boolean {
+    let wasStopped = false;
+    const { signals, onSignal } = this.#options;
+    const forward = (sent: NodeJS.Signals, wentToAll: boolean): void => {
+      // Many programs skip their clean-up on a second SIGTERM.
+      if (sent === "SIGTERM" && termination.hasBegun) return;
+      if (wentToAll) processes.sendOutsideService(sent);
+      else if (sent === "SIGTERM") processes.sendToAll(sent);
+      // A terminal already sends Ctrl-C to its whole foreground group.
+      else if (sent !== "SIGINT" || this.#hasOwnGroup) processes.send(sent);
+    };
+    signals.handler = (sent) => {
+      onSignal?.(sent, termination.hasBegun);
+      if (isStop(sent)) wasStopped = true;
+      if (isStop(sent) && witness !== undefined) witness.ask(sent, (wentToAll) => forward(sent, wentToAll));
+      else forward(sent, false);
+    };
+    return () => wasStopped;
+  }
+}
+
+/** Waits for child processes, which may still write after the command has exited. Kills them after the grace period. */
+async function waitForStragglers(processes: JobProcesses, graceMs: number): Promise<void> {
+  const until = performance.now() + graceMs;
+  while (processes.inSession().length > 0 && performance.now() < until) await sleep(POLL_MS);
+  processes.killSession();
+}
+
+/** What cannot be run may be a whole command line in one word, with its passwords. */
+function programName(program: string): string {
+  return /^[\p{L}\p{N}_./\\+-]+$/u.test(program) ? program : shown(program);
+}
+
+function waitForExit(child: ChildProcess, program: string, remark: (text: string) => void): Promise<number> {
+  return new Promise((resolve) => {
+    child.once("error", (error: NodeJS.ErrnoException) => {
+      remark(`${program} cannot be run: ${error.code ?? error.message}`);
+      resolve(error.code === "ENOENT" ? 127 : 126);
+    });
+    child.once("exit", (code, signal) => resolve(signal === null ? (code ?? 1) : codeOfSignal(signal)));
+  });
+}

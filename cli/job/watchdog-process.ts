@@ -1,0 +1,102 @@
+#!/usr/bin/env node
+/**
+ * The watchdog of `holdfast run` and `holdfast lead`. It stops the command in time if holdfast is suspended, killed or starved of
+ * CPU. It runs in its own session, so signals to holdfast's group do not reach it.
+ */
+import { constants, setPriority } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { SystemClock } from "../../src/clock/system-clock.ts";
+import { MachineClocks } from "../../src/clock/machine-clocks.ts";
+import type { Instant, Timer } from "../../src/clock/clock.ts";
+import { Termination } from "./termination.ts";
+import { type JobIdentity, JobProcesses } from "./job-processes.ts";
+import { type FromWatchdog, machineMs, type ToWatchdog } from "./watchdog.ts";
+
+const clock = new SystemClock(new MachineClocks());
+
+try {
+  // The watchdog must run on time even if the machine is too busy for holdfast.
+  setPriority(constants.priority.PRIORITY_HIGHEST);
+} catch {
+  // Raising the priority needs privileges.
+}
+
+/** A service manager signals all processes of a service, but the watchdog must outlive the command. */
+for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"])
+  process.on(signal, () => {});
+
+const START_MS = 1_000;
+
+class Watch {
+  readonly #isStarting: boolean;
+  readonly #termination: Termination;
+  readonly #graceMs: number;
+  #timers: readonly Timer[] = [];
+  #end: Instant = Infinity;
+
+  constructor(job: JobIdentity, graceMs: number) {
+    this.#isStarting = job.pid === undefined;
+    this.#termination = new Termination(new JobProcesses(job), graceMs);
+    this.#graceMs = graceMs;
+  }
+
+  /** Sets the deadline at which the command is killed. */
+  setDeadline(end: Instant): void {
+    this.stop();
+    this.#end = end;
+    this.#timers = [
+      clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate())),
+      clock.at(end, () => this.#act(() => this.#termination.kill())),
+    ];
+  }
+
+  /** Passes the deadline to a watch that also knows the command's pid. */
+  handOver(next: Watch): void {
+    this.stop();
+    next.setDeadline(this.#end);
+  }
+
+  stop(): void {
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  /** Notifies holdfast first, so that it sends no second SIGTERM if it resumes. */
+  #act(act: () => void): void {
+    if (!this.#termination.hasBegun) send("acted");
+    act();
+  }
+
+  noteSigterm(): void {
+    this.#termination.startGrace();
+  }
+
+  /** holdfast has died, so the lock is no longer extended. */
+  async onParentExit(): Promise<void> {
+    // A forked process shows the command's environment only after its exec.
+    if (this.#isStarting) await sleep(START_MS);
+    this.#termination.terminate();
+    await this.#termination.finished();
+  }
+}
+
+let watch: Watch | undefined;
+
+process.on("message", (message: ToWatchdog) => {
+  if ("job" in message) {
+    const next = new Watch(message.job, message.graceMs);
+    watch?.handOver(next);
+    watch = next;
+  } else if ("leftMs" in message) {
+    // Subtract the time that the message was in transit.
+    watch?.setDeadline(clock.now() + message.leftMs - (machineMs() - message.sentAtMs));
+  } else watch?.noteSigterm();
+});
+process.on("disconnect", () => {
+  void (watch?.onParentExit() ?? Promise.resolve()).finally(() => process.exit());
+});
+send("ready");
+
+function send(message: FromWatchdog): void {
+  process.send?.(message, () => {});
+}

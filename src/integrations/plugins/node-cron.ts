@@ -1,0 +1,83 @@
+/** `holdfast/node-cron`: elects one process to run each occurrence of a distributed task. */
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+
+import { warn } from "../../support/callbacks.ts";
+import { maxHoldMsOf, type OncePerOptions } from "../../locker/once-per.ts";
+import type { WorkspaceLocks } from "../../locker/workspace.ts";
+import { checkFunction } from "../../options/checks.ts";
+import { watchChildren } from "./cron-children.ts";
+import { type CronLocks, Elections, PERIOD_MS_MIN } from "./cron-elections.ts";
+
+/** The `runCoordinator` interface of node-cron 4.4 and later. */
+export interface RunCoordinator {
+  /** Whether this process runs the occurrence. Rejects without a quorum; node-cron then skips it with `coordinator-error`. */
+  shouldRun(key: string, ttlMs: number): Promise<boolean>;
+  /** Called when the run has ended. */
+  onComplete?(key: string): void;
+}
+
+/**
+ * Creates a node-cron run coordinator from a locker or workspace. Give each task `distributed: true` and a unique `name` that is the same
+ * in all processes.
+ *
+ * The first process to ask runs the occurrence. Clocks may differ by the task's `distributedLease` (default 30 s), or by the locker's
+ * `maxTtlMs` (default 10 s) if that process dies. If a second run is harmful, record the occurrence in the same transaction as its result.
+ *
+ * A second lock, `<name>:running`, keeps other processes out until the run ends, exceeds `maxHoldMs`, or its process has been dead for
+ * `ttlMs`. To prevent overlap within one process, set `noOverlap: true`. A wrapper around the coordinator should forward `onComplete`.
+ *
+ * Throws `OptionRangeError` if the locker has no `oncePer`. Warns if the installed node-cron is older than 4.4, which ignores coordinators.
+ *
+ * @example
+ * import { runCoordinator } from "holdfast/node-cron";
+ * import cron from "node-cron";
+ *
+ * cron.setRunCoordinator(runCoordinator(locker));
+ * const task = cron.schedule("0 3 * * *", () => console.log("makes the report"), { name: "report", distributed: true });
+ * await task.destroy();
+ */
+export function runCoordinator(
+  locker: Partial<Pick<WorkspaceLocks, "oncePer" | "whenFree">>,
+  options?: Pick<OncePerOptions, "maxHoldMs">,
+): Required<RunCoordinator> {
+  checkFunction("locker.oncePer", locker?.oncePer);
+  maxHoldMsOf(options ?? {}, PERIOD_MS_MIN); // Fails at startup instead of at the first run.
+  warnIfTooOld();
+  watchChildren();
+  const elections = new Elections(locker as CronLocks, options);
+  const shouldRun = (key: string, ttlMs: number): Promise<boolean> =>
+    elections.shouldRun(key, ttlMs, isCalledByWrapper(shouldRun));
+  return { shouldRun, onComplete: (key) => elections.onComplete(key) };
+}
+
+/** Whether other code stands between node-cron and `entry`, which is running now. Only the stack tells. */
+function isCalledByWrapper(entry: CallableFunction): boolean {
+  const trace: { stack?: unknown } = {};
+  Error.captureStackTrace(trace, entry);
+  const [, ...callers] = String(trace.stack).split("\n");
+  return callers.findIndex((frame) => /\b(?:runCoordinated|handleShouldRun)\b/.test(frame)) > 0;
+}
+
+/** Only a warning: in a monorepo, the application may load another copy of node-cron than the one found here. */
+function warnIfTooOld(): void {
+  const version = installedVersion();
+  if (version === undefined || !/^(?:[0-3]|4\.[0-3])\./.test(version)) return;
+  warn(
+    `holdfast/node-cron needs node-cron 4.4 or later, but ${version} is installed. It ignores the coordinator, so EVERY process runs each task. ` +
+      "Upgrade node-cron, or call locker.oncePer inside the task",
+    "HOLDFAST_PEER_VERSION",
+  );
+}
+
+/** Undefined in a bundle. node-cron 4 does not export its manifest, so `require` cannot load it. */
+function installedVersion(): string | undefined {
+  try {
+    const folders = createRequire(import.meta.url).resolve.paths("node-cron") ?? [];
+    const manifest = folders.map((folder) => join(folder, "node-cron", "package.json")).find(existsSync);
+    return manifest && (JSON.parse(readFileSync(manifest, "utf8")) as { version?: string }).version;
+  } catch {
+    return undefined;
+  }
+}

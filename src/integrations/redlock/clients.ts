@@ -1,0 +1,110 @@
+/** The clients that programs give to redlock, as the nodes of a locker. */
+// oxlint-disable-next-line no-restricted-imports -- Types only: redlock's declarations expose these classes.
+import type { Cluster, Redis } from "ioredis";
+
+import { ConfigError } from "../../errors.ts";
+import { foreignKind } from "../../options/node-input.ts";
+import type { LockerOptions } from "../../options/options.ts";
+import { addressOf, type ServerOptions } from "../../redis/ioredis/client-options.ts";
+import { isClusterClient } from "../../redis/ioredis/cluster-client.ts";
+import type { NodeInput, RedisClient } from "../../redis/connection.ts";
+import { ioredisOptionsOf, ioredisStatusOf, isOldNodeRedis } from "./old-node-redis.ts";
+
+/** The part of an ioredis client that this facade uses. */
+export type RedlockClient = RedisClient & {
+  readonly status?: string;
+  quit?(): Promise<unknown>;
+  on?(event: string, listener: () => void): unknown;
+};
+
+/** A client as redlock 4 declares it, such as one of node-redis 3. */
+export interface ClientOf4 {
+  /** Runs a script. */
+  eval(...args: never[]): unknown;
+}
+
+/** A client that the facade gives back, typed as in redlock. */
+export type Client = Redis | Cluster;
+
+/** `clients` must be the result of `votersAmong`. `db` overrides the database of each. */
+export function nodesOf(clients: readonly RedlockClient[], db: number | undefined): LockerOptions {
+  if (clients.every(isMock)) return { mode: "memory" };
+  if (clients.some(isClusterClient)) {
+    if (clients.length === 1) return { mode: "cluster", nodes: clients };
+    throw new ConfigError(
+      "a Cluster client must be the only client: give one cluster, or several standalone servers",
+    );
+  }
+  const nodes = clients.map((client) => nodeOf(client, db));
+  // Their `end` emits no event, so nothing would close the locker.
+  const unref = clients.some(isOldNodeRedis);
+  if (clients.length === 1) return { mode: "single", nodes, unref };
+  // The databases of one server get the guard of one server.
+  return { mode: "quorum", nodes, unref, restartGuard: serverCountOf(clients) === 1 ? "trust" : "first-use" };
+}
+
+function nodeOf(client: RedlockClient, db: number | undefined): NodeInput {
+  if (isOldNodeRedis(client)) return ioredisOptionsOf(client, db ?? databaseOf(client));
+  return db === undefined ? client : inDatabase(client, db);
+}
+
+/** Drops each client that leads to the same keys as an earlier one: in redlock, only one of them can get a vote. */
+export function votersAmong(clients: readonly RedlockClient[], db: number | undefined): RedlockClient[] {
+  const keyspaces = clients.map((client) => {
+    const server = serverOf(client);
+    if (server === undefined) return client;
+    // A proxy may choose the server by the login or the TLS name.
+    const { username, password, tls, keyPrefix } = serverOptionsOf(client);
+    return JSON.stringify([server, db ?? databaseOf(client), keyPrefix, username, password, tls?.servername]);
+  });
+  return clients.filter((_, index) => keyspaces.findIndex((each) => each === keyspaces[index]) === index);
+}
+
+/** By address, so a server with two names counts twice. */
+export function serverCountOf(clients: readonly RedlockClient[]): number {
+  return new Set(clients.map((client) => serverOf(client) ?? client)).size;
+}
+
+/** The address without the database; undefined if the client's options don't determine the server. */
+function serverOf(client: RedlockClient): string | undefined {
+  if (isStub(client) || isMock(client) || isClusterClient(client)) return undefined;
+  const options = serverOptionsOf(client);
+  return options.sentinels || options.Connector ? undefined : addressOf({ ...options, db: 0 });
+}
+
+function serverOptionsOf(client: RedlockClient): ServerOptions {
+  if (!isOldNodeRedis(client)) return { ...client.options };
+  return { ...ioredisOptionsOf(client, 0), username: client.auth_user, password: client.auth_pass };
+}
+
+/** The data of ioredis-mock lives in this process, like the locks of the memory mode. */
+export function isMock(client: RedlockClient): boolean {
+  return foreignKind(client)?.kind === "an ioredis-mock client";
+}
+
+/** An object that belongs to no known client library, such as a stub in a unit test. redlock's constructor accepts it. */
+export function isStub(client: RedlockClient): boolean {
+  return typeof client.status !== "string" && foreignKind(client) === undefined;
+}
+
+export function statusOf(client: RedlockClient): string | undefined {
+  return isOldNodeRedis(client) ? ioredisStatusOf(client) : client.status;
+}
+
+/** The database in the client's options. */
+export function databaseOf(client: RedlockClient | undefined): number {
+  const options: { readonly db?: unknown } | undefined = client?.options;
+  return Number(options?.db ?? 0);
+}
+
+/** The database that the client uses now, which `select()` may have changed. */
+export function selectedDatabaseOf(client: RedlockClient): number {
+  const { condition } = client as { readonly condition?: { readonly select?: unknown } };
+  return Number((isOldNodeRedis(client) ? client.selected_db : condition?.select) ?? databaseOf(client));
+}
+
+/** The same client, but its duplicates select another database. */
+function inDatabase(client: RedlockClient, db: number): RedlockClient {
+  const duplicate = (override?: object): unknown => client.duplicate({ ...override, db });
+  return Object.create(client, { duplicate: { value: duplicate } }) as RedlockClient;
+}

@@ -1,0 +1,33 @@
+/** Clients of node-redis 3, which redlock 4 accepts. holdfast reaches their servers through ioredis. */
+import type { RedisNodeOptions } from "../../redis/connection.ts";
+
+export interface OldNodeRedis {
+  readonly connection_options: { readonly host?: string; readonly port?: number; readonly path?: string };
+  readonly options: { readonly db?: number | string; readonly prefix?: string; readonly tls?: object };
+  readonly auth_user?: string;
+  readonly auth_pass?: string;
+  readonly selected_db?: number | string;
+  readonly ready: boolean;
+  readonly closing: boolean;
+}
+
+export function isOldNodeRedis(client: object): client is OldNodeRedis {
+  return typeof client === "object" && "connection_options" in client;
+}
+
+export function ioredisOptionsOf(client: OldNodeRedis, db: number): RedisNodeOptions {
+  const { host, port, path } = client.connection_options;
+  const { prefix, tls } = client.options;
+  const options = { host, port, path, tls, db, keyPrefix: prefix };
+  return {
+    ...Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)),
+    // `auth` may change them.
+    credentials: () => ({ username: client.auth_user || undefined, password: client.auth_pass || undefined }),
+  };
+}
+
+/** In the words of ioredis. */
+export function ioredisStatusOf({ closing, ready }: OldNodeRedis): string {
+  if (closing) return "end";
+  return ready ? "ready" : "connecting";
+}

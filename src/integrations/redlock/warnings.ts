@@ -1,0 +1,80 @@
+/** Process warnings for what redlock's results and messages cannot express. Each comes once per process. */
+import { Slot } from "../../cluster/slot-node.ts";
+import { type NodeReport, QuorumUnreachableError } from "../../errors.ts";
+import { mayEvict } from "../../fleet/guard/node-status.ts";
+import { RedisNode } from "../../fleet/redis-node.ts";
+import { controlOf, type Lease } from "../../lease/lease.ts";
+import { respelled } from "../../options/respelled.ts";
+import { AWAITS_ADMISSION } from "../../quorum/report.ts";
+import { counted, printable } from "../../support/text.ts";
+import { topicsOf, warnOnce } from "../../support/warn-once.ts";
+import { databaseOf, type RedlockClient, selectedDatabaseOf, serverCountOf } from "./clients.ts";
+
+const CODE = "HOLDFAST_REDLOCK";
+
+export function warnOf(topic: string, message: string): void {
+  warnOnce(CODE, `holdfast/redlock: ${message}`, topic);
+}
+
+/** Redlock ignores the locker's options unless they are inside the setting `holdfast`. */
+export function withFacadeNames(message: string): string {
+  return respelled(message, (option, value) => {
+    if (option === "waitMs") return "last retry";
+    return value === undefined ? `holdfast.${option}` : `holdfast: { ${option}: ${value} }`;
+  });
+}
+
+export function warnOfEviction(lease: Lease): void {
+  if (topicsOf(CODE).has("eviction")) return;
+  for (const voter of controlOf(lease).lock.nodes) {
+    const node = voter instanceof Slot ? voter.fleet.nodes[0] : voter;
+    const server = node instanceof RedisNode ? node.guard.status.server : undefined;
+    if (server === undefined || !(mayEvict(server) || server.evictionDoubt !== undefined)) continue;
+    const policy = mayEvict(server)
+      ? `has the maxmemory-policy ${server.maxMemoryPolicy}`
+      : "hides whether it evicts keys";
+    warnOf(
+      "eviction",
+      `${printable(`${voter.name} ${policy}`)}. When its memory is full, it may evict a held lock, ` +
+        "and a second holder can get it. Set noeviction, or accept that with the setting holdfast: { allowEviction: true }",
+    );
+  }
+}
+
+export function warnOfSharedServers(clients: readonly RedlockClient[]): void {
+  const servers = serverCountOf(clients);
+  if (servers === clients.length) return;
+  warnOf(
+    "shared",
+    `${clients.length} clients lead to ${counted(servers, "server")}, so the failure of one server costs several votes. ` +
+      "In production, give each client a server of its own, or give only one client",
+  );
+}
+
+/** These servers reply, so redlock would have locked on them. Without a warning, the error would look like contention. */
+export function warnOfRejectedServers(error: Error): void {
+  if (!(error instanceof QuorumUnreachableError)) return;
+  // Once for each reason, or a server that was slow at startup would silence the warning about one that evicts.
+  const topics = error.nodes.filter(isRejected).map(({ reason }) => `rejected: ${reason}`);
+  const topic = topics.find((each) => !topicsOf(CODE).has(each));
+  if (topic !== undefined) warnOf(topic, withFacadeNames(error.message));
+  for (const each of topics) topicsOf(CODE).add(each);
+}
+
+function isRejected({ reason }: NodeReport): boolean {
+  return ["excluded", "quarantined", "clock", ...AWAITS_ADMISSION].includes(reason);
+}
+
+/** redlock follows a client's `select()`. Our duplicates don't, because earlier releases of holdfast would lock in another database. */
+export function warnOfSelect(clients: Iterable<RedlockClient>): void {
+  for (const client of clients) {
+    const configured = databaseOf(client);
+    const selected = selectedDatabaseOf(client);
+    if (selected === configured) continue;
+    warnOf(
+      "select",
+      `a client has selected database ${selected}, but its locks are in database ${configured}, that of its options. ` +
+        `To exclude processes that still use redlock, give the setting db: ${selected}`,
+    );
+  }
+}

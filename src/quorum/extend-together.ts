@@ -1,0 +1,48 @@
+/**
+ * For thousands of leases: one request extends many locks (K3), at a tenth of the client's cost per lock.
+ * Kernel: S1 hangs on this file (docs/audit.md).
+ */
+import { assert } from "../support/assert.ts";
+import { validityMs } from "../clock/validity.ts";
+import { extendRequest, extensionPoll, renew, renewLate } from "./extend.ts";
+import type { VotedLock } from "./held-lock.ts";
+import { Tally } from "./tally.ts";
+
+/** A lock whose `extendedAt` has not moved afterwards must be extended alone. */
+export async function extendTogether(due: readonly VotedLock[], ttlMs: number): Promise<{ tally?: Tally }> {
+  // E2: every node has every batchable lock.
+  const locks = due.filter((lock) => lock.isBatchable && lock.state === "open");
+  const [first] = locks;
+  if (first === undefined) return {};
+  const { clock, rules, voters } = first.context;
+  for (const node of voters.nodes) assert(node.extendsTogether === true, "a node would extend only one lock");
+  const t0 = clock.now();
+  const ends = locks.map(({ validUntil }) => validUntil);
+  const remainingMs = Math.min(...ends) - t0;
+  // The ttl must cover every validity that was already promised.
+  if (remainingMs <= 0 || Math.max(...ends) > t0 + validityMs(ttlMs, rules)) return {};
+
+  const request = { ...extendRequest(first, ttlMs, t0), validUntil: Math.min(...ends), others: locks };
+  // K4: a node counts once it does for every lock.
+  const ofLocks = locks.map(({ standings }) => standings.countsFromUs());
+  const countsFromUs = voters.nodes.map((_, index) =>
+    Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),
+  );
+  const tally = new Tally(first.context, t0, request.tauUs, request, countsFromUs);
+  await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
+  const now = clock.now();
+  const isUniform = tally.votes.every((vote) => vote?.each === undefined);
+  locks.forEach((lock, place) => {
+    const own = isUniform ? tally : tally.part(place);
+    lock.record(own, ttlMs);
+    renew(lock, own, ttlMs, now);
+  });
+  tally.onLateVote((vote, index) =>
+    locks.forEach((lock, place) => {
+      const isRenewed = lock.extendedAt >= t0;
+      lock.standings.recordVote(index, vote.each?.[place] ?? vote, isRenewed);
+      if (!isRenewed) renewLate(lock, tally.part(place), ttlMs);
+    }),
+  );
+  return { tally };
+}

@@ -1,0 +1,240 @@
+/**
+ * A lock on the nodes, and the border of the kernel. Outside code gets a `Grant` with a `HeldLock`: it cannot
+ * make either or set a validity, and assertions stop it from ending a lock under a valid lease.
+ * Kernel: S1 hangs on this file (docs/audit.md).
+ */
+import { assert } from "../support/assert.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
+import { surelyExpiredMs } from "../clock/validity.ts";
+import type { Configured } from "../node/configuration.ts";
+import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
+import type { AttemptRequest } from "./attempt.ts";
+import type { KernelContext } from "./context.ts";
+import { extend, isGone, type Renewal, restore } from "./extend.ts";
+import { NodeStandings } from "./node-standings.ts";
+import type { Tally } from "./tally.ts";
+import { type Finding, verify } from "./verify.ts";
+
+type KernelOnly = "context" | "standings" | "follow" | "followExchange" | "record" | "setValidity";
+
+/** A lock as code outside the kernel sees it. */
+export type HeldLock = Readonly<Omit<VotedLock, KernelOnly>>;
+
+/** What a lock needs to know of its lease: see lease/lease-state.ts. */
+export interface LockLease extends Configured {
+  readonly clock: Clock;
+  /** J6: whether the holder has called `downgrade`. */
+  readonly allowsReaders: boolean;
+  isHeld(): boolean;
+  /** False once the lease is released or lost. A lease that has expired by `now` is lost by this call. */
+  isOpenAt(now: Instant): boolean;
+  /** K3: an extension that had timed out was confirmed after all. */
+  onLateExtension(tally: Tally): void;
+}
+
+/** The result of `lease.release`. */
+export interface ReleaseReport {
+  /**
+   * `released`: a quorum of nodes confirmed the release within the validity. `expired`: the validity had ended before the release; nodes that still
+   * had the lock released it anyway. `uncertain`: too few nodes confirmed in time; the others are retried in the background until the ttl expires.
+   * `detached`: the lock was left to an adopter, or to expire.
+   */
+  readonly outcome: "released" | "expired" | "uncertain" | "detached";
+  /** Names of the nodes that may still hold the lock, at most until its ttl expires. */
+  readonly uncertain: readonly string[];
+}
+
+export class VotedLock implements Extended {
+  readonly context: KernelContext;
+  readonly standings: NodeStandings;
+  readonly nodeKeys: readonly string[];
+  readonly holder: string;
+  readonly fence: number;
+  sharedKeys: SharedKeys;
+  /** The tombstone of the release (R2), which must also cover top-ups (K4). */
+  largestProposal: number;
+  /** The ttl and t0 of the last successful acquire or extension. */
+  ttlMs = 0;
+  extendedAt: Instant = -Infinity;
+  validUntil: Instant = -Infinity;
+  /** No request extends a lock that is not `open`. A `detached` one belongs to its adopter. */
+  state: "open" | "ended" | "detached" = "open";
+  lease: LockLease | undefined;
+  /** The votes on the last failed extension. */
+  failure: Tally | undefined;
+  /** Q7: the length of the nodes' queues at the last extension. */
+  waiting = 0;
+  /** Q6: whether a node notified a waiter of the release. */
+  hasNotifiedWaiter = false;
+  wire: Extended["wire"];
+  /** The latest t0 and the longest ttl of any request, whichever replies were lost. */
+  #askedAt: Instant = -Infinity;
+  #longestTtlMs = 0;
+
+  constructor(
+    context: KernelContext,
+    keys: Pick<AttemptRequest, "nodeKeys" | "sharedKeys">,
+    holder: string,
+    fence: number,
+  ) {
+    this.context = context;
+    this.standings = new NodeStandings(context.voters.nodes.length);
+    this.nodeKeys = keys.nodeKeys;
+    this.sharedKeys = keys.sharedKeys;
+    this.holder = holder;
+    this.fence = this.largestProposal = fence;
+  }
+
+  get nodes(): readonly Pick<LockNode, "name" | "isFlushed">[] {
+    return this.context.voters.nodes;
+  }
+
+  /** K3: one exclusive key that all nodes have, so it can be extended together with others. */
+  get isBatchable(): boolean {
+    return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.standings.isOnAllNodes;
+  }
+
+  /** Never rejects, and never shortens the validity. No validity is needed after `until`. */
+  extend(ttlMs: number, until: Instant = Infinity): Promise<Renewal> {
+    return this.context.limitExtension(() => extend(this, ttlMs, until));
+  }
+
+  /** Never rejects: see extend.ts. */
+  restore(): Promise<Pick<Renewal, "tally">> {
+    return this.context.limitExtension(() => restore(this));
+  }
+
+  /** E2: whether a node that has lost the lock in its quarantine gets it back. */
+  get isRestorable(): boolean {
+    return this.standings.isRestorable;
+  }
+
+  /** Whether a quorum has lacked the lock, so that another client may have held it (E2). */
+  get isGone(): boolean {
+    return isGone(this);
+  }
+
+  verify(): Promise<Finding> {
+    return verify(this);
+  }
+
+  /** Never rejects: see release.ts. */
+  release(beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport> {
+    return this.context.release(this, beganAt, endsAt);
+  }
+
+  /** J6: shares all keys. The nodes learn it from the next extension. */
+  share(): void {
+    assert(this.lease?.allowsReaders !== false, "readers would join a holder that still writes");
+    this.sharedKeys = this.nodeKeys;
+  }
+
+  attach(lease: LockLease): void {
+    assert(this.lease === undefined && this.state === "open", "a grant would be used twice");
+    const { rules, shardName = "", voters } = this.context;
+    // The validity and the quorum were computed from this context, which code outside the kernel has put together.
+    assert(lease.clock === this.context.clock, "a lease would expire by another clock than its lock");
+    assert(lease.configuration === rules.configuration, "a lease would come from another locker");
+    rules.configuration?.assertTerms(rules);
+    rules.configuration?.assertVoters(shardName, voters.nodes, this.nodeKeys);
+    assert(this.ttlMs <= rules.maxTtlMs, "a lease would outlast the quarantine");
+    this.lease = lease;
+  }
+
+  end(state: "ended" | "detached"): void {
+    assert(this.lease?.isHeld() !== true, "a lock would end under a valid lease");
+    assert(this.state === "open" || this.state === state, "a lock would be both released and detached");
+    this.state = state;
+  }
+
+  /** X1: ends this lock, and returns the request that replaces it. */
+  exchangeFor({ keys, holder, proposal, tauUs, ttlMs }: AcquireRequest): Request {
+    this.end("ended");
+    return { op: "exchange", keys, holder, proposal, tauUs, ttlMs, from: this.holder };
+  }
+
+  /** C5: sends a release to every node that has the lock or may still get it. Returns their indices. */
+  releaseEverywhere(wakes: boolean, onVote?: (vote: Vote, index: number) => void): number[] {
+    this.end("ended");
+    const { nodeKeys: keys, holder, largestProposal: proposal, sharedKeys: shared } = this;
+    const request = { op: "release", keys, holder, proposal, wakes, shared } as const;
+    const expiresBy = this.#askedAt + surelyExpiredMs(this.#longestTtlMs, this.context.rules);
+    const asked = this.standings.possible();
+    for (const index of asked) {
+      this.context.voters.nodes[index]?.ensureReleased(request, expiresBy, (vote) => {
+        if (vote.kind === "granted") this.standings.set(index, "absent");
+        if (vote.kind === "granted" && vote.woke === true) this.hasNotifiedWaiter = true;
+        onVote?.(vote, index);
+      });
+    }
+    return asked;
+  }
+
+  /** The report on a release that began at `beganAt`. K8: a confirmation after the validity does not count. */
+  report(beganAt: Instant, isConfirmed: boolean): ReleaseReport {
+    const { clock } = this.context;
+    const uncertain = this.standings.possible().map((index) => this.nodes[index]?.name ?? "");
+    if (beganAt >= this.validUntil) return { outcome: "expired", uncertain };
+    return { outcome: isConfirmed && clock.now() < this.validUntil ? "released" : "uncertain", uncertain };
+  }
+
+  /** Records the votes so far on an acquire or extension. A silent node may still execute it. */
+  record({ t0, votes, asked, won }: Tally, ttlMs: number): void {
+    this.standings.lostRound = won ? undefined : votes;
+    this.#askedAt = Math.max(this.#askedAt, t0);
+    this.#longestTtlMs = Math.max(this.#longestTtlMs, ttlMs);
+    for (let index = 0; index < votes.length; index++)
+      if (asked[index] === true) this.#recordVote(votes[index], index);
+  }
+
+  /** Records the votes so far, and each late one. */
+  follow(tally: Tally, ttlMs: number): void {
+    this.record(tally, ttlMs);
+    tally.onLateVote((vote, index) => this.#recordVote(vote, index, tally.won));
+  }
+
+  /** A node that grants the exchange no longer has this lock. */
+  followExchange(tally: Tally): void {
+    const record = (vote: Vote | undefined, index: number): void => {
+      if (vote?.kind === "granted") this.standings.set(index, "absent");
+    };
+    tally.votes.forEach(record);
+    tally.onLateVote(record);
+  }
+
+  setValidity(t0: Instant, ttlMs: number, validUntil: Instant): void {
+    assert(validUntil >= this.validUntil, "a promised validity would shrink");
+    this.extendedAt = t0;
+    this.ttlMs = ttlMs;
+    this.validUntil = validUntil;
+  }
+
+  #recordVote(vote: Vote | undefined, index: number, isOutvoted?: boolean): void {
+    this.standings.recordVote(index, vote, isOutvoted);
+    // Not from HELD: a loser would outbid a distant waiter's proposal on the nodes that it has yet to reach (Q9, R2).
+    if (vote?.kind === "refused" && vote.reason === "stale")
+      this.context.proposals.learn(this.nodeKeys, vote.fence);
+  }
+}
+
+/** The only way to a lease. Its private field keeps other objects from passing as one. */
+export class Grant {
+  readonly kind = "granted";
+  readonly lock: HeldLock;
+  /** For reports: the votes on the acquire or the holder's last `extend`. Undefined if every node granted. */
+  tally: Tally | undefined;
+  readonly #standings: NodeStandings;
+
+  constructor(lock: VotedLock, tally: Tally, ttlMs: number, validUntil: Instant) {
+    assert(tally.won, "a lock would be granted without a quorum");
+    lock.setValidity(tally.t0, ttlMs, validUntil);
+    this.lock = lock;
+    this.tally = tally;
+    this.#standings = lock.standings;
+  }
+
+  /** Drops the votes once all nodes have the lock, to save memory per lease. */
+  compact(): void {
+    if (this.#standings.isOnAllNodes) this.tally = undefined;
+  }
+}

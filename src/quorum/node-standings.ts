@@ -1,0 +1,156 @@
+/**
+ * Where one lock stands on each node: which count in an extension (E2), need a top-up (K4) or a release (C5).
+ * Kernel: S1 hangs on this file, which notices an interrupted lock (docs/audit.md).
+ */
+import { assert } from "../support/assert.ts";
+import type { Refused, Vote } from "../node/lock-node.ts";
+import { quorumOf } from "../node/majority.ts";
+
+export type Standing =
+  | "holds" // The node confirmed the lock.
+  | "unsure" // It was asked, and may have the lock now or later.
+  | "emptied" // It lacks the lock, but is in quarantine, so no other client has it there.
+  | "ended" // It reported the lock missing, but may keep other keys, or regain it if its clock steps back (N10).
+  | "absent"; // It certainly has nothing.
+
+export class NodeStandings {
+  readonly #nodes: Standing[];
+  /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
+  #lacking: Set<number> | undefined;
+  /** E4: whether one of them voted, in a round that was not won, so that its lock may have been released by force. */
+  mayBeReleased = false;
+  /** The votes of the last round, late ones included, unless it was won. */
+  lostRound: readonly (Vote | undefined)[] | undefined;
+  /** K4: by node, the largest proposal of a top-up that it was sent, whatever became of it. */
+  #topUps: number[] | undefined;
+
+  constructor(size: number) {
+    this.#nodes = Array<Standing>(size);
+    for (let index = 0; index < size; index++) this.#nodes[index] = "absent";
+  }
+
+  get isOnAllNodes(): boolean {
+    return this.#lacking === undefined && this.#nodes.every((standing) => standing === "holds");
+  }
+
+  of(index: number): Standing {
+    const standing = this.#nodes[index];
+    assert(standing !== undefined, "no node has this index");
+    return standing;
+  }
+
+  mayHold(index: number): boolean {
+    return this.of(index) !== "ended" && this.of(index) !== "absent";
+  }
+
+  /**
+   * A node that is topped up has lacked the lock, and a quorum of those ends the lease (E2). A quarantine protects the lease without a
+   * top-up. So such a node gets none while the nodes that did not confirm the last round could complete that quorum.
+   */
+  needsTopUp(index: number): boolean {
+    if (this.of(index) !== "emptied") return !this.mayHold(index);
+    const { lostRound } = this;
+    return this.#isMinorityLacking(
+      (other) => lostRound !== undefined && lostRound[other]?.kind !== "granted",
+    );
+  }
+
+  /** Whether the nodes in quarantine will get their top-ups, if the others confirm the lock. */
+  get isRestorable(): boolean {
+    return this.#nodes.length > 1 && this.#isMinorityLacking(() => false);
+  }
+
+  /** By node: whether it confirmed the lock. */
+  holders(): boolean[] {
+    return this.#nodes.map((standing) => standing === "holds");
+  }
+
+  /**
+   * By node: the time by its clock from which its extensions count. E2: never, unless it has confirmed the lock. K4: a top-up may have replaced
+   * a rival's lock that ended only by a wrong clock, and its proposal is above that end (N4).
+   */
+  countsFromUs(): number[] {
+    return this.#nodes.map((standing, index) =>
+      standing === "holds" ? (this.#topUps?.[index] ?? 0) : Infinity,
+    );
+  }
+
+  /** The nodes that need a release. */
+  possible(): number[] {
+    const indices = [];
+    for (let index = 0; index < this.#nodes.length; index++)
+      if (this.of(index) !== "absent") indices.push(index);
+    return indices;
+  }
+
+  /** Whether a quorum lacks or lacked the lock, so that another client may have acquired it. */
+  isGoneFrom(quorum: number): boolean {
+    return this.#nodes.filter((_, index) => this.#hasLacked(index)).length >= quorum;
+  }
+
+  /** Records a vote on an acquire or extension, or the lack of one. Refusals that are not listed changed nothing on the node. */
+  recordVote(index: number, vote: Vote | undefined, isOutvoted: boolean = false): void {
+    if (vote === undefined) {
+      this.doubt(index);
+    } else if (vote.kind === "faulted") {
+      if (vote.sent) this.doubt(index);
+    } else if (vote.kind === "granted") {
+      this.set(index, "holds");
+    } else if (vote.reason === "missing") {
+      this.set(index, "ended");
+      this.mayBeReleased ||= !isOutvoted;
+      this.noteLacking(index);
+    } else if (vote.reason === "stale" && this.of(index) === "ended") {
+      // A top-up met either this lock or a larger fence. The next extension shows which.
+      this.set(index, "unsure");
+    } else if (["unadmitted", "quarantined"].includes(vote.reason)) {
+      this.#recordNewIncarnation(index, vote);
+    }
+  }
+
+  /** The node may have executed a request for the lock, or may still do so. A lock that it has confirmed stays confirmed. */
+  doubt(index: number): void {
+    if (this.of(index) !== "holds") this.set(index, "unsure");
+  }
+
+  noteLacking(index: number): void {
+    (this.#lacking ??= new Set()).add(index);
+  }
+
+  noteTopUp(index: number, proposal: number): void {
+    this.#topUps ??= [];
+    this.#topUps[index] = Math.max(this.#topUps[index] ?? 0, proposal);
+  }
+
+  /** A successful extension proves that no other client has had a quorum. */
+  renew(): void {
+    this.#lacking = undefined;
+    this.mayBeReleased = false;
+  }
+
+  set(index: number, standing: Standing): void {
+    assert(index in this.#nodes, "no node has this index");
+    this.#nodes[index] = standing;
+  }
+
+  #isMinorityLacking(mayLack: (index: number) => boolean): boolean {
+    const lacking = this.#nodes.filter(
+      (standing, index) => standing === "emptied" || this.#hasLacked(index) || mayLack(index),
+    );
+    return lacking.length < quorumOf(this.#nodes.length);
+  }
+
+  #hasLacked(index: number): boolean {
+    return !this.mayHold(index) || this.#lacking?.has(index) === true;
+  }
+
+  /** E1, E2: the node may have lost its data, and must confirm the lock again before it counts. */
+  #recordNewIncarnation(index: number, vote: Refused): void {
+    // The quarantine has not kept another client out, such as one without a guard.
+    if (vote.reason === "quarantined" && vote.holder !== undefined) this.noteLacking(index);
+    // A lone node gets no top-up (K4), so it has the lock only if it never lacked it.
+    if (this.#nodes.length === 1) return;
+    if (vote.reason === "quarantined" && vote.reply === "missing") this.set(index, "emptied");
+    else if (this.of(index) === "holds") this.set(index, "unsure");
+  }
+}

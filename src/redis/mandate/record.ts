@@ -1,0 +1,93 @@
+/**
+ * Since when a name has led to an incarnation (P5). lua/mandate.lua has the same rules.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
+import { failed } from "../../node/faults.ts";
+import { MARKER_KEY } from "../../node/key-names.ts";
+import type { Faulted } from "../../node/lock-node.ts";
+import { textOf } from "../../node/marker-text.ts";
+import { isOutside } from "../../node/memory/node-admission.ts";
+import { STATUS } from "../../node/wire/opcodes.ts";
+import { type Wire, wireOf } from "../../node/wire/wire.ts";
+
+export interface MandateRecord {
+  readonly incarnation: string;
+  readonly epoch: number;
+  /** By the node's clock. */
+  readonly sinceUs: number;
+  /** False if the name has led to this incarnation at another epoch, and so perhaps to another server in between. */
+  readonly isFirst: boolean;
+}
+
+/** Every release refuses locks whose names begin like this. */
+export function mandateKey(name: string): string {
+  return `${MARKER_KEY}:{mandate}:${name}`;
+}
+
+/** Clients write it from release 0.4.0 on, which brought the mandate, and replicas inherit it. fleet/lists/list-record.ts has its content. */
+export const LISTS_KEY: string = `${MARKER_KEY}:{lists}`;
+
+export interface RecordRequest {
+  readonly incarnation: string;
+  readonly epoch: number;
+  /** The start of a name's very first record, if that is before now. */
+  readonly usedSinceUs?: number | undefined;
+  /** G3: τ if q clocks confirm it, and otherwise 0. */
+  readonly tauUs: number;
+  readonly clockWindowMs: number;
+}
+
+const WRONG_CLOCK = failed(
+  "the server records its first mandate only while a quorum of clocks agrees with its own",
+);
+
+/** A start in the future means that the clock was set back, and is corrected. */
+export function recordMandate(
+  old: MandateRecord | undefined,
+  { incarnation, epoch, usedSinceUs = Infinity, tauUs, clockWindowMs }: RecordRequest,
+  nowUs: number,
+): MandateRecord | Faulted {
+  if (old?.incarnation === incarnation && old.epoch === epoch && old.sinceUs <= nowUs) return old;
+  if (isOutside(tauUs, nowUs, clockWindowMs)) return WRONG_CLOCK;
+  if (old === undefined) return { incarnation, epoch, sinceUs: Math.min(usedSinceUs, nowUs), isFirst: true };
+  if (old.incarnation !== incarnation) return { incarnation, epoch, sinceUs: nowUs, isFirst: true };
+  return { incarnation, epoch, sinceUs: nowUs, isFirst: old.isFirst && old.epoch === epoch };
+}
+
+/** What the node stores. A late request for an earlier incarnation leaves the record of the `present` one, which the marker names. */
+export function keptRecord(
+  old: MandateRecord | undefined,
+  reply: MandateRecord,
+  present: string | undefined,
+): MandateRecord {
+  return old === undefined || old.incarnation !== present || reply.incarnation === present ? reply : old;
+}
+
+export function mandateCall(name: string, request: RecordRequest): Wire {
+  const { incarnation, epoch, usedSinceUs = "", tauUs, clockWindowMs } = request;
+  return wireOf([
+    2,
+    mandateKey(name),
+    MARKER_KEY,
+    incarnation,
+    epoch,
+    usedSinceUs,
+    tauUs,
+    clockWindowMs * 1_000,
+  ]);
+}
+
+/** The script's reply; undefined if it is malformed. */
+export function decodeMandate(reply: unknown): MandateRecord | Faulted | undefined {
+  return reply === STATUS.clock ? WRONG_CLOCK : parseMandate(reply);
+}
+
+export function mandateText({ incarnation, epoch, sinceUs, isFirst }: MandateRecord): string {
+  return [incarnation, epoch, sinceUs, Number(isFirst)].join("|");
+}
+
+export function parseMandate(text: unknown): MandateRecord | undefined {
+  const [, incarnation, epoch, sinceUs, isFirst] = /^([^|]*)\|(\d+)\|(\d+)\|([01])$/.exec(textOf(text)) ?? [];
+  if (incarnation === undefined) return undefined;
+  return { incarnation, epoch: Number(epoch), sinceUs: Number(sinceUs), isFirst: isFirst === "1" };
+}
