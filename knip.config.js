@@ -41,7 +41,6 @@ export default {
         "croner",
         "dependency-cruiser",
         "express",
-        "luaparse",
         "oxlint",
         "oxlint-tsgolint",
         "publint",

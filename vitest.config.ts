@@ -115,8 +115,15 @@ export default defineConfig(({ mode }) => {
           extends: true as const,
           test: { name, include: filesOf(name, folders), ...common },
         })),
-        // They read and import the sources, so they need no build.
-        { extends: true, test: { name: "proofs", include: filesOf("proofs", ["spec"]), isolate: false } },
+        {
+          extends: true,
+          test: {
+            name: "proofs",
+            include: filesOf("proofs", ["spec"]),
+            globalSetup: ["scripts/build-before-tests.mjs"],
+            isolate: false,
+          },
+        },
       ],
     },
   };

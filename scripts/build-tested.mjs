@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
+import "./lua.mjs";
 import { bundle } from "./bundle.mjs";
 import { filesIn, SHIPPED, withoutEnding } from "./sources.mjs";
 

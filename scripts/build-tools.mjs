@@ -6,6 +6,7 @@
 import { join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 
+import "./lua.mjs";
 import { bundle, copyCFiles } from "./bundle.mjs";
 import { ENTRIES } from "./entries.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";

@@ -71,6 +71,7 @@ function isUpToDate() {
 }
 
 async function build() {
+  await import("./lua.mjs");
   rmSync(join(root, "dist"), { recursive: true, force: true });
   const chunks = await writeCode();
   checkDeclared(chunks);

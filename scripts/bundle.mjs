@@ -79,7 +79,7 @@ export function copyCFiles(folder) {
  * @param {string} path
  * @param {string | Uint8Array} content
  */
-function update(path, content) {
+export function update(path, content) {
   if (existsSync(path) && readFileSync(path).equals(Buffer.from(content))) return;
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, content);

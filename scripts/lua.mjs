@@ -1,19 +1,17 @@
-// `npm run lua`: formats the Lua of src/ with StyLua, and assembles its scripts into one TypeScript module. With --check, it
-// changes nothing, and fails if a file is unformatted or that module is out of date. A file that no other includes is a script:
+// Assembles the Lua scripts into one TypeScript module beside their folder. Git ignores that module, so every build and check
+// runs this first. A file that no other includes is a script:
 // lower-fences.lua becomes LOWER_FENCES_SCRIPT.
 //
 // `-- include FILE` inserts that file, names in capitals become their values from constants.ts, and comments and indentation
 // are removed. A file may use only the names that it declares or includes, so no variable is shared unseen.
 
-import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
-import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import luaparse from "luaparse";
 
-import { bundle } from "./bundle.mjs";
+import { bundle, update } from "./bundle.mjs";
 import { filesIn, withoutEnding } from "./sources.mjs";
 
 /** @import { Node } from "luaparse" */
@@ -21,7 +19,7 @@ import { filesIn, withoutEnding } from "./sources.mjs";
 const root = fileURLToPath(new URL("..", import.meta.url));
 const FOLDER = posix.dirname(filesIn("src", ".lua")[0] ?? "");
 const HEADER = "The scripts that run on a Redis node. `npm run lua` makes this file from those in lua/.";
-const TARGET = moduleSaying(HEADER);
+const TARGET = posix.join(FOLDER, "../scripts.ts");
 const CONSTANTS = moduleSaying("`npm run lua` inlines their values");
 const INCLUDE = /^( *)-- include (\S+)\n/gm;
 /** The globals that scripts may use. */
@@ -30,9 +28,6 @@ const GLOBALS = new Set(
 );
 /** The only name that a file may use without declaring or including it: modules.lua gives it to the files that it includes. */
 const MODULE_LOADER = "load_module";
-
-const isCheck = process.argv.includes("--check");
-if (!format()) process.exit(1);
 
 const constants = await constantsOf(withoutEnding(CONSTANTS));
 const files = readdirSync(join(root, FOLDER))
@@ -49,11 +44,7 @@ const scripts = files
   });
 const text = `/** ${HEADER} */\n${scripts.join("")}`;
 
-if (!isCheck) writeFileSync(join(root, TARGET), text);
-else if (readFileSync(join(root, TARGET), "utf8") !== text) {
-  console.error(`${TARGET} is not what ${FOLDER} says: npm run lua`);
-  process.exitCode = 1;
-}
+update(join(root, TARGET), text);
 
 /**
  * The one module of src/ whose header has this sentence.
@@ -72,15 +63,6 @@ function moduleSaying(sentence) {
 /** @param {string} file */
 function sourceOf(file) {
   return readFileSync(join(root, FOLDER, file), "utf8");
-}
-
-/** Runs StyLua, which reads stylua.toml and prints its own findings. Returns whether it succeeded. */
-function format() {
-  const stylua = fileURLToPath(import.meta.resolve("@johnnymorganz/stylua-bin/run.js"));
-  const flags = isCheck ? ["--check"] : [];
-  const { status } = spawnSync(process.execPath, [stylua, ...flags, FOLDER], { cwd: root, stdio: "inherit" });
-  if (status !== 0 && isCheck) console.error(`${FOLDER} is not formatted: npm run lua`);
-  return status === 0;
 }
 
 /**
