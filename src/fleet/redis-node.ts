@@ -365,7 +365,7 @@ export class RedisNode implements LockNode {
           .admit(request)
           .then(noted)
           .then((reply) => {
-            this.#rereadIfLate(reply.kind === "clock");
+            this.#rereadIfLate(reply.kind === "clock" && this.guard.status.kind === "unadmitted");
             return reply;
           }),
       writeMandate: (request) =>
