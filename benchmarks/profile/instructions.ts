@@ -39,7 +39,7 @@ const TERMS = {
   leadMs: 1_000,
   fenceTtlMs: DAY_MS,
   lingerMs: DAY_MS,
-  silenceMs: 0,
+  quarantineMs: 0,
   usualTtlMs: ttlMs,
 };
 const LOCKS = 320;

@@ -70,7 +70,7 @@ function argumentsLike(op: "acquire" | "release", index: number): [number, ...st
     leadMs: 1_000,
     fenceTtlMs: 86_400_000,
     lingerMs: 86_400_000,
-    silenceMs: 0,
+    quarantineMs: 0,
   };
   const marker = "0".repeat(300);
   const proposal = 1_800_000_000_000_000 + index;

@@ -36,7 +36,7 @@ interface Visit {
   readonly noticeTrial: NoticeTrial | undefined;
 }
 
-export async function examine(options: LockerOptions, probePrefix: string): Promise<Examination> {
+export async function examine(options: LockerOptions, testLockPrefix: string): Promise<Examination> {
   await using locker = trialLocker(options);
   const { settings } = locker;
   const links: ServerLink[] = [];
@@ -55,7 +55,7 @@ export async function examine(options: LockerOptions, probePrefix: string): Prom
     // In parallel, so that a silent server costs one timeout.
     await Promise.all([locker.opened(), ...locker.members().map(visit)]);
     const noticeTrialOf = async (member: Member) => (await visit(member)).noticeTrial;
-    const trial = new Trial(locker, { keyPrefix: settings.keyPrefix + probePrefix, noticeTrialOf });
+    const trial = new Trial(locker, { keyPrefix: settings.keyPrefix + testLockPrefix, noticeTrialOf });
     const checking = (await trial.run(locker.members())).map(async (member) => {
       const { noticeTrial, ...found } = await visit(member);
       const { shard, health, marker, voter } = member;

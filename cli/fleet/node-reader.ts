@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { NodeInput } from "../../src/index.ts";
 import { fenceKey, readersKey } from "../../src/node/key-names.ts";
-import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX, queueKey } from "../../src/node/key-scan.ts";
+import { FENCE_KEY_PATTERN, lockOfFence, TEST_LOCK_PREFIX, queueKey } from "../../src/node/key-scan.ts";
 import { keySnapshotOf, OTHER_TYPE, parseRecord } from "../../src/node/memory/lock-record.ts";
 import { READERS } from "../../src/node/memory/readers.ts";
 import { NOT_CONNECTED_YET } from "../../src/redis/connection.ts";
@@ -249,7 +249,7 @@ export class NodeReader {
   #lockKeysForFences(fences: readonly string[], prefix: string): string[] {
     return fences.flatMap((fence) => {
       const key = lockOfFence(fence);
-      const isWanted = key?.startsWith(prefix) === true && !key.startsWith(this.#prefix + PROBE_PREFIX);
+      const isWanted = key?.startsWith(prefix) === true && !key.startsWith(this.#prefix + TEST_LOCK_PREFIX);
       return isWanted ? [key] : [];
     });
   }

@@ -5,7 +5,7 @@ import { RedisFleet } from "../../src/fleet/fleet.ts";
 import { conflictingList, describedList } from "../../src/fleet/lists/other-lists.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import { machine } from "../../src/locker/environment.ts";
-import { PROBE_PREFIX } from "../../src/node/key-scan.ts";
+import { TEST_LOCK_PREFIX } from "../../src/node/key-scan.ts";
 import type { Settings } from "../../src/options/settings.ts";
 import { ConnectionEndedError } from "../../src/redis/connection.ts";
 import { troubleOf } from "../../src/redis/trouble.ts";
@@ -95,7 +95,7 @@ class TrialRounds implements AsyncDisposable {
     await locker.opened();
     if (this.#closing.signal.aborted) return;
     // With a hash tag, the fence and queue keys share the prefix, which the ACL pattern `~holdfast:*` allows.
-    const keyPrefix = PROBE_PREFIX + (this.settings.mode === "cluster" ? "" : "{0}");
+    const keyPrefix = TEST_LOCK_PREFIX + (this.settings.mode === "cluster" ? "" : "{0}");
     const trial = new Trial(locker, {
       keyPrefix,
       hasReadOnlyUser: (member) => this.#hasReadOnlyUser(member, keyPrefix),

@@ -4,7 +4,7 @@ import type { Condition } from "../history/history.ts";
 import type { WriteRefusal } from "../../src/node/memory/node-state.ts";
 import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
-import { type ClockFault, type Fault, isClockFault, isExtra, silenceMs } from "./plan.ts";
+import { type ClockFault, type Fault, isClockFault, isExtra, shortestQuarantineMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { RunContext } from "./recorder.ts";
 import type { Disk, SimServer } from "./server.ts";
@@ -329,7 +329,7 @@ export class Nemesis {
     const { plan, simulation } = this.#target;
     const now = simulation.clock.now();
     if (plan.isStrict && !this.#wrongClocks.isWrong(server))
-      this.#mustBeSilentUntil(server, now + silenceMs(plan) - plan.clockWindowMs);
+      this.#mustBeSilentUntil(server, now + shortestQuarantineMs(plan) - plan.clockWindowMs);
   }
 
   /** A wrong clock cancels the deadline: the node may vote early, but that vote never counts with a correct node's (C4). */

@@ -277,7 +277,7 @@ function rulesOf(clockWindowMs: number): ValidityRules {
 }
 
 /** N2: the shortest quarantine that any client of the run imposes. */
-export function silenceMs({ isStrict, maxTtlMs, quarantineTtlMs, clockWindowMs }: Plan): number {
+export function shortestQuarantineMs({ isStrict, maxTtlMs, quarantineTtlMs, clockWindowMs }: Plan): number {
   return isStrict ? quarantineMs(quarantineTtlMs ?? Math.min(...maxTtlMs), rulesOf(clockWindowMs)) : 0;
 }
 

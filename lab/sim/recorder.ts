@@ -6,7 +6,7 @@ import type { Vote } from "../../src/node/lock-node.ts";
 import { slotIn } from "../../src/node/slot-names.ts";
 import { quorumOf } from "../../src/node/majority.ts";
 import type { HistoryEvent, Operation } from "../history/history.ts";
-import { type Plan, shardsOf, silenceMs } from "./plan.ts";
+import { type Plan, shardsOf, shortestQuarantineMs } from "./plan.ts";
 import type { Execution } from "./server.ts";
 import type { Client, Simulation } from "./simulation.ts";
 
@@ -199,7 +199,7 @@ export class LockerRecorder {
     const { until, lease } = held;
     simulation.clock.at(until - PROBE_LEAD_MS, () => {
       if (this.#held.get(op)?.until !== until) return;
-      const terms = { clockWindowMs: plan.clockWindowMs, silenceMs: silenceMs(plan) };
+      const terms = { clockWindowMs: plan.clockWindowMs, silenceMs: shortestQuarantineMs(plan) };
       const home = this.#client.locker.shardOf(lease.key);
       const [, names = []] = shardsOf(plan).find(([shard]) => plan.shards === 1 || shard === home) ?? [];
       const keys = this.nodeKeys(lease.keys);

@@ -131,13 +131,13 @@ function termsOf(call: ValuesOf<typeof CALL>): NodeTerms {
     leadMs: call.leadUs / 1_000,
     fenceTtlMs: call.recordTtlMs - call.ttlMs,
     lingerMs: call.lockTtlMs - call.ttlMs,
-    silenceMs: call.silenceUs / 1_000,
+    quarantineMs: call.silenceUs / 1_000,
     provenUntilUs: call.provenUntilUs,
   };
 }
 
 /** Only votes use these terms. */
-const UNUSED_TERMS = { incarnation: "", fenceTtlMs: 0, lingerMs: 0, silenceMs: 0 };
+const UNUSED_TERMS = { incarnation: "", fenceTtlMs: 0, lingerMs: 0, quarantineMs: 0 };
 
 function admitCall({ windowUs, leadUs, ...fields }: ValuesOf<typeof ADMIT>): ScriptCall {
   const { declared, staleAfterUs, forgotOf, forgotTtlMs } = fields;

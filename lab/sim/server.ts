@@ -701,7 +701,7 @@ const NO_TERMS: NodeTerms = {
   leadMs: 0,
   fenceTtlMs: 0,
   lingerMs: 0,
-  silenceMs: 0,
+  quarantineMs: 0,
 };
 
 /** J7: the key is reserved for a waiting writer, and has no holder. */

@@ -52,7 +52,7 @@ export const DATA_LOSS: Model = {
       },
     },
     /** Z, and the addition of P4. */
-    "quarantineWith(extra)": { ...ACCEPT, value: "{ silenceMs: it }" },
+    "quarantineWith(extra)": { ...ACCEPT, value: "{ quarantineMs: it }" },
     /** Z while no marker says what the node has forgotten. */
     "quarantineByRecord()": {
       ...ACCEPT,
@@ -63,7 +63,7 @@ export const DATA_LOSS: Model = {
         "this.#notedTtlMs()": "0",
         "this.#hasReadQuorum()": "false",
       },
-      value: "{ silenceMs: it }",
+      value: "{ quarantineMs: it }",
     },
   },
   claims: [

@@ -67,7 +67,7 @@ export const FAILOVER: Model = {
         marker: "{ ...marker, incarnation: 1 }",
       },
     },
-    "admittedStatus(extra)": `{ kind: 'admitted', marker, silenceMs: quarantineWith(extra), votesFrom: votesFrom(extra) }`,
+    "admittedStatus(extra)": `{ kind: 'admitted', marker, quarantineMs: quarantineWith(extra), votesFrom: votesFrom(extra) }`,
     "votesFrom(extra)": {
       ...ACCEPT,
       value: "{ votesFrom: it }",

@@ -41,12 +41,12 @@ export const MARGIN: Model = {
   definitions: {
     /** The node may have had other top-ups before and after. */
     "noted(earlierUs, proposalUs)": {
-      in: "NodeStandings.noteTopUp(index, proposal)",
+      in: "LockPresence.noteTopUp(index, proposal)",
       value: "this.#topUps[index] = it",
       where: { "this.#topUps": "[earlierUs]", index: "0", proposal: "proposalUs" },
     },
     "countsFromUs(isHolding, topUpUs)": {
-      in: "NodeStandings.countsFromUs",
+      in: "LockPresence.countsFromUs",
       where: { "this.#nodes": "[isHolding ? 'holds' : 'unsure']", "this.#topUps": "[topUpUs]" },
     },
     sentTopUpUs: {
@@ -58,14 +58,14 @@ export const MARGIN: Model = {
     extensionBounds: {
       in: "extend",
       value: "new Tally(_, _, _, _, it)",
-      where: { "_.standings.countsFromUs()": "ownBounds" },
+      where: { "_.presence.countsFromUs()": "ownBounds" },
     },
     batchBounds: {
       in: "extendTogether(due)",
       value: "new Tally(_, _, _, _, it)",
       where: {
         "due.filter()":
-          "[[anyOtherUs], ownBounds].map((bounds) => ({ standings: { countsFromUs: () => bounds } }))",
+          "[[anyOtherUs], ownBounds].map((bounds) => ({ presence: { countsFromUs: () => bounds } }))",
         "_.voters.nodes": "[0]",
       },
     },
@@ -82,7 +82,7 @@ export const MARGIN: Model = {
       in: "adopt",
       value: "new Tally(_, _, _, _, it)",
       where: {
-        "new VotedLock().standings.countsFromUs()":
+        "new VotedLock().presence.countsFromUs()":
           "countsFromUs(true, adoptionNotes ? noted(0, adoptionNotedUs) : undefined)",
       },
     },

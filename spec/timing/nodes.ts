@@ -29,7 +29,7 @@ export const NODES: Model = {
     marker: "{ sinceUs: 1000 * since, declared: isDeclared && 'init', floor: 1000 * floor }",
     knownNode: {
       in: "knownNode(marker, terms)",
-      where: { marker: "marker", terms: "{ silenceMs: quarantine }" },
+      where: { marker: "marker", terms: "{ quarantineMs: quarantine }" },
     },
     leadMs: { in: "leadMs(clockWindowMs)", where: { clockWindowMs: "W" } },
     callHead: {
@@ -37,7 +37,7 @@ export const NODES: Model = {
       value: "wireOfFields(_, it)",
       where: {
         known: "knownNode",
-        terms: "{ ...options, leadMs, silenceMs: quarantine }",
+        terms: "{ ...options, leadMs, quarantineMs: quarantine }",
         usualTtlMs: "usualTtl",
       },
     },

@@ -114,7 +114,7 @@ export class RedisNode implements LockNode {
     this.#readings = new ServerReadings(connection, where, clock, {
       read: (server) => this.#onReading(this.#dryRun?.overlaid(server) ?? server),
       markerRead: (server) => {
-        if (this.#isOvertaken(server)) return;
+        if (this.#predatesAdmission(server)) return;
         this.#distance?.note(server);
         events.read(this.guard, server);
       },
@@ -466,14 +466,14 @@ export class RedisNode implements LockNode {
   }
 
   /** If the replies to a reading and to a later ADMIT arrive together, the ADMIT is judged first. The reading must not undo it. */
-  #isOvertaken({ marker, answeredAt }: ServerInfo): boolean {
+  #predatesAdmission({ marker, answeredAt }: ServerInfo): boolean {
     const { status } = this.guard;
     if (status.kind !== "admitted") return false;
     return answeredAt < status.server.answeredAt && marker?.incarnation !== status.marker.incarnation;
   }
 
   #onReading(read: ServerInfo): void {
-    if (this.#isOvertaken(read)) return;
+    if (this.#predatesAdmission(read)) return;
     const { guard, scripts } = this;
     guard.noteInfo(scripts.refusesInfo || read.lacks.length > 0);
     // Scripts without INFO see no evictions, and the marker must match this reading.
@@ -485,7 +485,7 @@ export class RedisNode implements LockNode {
     this.#severalServers.note(server);
     this.#connection.server?.identify(server.runId);
     this.#events.read(guard, server);
-    if (this.#connection.isReady) scripts.probe();
+    if (this.#connection.isReady) scripts.recheckRefusal();
     this.#pendingReleases.collect();
     this.#spent.collect();
     if (this.#spent.needsCheckUps) this.#events.used();
@@ -502,7 +502,7 @@ export class RedisNode implements LockNode {
   #handReleaseTo(server: Server, request: ReleaseRequest): void {
     const { safety, ownKeys } = this.#terms;
     const unknown = { marker: "", floor: 0, votesFromUs: 0 };
-    const head = codec.callHead(unknown, { ...safety, silenceMs: 0 }, safety.ttlMs);
+    const head = codec.callHead(unknown, { ...safety, quarantineMs: 0 }, safety.ttlMs);
     const call = codec.voteCall([this.guard.encode(request)], head, 0, 0, codec.callKeysOf(ownKeys));
     server.leftReleases.add({ script: VOTE, call });
   }

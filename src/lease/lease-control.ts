@@ -10,7 +10,7 @@ import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
 import type { Tally } from "../quorum/tally.ts";
 import { Extender } from "./extender.ts";
-import { type Cause, LeaseState } from "./lease-state.ts";
+import { type DetectedLoss, LeaseState } from "./lease-state.ts";
 import { Lease } from "./lease.ts";
 import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
 
@@ -132,11 +132,11 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.extender.noteWonLate(tally);
   }
 
-  protected reasonFor(cause: Cause): LeaseLostError {
+  protected reasonFor(cause: DetectedLoss): LeaseLostError {
     return new LeaseLostError(this.lease, cause, reportsOfTally(this.lock.failure, this.lock.nodeKeys));
   }
 
-  protected onLost(cause: Cause): void {
+  protected onLost(cause: DetectedLoss): void {
     const { keys, fence } = this.lease;
     this.#extender?.end();
     // K9: a hung holder would otherwise block the key for the rest of the ttl.

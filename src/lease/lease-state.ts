@@ -11,7 +11,7 @@ import type { Grant, HeldLock, LockLease } from "../quorum/held-lock.ts";
 import type { Tally } from "../quorum/tally.ts";
 import type { LockKeys } from "./lock-keys.ts";
 
-export type Cause = "expired" | "gone" | "max-hold" | "closed";
+export type DetectedLoss = "expired" | "gone" | "max-hold" | "closed";
 
 /** The keys that the caller asked for, and the limits that end a lease before its lock. */
 export interface LeaseLimits {
@@ -30,7 +30,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   readonly clock: Clock;
   readonly #limits: LeaseLimits;
   /** `until` freezes the validity, so that a later extension cannot restore the lease (K3). */
-  #loss: { readonly cause: Cause; readonly reason: Reason; readonly until: Instant } | undefined;
+  #loss: { readonly cause: DetectedLoss; readonly reason: Reason; readonly until: Instant } | undefined;
   #hasEnded = false;
   #allowsReaders = false;
   #abort: AbortController | undefined;
@@ -47,9 +47,9 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   abstract onLateExtension(tally: Tally): void;
-  protected abstract reasonFor(cause: Cause): Reason;
+  protected abstract reasonFor(cause: DetectedLoss): Reason;
   /** Called before and after the signal aborts. */
-  protected abstract onLost(cause: Cause): void;
+  protected abstract onLost(cause: DetectedLoss): void;
   protected abstract onAborted(): void;
 
   /** The keys of the call that this lease answers. */
@@ -111,7 +111,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     return this.#abort.signal;
   }
 
-  lose(cause: Cause): void {
+  lose(cause: DetectedLoss): void {
     if (!this.isOpen) return;
     const reason = this.reasonFor(cause);
     this.#loss = { cause, reason, until: cause === "gone" ? -Infinity : this.grantedUntil };

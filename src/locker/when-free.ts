@@ -1,4 +1,4 @@
-/** Waits for a key without taking it: probes with a proposal that no node grants, and queues for the release notice (Q8). */
+/** Waits for a key without taking it: polls with a proposal that no node grants, and queues for the release notice (Q8). */
 import { nodeKeyOf } from "../acquire/call.ts";
 import type { NoticeSubscription } from "../acquire/release-notices.ts";
 import { outside } from "../support/callbacks.ts";
@@ -16,7 +16,7 @@ import { reportsOf } from "../quorum/report.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shard } from "./shard.ts";
 
-/** The result of one probe. Callers woken together get the same object. */
+/** The result of one poll. Callers woken together get the same object. */
 export interface KeyState {
   readonly isFree: boolean;
   /** Whether a quorum replied. */
@@ -28,7 +28,7 @@ export interface KeyState {
 interface Caller {
   readonly deadline: Instant;
   readonly latch: Latch;
-  /** Set after the first probe, which every caller gets however early its deadline. */
+  /** Set after the first poll, which every caller gets however early its deadline. */
   timeout?: Timer;
   state?: KeyState;
 }
@@ -42,13 +42,13 @@ interface Watch {
   readonly ended: AbortController;
 }
 
-/** The mean interval between probes, in case a notice is lost. */
+/** The mean interval between polls, in case a notice is lost. */
 const RECHECK_MS = 500;
 /** The same without notices. */
 const POLL_MS = 50;
 /** Redis drops a key only once its clock is past the expiry. */
 const EXPIRY_MS = 2;
-/** Last in every queue, so that a probe delays no acquire. It has no claim (Q9). */
+/** Last in every queue, so that a poll delays no acquire. It has no claim (Q9). */
 const LAST_US = scoreOf(Number.MAX_SAFE_INTEGER);
 
 export class FreeWaits {
@@ -125,7 +125,7 @@ export class FreeWaits {
     const caller: Caller = { deadline, latch: new Latch(clock, waitMs, [signal, closing], patiently) };
     watch.callers.add(caller);
     if (watch.callers.size === 1) outside(() => void this.#run(watch));
-    else watch.subscription?.notify(); // The deadline may come before the next regular probe.
+    else watch.subscription?.notify(); // The deadline may come before the next regular poll.
     await caller.latch.settled;
     this.#leave(watch, caller);
     return caller;
@@ -146,7 +146,7 @@ export class FreeWaits {
         subscription?.beginAttempt();
         const present = [...callers]; // The reply may be outdated for callers that join later.
         const isQueued = subscription?.canJoin === true;
-        const state = await this.#probe(watch);
+        const state = await this.#poll(watch);
         for (const caller of present) this.#report(watch, caller, state);
         if (callers.size > 0 && !state.isFree) await this.#pause(watch, state, isQueued);
       }
@@ -164,7 +164,7 @@ export class FreeWaits {
       caller.timeout ??= clock.at(caller.deadline, () => caller.latch.settle());
   }
 
-  async #probe({ shard, nodeKey, subscription }: Watch): Promise<KeyState> {
+  async #poll({ shard, nodeKey, subscription }: Watch): Promise<KeyState> {
     const { quorum, fleetOf } = shard.backend;
     const { nodes } = await fleetOf(nodeKey);
     const { clock, entropy, settings } = this.#parts;
@@ -206,7 +206,7 @@ export class FreeWaits {
   async #pause({ subscription, ended }: Watch, { freeInMs }: KeyState, isQueued: boolean): Promise<void> {
     const { entropy, clock } = this.#parts;
     subscription?.open();
-    if (!isQueued && subscription?.canJoin === true) return; // Just subscribed: probe again to join the queues.
+    if (!isQueued && subscription?.canJoin === true) return; // Just subscribed: poll again to join the queues.
     const usualMs = subscription === undefined ? POLL_MS : RECHECK_MS;
     const ms = Math.min(usualMs * (0.5 + entropy.random()), freeInMs + EXPIRY_MS);
     await (subscription?.sleep(ms, ended.signal) ?? sleep(clock, ms, [ended.signal]));

@@ -3,7 +3,7 @@ import { BRACED_PREFIX, FENCE_SUFFIX, fenceKey, hasHashTag, QUEUE_SUFFIX, tagged
 import { mayHoldOwnData } from "./reserved-names.ts";
 
 /** The prefix of the test locks of `serve` and `top`. */
-export const PROBE_PREFIX = "holdfast:probe:";
+export const TEST_LOCK_PREFIX = "holdfast:probe:";
 
 /** The inverse of `fenceKey`. */
 export function lockOfFence(name: string): string | undefined {

@@ -48,12 +48,12 @@ export interface KnownNode {
 }
 
 /** Uses only the marker, and no time from a reply: the node's clock may have been wrong then. */
-export function knownNode(marker: Marker, terms: { silenceMs: number; usualTtlMs: number }): KnownNode {
+export function knownNode(marker: Marker, terms: { quarantineMs: number; usualTtlMs: number }): KnownNode {
   const isTtlNoted = marker.ttlMs >= Math.min(terms.usualTtlMs, QUARANTINE_TTL_MS_MAX);
   return {
     marker: isTtlNoted ? markerText(marker) : marker.incarnation,
     floor: marker.floor,
-    votesFromUs: quarantineEndUs(marker, terms.silenceMs),
+    votesFromUs: quarantineEndUs(marker, terms.quarantineMs),
   };
 }
 

@@ -27,22 +27,22 @@ export async function adopt(
   proposals.learn(lock.nodeKeys, lock.largestProposal);
   // K4: the token doesn't say which nodes were sent a top-up. One may still be on its way, so all of them will need the release.
   voters.nodes.forEach((_, index) => {
-    lock.standings.doubt(index);
-    if (lock.largestProposal > lock.fence) lock.standings.noteTopUp(index, lock.largestProposal);
+    lock.presence.doubt(index);
+    if (lock.largestProposal > lock.fence) lock.presence.noteTopUp(index, lock.largestProposal);
   });
   const waitMs = topUpAheadMs(lock);
   if (waitMs > 0) await new Promise<void>((resolve) => clock.at(clock.now() + waitMs, resolve));
   const finding = await verify(lock, (index) => {
-    lock.standings.set(index, "holds");
+    lock.presence.set(index, "holds");
     return voters.nodes[index]?.isQuarantined !== true;
   });
 
   // E2: only the nodes that had the lock are asked.
-  const heldBefore = lock.standings.holders();
+  const heldBefore = lock.presence.holders();
   const t0 = clock.now();
   const request = extendRequest(lock, ttlMs, t0);
   const requestFor = (index: number) => (heldBefore[index] ? request : undefined);
-  const tally = new Tally(context, t0, request.tauUs, requestFor, lock.standings.countsFromUs());
+  const tally = new Tally(context, t0, request.tauUs, requestFor, lock.presence.countsFromUs());
   const patienceMs = validityMs(ttlMs, rules);
   await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, patienceMs), patienceMs });
   lock.follow(tally, ttlMs);

@@ -24,7 +24,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
 
   const request = { ...extendRequest(first, ttlMs, t0), validUntil: Math.min(...ends), others: locks };
   // K4: a node counts once it does for every lock.
-  const ofLocks = locks.map(({ standings }) => standings.countsFromUs());
+  const ofLocks = locks.map(({ presence }) => presence.countsFromUs());
   const countsFromUs = voters.nodes.map((_, index) =>
     Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),
   );
@@ -40,7 +40,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   tally.onLateVote((vote, index) =>
     locks.forEach((lock, place) => {
       const isRenewed = lock.extendedAt >= t0;
-      lock.standings.recordVote(index, vote.each?.[place] ?? vote, isRenewed);
+      lock.presence.recordVote(index, vote.each?.[place] ?? vote, isRenewed);
       if (!isRenewed) renewLate(lock, tally.part(place), ttlMs);
     }),
   );

@@ -17,7 +17,7 @@ export type Renewal = { readonly tally?: Tally } & (
 );
 
 export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant): Promise<Renewal> {
-  const { context, standings } = lock;
+  const { context, presence } = lock;
   const { clock, rules, voters } = context;
   // E2: late votes may have proved the loss. A lost lock must not be put back.
   if (isGone(lock) || lock.state !== "open") return { kind: "lost", cause: "gone" };
@@ -30,7 +30,7 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), rules.maxTtlMs);
   const request = extendRequest(lock, ttlMs, t0);
   // E2: only nodes that had the lock before this round count.
-  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), standings.countsFromUs());
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), presence.countsFromUs());
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   lock.follow(tally, ttlMs);
   const now = clock.now();
@@ -42,7 +42,7 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
 
 /** K4: a round that moves no validity. It finds the nodes that lack the lock, or puts the lock back there. */
 export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> {
-  const { context, standings } = lock;
+  const { context, presence } = lock;
   const { clock, rules, voters } = context;
   const t0 = clock.now();
   const remainingMs = lock.validUntil - t0;
@@ -50,25 +50,25 @@ export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> 
 
   const ttlMs = Math.min(ttlForValidityMs(remainingMs, rules), rules.maxTtlMs);
   const request = extendRequest(lock, ttlMs, t0);
-  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), standings.countsFromUs());
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), presence.countsFromUs());
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   lock.follow(tally, ttlMs);
-  if (tally.won && clock.now() < lock.validUntil) standings.renew();
+  if (tally.won && clock.now() < lock.validUntil) presence.renew();
   else lock.failure = tally;
   return { tally };
 }
 
 /** By node: the extension, or a top-up if the node lacks the lock. */
 function withTopUps(lock: VotedLock, extension: ExtendRequest): (index: number) => Request {
-  const { standings } = lock;
+  const { presence } = lock;
   // E4: the nodes in quarantine may have restarted from a disk without the release. A request without a validity isn't sent there.
-  const request = standings.mayBeReleased ? { ...extension, validUntil: undefined } : extension;
+  const request = presence.mayBeReleased ? { ...extension, validUntil: undefined } : extension;
   let topUp: AcquireRequest | undefined;
   const requestFor = (index: number): Request => {
-    if (!standings.needsTopUp(index)) return request;
-    standings.noteLacking(index);
+    if (!presence.needsTopUp(index)) return request;
+    presence.noteLacking(index);
     topUp ??= topUpRequest(lock, request);
-    standings.noteTopUp(index, topUp.proposal);
+    presence.noteTopUp(index, topUp.proposal);
     return topUp;
   };
   return requestFor;
@@ -85,7 +85,7 @@ export function renew(lock: VotedLock, tally: Tally, ttlMs: number, now: Instant
   }
   // K8: a lease can expire before its lock. It must be lost before the validity moves, or it would revive.
   lock.lease?.isOpenAt(now);
-  lock.standings.renew();
+  lock.presence.renew();
   prolong(lock, tally.t0, ttlMs);
   return true;
 }
@@ -103,8 +103,8 @@ function prolong(lock: VotedLock, t0: Instant, ttlMs: number): void {
   lock.setValidity(t0, ttlMs, Math.max(lock.validUntil, t0 + validityMs(ttlMs, lock.context.rules)));
 }
 
-export function isGone({ standings, context }: VotedLock): boolean {
-  return standings.isGoneFrom(quorumOf(context.voters.nodes.length));
+export function isGone({ presence, context }: VotedLock): boolean {
+  return presence.isGoneFrom(quorumOf(context.voters.nodes.length));
 }
 
 /** C3: waits for a busy node until the validity ends, since a second request would only queue behind this one. */

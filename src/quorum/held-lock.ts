@@ -11,11 +11,11 @@ import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } fr
 import type { AttemptRequest } from "./attempt.ts";
 import type { KernelContext } from "./context.ts";
 import { extend, isGone, type Renewal, restore } from "./extend.ts";
-import { NodeStandings } from "./node-standings.ts";
+import { LockPresence } from "./lock-presence.ts";
 import type { Tally } from "./tally.ts";
 import { type Finding, verify } from "./verify.ts";
 
-type KernelOnly = "context" | "standings" | "follow" | "followExchange" | "record" | "setValidity";
+type KernelOnly = "context" | "presence" | "follow" | "followExchange" | "record" | "setValidity";
 
 /** A lock as code outside the kernel sees it. */
 export type HeldLock = Readonly<Omit<VotedLock, KernelOnly>>;
@@ -46,7 +46,7 @@ export interface ReleaseReport {
 
 export class VotedLock implements Extended {
   readonly context: KernelContext;
-  readonly standings: NodeStandings;
+  readonly presence: LockPresence;
   readonly nodeKeys: readonly string[];
   readonly holder: string;
   readonly fence: number;
@@ -78,7 +78,7 @@ export class VotedLock implements Extended {
     fence: number,
   ) {
     this.context = context;
-    this.standings = new NodeStandings(context.voters.nodes.length);
+    this.presence = new LockPresence(context.voters.nodes.length);
     this.nodeKeys = keys.nodeKeys;
     this.sharedKeys = keys.sharedKeys;
     this.holder = holder;
@@ -91,7 +91,7 @@ export class VotedLock implements Extended {
 
   /** K3: one exclusive key that all nodes have, so it can be extended together with others. */
   get isBatchable(): boolean {
-    return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.standings.isOnAllNodes;
+    return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.presence.isOnAllNodes;
   }
 
   /** Never rejects, and never shortens the validity. No validity is needed after `until`. */
@@ -106,7 +106,7 @@ export class VotedLock implements Extended {
 
   /** E2: whether a node that has lost the lock in its quarantine gets it back. */
   get isRestorable(): boolean {
-    return this.standings.isRestorable;
+    return this.presence.isRestorable;
   }
 
   /** Whether a quorum has lacked the lock, so that another client may have held it (E2). */
@@ -159,10 +159,10 @@ export class VotedLock implements Extended {
     const { nodeKeys: keys, holder, largestProposal: proposal, sharedKeys: shared } = this;
     const request = { op: "release", keys, holder, proposal, wakes, shared } as const;
     const expiresBy = this.#askedAt + surelyExpiredMs(this.#longestTtlMs, this.context.rules);
-    const asked = this.standings.possible();
+    const asked = this.presence.possible();
     for (const index of asked) {
       this.context.voters.nodes[index]?.ensureReleased(request, expiresBy, (vote) => {
-        if (vote.kind === "granted") this.standings.set(index, "absent");
+        if (vote.kind === "granted") this.presence.set(index, "absent");
         if (vote.kind === "granted" && vote.woke === true) this.hasNotifiedWaiter = true;
         onVote?.(vote, index);
       });
@@ -173,14 +173,14 @@ export class VotedLock implements Extended {
   /** The report on a release that began at `beganAt`. K8: a confirmation after the validity does not count. */
   report(beganAt: Instant, isConfirmed: boolean): ReleaseReport {
     const { clock } = this.context;
-    const uncertain = this.standings.possible().map((index) => this.nodes[index]?.name ?? "");
+    const uncertain = this.presence.possible().map((index) => this.nodes[index]?.name ?? "");
     if (beganAt >= this.validUntil) return { outcome: "expired", uncertain };
     return { outcome: isConfirmed && clock.now() < this.validUntil ? "released" : "uncertain", uncertain };
   }
 
   /** Records the votes so far on an acquire or extension. A silent node may still execute it. */
   record({ t0, votes, asked, won }: Tally, ttlMs: number): void {
-    this.standings.lostRound = won ? undefined : votes;
+    this.presence.lostRound = won ? undefined : votes;
     this.#askedAt = Math.max(this.#askedAt, t0);
     this.#longestTtlMs = Math.max(this.#longestTtlMs, ttlMs);
     for (let index = 0; index < votes.length; index++)
@@ -196,7 +196,7 @@ export class VotedLock implements Extended {
   /** A node that grants the exchange no longer has this lock. */
   followExchange(tally: Tally): void {
     const record = (vote: Vote | undefined, index: number): void => {
-      if (vote?.kind === "granted") this.standings.set(index, "absent");
+      if (vote?.kind === "granted") this.presence.set(index, "absent");
     };
     tally.votes.forEach(record);
     tally.onLateVote(record);
@@ -210,7 +210,7 @@ export class VotedLock implements Extended {
   }
 
   #recordVote(vote: Vote | undefined, index: number, isOutvoted?: boolean): void {
-    this.standings.recordVote(index, vote, isOutvoted);
+    this.presence.recordVote(index, vote, isOutvoted);
     // Not from HELD: a loser would outbid a distant waiter's proposal on the nodes that it has yet to reach (Q9, R2).
     if (vote?.kind === "refused" && vote.reason === "stale")
       this.context.proposals.learn(this.nodeKeys, vote.fence);
@@ -223,18 +223,18 @@ export class Grant {
   readonly lock: HeldLock;
   /** For reports: the votes on the acquire or the holder's last `extend`. Undefined if every node granted. */
   tally: Tally | undefined;
-  readonly #standings: NodeStandings;
+  readonly #presence: LockPresence;
 
   constructor(lock: VotedLock, tally: Tally, ttlMs: number, validUntil: Instant) {
     assert(tally.won, "a lock would be granted without a quorum");
     lock.setValidity(tally.t0, ttlMs, validUntil);
     this.lock = lock;
     this.tally = tally;
-    this.#standings = lock.standings;
+    this.#presence = lock.presence;
   }
 
   /** Drops the votes once all nodes have the lock, to save memory per lease. */
   compact(): void {
-    if (this.#standings.isOnAllNodes) this.tally = undefined;
+    if (this.#presence.isOnAllNodes) this.tally = undefined;
   }
 }

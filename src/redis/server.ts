@@ -51,7 +51,7 @@ export class Server {
   readonly #clock: Clock;
   readonly #readings = new Map<string, { sentAt: Instant; readonly result: Promise<unknown> }>();
   /** Users that joined an open session, and await its next reply or the next dial. */
-  readonly #probing = new Set<ServerUser>();
+  readonly #joining = new Set<ServerUser>();
   #runId: string | undefined;
   #lastDial: Latch | undefined;
 
@@ -81,7 +81,7 @@ export class Server {
       up: (greeting) => {
         if (this.authority.kind === "address") this.authority.noteSession(dialledAt);
         this.#readings.clear();
-        this.#probing.clear();
+        this.#joining.clear();
         this.leftReleases.send();
         this.#lastDial?.settle();
         if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
@@ -92,7 +92,7 @@ export class Server {
         const trouble = refusals.dated(named, dialledAt);
         if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
-        for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(trouble);
+        for (const user of Array.from(this.users)) if (!this.#joining.delete(user)) user.down(trouble);
       },
     });
     this.leftReleases = new LeftReleases(this.connection);
@@ -140,8 +140,8 @@ export class Server {
     const { connection, users } = this;
     users.add(user);
     if (!connection.isReady) return connection.open();
-    this.#probing.add(user);
-    const replied = () => this.#probing.delete(user) && users.has(user) && user.up();
+    this.#joining.add(user);
+    const replied = () => this.#joining.delete(user) && users.has(user) && user.up();
     this.read(ROLE).then(
       (info) => (String(info).includes("role:slave") ? connection.open() : replied()),
       (error) => error instanceof ConnectionEndedError || replied(),

@@ -27,7 +27,7 @@ const TERMS = {
   leadMs: 100,
   fenceTtlMs: 60_000,
   lingerMs: 60_000,
-  silenceMs: 0,
+  quarantineMs: 0,
   usualTtlMs: TTL_MS,
 };
 
@@ -82,8 +82,8 @@ describe.skipIf(why)(`the Lua scripts${notRun(why)}`, () => {
   }
 
   /** Returns `granted`, or the reason why not. */
-  async function vote(request: Request, silenceMs = 0) {
-    const terms = { ...TERMS, silenceMs };
+  async function vote(request: Request, quarantineMs = 0) {
+    const terms = { ...TERMS, quarantineMs };
     const requests = [codec.encodeRequest(request, TTL_MS)];
     const call = codec.voteCall(requests, codec.callHead(knownNode(marker, terms), terms, TTL_MS), nowUs);
     const only = decodeVotes(await run(VOTE_SCRIPT, call), requests)?.votes[0];

@@ -160,7 +160,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
               ...TERMS,
               clockWindowMs: windowMs,
               ...(action.kind === "vote" && action.traces),
-              silenceMs: action.silenceMs,
+              quarantineMs: action.quarantineMs,
               incarnation: action.isStranger ? `${"0".repeat(40)}:${"1".repeat(40)}` : incarnation,
             };
             // An admission names the server's ids; a vote names the admitted incarnation.
@@ -327,7 +327,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   test("a fast-path extension enforces the clock window and refuses an expired lock", async () => {
     const { terms: usual, nowUs } = await startAnew();
     // Redis keeps the key beyond the end of the lock (N10).
-    const terms = { ...usual, silenceMs: 0, clockWindowMs: WINDOW_MS, lingerMs: 60_000 };
+    const terms = { ...usual, quarantineMs: 0, clockWindowMs: WINDOW_MS, lingerMs: 60_000 };
     const lock = { keys: ["kept"], holder: "v#1", ttlMs: USUAL_TTL_MS };
     const at = async (ms: number, tauMs = ms) => {
       clock()?.setMicros(BigInt(nowUs + 1_000 * ms));
@@ -458,7 +458,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
 
   test("fast-path acquire and release check the holder, fence and clock, and wake a waiter", async () => {
     const { terms: usual, nowUs } = await startAnew();
-    const terms = { ...usual, silenceMs: 0, clockWindowMs: WINDOW_MS };
+    const terms = { ...usual, quarantineMs: 0, clockWindowMs: WINDOW_MS };
     const name = { keys: ["lone"], holder: "v#1" };
     const acquire = async (proposal: number, tauUs = nowUs) => {
       const request: Request = { op: "acquire", ...name, proposal, tauUs, ttlMs: USUAL_TTL_MS };
@@ -648,7 +648,7 @@ const TERMS: NodeTerms = {
   leadMs: 100,
   fenceTtlMs: 3_000,
   lingerMs: 0,
-  silenceMs: 0,
+  quarantineMs: 0,
 };
 
 const RELIC: Marker = {
@@ -802,23 +802,23 @@ type Action =
       readonly kind: "vote";
       readonly traces: Pick<NodeTerms, "fenceTtlMs" | "lingerMs">;
       readonly isStranger: boolean;
-      readonly silenceMs: number;
+      readonly quarantineMs: number;
       readonly refuses: WriteRefusal | undefined;
       readonly requests: readonly ((nowUs: number) => Request)[];
     }
   | (Omit<AdmitRequest, "incarnation" | "tauUs" | "forgot"> & {
       readonly kind: "admit";
       readonly isStranger: boolean;
-      readonly silenceMs: number;
+      readonly quarantineMs: number;
       readonly tauOffsetUs: number;
       readonly isOfAnother: boolean;
       readonly forgot: { readonly isOfThis: boolean; readonly ttlMs: number } | undefined;
     })
-  | { readonly kind: "inspect"; readonly isStranger: boolean; readonly silenceMs: number }
+  | { readonly kind: "inspect"; readonly isStranger: boolean; readonly quarantineMs: number }
   | {
       readonly kind: "forget";
       readonly isStranger: boolean;
-      readonly silenceMs: number;
+      readonly quarantineMs: number;
       readonly keys: readonly string[];
       readonly floorUs: number;
       readonly isShort: boolean;
@@ -855,7 +855,7 @@ function opening(): fc.Arbitrary<readonly Step[]> {
     kind: "vote",
     traces: { fenceTtlMs: 3_000, lingerMs: 3_000 },
     isStranger: false,
-    silenceMs: 0,
+    quarantineMs: 0,
     refuses,
     requests,
   });
@@ -889,7 +889,7 @@ function opening(): fc.Arbitrary<readonly Step[]> {
   const admission: Step["action"] = {
     kind: "admit",
     isStranger: false,
-    silenceMs: 0,
+    quarantineMs: 0,
     tauOffsetUs: 0,
     isOfAnother: false,
     declared: "init",
@@ -1016,7 +1016,7 @@ function step(): fc.Arbitrary<Step> {
     fc.array(request, { minLength: 1, maxLength: 1 }),
     fc.array(request, { minLength: 1, maxLength: 4 }),
   );
-  const silenceMs = fc.constantFrom(0, 0, 200);
+  const quarantineMs = fc.constantFrom(0, 0, 200);
   const action: fc.Arbitrary<Action> = fc.oneof(
     {
       weight: 12,
@@ -1029,7 +1029,7 @@ function step(): fc.Arbitrary<Step> {
           { fenceTtlMs: 1_000, lingerMs: 1_000 },
         ),
         isStranger: rarely,
-        silenceMs,
+        quarantineMs,
         requests,
         refuses: fc.oneof(
           { weight: 8, arbitrary: fc.constant(undefined) },
@@ -1042,7 +1042,7 @@ function step(): fc.Arbitrary<Step> {
       arbitrary: fc.record({
         kind: fc.constant("admit" as const),
         isStranger: rarely,
-        silenceMs,
+        quarantineMs,
         tauOffsetUs: offset,
         isOfAnother: fc.boolean(),
         declared: fc.constantFrom(undefined, "init" as const, "first-use" as const),
@@ -1064,7 +1064,7 @@ function step(): fc.Arbitrary<Step> {
       arbitrary: fc.record({
         kind: fc.constant("inspect" as const),
         isStranger: fc.constant(false),
-        silenceMs,
+        quarantineMs,
       }),
     },
     {
@@ -1072,7 +1072,7 @@ function step(): fc.Arbitrary<Step> {
       arbitrary: fc.record({
         kind: fc.constant("forget" as const),
         isStranger: fc.constant(false),
-        silenceMs,
+        quarantineMs,
         keys: key,
         isShort: fc.boolean(),
         floorUs: fc.constantFrom(-1_000_000, -1_000, 0, 1_000),

@@ -16,7 +16,7 @@ import { callHead, encodeRequest, voteCall } from "../../src/node/wire/script-co
 const PAST_US = 1_000_000_000_000_000;
 const FUTURE_US = 9_000_000_000_000_000;
 const TTL_MS = 1_000;
-const TERMS = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 3_600_000, lingerMs: 0, silenceMs: 0 };
+const TERMS = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 3_600_000, lingerMs: 0, quarantineMs: 0 };
 /** Releases need no admission. */
 const HEAD = callHead({ marker: "", floor: 0, votesFromUs: 0 }, TERMS, TTL_MS);
 

@@ -14,7 +14,7 @@ export const TERMS: NodeTerms = {
   // Fences must outlive every jump of the clock.
   fenceTtlMs: 2 ** 50,
   lingerMs: 0,
-  silenceMs: 0,
+  quarantineMs: 0,
 };
 /** Far above the floor that the admission at 0 leaves. */
 export const START_US = 1e12;

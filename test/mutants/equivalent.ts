@@ -9,7 +9,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [3, "It only frees memory earlier"],
   ],
   "VotedLock.#longestTtlMs": [[1, "Every ttl is at least 1 ms"]],
-  "NodeStandings.noteTopUp": [[1, "Every proposal is at least 1"]],
+  "LockPresence.noteTopUp": [[1, "Every proposal is at least 1"]],
   "ElapsedClock.#hasWallMovedSinceBoot": [[1, "The first reading of the wall clock sets it"]],
   "ElapsedClock.now": [[1, "A jump is 0, or larger than the noise of 2 ms"]],
   "ElapsedClock.#bootJump": [[1, "A jump of up to 12 ms has returned before"]],
@@ -23,7 +23,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
   openUptime: [[1, "The function returns undefined anyway"]],
   DAY_MS: [[1, "The timer is cancelled when the work settles"]],
-  "NodeGuard.#proof": [
+  "NodeGuard.#incarnationCheck": [
     [2, "This proof has expired, in any session"],
     [2, "This proof has expired, so its time is never sent"],
   ],
@@ -73,7 +73,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [3, "Sorting asks only whether a comparison is negative"],
   ],
   isReserved: [[2, "A shortcut: every name below starts with this prefix"]],
-  probeOf: [[2, "A request to leave a queue has no ttl"]],
+  noOpFor: [[2, "A request to leave a queue has no ttl"]],
   "LockerConfiguration.assertVoters": [[3, "A cache: the same checks pass again"]],
   "LockerConfiguration.duringInit": [[1, "The same number is added and subtracted"]],
   "NodeState.#acquire": [

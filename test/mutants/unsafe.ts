@@ -131,7 +131,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
   "Tally.part": ["a batch of extensions needs no quorum", "only one node extends a batch of leases"],
   agreeing: ["grants count together whatever their clocks say", "one clock is beyond the limit"],
-  "NodeStandings.noteTopUp": [
+  "LockPresence.noteTopUp": [
     "a top-up counts before its time was checked",
     "top-up there replaces a rival's vote",
   ],

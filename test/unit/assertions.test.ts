@@ -6,7 +6,7 @@ import type { ClockSource } from "../../src/clock/system-clock.ts";
 import { SystemClock } from "../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
-import { NodeStandings } from "../../src/quorum/node-standings.ts";
+import { LockPresence } from "../../src/quorum/lock-presence.ts";
 import { Quorum } from "../../src/quorum/polling.ts";
 import { createShares } from "../../src/redis/requests/limit.ts";
 import { Single } from "../../src/single/single.ts";
@@ -38,12 +38,12 @@ test("throws if an attempt frees a concurrency slot that it never took", () => {
 });
 
 test.each([-1, 3])("throws on node index %i in a fleet of three", (index) => {
-  const standings = new NodeStandings(3);
-  expect(() => standings.set(index, "holds")).toThrow("bug:");
-  expect(() => standings.set(index, "absent")).toThrow("bug:");
-  expect(() => standings.of(index)).toThrow("bug:");
-  expect(() => standings.recordVote(index, GRANT)).toThrow("bug:");
-  expect(standings.possible()).toEqual([]);
+  const presence = new LockPresence(3);
+  expect(() => presence.set(index, "holds")).toThrow("bug:");
+  expect(() => presence.set(index, "absent")).toThrow("bug:");
+  expect(() => presence.of(index)).toThrow("bug:");
+  expect(() => presence.recordVote(index, GRANT)).toThrow("bug:");
+  expect(presence.possible()).toEqual([]);
 });
 
 test.each([

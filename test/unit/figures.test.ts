@@ -8,7 +8,7 @@ import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
 import { TTL_MS as RUN_TTL_MS } from "../../cli/commands/run.ts";
 import { EXIT } from "../../cli/exit.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
-import { PROOF_MS } from "../../src/fleet/guard/node-guard.ts";
+import { INCARNATION_CHECK_MS } from "../../src/fleet/guard/node-guard.ts";
 import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
 import { FORGET_AFTER_MS } from "../../src/fleet/schedule/spent-records.ts";
 import { createLocker } from "../../src/index.ts";
@@ -212,7 +212,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   ],
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
   "options.md": () => [`at least ${TTL_MS_MIN} ms`, `Up to ${NOTE_LENGTH_MAX} characters`],
-  "safety.md": () => [`within ${PROOF_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
+  "safety.md": () => [`within ${INCARNATION_CHECK_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
   "usage.md": () => [
     `up to ${KEYS_MAX} keys`,
     `After ${HAND_OVERS_MAX} handovers`,

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { LockerOptions } from "../../../src/index.ts";
-import { PROBE_PREFIX } from "../../../src/node/key-scan.ts";
+import { TEST_LOCK_PREFIX } from "../../../src/node/key-scan.ts";
 import { printableJson, shown } from "../../../src/support/text.ts";
 import { codeOfSignal, whenStopped } from "../../../lab/usage.ts";
 import type { Command } from "../../command.ts";
@@ -118,7 +118,7 @@ async function awaitYes(
 
 async function ask({ options, names, ...assumptions }: Question): Promise<Answer> {
   // With a hash tag, all keys of a test lock match the ACL pattern `~holdfast:*`.
-  const { settings, shards } = await examine({ ...options, notify: false }, `${PROBE_PREFIX}{0}`);
+  const { settings, shards } = await examine({ ...options, notify: false }, `${TEST_LOCK_PREFIX}{0}`);
   const all = shards.flatMap(({ checked }) => checked);
   const unknown = names.find((name) => !all.some((node) => isNamed(node, name)));
   if (unknown !== undefined)

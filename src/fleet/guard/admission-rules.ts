@@ -62,7 +62,7 @@ export function quarantineOf(declared: Marker["declared"], forgotTtlMs: number, 
 export function uncheckedQuarantineEndUs(status: NodeStatus): number {
   if (status.kind !== "admitted" || status.marker.declared !== "init" || status.votesFrom === -Infinity)
     return 0;
-  return status.marker.sinceUs + status.silenceMs * 1_000;
+  return status.marker.sinceUs + status.quarantineMs * 1_000;
 }
 
 /**

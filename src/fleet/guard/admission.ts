@@ -285,13 +285,13 @@ export class Admission {
       rules.provisionalQuarantineMs(isKnown, nodes.length, terms),
       rules.recordedQuarantineMs(isKnown, this.#recordedTtlMs(node, server, marker), terms),
     );
-    const silenceMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
-    const votesFrom = silenceMs === 0 || declared === "init" ? -Infinity : watch.oldEnoughAt(silenceMs);
+    const quarantineMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
+    const votesFrom = quarantineMs === 0 || declared === "init" ? -Infinity : watch.oldEnoughAt(quarantineMs);
     const votesUntil = rules.votesUntil(server, marker, terms.staleAfterMs);
     const extendsFrom = rules.extendsInQuarantine(nodes.length, terms, extraMs > 0)
       ? watch.oldEnoughAt(extraMs)
       : Infinity;
-    const period = { silenceMs, votesFrom, extendsFrom, votesUntil, cause: causeOf(node, server, marker) };
+    const period = { quarantineMs, votesFrom, extendsFrom, votesUntil, cause: causeOf(node, server, marker) };
     node.become({ kind: "admitted", server, marker, ...period });
     this.#listener.admitted(node, marker);
     const hasUpdate = this.#forgot(node, marker) !== undefined || lacksHistory(marker, terms);

@@ -92,7 +92,7 @@ interface SentEarly extends Sent {
 const READING_MS = 6_000;
 
 /** G11: longer saves few INFO calls; it is also how long a promotion can go unnoticed. */
-export const PROOF_MS = 100;
+export const INCARNATION_CHECK_MS = 100;
 
 export class NodeGuard {
   readonly host: GuardHost;
@@ -125,7 +125,7 @@ export class NodeGuard {
   /** Names no incarnation, so the script grants no lock (N1). */
   readonly #unadmittedHead: Wire;
   #head: Wire;
-  #proof = { session: -1, until: -Infinity, untilUs: 0 };
+  #incarnationCheck = { session: -1, until: -Infinity, untilUs: 0 };
   /** Saves `mayVote` its clock reading. */
   #votesForGood = false;
   /** When the last INFO was asked for. */
@@ -186,7 +186,7 @@ export class NodeGuard {
     const { status } = this;
     if (status.kind !== "admitted" || status.votesFrom === -Infinity) return 0;
     const ageMs = ((this.#nodeTime.nodeUs(this.index, now) ?? Infinity) - status.marker.sinceUs) / 1_000;
-    return Math.max(0, Math.ceil(Math.max(status.silenceMs - ageMs, status.votesFrom - now)));
+    return Math.max(0, Math.ceil(Math.max(status.quarantineMs - ageMs, status.votesFrom - now)));
   }
 
   mandateState(now?: Instant): MandateState {
@@ -307,8 +307,12 @@ export class NodeGuard {
     const { server } = this;
     const neededMandate = this.needsMandate;
     const askedAt = this.#clock.coarseNow();
-    const isProven = session === this.#proof.session && askedAt < this.#proof.until;
-    const provenUntilUs = this.skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proof.untilUs : 0;
+    const isProven = session === this.#incarnationCheck.session && askedAt < this.#incarnationCheck.until;
+    const provenUntilUs = this.skipsInfo
+      ? Number.MAX_SAFE_INTEGER
+      : isProven
+        ? this.#incarnationCheck.untilUs
+        : 0;
     const keys = session === this.sessionWithoutList ? this.#keysWithoutList : this.#callKeys;
     const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const incarnation =
@@ -320,11 +324,15 @@ export class NodeGuard {
       if (found === undefined) return false;
       const { nowUs, marker } = found;
       const votes = nowUs < fromUs ? withoutLocks(requests, found.votes, IN_QUARANTINE) : found.votes;
-      const hasPassed = isProof(requests, votes);
+      const hasPassed = passedIncarnationCheck(requests, votes);
       if (incarnation === undefined) this.noteReply(askedAt, at, hasPassed);
       nodeTime.observe(this.index, nowUs, askedAt, at);
       if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && hasPassed)
-        this.#proof = { session, until: at + PROOF_MS, untilUs: nowUs + PROOF_MS * 1_000 };
+        this.#incarnationCheck = {
+          session,
+          until: at + INCARNATION_CHECK_MS,
+          untilUs: nowUs + INCARNATION_CHECK_MS * 1_000,
+        };
       const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
       onVotes?.(votes);
       const sent = { session, mandated: needsMandate ? server : undefined };
@@ -434,12 +442,12 @@ export class NodeGuard {
   #learn(marker: Marker): void {
     const { status } = this;
     if (status.kind !== "admitted" || marker.incarnation !== status.marker.incarnation) return;
-    this.#head = this.#headFor(marker, status.silenceMs);
+    this.#head = this.#headFor(marker, status.quarantineMs);
     this.watch.needsMandate = this.mandate.isNeeded(status.server, marker);
   }
 
-  #headFor(marker: Marker | undefined, silenceMs: number): Wire {
-    const terms = { ...this.#terms, silenceMs, usualTtlMs: this.#terms.ttlMs };
+  #headFor(marker: Marker | undefined, quarantineMs: number): Wire {
+    const terms = { ...this.#terms, quarantineMs, usualTtlMs: this.#terms.ttlMs };
     const known = marker ? knownNode(marker, terms) : { marker: "", floor: 0, votesFromUs: 0 };
     return codec.callHead(known, terms, terms.usualTtlMs);
   }
@@ -472,7 +480,7 @@ function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted
 }
 
 /** G6, G11: the script checks the incarnation only for acquires and extensions. */
-function isProof(requests: Requests, votes: readonly Vote[]): boolean {
+function passedIncarnationCheck(requests: Requests, votes: readonly Vote[]): boolean {
   const passed = (vote?: Vote) =>
     vote?.kind === "granted" || (vote?.kind === "refused" && vote.reason !== "unadmitted");
   return requests.some((request, index) => codec.acquiresOrExtends(request) && passed(votes[index]));

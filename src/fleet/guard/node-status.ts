@@ -49,7 +49,7 @@ export type NodeStatus = Readonly<
 
 /** The quarantine (N2) as an age for the node's clock and as an instant of the client's, and the limit of G7. */
 interface VotingPeriod {
-  readonly silenceMs: number;
+  readonly quarantineMs: number;
   readonly votesFrom: Instant;
   /** E4: an extension counts in the quarantine if the lock is valid until this instant. Infinity where none does. */
   readonly extendsFrom: Instant;

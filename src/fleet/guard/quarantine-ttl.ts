@@ -6,7 +6,7 @@ import type { NodeGuard } from "./node-guard.ts";
 /** Undefined unless it is longer than the locker's `quarantineTtlMs`. The guard keeps only the length, so this inverts `quarantineMs`. */
 export function longQuarantineTtlMs({ status, mandate }: NodeGuard, terms: SafetyValues): number | undefined {
   if (status.kind !== "admitted") return undefined;
-  const lengthMs = status.silenceMs - mandate.extraQuarantineMs(status.marker);
+  const lengthMs = status.quarantineMs - mandate.extraQuarantineMs(status.marker);
   if (lengthMs <= quarantineMs(terms.quarantineTtlMs, terms)) return undefined;
   const ttlMs = Math.round((lengthMs - 2 * terms.clockWindowMs) / (1 + unslewed(terms)));
   return quarantineMs(ttlMs, terms) > lengthMs ? ttlMs - 1 : ttlMs;

@@ -221,7 +221,7 @@ export class ListWatch {
     const { guard } = this.#terms;
     if (status.kind !== "admitted" || status.votesFrom <= this.#clock.coarseNow()) return 0;
     if (guard.restartGuard === "strict" && status.marker.forgotTtlMs === undefined) return 0;
-    return status.silenceMs > quarantineMs(guard.quarantineTtlMs, guard) ? status.silenceMs : 0;
+    return status.quarantineMs > quarantineMs(guard.quarantineTtlMs, guard) ? status.quarantineMs : 0;
   }
 }
 

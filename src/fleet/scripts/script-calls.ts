@@ -17,7 +17,7 @@ import type { Admission, AdmitRequest } from "../../node/memory/node-admission.t
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeAdmission, decodeSnapshot } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
-import { probeOf } from "../../node/wire/upkeep-codec.ts";
+import { noOpFor } from "../../node/wire/upkeep-codec.ts";
 import { type Wire, wireOf } from "../../node/wire/wire.ts";
 import { type Connection, ConnectionEndedError } from "../../redis/connection.ts";
 import { withRemedy } from "../../redis/remedies.ts";
@@ -30,7 +30,7 @@ import { standingOfConnection } from "../standing.ts";
 
 interface Refusal extends Trouble {
   /** If a whole call failed: a harmless request that shows when calls work again. */
-  readonly probe: codec.EncodedRequest | undefined;
+  readonly noOp: codec.EncodedRequest | undefined;
 }
 
 export class ScriptCalls {
@@ -64,8 +64,8 @@ export class ScriptCalls {
   }
 
   /** Tries whether a server that refused a whole call takes one again. */
-  probe(): void {
-    if (this.#refusal?.probe !== undefined) this.run(this.#guard.vote([this.#refusal.probe], () => {}));
+  recheckRefusal(): void {
+    if (this.#refusal?.noOp !== undefined) this.run(this.#guard.vote([this.#refusal.noOp], () => {}));
   }
 
   /** Takes a batch from the queue. */
@@ -108,7 +108,7 @@ export class ScriptCalls {
           (sessionWithoutList !== session && this.#doesWithoutList(trouble.cause, session));
         if (canAskForLess) return this.run(this.#guard.vote(requests, answer));
         if (!(error instanceof ConnectionEndedError))
-          this.#noteRefusal({ ...trouble, probe: requests[0] && probeOf(requests[0]) }, session);
+          this.#noteRefusal({ ...trouble, noOp: requests[0] && noOpFor(requests[0]) }, session);
         fail(faultOf(error, trouble));
       },
     );
@@ -194,7 +194,7 @@ export class ScriptCalls {
     // A server that refused a lock must grant or deny one: a release proves less.
     const isVote = (request: codec.EncodedRequest, index: number) =>
       codec.acquiresOrExtends(request) && votes[index]?.kind !== "faulted";
-    if (this.#refusal !== undefined && (this.#refusal.probe !== undefined || requests.some(isVote))) {
+    if (this.#refusal !== undefined && (this.#refusal.noOp !== undefined || requests.some(isVote))) {
       this.#refusal = undefined;
       this.#guard.host.changed();
     }
@@ -214,7 +214,7 @@ export class ScriptCalls {
       // The error of one request enters here: the script has passed the server's words on.
       const trouble = troubleOf(vote.detail);
       Object.assign(vote, trouble);
-      if (isMendedByRedial(trouble.cause)) this.#noteRefusal({ ...trouble, probe: undefined }, session);
+      if (isMendedByRedial(trouble.cause)) this.#noteRefusal({ ...trouble, noOp: undefined }, session);
     }
     if (vote.kind !== "refused" || vote.reason !== "unadmitted") return;
     this.#guard.outdateReading();

@@ -41,7 +41,7 @@ export class MemoryNode {
   constructor(nowUs: () => number, fenceTtlMs: number) {
     this.#nowUs = nowUs;
     // This clock never steps, so locks need not linger (N10).
-    const terms = { clockWindowMs: 0, leadMs: leadMs(0), fenceTtlMs, lingerMs: 0, silenceMs: 0 };
+    const terms = { clockWindowMs: 0, leadMs: leadMs(0), fenceTtlMs, lingerMs: 0, quarantineMs: 0 };
     this.#state.admit(ADMISSION, terms, 0);
     this.#terms = { ...terms, incarnation: this.#state.marker?.incarnation ?? "" };
   }

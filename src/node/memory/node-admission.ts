@@ -163,6 +163,6 @@ export function isOutside(tauUs: number, nowUs: number, windowMs: number): boole
 }
 
 /** N2: the node time from which the incarnation may vote; 0 if it is exempt. */
-export function quarantineEndUs({ declared, sinceUs }: Marker, silenceMs: number): number {
-  return silenceMs > 0 && declared !== "init" ? sinceUs + silenceMs * 1_000 : 0;
+export function quarantineEndUs({ declared, sinceUs }: Marker, quarantineMs: number): number {
+  return quarantineMs > 0 && declared !== "init" ? sinceUs + quarantineMs * 1_000 : 0;
 }

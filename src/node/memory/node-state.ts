@@ -40,7 +40,7 @@ export interface NodeTerms extends KeptTerms {
   /** B of rule N8. */
   readonly leadMs: number;
   /** N2: the length of the quarantine; 0 if the client trusts restarts. */
-  readonly silenceMs: number;
+  readonly quarantineMs: number;
   /** G11: the incarnation is not checked again before this time. */
   readonly provenUntilUs?: number;
 }
@@ -327,7 +327,7 @@ export class NodeState {
       if (marker.replicationId !== replicationId && this.refuses === undefined)
         this.#marker = { ...marker, replicationId };
     }
-    const untilUs = quarantineEndUs(marker, terms.silenceMs);
+    const untilUs = quarantineEndUs(marker, terms.quarantineMs);
     return nowUs < untilUs ? { reason: "quarantined", untilUs } : undefined;
   }
 

@@ -155,7 +155,7 @@ export function callHead(known: KnownNode, terms: Omit<NodeTerms, "incarnation">
     ttlMs: usualTtlMs,
     lockTtlMs: usualTtlMs + terms.lingerMs,
     recordTtlMs: usualTtlMs + terms.fenceTtlMs,
-    silenceUs: terms.silenceMs * 1_000,
+    silenceUs: terms.quarantineMs * 1_000,
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * Calls that grant nothing: probes, the list of records, and their deletion (N11).
+ * Calls that grant nothing: no-ops, the list of records, and their deletion (N11).
  * Kernel: S1 and S2 hang on this file, which names the records that FORGET may delete (docs/audit.md).
  */
 import { argumentsOf } from "./commands.ts";
@@ -10,7 +10,7 @@ import { type EncodedRequest, encodeRequest } from "./script-codec.ts";
 import { type Wire, wireOf } from "./wire.ts";
 
 /** A harmless request on the same key, which shows whether the server accepts calls again. */
-export function probeOf({ keys, keyCount }: EncodedRequest): EncodedRequest {
+export function noOpFor({ keys, keyCount }: EncodedRequest): EncodedRequest {
   const [lock = ""] = argumentsOf({ count: keyCount, text: keys });
   return encodeRequest({ op: "leave", keys: [lock], waiter: "probe" }, 0);
 }

@@ -158,6 +158,6 @@ test("every acquire tells a restarted server the quarantine, the window and the 
   await simulation.pass(quarantineMs + 1_000);
   // The reply to the first brings a new marker, and with it a new head for the calls.
   for (const key of ["a", "b"]) await simulation.run(locker.acquire(key));
-  const terms = { silenceMs: quarantineMs, clockWindowMs: WINDOW_MS, leadMs: WINDOW_MS };
+  const terms = { quarantineMs, clockWindowMs: WINDOW_MS, leadMs: WINDOW_MS };
   expect(executions.filter(({ server }) => server === "n1")).toMatchObject([{ terms }, { terms }]);
 });

@@ -292,7 +292,7 @@ test.each([
   "N2, P4: with the declaration %s and votes from %d, the client checks that grants come after %d",
   (declared, votesFrom, endUs) => {
     const status = admittedAs(infoOf(), markerOf("run:id", NODE_US, { declared }), {
-      silenceMs: 50,
+      quarantineMs: 50,
       votesFrom,
     });
     expect([uncheckedQuarantineEndUs(status), uncheckedQuarantineEndUs({ kind: "connecting" })]).toEqual([

@@ -40,7 +40,7 @@ describe("an empty server", () => {
     expect(node.requests).toMatchObject([
       { declared: undefined, resetsFloor: false, youngSinceUs: 0, forgot: undefined },
     ]);
-    expect(node.status).toMatchObject({ kind: "admitted", silenceMs: 1_000, votesFrom: 1_000 });
+    expect(node.status).toMatchObject({ kind: "admitted", quarantineMs: 1_000, votesFrom: 1_000 });
     expect([fleet.events, fleet.floors]).toEqual([["clock read", "admitted", "settled"], [EPOCH_US]]);
   });
 
@@ -262,7 +262,7 @@ describe("G3: the quarantine covers the longest TTL", () => {
     const { fleet, node } = afterLoss({ ttlMs: 3_000 });
     const silenceAt = async (at: number, ...indexes: number[]) => {
       await fleet.readAt(at, ...indexes);
-      return node.status.kind === "admitted" && node.status.silenceMs;
+      return node.status.kind === "admitted" && node.status.quarantineMs;
     };
     expect(await silenceAt(0, 1, 2, 0)).toBe(10_200);
     expect(await silenceAt(199, 1, 2, 0)).toBe(10_200);
@@ -278,7 +278,7 @@ describe("G3: the quarantine covers the longest TTL", () => {
     await fleet.readAt(0);
     await fleet.readAt(200, 1, 2);
     await fleet.readAt(1_201, 0);
-    expect(node.status).toMatchObject({ silenceMs: 10_200 });
+    expect(node.status).toMatchObject({ quarantineMs: 10_200 });
   });
 
   test.each([
@@ -286,11 +286,11 @@ describe("G3: the quarantine covers the longest TTL", () => {
     [undefined, 10_200],
   ])(
     "a young node's marker shortens the quarantine only if it records a forgotten TTL (%s)",
-    async (forgotTtlMs, silenceMs) => {
+    async (forgotTtlMs, quarantineMs) => {
       const { fleet, node } = afterLoss({ sinceUs: EPOCH_US, forgotTtlMs });
       await fleet.readAt(0);
       await fleet.readAt(200, 1, 2, 0);
-      expect([node.status, node.marker?.forgotTtlMs]).toMatchObject([{ silenceMs }, forgotTtlMs]);
+      expect([node.status, node.marker?.forgotTtlMs]).toMatchObject([{ quarantineMs }, forgotTtlMs]);
     },
   );
 
@@ -298,7 +298,7 @@ describe("G3: the quarantine covers the longest TTL", () => {
     const { fleet, node } = afterLoss();
     node.establish({ sinceUs: EPOCH_US, forgotTtlMs: 2_000 });
     await fleet.readAt(0, 0);
-    expect(node.status).toMatchObject({ silenceMs: 2_200 });
+    expect(node.status).toMatchObject({ quarantineMs: 2_200 });
   });
 
   test("the quarantine covers a TTL that only this client read before the data loss", async () => {
@@ -307,7 +307,7 @@ describe("G3: the quarantine covers the longest TTL", () => {
     await fleet.readAt(0);
     node.marker = undefined;
     await fleet.readAt(10);
-    expect(node.status).toMatchObject({ silenceMs: 5_000 });
+    expect(node.status).toMatchObject({ quarantineMs: 5_000 });
   });
 
   test.each([

@@ -103,7 +103,7 @@ describe("E4: an extension during a quarantine", () => {
   const marker = markerOf("run:id", 0);
   const REFUSAL: Vote = { kind: "refused", reason: "quarantined", untilUs: 9, nowUs: 0 };
   const BID = { keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000 };
-  const PERIOD = { silenceMs: 50_000, votesFrom: 50_000, extendsFrom: 2_000 };
+  const PERIOD = { quarantineMs: 50_000, votesFrom: 50_000, extendsFrom: 2_000 };
 
   function quarantined(place: Place = {}) {
     const { clock, node } = nodeOf({}, place);
@@ -386,7 +386,7 @@ describe("G14: a grant for a request that was sent more than 6 s after the last 
     const { node, voteAfter, reads } = sentAfter(6_001);
     const quarantines = () => {
       reads({})();
-      node.become(admittedAs(infoOf(), marker, { silenceMs: 1, votesFrom: Infinity }));
+      node.become(admittedAs(infoOf(), marker, { quarantineMs: 1, votesFrom: Infinity }));
     };
     expect(await voteAfter(quarantines)).toMatchObject(UNCOUNTED);
   });

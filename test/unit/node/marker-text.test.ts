@@ -48,7 +48,7 @@ test("reads only the version number from another version's marker", () => {
 });
 
 describe("what a request carries", () => {
-  const TERMS = { silenceMs: 2_000, usualTtlMs: 1_000 };
+  const TERMS = { quarantineMs: 2_000, usualTtlMs: 1_000 };
 
   test("N3: a request carries the full marker only if the marker covers the default TTL", () => {
     expect(knownNode(MARKER, TERMS).marker).toBe(markerText(MARKER));
@@ -57,7 +57,7 @@ describe("what a request carries", () => {
 
   test("N2: a request carries the end of the quarantine", () => {
     expect(knownNode(MARKER, TERMS).votesFromUs).toBe(5_000_000 + 2_000_000);
-    expect(knownNode(MARKER, { ...TERMS, silenceMs: 0 }).votesFromUs).toBe(0);
+    expect(knownNode(MARKER, { ...TERMS, quarantineMs: 0 }).votesFromUs).toBe(0);
     expect(knownNode({ ...MARKER, declared: "init" }, TERMS).votesFromUs).toBe(0);
   });
 

@@ -42,7 +42,7 @@ test.each([
   "K4: if one lock had a top-up %d µs ahead of a node, its votes %s gain the first lock %d ms",
   async (aheadUs, votes, gain) => {
     const { nodes, locks, gains } = await twoLocksAfter(10);
-    locks[1]?.standings.noteTopUp(0, NODE_US + aheadUs);
+    locks[1]?.presence.noteTopUp(0, NODE_US + aheadUs);
     await nodes.round(extendTogether(locks, TTL_MS), [each(votes), each("g g")]);
     expect(gains()[0]).toBe(gain);
   },
@@ -101,7 +101,7 @@ test.each([
     const { nodes, locks } = await twoLocksAfter(10);
     await nodes.round(extendTogether(locks, TTL_MS), votes);
     await nodes.reply([undefined, undefined, each("m m")]);
-    expect(locks.map(({ standings }) => standings.mayBeReleased)).toEqual([may, may]);
+    expect(locks.map(({ presence }) => presence.mayBeReleased)).toEqual([may, may]);
   },
 );
 

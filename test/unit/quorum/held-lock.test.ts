@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { type Cause, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
+import { type DetectedLoss, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import { extendTogether } from "../../../src/quorum/extend-together.ts";
 import { Grant, VotedLock } from "../../../src/quorum/held-lock.ts";
@@ -11,11 +11,11 @@ import { holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts"
 import { ScriptedNodes } from "../support/scripted-nodes.ts";
 import { testProtocol } from "../support/test-nodes.ts";
 
-class BareLease extends LeaseState<Cause> {
+class BareLease extends LeaseState<DetectedLoss> {
   onLateExtension(): void {}
   protected onLost(): void {}
   protected onAborted(): void {}
-  protected reasonFor(cause: Cause): Cause {
+  protected reasonFor(cause: DetectedLoss): DetectedLoss {
     return cause;
   }
 }

@@ -51,7 +51,7 @@ export function admittedAs(
   marker: Marker,
   more: Partial<NodeStatus & { kind: "admitted" }> = {},
 ): NodeStatus {
-  const period = { silenceMs: 0, votesFrom: -Infinity, extendsFrom: Infinity, votesUntil: Infinity };
+  const period = { quarantineMs: 0, votesFrom: -Infinity, extendsFrom: Infinity, votesUntil: Infinity };
   return { kind: "admitted", server, marker, cause: "new", ...period, ...more };
 }
 

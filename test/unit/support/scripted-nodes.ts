@@ -1,6 +1,6 @@
 /** The kernel on three nodes that reply only when the test says so. A validity is 2 ms less than its ttl, and τ is the client's time. */
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { type Cause, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
+import { type DetectedLoss, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import type { Faulted, LockNode, Request, Vote } from "../../../src/node/lock-node.ts";
 import { attempt, type AttemptRequest, type RefusalKind } from "../../../src/quorum/attempt.ts";
@@ -133,7 +133,7 @@ export class ScriptedNodes {
   }
 }
 
-class RecordingLease extends LeaseState<Cause> {
+class RecordingLease extends LeaseState<DetectedLoss> {
   readonly events: string[] = [];
 
   override end(): void {
@@ -148,7 +148,7 @@ class RecordingLease extends LeaseState<Cause> {
     this.events.push(`extended at ${t0}`);
   }
 
-  protected onLost(cause: Cause): void {
+  protected onLost(cause: DetectedLoss): void {
     this.events.push(cause);
   }
 
@@ -156,7 +156,7 @@ class RecordingLease extends LeaseState<Cause> {
     this.events.push("aborted");
   }
 
-  protected reasonFor(cause: Cause): Cause {
+  protected reasonFor(cause: DetectedLoss): DetectedLoss {
     return cause;
   }
 }

@@ -31,7 +31,7 @@ export class SteppedNode {
   readonly terms: NodeTerms;
 
   constructor(terms: Partial<NodeTerms> = {}) {
-    const times = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 100_000, lingerMs: 0, silenceMs: 0 };
+    const times = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 100_000, lingerMs: 0, quarantineMs: 0 };
     this.terms = { incarnation: "run:id:0", ...times, ...terms };
     this.state.admit(admissionOf("run:id"), this.terms, 0);
   }

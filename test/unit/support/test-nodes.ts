@@ -26,7 +26,7 @@ const TERMS: NodeTerms = {
   leadMs: 1_000,
   fenceTtlMs: 86_400_000,
   lingerMs: 86_400_000,
-  silenceMs: 0,
+  quarantineMs: 0,
 };
 
 export class TestNode implements LockNode {

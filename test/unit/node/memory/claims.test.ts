@@ -19,7 +19,7 @@ const TERMS: NodeTerms = {
   leadMs: 10_000,
   fenceTtlMs: DAY_MS,
   lingerMs: DAY_MS,
-  silenceMs: 0,
+  quarantineMs: 0,
 };
 
 let node: NodeState;

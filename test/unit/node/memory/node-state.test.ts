@@ -20,7 +20,7 @@ const TERMS: NodeTerms = {
   leadMs: WINDOW_MS,
   fenceTtlMs: 86_400_000,
   lingerMs: 0,
-  silenceMs: 0,
+  quarantineMs: 0,
 };
 
 /** Requests name the current incarnation by default. */
@@ -174,7 +174,7 @@ describe("N3: recording the longest outstanding TTL", () => {
 });
 
 describe("N2: the quarantine of a young incarnation", () => {
-  const SILENT = { ...TERMS, silenceMs: 500 };
+  const SILENT = { ...TERMS, quarantineMs: 500 };
   const before = NOW_US + 499_999;
   const after = NOW_US + 500_000;
 
@@ -199,7 +199,9 @@ describe("N2: the quarantine of a young incarnation", () => {
   test("init lifts the quarantine for all clients", () => {
     const node = admitted(NOW_US);
     admitAgain(node, before, { declared: "init" });
-    expect(node.apply(acquire(before, before), { ...TERMS, silenceMs: 10_000 }, before).kind).toBe("granted");
+    expect(node.apply(acquire(before, before), { ...TERMS, quarantineMs: 10_000 }, before).kind).toBe(
+      "granted",
+    );
   });
 
   test("readmission resets an incarnation's start to now if the clock was set back", () => {

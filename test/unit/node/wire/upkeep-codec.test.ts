@@ -2,11 +2,11 @@ import { expect, test } from "vitest";
 
 import { argumentsOf } from "../../../../src/node/wire/commands.ts";
 import { encodeRequest } from "../../../../src/node/wire/script-codec.ts";
-import { decodeSpent, forgetCall, probeOf, spentCall } from "../../../../src/node/wire/upkeep-codec.ts";
+import { decodeSpent, forgetCall, noOpFor, spentCall } from "../../../../src/node/wire/upkeep-codec.ts";
 
 test("a probe only leaves the queue of the request's first key", () => {
   const release = { op: "release", keys: ["a", "b"], holder: "me", proposal: 1, wakes: true } as const;
-  expect(probeOf(encodeRequest(release, 0))).toEqual(
+  expect(noOpFor(encodeRequest(release, 0))).toEqual(
     encodeRequest({ op: "leave", keys: ["a"], waiter: "probe" }, 0),
   );
 });

@@ -1,16 +1,16 @@
 /**
- * Who may hold a value, as votes come in (E2, C5, K4). Standings as pictures: `H` holds, `?` unsure, `o` emptied, `e` ended, `.` absent;
+ * Who may hold a value, as votes come in (E2, C5, K4). Presence as pictures: `H` holds, `?` unsure, `o` emptied, `e` ended, `.` absent;
  * votes: support/votes.ts.
  */
 import { describe, expect, test } from "vitest";
 
 import type { Vote } from "../../../src/node/lock-node.ts";
-import { NodeStandings, type Standing } from "../../../src/quorum/node-standings.ts";
+import { LockPresence, type Presence } from "../../../src/quorum/lock-presence.ts";
 import { voteOf } from "../support/votes.ts";
 
 const MISSING: Vote = { kind: "refused", reason: "missing", key: 0, holder: undefined, nowUs: 0 };
 
-const LETTERS: Readonly<Record<Standing, string>> = {
+const LETTERS: Readonly<Record<Presence, string>> = {
   holds: "H",
   unsure: "?",
   emptied: "o",
@@ -18,18 +18,18 @@ const LETTERS: Readonly<Record<Standing, string>> = {
   absent: ".",
 };
 
-function standingsOf(picture: string): NodeStandings {
-  const standings = new NodeStandings(picture.length);
+function presenceOf(picture: string): LockPresence {
+  const presence = new LockPresence(picture.length);
   picture.split("").forEach((letter, index) => {
-    if (letter === "H") standings.set(index, "holds");
-    if (letter === "?") standings.recordVote(index, undefined);
-    if (letter === "e") standings.recordVote(index, MISSING);
+    if (letter === "H") presence.set(index, "holds");
+    if (letter === "?") presence.recordVote(index, undefined);
+    if (letter === "e") presence.recordVote(index, MISSING);
   });
-  return standings;
+  return presence;
 }
 
-function pictureOf(standings: NodeStandings, nodes: number): string {
-  return Array.from({ length: nodes }, (_, index) => LETTERS[standings.of(index)]).join("");
+function pictureOf(presence: LockPresence, nodes: number): string {
+  return Array.from({ length: nodes }, (_, index) => LETTERS[presence.of(index)]).join("");
 }
 
 test.each<[string, string, string]>([
@@ -44,11 +44,11 @@ test.each<[string, string, string]>([
   ["s", ".?H", "a stale fence changes nothing"],
   ["c", ".?H", "a clock refusal changes nothing"],
 ])("the vote '%s' changes the node states .?H to %s: %s", (word, after) => {
-  const standings = standingsOf(".?H");
+  const presence = presenceOf(".?H");
   const vote = voteOf(word);
   if (vote === undefined) throw new Error("no vote");
-  for (let index = 0; index < 3; index++) standings.recordVote(index, vote);
-  expect(pictureOf(standings, 3)).toBe(after);
+  for (let index = 0; index < 3; index++) presence.recordVote(index, vote);
+  expect(pictureOf(presence, 3)).toBe(after);
 });
 
 test.each<[string, string, string]>([
@@ -59,11 +59,11 @@ test.each<[string, string, string]>([
   ["n", ".?He", "an unsent request changes nothing"],
   ["u", ".??e", "a data loss doesn't affect a node that already lacked it"],
 ])("with one node known to lack the lock, the vote '%s' changes the states .?He to %s: %s", (word, after) => {
-  const standings = standingsOf(".?He");
+  const presence = presenceOf(".?He");
   const vote = voteOf(word);
   if (vote === undefined) throw new Error("no vote");
-  for (let index = 0; index < 4; index++) standings.recordVote(index, vote);
-  expect(pictureOf(standings, 4)).toBe(after);
+  for (let index = 0; index < 4; index++) presence.recordVote(index, vote);
+  expect(pictureOf(presence, 4)).toBe(after);
 });
 
 test.each<["holds" | "absent" | "doubt", string, string]>([
@@ -71,25 +71,25 @@ test.each<["holds" | "absent" | "doubt", string, string]>([
   ["absent", "....", "a node that executed the release lacks the lock"],
   ["doubt", "??H?", "silence neither confirms nor revokes a lock"],
 ])("the event '%s' changes the node states .?He to %s: %s", (event, after) => {
-  const standings = standingsOf(".?He");
+  const presence = presenceOf(".?He");
   for (let index = 0; index < 4; index++) {
-    if (event === "doubt") standings.recordVote(index, undefined);
-    else standings.set(index, event);
+    if (event === "doubt") presence.recordVote(index, undefined);
+    else presence.set(index, event);
   }
-  expect(pictureOf(standings, 4)).toBe(after);
+  expect(pictureOf(presence, 4)).toBe(after);
 });
 
 test("a vote changes only its own node's state", () => {
-  const standings = standingsOf("...");
-  standings.recordVote(1, { kind: "granted", nowUs: 0 });
-  expect(pictureOf(standings, 3)).toBe(".H.");
+  const presence = presenceOf("...");
+  presence.recordVote(1, { kind: "granted", nowUs: 0 });
+  expect(pictureOf(presence, 3)).toBe(".H.");
 });
 
 test("a grant that arrives after the release marks the node as holding the lock again", () => {
-  const standings = standingsOf("?");
-  standings.set(0, "absent");
-  standings.recordVote(0, { kind: "granted", nowUs: 0 });
-  expect(pictureOf(standings, 1)).toBe("H");
+  const presence = presenceOf("?");
+  presence.set(0, "absent");
+  presence.recordVote(0, { kind: "granted", nowUs: 0 });
+  expect(pictureOf(presence, 1)).toBe("H");
 });
 
 describe("across all nodes", () => {
@@ -108,10 +108,10 @@ describe("across all nodes", () => {
   ])(
     "the node states %s give confirmed holders %j and possible holders %j (on no node: %s): %s",
     (picture, holders, possible, isOnNoNode) => {
-      const standings = standingsOf(picture);
-      expect(standings.holders()).toEqual(holders);
-      expect(standings.possible()).toEqual(possible);
-      expect(standings.possible().length === 0).toBe(isOnNoNode);
+      const presence = presenceOf(picture);
+      expect(presence.holders()).toEqual(holders);
+      expect(presence.possible()).toEqual(possible);
+      expect(presence.possible().length === 0).toBe(isOnNoNode);
     },
   );
 
@@ -127,31 +127,31 @@ describe("across all nodes", () => {
     ["?", 1, false, "the only node may hold it"],
     [".", 1, true, "the only node lacks it"],
   ])("with the node states %s and a quorum of %d, the lock is gone: %s (%s)", (picture, quorum, isGone) => {
-    expect(standingsOf(picture).isGoneFrom(quorum)).toBe(isGone);
+    expect(presenceOf(picture).isGoneFrom(quorum)).toBe(isGone);
   });
 
   test("the list of holding nodes is a snapshot that later votes don't change (E2)", () => {
-    const standings = standingsOf("H..");
-    const before = standings.holders();
-    standings.set(1, "holds");
+    const presence = presenceOf("H..");
+    const before = presence.holders();
+    presence.set(1, "holds");
     expect(before).toEqual([true, false, false]);
   });
 });
 
 test.each([-1, 3, 0.5, Number.NaN])("throws on the invalid node index %s", (index) => {
-  expect(() => new NodeStandings(3).of(index)).toThrow(/no node/);
+  expect(() => new LockPresence(3).of(index)).toThrow(/no node/);
 });
 
 test.each([
   [1, "holds"],
   [2, "unsure"],
-])("E4: after a refusal in quarantine, one of %i nodes that had the lock stands at %s", (size, standing) => {
-  const standings = new NodeStandings(size);
-  standings.set(0, "holds");
-  standings.recordVote(0, { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 });
-  expect(standings.of(0)).toBe(standing);
+])("E4: after a refusal in quarantine, one of %i nodes that had the lock stands at %s", (size, expected) => {
+  const presence = new LockPresence(size);
+  presence.set(0, "holds");
+  presence.recordVote(0, { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 });
+  expect(presence.of(0)).toBe(expected);
 });
 
 test("a lone node never gets its lock back, since no other could show that nobody had it", () => {
-  expect(["H", "HH"].map((picture) => standingsOf(picture).isRestorable)).toEqual([false, true]);
+  expect(["H", "HH"].map((picture) => presenceOf(picture).isRestorable)).toEqual([false, true]);
 });

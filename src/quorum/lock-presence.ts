@@ -6,15 +6,15 @@ import { assert } from "../support/assert.ts";
 import type { Refused, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/majority.ts";
 
-export type Standing =
+export type Presence =
   | "holds" // The node confirmed the lock.
   | "unsure" // It was asked, and may have the lock now or later.
   | "emptied" // It lacks the lock, but is in quarantine, so no other client has it there.
   | "ended" // It reported the lock missing, but may keep other keys, or regain it if its clock steps back (N10).
   | "absent"; // It certainly has nothing.
 
-export class NodeStandings {
-  readonly #nodes: Standing[];
+export class LockPresence {
+  readonly #nodes: Presence[];
   /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
   #lacking: Set<number> | undefined;
   /** E4: whether one of them voted, in a round that was not won, so that its lock may have been released by force. */
@@ -25,18 +25,18 @@ export class NodeStandings {
   #topUps: number[] | undefined;
 
   constructor(size: number) {
-    this.#nodes = Array<Standing>(size);
+    this.#nodes = Array<Presence>(size);
     for (let index = 0; index < size; index++) this.#nodes[index] = "absent";
   }
 
   get isOnAllNodes(): boolean {
-    return this.#lacking === undefined && this.#nodes.every((standing) => standing === "holds");
+    return this.#lacking === undefined && this.#nodes.every((onNode) => onNode === "holds");
   }
 
-  of(index: number): Standing {
-    const standing = this.#nodes[index];
-    assert(standing !== undefined, "no node has this index");
-    return standing;
+  of(index: number): Presence {
+    const onNode = this.#nodes[index];
+    assert(onNode !== undefined, "no node has this index");
+    return onNode;
   }
 
   mayHold(index: number): boolean {
@@ -62,7 +62,7 @@ export class NodeStandings {
 
   /** By node: whether it confirmed the lock. */
   holders(): boolean[] {
-    return this.#nodes.map((standing) => standing === "holds");
+    return this.#nodes.map((onNode) => onNode === "holds");
   }
 
   /**
@@ -70,9 +70,7 @@ export class NodeStandings {
    * a rival's lock that ended only by a wrong clock, and its proposal is above that end (N4).
    */
   countsFromUs(): number[] {
-    return this.#nodes.map((standing, index) =>
-      standing === "holds" ? (this.#topUps?.[index] ?? 0) : Infinity,
-    );
+    return this.#nodes.map((onNode, index) => (onNode === "holds" ? (this.#topUps?.[index] ?? 0) : Infinity));
   }
 
   /** The nodes that need a release. */
@@ -128,14 +126,14 @@ export class NodeStandings {
     this.mayBeReleased = false;
   }
 
-  set(index: number, standing: Standing): void {
+  set(index: number, onNode: Presence): void {
     assert(index in this.#nodes, "no node has this index");
-    this.#nodes[index] = standing;
+    this.#nodes[index] = onNode;
   }
 
   #isMinorityLacking(mayLack: (index: number) => boolean): boolean {
     const lacking = this.#nodes.filter(
-      (standing, index) => standing === "emptied" || this.#hasLacked(index) || mayLack(index),
+      (onNode, index) => onNode === "emptied" || this.#hasLacked(index) || mayLack(index),
     );
     return lacking.length < quorumOf(this.#nodes.length);
   }
