@@ -52,14 +52,14 @@ local function examine_keys(call, keys, holder, proposal, waiter, since_us, from
     local was_granted = fence == proposal
 
     if key.is_shared then
-      -- J1, J2: other readers are not in a reader's way, and a bound replaces the fence.
+      -- Other readers are not in a reader's way, and a bound replaces the fence (J1, J2).
       local readers = load_module('readers')
       key_holder, fence, was_granted = readers.view(call, key, holder, proposal, waiter, since_us)
       if not fence then
         return 'the key of the readers of ' .. key.name .. FOREIGN_VALUE
       end
     elseif end_ms and not key_holder then
-      -- N4: the lock ended without a release, so its end counts as a fence.
+      -- The lock ended without a release, so its end counts as a fence (N4).
       fence = math.max(fence, end_ms * 1000)
     end
     if fence > largest_fence then
@@ -82,7 +82,7 @@ local function examine_keys(call, keys, holder, proposal, waiter, since_us, from
 end
 
 --[[
-  N9: writes the holder as the lock of each key, and the proposal as its fence.
+  Writes the holder as the lock of each key, and the proposal as its fence (N9).
 
   Input   the call; the keys; the request's holder, proposal and ttl_ms
   Output  an error message if a write failed. It writes nothing after that.
@@ -119,7 +119,7 @@ local function write_locks(call, keys, holder, proposal_text, ttl_ms)
 end
 
 --[[
-  N9: takes all keys or none.
+  Takes all keys or none (N9).
 
   Input   the call; the keys; the request's holder, proposal and ttl_ms
   Output  an error message if a write failed
@@ -132,14 +132,14 @@ local function take_keys(call, keys, holder, proposal_text, ttl_ms)
     end
   end
 
-  local failure = readers and readers.open_all(call, keys) -- J2
+  local failure = readers and readers.open_all(call, keys) -- Prepares the sets of readers (J2).
   if failure then
     return failure
   end
 
   failure = write_locks(call, keys, holder, proposal_text, ttl_ms)
   if readers and not failure then
-    failure = readers.add_to_all(call, keys, holder, proposal_text + 0, ttl_ms) -- J1, J3
+    failure = readers.add_to_all(call, keys, holder, proposal_text + 0, ttl_ms) -- Shared keys (J1, J3).
   end
 
   -- After a failure, the new locks are freed. The new fences stay, which is safe.
@@ -164,21 +164,21 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
   since_us = since_us ~= '' and since_us
   ttl_ms = ttl_ms ~= '' and ttl_ms
 
-  -- N4: the largest fence, and who holds the keys.
+  -- The largest fence, and who holds the keys (N4).
   local message, largest_fence, holds_a_key, is_duplicate, held =
     examine_keys(call, keys, holder, proposal, waiter, since_us, from)
   if message then
     return STATUS.error, message
   end
 
-  -- N5: a duplicate is granted again. The same holder with another proposal is not.
+  -- A duplicate is granted again (N5). The same holder with another proposal is not.
   if is_duplicate then
     return STATUS.granted
   elseif holds_a_key then
     return STATUS.stale, largest_fence
   end
 
-  -- N6: another holder has a key. Q1: a waiter joins that key's queue.
+  -- Another holder has a key (N6). A waiter joins that key's queue (Q1).
   if held then
     local key = keys[held.position]
     local rank = waiter and load_module('queue').join(call, keys, key, waiter, since_us, leaves_others)
@@ -186,39 +186,39 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
     return STATUS.held, { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
   end
 
-  -- N7: fences only grow.
+  -- Fences only grow (N7).
   if proposal <= largest_fence then
-    -- Q9: a waiter's claim keeps the keys for its next proposal.
+    -- A waiter's claim keeps the keys for its next proposal (Q9).
     if waiter then
       load_module('queue').claim(call, keys, waiter, since_us)
     end
     return STATUS.stale, largest_fence
   end
 
-  -- N8: the request is on time, and its proposal is at most B ahead of the node's clock.
+  -- The request is on time, and its proposal is at most leadUs ahead of the node's clock (N8).
   if not call.is_in_window or proposal > call.proposal_max then
     return STATUS.clock
   end
 
-  -- Q9: a waiter that loses its reservation keeps its place.
+  -- A waiter that loses its reservation keeps its place (Q9).
   for position = 1, #keys do
     if keys[position].has_yielded then
       load_module('queue').put_back(call, keys[position], waiter)
     end
   end
 
-  -- N9: the holder becomes the lock, and the proposal the fence.
+  -- The holder becomes the lock, and the proposal the fence (N9).
   local failure = take_keys(call, keys, holder, proposal_text, ttl_ms)
   if failure then
     return STATUS.error, failure
   end
 
-  -- Q2: the new holder waits no longer.
+  -- The new holder waits no longer (Q2).
   if waiter and call.has_waiters then
     load_module('queue').remove(keys, waiter)
   end
 
-  -- N3: the marker records the longest ttl granted. One that the client knows has the usual ttl already.
+  -- The marker records the longest ttl granted (N3). One that the client knows has the usual ttl already.
   if ttl_ms or not call.is_marker_known then
     load_module('marker').note_ttl(call, ttl_ms or ARGV[CALL.ttlMs])
   end

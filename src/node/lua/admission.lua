@@ -1,5 +1,6 @@
 --[[
-  N1 for the usual case, in which the client knows the marker. marker.lua decides all other cases.
+  Checks the incarnation in the usual case, in which the client knows the marker (N1). marker.lua decides all
+  other cases.
 
   Kernel: S1 and S2 hang on this file, which notices a data loss (docs/audit.md).
 
@@ -15,11 +16,11 @@ local function is_current_marker(marker, now_us)
   if marker ~= ARGV[CALL.marker] then
     return false
   end
-  -- G11: the client allows a recent check to stand.
+  -- The client allows a recent check to stand (G11).
   if now_us <= ARGV[CALL.provenUntilUs] + 0 then
     return true
   end
-  -- G1: a restart or a promotion may keep the marker, but changes the replication id.
+  -- A restart or a promotion may keep the marker, but changes the replication id (G1).
   local replication_id = string.sub(marker, REPLID_FROM, REPLID_TO)
   return string.find(redis.call('INFO', 'replication'), replication_id, 1, true) ~= nil
 end

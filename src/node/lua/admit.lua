@@ -71,11 +71,11 @@ end
   Output  whether the marker's incarnation continues (A1)
 ]]
 local function is_continuing(marker, server, now_us)
-  -- A3: it is a marker, and one of this process.
+  -- It is a marker, and one of this process (A3).
   if #marker ~= MARKER.count or string.sub(marker[MARKER.incarnation], 1, ID_LENGTH) ~= run_id then
     return false
   end
-  -- G1: the replication id is the same, or changed without a data loss.
+  -- The replication id is the same, or changed without a data loss (G1).
   if marker[MARKER.replicationId] ~= server.replication_id then
     local incarnation, old_history = marker[MARKER.incarnation], marker[MARKER.history]
     if
@@ -84,18 +84,18 @@ local function is_continuing(marker, server, now_us)
       return false
     end
   end
-  -- G6, G7: no other server can have stood in for this one.
+  -- No other server can have stood in for this one (G6, G7).
   if number_at(marker, MARKER.sinceUs) < ARGV[ADMIT.notBeforeUs] + 0 then
     return false
   end
   if stale_after_us ~= 0 and now_us - number_at(marker, MARKER.contactUs) > stale_after_us then
     return false
   end
-  -- G2: no key was evicted.
+  -- No key was evicted (G2).
   return ARGV[ADMIT.allowEviction] == '1' or server.evicted_keys <= number_at(marker, MARKER.evictedKeys)
 end
 
--- N3: begins the next generation of the recorded ttls, once the present one has ended.
+-- Begins the next generation of the recorded ttls, once the present one has ended (N3).
 local function age_ttls(marker, now_us)
   local ttl_ms = number_at(marker, MARKER.ttlMs)
   if now_us >= number_at(marker, MARKER.turnUs) and ttl_ms + number_at(marker, MARKER.earlierTtlMs) > 0 then
@@ -106,7 +106,7 @@ local function age_ttls(marker, now_us)
 end
 
 --[[
-  A1: brings the marker of a continuing incarnation up to date.
+  Brings the marker of a continuing incarnation up to date (A1).
 
   Input   its fields, which it changes; what the server reports; the node's time
   Output  nothing
@@ -117,7 +117,7 @@ local function renew_marker(marker, server, now_us)
   local since_us = number_at(marker, MARKER.sinceUs)
   local floor = number_at(marker, MARKER.floor)
   local proposal_max = now_us + ARGV[ADMIT.leadUs]
-  -- G8: the client knows that the incarnation is younger than its marker says.
+  -- The client knows that the incarnation is younger than its marker says (G8).
   local young_since_us = ARGV[ADMIT.youngSinceUs] + 0
   if young_since_us > since_us then
     since_us = young_since_us
@@ -134,14 +134,14 @@ local function renew_marker(marker, server, now_us)
   marker[MARKER.sinceUs] = integer_text(math.min(since_us, now_us))
   marker[MARKER.floor] = integer_text(floor)
 
-  -- G7: this call is a contact.
+  -- This call is a contact (G7).
   if stale_after_us > 0 then
     marker[MARKER.contactUs] = integer_text(now_us)
   end
-  -- G2: the count falls when the server's statistics are reset.
+  -- The count falls when the server's statistics are reset (G2).
   local evicted_keys = math.min(server.evicted_keys, number_at(marker, MARKER.evictedKeys))
   marker[MARKER.evictedKeys] = integer_text(evicted_keys)
-  -- G3: the client has worked out what this incarnation may have forgotten.
+  -- The client has worked out what this incarnation may have forgotten (G3).
   if ARGV[ADMIT.forgotOf] == marker[MARKER.incarnation] then
     local forgot_ttl_ms = math.max(number_at(marker, MARKER.forgotTtlMs), ARGV[ADMIT.forgotTtlMs] + 0)
     marker[MARKER.forgotTtlMs] = integer_text(forgot_ttl_ms)
@@ -151,13 +151,13 @@ local function renew_marker(marker, server, now_us)
 end
 
 --[[
-  A2: begins a new incarnation.
+  Begins a new incarnation (A2).
 
   Input   the fields of the old marker, if any; what the server reports; the node's time
   Output  the fields of the new marker
 ]]
 local function new_marker(old_marker, server, now_us)
-  -- N8 kept every lost fence at or below now + B.
+  -- No lost fence was more than leadUs ahead of the clock (N8).
   local floor = now_us + ARGV[ADMIT.leadUs]
   if not resets_floor then
     floor = math.max(floor, number_at(old_marker, MARKER.floor))
@@ -185,7 +185,7 @@ end
 local now_us = read_time_us()
 -- include effects.lua
 
--- G1, G2: the server is the one that the client read, and a primary.
+-- The server is the one that the client read, and a primary (G1, G2).
 local server_info, replication_info = read_info()
 local replication_id = string.match(replication_info, 'master_replid:(%x+)')
 local reported_ids = (string.match(server_info, 'run_id:(%x+)') or '') .. ':' .. replication_id
@@ -193,13 +193,13 @@ if reported_ids ~= server_ids or not string.find(replication_info, 'role:master'
   return { now_us, STATUS.unadmitted }
 end
 
--- G3: the marker gets the node's time, so that time must agree with the client's.
+-- The marker gets the node's time, so that time must agree with the client's (G3).
 local window_us = ARGV[ADMIT.windowUs] + 0
 if window_us > 0 and math.abs(ARGV[ADMIT.tauUs] - now_us) > window_us then
   return { now_us, STATUS.clock }
 end
 
--- A3: another version's marker stays.
+-- Another version's marker stays (A3).
 local old_text = redis.call('MGET', KEYS[1])[1]
 local marker = split_marker(old_text)
 local is_marker = old_text and string.find(old_text, '^%d+|' .. REPLICATION_ID_PREFIX)
@@ -216,7 +216,7 @@ local server = {
 }
 local continues = is_continuing(marker, server, now_us)
 
--- G4: a repeated declaration says nothing about a later incarnation.
+-- A repeated declaration says nothing about a later incarnation (G4).
 local only_for = ARGV[ADMIT.onlyFor]
 if only_for ~= '' and not (continues and marker[MARKER.incarnation] == only_for) then
   return { now_us, STATUS.unadmitted }

@@ -1,5 +1,5 @@
 --[[
-  Q9: a waiter's claim, and the reservation that it leads to. memory/claims.ts describes both formats.
+  A waiter's claim, and the reservation that it leads to (Q9). memory/claims.ts describes both formats.
 
   Kernel: S1 hangs on this file only in that a reservation must differ from every lock (docs/audit.md).
 

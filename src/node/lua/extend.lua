@@ -26,7 +26,7 @@ local usual_ttl_ms = ARGV[CALL.ttlMs] + 0
 local has_gt_option = true
 
 --[[
-  E3: moves the Redis expiry of a lock, but never to an earlier time.
+  Moves the Redis expiry of a lock, but never to an earlier time (E3).
 
   Input   a key; the new expiry in ms, as text
   Output  the present expiry in ms, if that is longer and stays
@@ -63,14 +63,14 @@ local function extend_key(call, key, holder, own_ttl_ms, old_end_ms, fence_text)
     return
   end
   if not old_end_ms then
-    -- N10: another library's lock has no record, and ends by its expiry.
+    -- Another library's lock has no record, and ends by its expiry (N10).
     prolong_expiry(key, store.integer_text(ttl_ms))
     return
   end
 
   local longer_ttl_ms = prolong_expiry(key, lock_ttl)
   if longer_ttl_ms or old_end_ms > call.now_ms + ttl_ms then
-    -- E3: a later end stays. N10: the record lives at least as long as the lock.
+    -- A later end stays (E3). The record lives at least as long as the lock (N10).
     local remaining_ms = math.max(ttl_ms, old_end_ms - call.now_ms)
     local fence_ttl_ms = ARGV[CALL.recordTtlMs] - usual_ttl_ms
     end_text = store.integer_text(call.now_ms + remaining_ms)
@@ -84,7 +84,7 @@ end
   Output  a status and its detail
 ]]
 local function extend(call, keys, holder, own_ttl_ms)
-  -- E1: the holder must still have every key. The reply tells the client which node lacks one (E2).
+  -- The holder must still have every key (E1). The reply tells the client which node lacks one (E2).
   local ends = {}
   local fences = {}
   for position = 1, #keys do
@@ -97,7 +97,7 @@ local function extend(call, keys, holder, own_ttl_ms)
     fences[position] = fence_text
   end
 
-  -- E1: the request must be on time.
+  -- The request must be on time (E1).
   if not call.is_in_window then
     return STATUS.clock
   end
@@ -106,12 +106,12 @@ local function extend(call, keys, holder, own_ttl_ms)
     extend_key(call, keys[position], holder, own_ttl_ms, ends[position], fences[position])
   end
 
-  -- N3: the marker records the longest ttl granted. One that the client knows has the usual ttl already.
+  -- The marker records the longest ttl granted (N3). One that the client knows has the usual ttl already.
   if own_ttl_ms or not call.is_marker_known then
     load_module('marker').note_ttl(call, own_ttl_ms or usual_ttl_ms)
   end
 
-  -- Q7: the holder learns how many clients wait.
+  -- The holder learns how many clients wait (Q7).
   local waiter_count = call.has_waiters and load_module('queue').longest(keys) or 0
   if waiter_count > 0 then
     return STATUS.awaited, waiter_count

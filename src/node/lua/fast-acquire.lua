@@ -29,7 +29,7 @@ local function fast_acquire(opcodes, values, now_ms, proposal_max)
     local letter, digit, _, next_digit = string.byte(opcodes, position, position + 3)
     local is_plain = letter == OP.acquire and digit == ZERO + BID_FIELDS and next_digit ~= ZERO
     local index = position + 2
-    -- N6: the key has no lock.
+    -- The key has no lock (N6).
     if not is_plain or values[index] then
       break
     end
@@ -40,12 +40,13 @@ local function fast_acquire(opcodes, values, now_ms, proposal_max)
     local old_record = values[index + 1]
     local fence = not old_record and 0 or tonumber(string.sub(old_record, 1, FENCE_DIGITS))
     floor = floor or ARGV[CALL.floor] + 0
-    -- N4, N7: the proposal exceeds the fence and the floor. N8: it is at most B ahead.
+    -- The proposal exceeds the fence and the floor (N4, N7). It is at most leadUs ahead (N8).
     if not (fence and proposal > fence and proposal > floor and proposal <= proposal_max) then
       break
     end
 
-    -- N9. NX fails if an earlier request of the batch took the key, or if it is of another type.
+    -- Writes the lock (N9). NX fails if an earlier request of the batch took the key, or if it is of another
+    -- type.
     local result = redis.pcall('SET', KEYS[index], holder, 'PX', ARGV[CALL.lockTtlMs], 'NX')
     if not (result and result.ok) then
       break

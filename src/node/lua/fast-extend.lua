@@ -35,22 +35,22 @@ local function fast_extend(opcodes, values, now_ms)
     local index = position + 2
     local holder = ARGV[CALL.count + 1 + granted_count]
 
-    -- E1: the lock is the holder's. N10: the record names it.
+    -- The lock is the holder's (E1). The record names it (N10).
     local old_record = values[index + 1] or ''
     if values[index] ~= holder or string.sub(old_record, RECORD_END_TO + 1) ~= holder then
       break
     end
-    -- E1: the lock hasn't ended. E3: its end moves later.
+    -- The lock hasn't ended (E1). Its end moves later (E3).
     local old_end_text = string.sub(old_record, FENCE_DIGITS + 1, RECORD_END_TO)
     if old_end_text < now_text or old_end_text > end_text then
       break
     end
-    -- Q7: if the key has waiters, the reply needs a detail.
+    -- If the key has waiters, the reply needs a detail (Q7).
     if has_waiters and redis.pcall('ZCARD', KEYS[#opcodes + 3 + granted_count]) ~= 0 then
       break
     end
 
-    -- E3: the expiry moves later too. Before Redis 7, GT is an error.
+    -- The expiry moves later too (E3). Before Redis 7, GT is an error.
     if redis.pcall('PEXPIRE', KEYS[index], ARGV[CALL.lockTtlMs], 'GT') ~= 1 then
       break
     end

@@ -31,11 +31,11 @@ local function fast_release(opcodes, values, proposal_max)
     local holder = ARGV[CALL.count + position]
     local proposal_text = ARGV[CALL.count + position + 1]
 
-    -- R1: only the holder's own lock is deleted.
+    -- Only the holder's own lock is deleted (R1).
     if values[index] ~= holder then
       break
     end
-    -- R2: the fence is the whole tombstone already.
+    -- The fence is the whole tombstone already (R2).
     local fence_text = string.sub(values[index + 1] or '', 1, FENCE_DIGITS)
     if fence_text ~= proposal_text or proposal_text + 0 > proposal_max then
       break

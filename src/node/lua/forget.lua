@@ -23,11 +23,11 @@ local function floor_for(lock, fence, end_ms, holder)
   if not lock then
     return fence
   elseif lock == holder then
-    -- N4: this clock may be ahead, and the lock still valid. A proposal may run ahead of the clock (N8), so
+    -- This clock may be ahead, and the lock still valid (N4). A proposal may run ahead of the clock (N8), so
     -- only a floor that far beyond the end keeps the key closed until then.
     return math.max(fence, end_ms * 1000 + FORGOTTEN_LEAD_US)
   end
-  -- N10: any other value is another library's lock, or a reservation.
+  -- Any other value is another library's lock, or a reservation (N10).
   return nil
 end
 

@@ -1,5 +1,5 @@
 --[[
-  G1: whether an incarnation survived a change of the server's replication id. It does if a replica or a
+  Whether an incarnation survived a change of the server's replication id (G1). It does if a replica or a
   backup caused the change, and doesn't after a restart or a promotion.
 
   Kernel: S1 and S2 hang on this file, which notices a data loss (docs/audit.md).

@@ -30,12 +30,12 @@ local has_waiters = values[1]
 local lock = values[2]
 local record = values[3]
 
--- R1: only the holder's own lock is deleted.
+-- Only the holder's own lock is deleted (R1).
 if lock ~= holder then
   return 0
 end
 
--- R2: the fence must be at least the proposal.
+-- The fence must be at least the proposal (R2).
 local fence_text = string.sub(record or '', 1, FENCE_DIGITS)
 if fence_text ~= proposal and (tonumber(fence_text) or 0) < proposal + 0 then
   return 0
@@ -47,8 +47,8 @@ if not has_waiters then
 end
 
 -- include wake.lua
-local is_notified, reservation, reserved_ms = wake(lock_name, KEYS[4]) -- Q3
+local is_notified, reservation, reserved_ms = wake(lock_name, KEYS[4]) -- Notifies the first waiter (Q3).
 if reservation then
-  redis.pcall('SET', lock_name, reservation, 'PX', reserved_ms, 'NX') -- Q9
+  redis.pcall('SET', lock_name, reservation, 'PX', reserved_ms, 'NX') -- Keeps the key for that waiter (Q9).
 end
 return is_notified and 2 or 1

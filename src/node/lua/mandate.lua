@@ -45,7 +45,7 @@ elseif tonumber(since_us) <= now_us then
   return old_record
 end
 
--- G3: the record gets the node's time, so that time must agree with the client's.
+-- The record gets the node's time, so that time must agree with the client's (G3).
 local window_us = ARGV[5] + 0
 if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
   return STATUS.clock

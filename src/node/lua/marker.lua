@@ -43,7 +43,7 @@ local function write_field(call, position, value)
   end
 end
 
--- G1: returns whether the marker's incarnation continues. If only the replication id is new, it notes that.
+-- Returns whether the marker's incarnation continues (G1). If only the replication id is new, it notes that.
 local function is_continuing(call)
   local replication_info = redis.call('INFO', 'replication')
   if string.find(replication_info, marker.replication_id, 1, true) then
@@ -71,12 +71,12 @@ local function read_admission(call)
   if marker.incarnation ~= known_incarnation then
     return { is_admitted = false }
   end
-  -- G11: the client allows a recent check to stand.
+  -- The client allows a recent check to stand (G11).
   if call.now_us > ARGV[CALL.provenUntilUs] + 0 and not is_continuing(call) then
     return { is_admitted = false }
   end
 
-  -- N2: `init` has declared that no locks were outstanding.
+  -- There is no quarantine if `init` has declared that no locks were outstanding (N2).
   local quarantine_us = ARGV[CALL.silenceUs] + 0
   local has_quarantine = quarantine_us > 0 and marker.declared ~= 'init'
   return {
@@ -87,8 +87,8 @@ local function read_admission(call)
 end
 
 --[[
-  N3: records a ttl that is longer than the marker's. Call it after writing the lock, so that maxmemory
-  can't reject it.
+  Records a ttl that is longer than the marker's (N3). Call it after writing the lock, so that maxmemory can't
+  reject it.
 
   Input   the call; the ttl that was granted
   Output  nothing

@@ -1,5 +1,5 @@
 --[[
-  N6: a key of another type is another library's lock. Redisson keeps a hash, and Symfony a sorted set.
+  A key of another type is another library's lock (N6). Redisson keeps a hash, and Symfony a sorted set.
 
   Kernel: S1 hangs on this file (docs/audit.md).
 

@@ -27,7 +27,7 @@ local function renew(call, key)
   call.has_waiters = true
 end
 
--- Q9: returns the waiter for whose claim a key is reserved, and its score; nothing for any other value.
+-- Returns the waiter for whose claim a key is reserved, and its score; nothing for any other value (Q9).
 local function claimant_of(call, key)
   local holder, end_ms = store.holder_of(call, key)
   if type(holder) == 'string' and not end_ms then
@@ -35,10 +35,10 @@ local function claimant_of(call, key)
   end
 end
 
--- Q3, Q9: notifies the first waiter of a free key, and returns whether there was one.
+-- Notifies the first waiter of a free key, and returns whether there was one (Q3, Q9).
 local function offer(key)
   local is_notified, reservation, reserved_ms = wake(key.name, key.queue_name)
-  -- N4: a lock that has ended stays, since its end counts as a fence.
+  -- A lock that has ended stays, since its end counts as a fence (N4).
   if reservation and not key.lock then
     store.set(key, 'lock', reservation, reserved_ms)
   end
@@ -46,7 +46,7 @@ local function offer(key)
 end
 
 --[[
-  Q4: takes a waiter out of one queue.
+  Takes a waiter out of one queue (Q4).
 
   Input   the call; a key; the waiter
   Output  whether another waiter was notified
@@ -55,28 +55,28 @@ local function leave_queue(call, key, waiter)
   local was_queued = redis.pcall('ZREM', key.queue_name, waiter) == 1
   local holder = store.holder_of(call, key)
 
-  -- J7, Q9: the key was reserved for this waiter.
+  -- The key was reserved for this waiter (J7, Q9).
   if (holder == waiter or claimant_of(call, key) == waiter) and redis.pcall('DEL', key.name) == 1 then
     key.lock = false
     return offer(key)
   end
-  -- J5: the waiter may have kept readers from joining.
+  -- The waiter may have kept readers from joining (J5).
   if holder == READERS and was_queued then
     return (wake(key.name, key.queue_name, true))
   end
-  -- Q4: a waiter that is no longer queued may have been notified, and passes that on.
+  -- A waiter that is no longer queued may have been notified, and passes that on (Q4).
   if not holder and not was_queued then
     return offer(key)
   end
   return false
 end
 
--- J5: returns the score of a request's waiter in a key's queue.
+-- Returns the score of a request's waiter in a key's queue (J5).
 local function score_in(key, since_us)
   return since_us - since_us % 2 + (key.is_shared and 1 or 0)
 end
 
--- Q1: adds a waiter to a key's queue, and returns its rank from 0, or nil if it couldn't join.
+-- Adds a waiter to a key's queue, and returns its rank from 0, or nil if it couldn't join (Q1).
 local function enqueue(call, key, waiter, score)
   local name = key.queue_name
   local length = tonumber(redis.pcall('ZCARD', name))
@@ -89,14 +89,14 @@ local function enqueue(call, key, waiter, score)
   end
 end
 
--- Q9: returns whether a key is reserved for this waiter, or for one that began to wait later.
+-- Returns whether a key is reserved for this waiter, or for one that began to wait later (Q9).
 local function is_reserved_from(call, key, waiter, since_us)
   local claimant, score = claimant_of(call, key)
   return claimant and waiter and (claimant == waiter or score_in(key, since_us) < score + 0)
 end
 
 --[[
-  Q9: whether a key is reserved, but counts as free for an acquire. A reader's reservation admits other
+  Whether a key is reserved, but counts as free for an acquire (Q9). A reader's reservation admits other
   readers, unless a writer waits before them (J5).
 
   Input   the call; a key; the fields of acquire.lua with these names
@@ -110,7 +110,7 @@ local function yields(call, key, waiter, since_us)
   return is_among_readers and not load_module('readers').is_behind_writer(call, key, waiter, since_us)
 end
 
--- Q9: a waiter whose reservation another one takes gets its place in the queue back.
+-- A waiter whose reservation another one takes gets its place in the queue back (Q9).
 local function put_back(call, key, waiter)
   local claimant, score = claimant_of(call, key)
   if claimant and claimant ~= waiter then
@@ -119,8 +119,8 @@ local function put_back(call, key, waiter)
 end
 
 --[[
-  Q9: a refused waiter that has a claim joins the queues of its keys, and reserves those that no other
-  client holds. A free key goes to the first waiter instead, if that is another one.
+  A refused waiter that has a claim joins the queues of its keys, and reserves those that no other client
+  holds (Q9). A free key goes to the first waiter instead, if that is another one.
 
   Input   the call; the request's keys; the fields of acquire.lua with these names; a key to leave out
   Output  nothing
@@ -140,7 +140,7 @@ local function claim(call, keys, waiter, since_us, held_key)
 end
 
 --[[
-  Q1: queues the waiter of a refused acquire.
+  Queues the waiter of a refused acquire (Q1).
 
   Input   the call; the request's keys; the one that is held; the fields of acquire.lua with these names
   Output  the waiter's rank from 0, or nil if it couldn't join
@@ -159,14 +159,14 @@ local function join(call, keys, held_key, waiter, since_us, leaves_others)
   return rank
 end
 
--- Q2: takes a waiter that has its lock out of the queues of the keys.
+-- Takes a waiter that has its lock out of the queues of the keys (Q2).
 local function remove(keys, waiter)
   for _, key in ipairs(keys) do
     redis.pcall('ZREM', key.queue_name, waiter)
   end
 end
 
--- Q7: returns the length of the longest queue of the keys.
+-- Returns the length of the longest queue of the keys (Q7).
 local function longest(keys)
   local length = 0
   for _, key in ipairs(keys) do

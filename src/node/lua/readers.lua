@@ -16,7 +16,7 @@
 local store = load_module('store')
 local integer_text = store.integer_text
 
--- N10: how long Redis keeps a record, and a lock, after the lock's end.
+-- How long Redis keeps a record, and a lock, after the lock's end (N10).
 local fence_ttl_ms = ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]
 local linger_ms = ARGV[CALL.lockTtlMs] - ARGV[CALL.ttlMs]
 
@@ -31,7 +31,7 @@ local function last_end_of(key)
   return (score or -1) + 0
 end
 
--- J2: returns the bound in the set, if there is one. It counts only while the record names the readers.
+-- Returns the bound in the set, if there is one (J2). It counts only while the record names the readers.
 local function stored_bound_of(key)
   if string.match(key.record or '', '^%d+ %d+ (.*)$') ~= READERS then
     return nil
@@ -40,7 +40,7 @@ local function stored_bound_of(key)
   return score and -score
 end
 
--- J2: returns the fence that a reader's proposal must exceed; nil if the record is another program's.
+-- Returns the fence that a reader's proposal must exceed; nil if the record is another program's (J2).
 local function bound_of(call, key)
   local fence = store.fence_of(key)
   local stored_bound = stored_bound_of(key)
@@ -49,13 +49,13 @@ local function bound_of(call, key)
   end
   local holder, end_ms = store.holder_of(call, key)
   if end_ms and not holder then
-    -- N4: the lock ended without a release, so its end counts as a fence.
+    -- The lock ended without a release, so its end counts as a fence (N4).
     return math.max(fence, end_ms * 1000)
   end
   return fence
 end
 
--- J5: returns whether a writer that still listens began to wait before the reader did.
+-- Returns whether a writer that still listens began to wait before the reader did (J5).
 local function is_behind_writer(call, key, waiter, since_us)
   if not call.has_waiters then
     return false
@@ -80,7 +80,7 @@ local function is_behind_writer(call, key, waiter, since_us)
 end
 
 --[[
-  J1, J3: writes the lock and the record that stand for all readers. They end with the last one.
+  Writes the lock and the record that stand for all readers (J1, J3). They end with the last one.
 
   Input   the call; a key; its fence, or nil to leave another program's record alone
   Output  nothing
@@ -99,14 +99,14 @@ local function write_lock_and_record(call, key, fence)
   redis.call('PEXPIRE', key.readers_name, record_ttl)
 end
 
--- J3: returns whether the holder is a reader of the key, and hasn't ended.
+-- Returns whether the holder is a reader of the key, and hasn't ended (J3).
 local function has(call, key, holder)
   local end_ms = store.holder_of(call, key) == READERS and tonumber(score_of(key, holder))
   return end_ms and end_ms >= call.now_ms
 end
 
 --[[
-  J1, J2: a shared key as a reader's acquire sees it.
+  A shared key as a reader's acquire sees it (J1, J2).
 
   Input   the call; a key; the fields of acquire.lua with these names
   Output  the holder that is in its way, which is the reader itself if the node knows it, or false;
@@ -120,15 +120,15 @@ local function view(call, key, holder, proposal, waiter, since_us)
   end
   local bound = bound_of(call, key)
 
-  -- N5: a duplicate.
+  -- A duplicate (N5).
   if score and has(call, key, holder) then
     return holder, bound, true
   end
-  -- J4: the release came first.
+  -- The release came first (J4).
   if score and score + 0 < 0 then
     return holder, math.max(bound, proposal), false
   end
-  -- J1: a reader may join other readers, unless a writer waits (J5).
+  -- A reader may join other readers, unless a writer waits (J1, J5).
   local key_holder = store.holder_of(call, key)
   if key_holder == READERS and score_of(key, '') and not is_behind_writer(call, key, waiter, since_us) then
     return false, bound, false
@@ -137,7 +137,7 @@ local function view(call, key, holder, proposal, waiter, since_us)
 end
 
 --[[
-  J2, J3: prepares the set for a first reader. It stores the bound, and drops readers from before the last
+  Prepares the set for a first reader (J2, J3). It stores the bound, and drops readers from before the last
   writer.
 
   Input   the call; a key
@@ -178,7 +178,7 @@ local function open_all(call, keys)
 end
 
 --[[
-  J2, J3: adds a reader to each shared key of a request, and raises the key's fence to its proposal.
+  Adds a reader to each shared key of a request, and raises the key's fence to its proposal (J2, J3).
 
   Input   the call; the keys, which are open; the fields of acquire.lua with these names
   Output  an error message, at the first write that fails
@@ -191,7 +191,7 @@ local function add_to_all(call, keys, holder, proposal, ttl_ms)
       if type(result) == 'table' then
         return result.err
       end
-      -- N10: a reader that has ended is kept as long as a lock would be.
+      -- A reader that has ended is kept as long as a lock would be (N10).
       redis.call('ZREMRANGEBYSCORE', key.readers_name, 0, '(' .. integer_text(call.now_ms - linger_ms))
       write_lock_and_record(call, key, math.max(store.fence_of(key), proposal))
     end
@@ -199,7 +199,7 @@ local function add_to_all(call, keys, holder, proposal, ttl_ms)
 end
 
 --[[
-  E3: moves a reader's end, but never to an earlier time. J6: a writer becomes the first reader.
+  Moves a reader's end, but never to an earlier time (E3). A writer becomes the first reader (J6).
 
   Input   the call; a key that the holder has; the holder; the ttl
   Output  nothing
@@ -223,7 +223,7 @@ local function extend(call, key, holder, ttl_ms)
 end
 
 --[[
-  J3: removes a reader. The last one frees the key.
+  Removes a reader (J3). The last one frees the key.
 
   Input   the call; a key; the holder
   Output  whether the holder was a reader
@@ -242,14 +242,14 @@ local function remove(call, key, holder)
   return true
 end
 
--- J4: raises the bound, given as its score, and drops the tombstones that it then covers.
+-- Raises the bound, given as its score, and drops the tombstones that it then covers (J4).
 local function raise_bound(key, score)
   redis.call('ZREMRANGEBYSCORE', key.readers_name, '(' .. score, '(0')
   redis.call('ZADD', key.readers_name, score, '')
 end
 
 --[[
-  J4: keeps a released reader's tombstone, so that its late acquire is refused.
+  Keeps a released reader's tombstone, so that its late acquire is refused (J4).
 
   Input   the call; a key; the holder; its tombstone
   Output  false if the server rejected the write

@@ -22,7 +22,7 @@
 local store = load_module('store')
 
 --[[
-  R2: raises a key's fence to the tombstone.
+  Raises a key's fence to the tombstone (R2).
 
   Input   the call; a key; the tombstone
   Output  whether the fence is at least the tombstone now
@@ -39,7 +39,7 @@ local function raise_fence(call, key, tombstone)
   local record_ttl_ms = ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]
   local _, end_ms = store.holder_of(call, key)
   if end_ms then
-    -- N10: the record keeps naming another holder's lock, and outlives it.
+    -- The record keeps naming another holder's lock, and outlives it (N10).
     local remaining_ms = math.max(0, end_ms - call.now_ms)
     record = record .. ' ' .. store.integer_text(end_ms) .. ' ' .. key.lock
     record_ttl_ms = math.max(record_ttl_ms + remaining_ms, redis.call('PTTL', key.name))
@@ -49,7 +49,7 @@ local function raise_fence(call, key, tombstone)
 end
 
 --[[
-  R1: frees a key if it is the holder's, and notifies the first waiter (Q3).
+  Frees a key if it is the holder's, and notifies the first waiter (R1, Q3).
 
   Input   the call; a key; the request's holder and is_quiet
   Output  whether a waiter was notified
@@ -68,16 +68,16 @@ local function release_key(call, key, holder, is_quiet)
     return false
   end
   local is_notified, reservation, reserved_ms, writer = load_module('queue').wake(key.name, key.queue_name)
-  -- J7: after readers, a writer needs no claim, or new readers could keep overtaking it.
+  -- After readers, a writer needs no claim, or new readers could keep overtaking it (J7).
   if writer and not reservation and not was_writer and string.sub(writer, -1) == KEEPABLE then
     reservation, reserved_ms = writer, KEPT_FOR_WRITER_MS
   end
   if reservation then
-    -- N4: the reservation replaces readers that ended without a release, so their end becomes the fence.
+    -- The reservation replaces readers that ended without a release, so their end becomes the fence (N4).
     if end_ms then
       raise_fence(call, key, end_ms * 1000)
     end
-    store.set(key, 'lock', reservation, reserved_ms) -- Q9
+    store.set(key, 'lock', reservation, reserved_ms) -- Keeps the key for that waiter (Q9).
   end
   return is_notified
 end
@@ -87,7 +87,7 @@ end
   Output  a status
 ]]
 local function release(call, keys, holder, proposal, is_quiet)
-  -- R1 comes first for all keys, since a server at maxmemory can still delete.
+  -- All keys are freed before any write, since a server at maxmemory can still delete (R1).
   local is_notified = false
   for position = 1, #keys do
     if release_key(call, keys[position], holder, is_quiet) then
@@ -95,7 +95,7 @@ local function release(call, keys, holder, proposal, is_quiet)
     end
   end
 
-  -- R2: the tombstone is at most B ahead, so that a client with a bad clock can't block the key.
+  -- The tombstone is at most leadUs ahead, so that a client with a bad clock can't block the key (R2).
   local tombstone = proposal + 0
   local is_owing = false
   if tombstone > call.proposal_max then
@@ -109,7 +109,7 @@ local function release(call, keys, holder, proposal, is_quiet)
     if not has_tombstone and not raise_fence(call, key, tombstone) then
       is_owing = true
     end
-    -- J4: the fence doesn't bound readers, so they have tombstones of their own.
+    -- The fence doesn't bound readers, so they have tombstones of their own (J4).
     if key.is_shared and not load_module('readers').note_released(call, key, holder, tombstone) then
       is_owing = true
     end

@@ -33,7 +33,7 @@ local function fence_of(key)
 end
 
 --[[
-  N10: who holds a key.
+  Who holds a key (N10).
 
   Input   the call; a key
   Output  the holder, or false if the key is free or its lock has ended.
@@ -56,7 +56,7 @@ end
 local usual_end_text
 
 --[[
-  N10: the times of a lock that begins now.
+  The times of a lock that begins now (N10).
 
   Input   the call; the lock's ttl in ms, or nothing for the usual one
   Output  as text, in ms: its end, the Redis expiry of the lock, and that of the record
@@ -88,7 +88,7 @@ local function delete_freed()
   freed = {}
 end
 
--- N11: the names of the keys that had no record before this call.
+-- The names of the keys that had no record before this call (N11).
 local new_records = {}
 
 --[[

@@ -50,7 +50,7 @@ end
 local now_us = read_time_us()
 local now_ms = math.floor(now_us / 1000)
 
--- N8: the two bounds on time.
+-- The two bounds on time (N8).
 local window_us = ARGV[CALL.windowUs]
 local is_in_window = window_us == '0' or math.abs(ARGV[CALL.tauUs] - now_us) <= window_us + 0
 local proposal_max = now_us + ARGV[CALL.leadUs]
@@ -60,13 +60,13 @@ local opcodes = ARGV[CALL.opcodes]
 -- The marker, the waiting flag, and every lock and record: values[i] is stored under KEYS[i].
 local values = read_values(2 + #opcodes)
 
--- N1 applies only to acquires and extensions. If the client's copy of the marker is current, so are the
--- floor and the end of the quarantine that it sent.
+-- Only acquires and extensions check the incarnation (N1). If the client's copy of the marker is current, so
+-- are the floor and the end of the quarantine that it sent.
 local is_marker_known = string.find(opcodes, LOCKING_OPS) and is_current_marker(values[1], now_us)
 
 -- include effects.lua
 
--- N11: the node itself lists the keys that get a record, since their client may end at any moment.
+-- The node itself lists the keys that get a record, since their client may end at any moment (N11).
 local function list_new_records(names)
   if names[1] and KEYS[#KEYS] == KEYS[1] .. LIST_SUFFIX then
     -- include record-list.lua
@@ -79,7 +79,8 @@ end
 -- Step 2: a fast path grants the plain requests at the start of the batch. Step 3 would do the same.
 
 local first_letter = string.byte(opcodes)
-local may_grant = is_marker_known and now_us >= ARGV[CALL.votesFromUs] + 0 and is_in_window -- N1, N2, N8
+-- A grant needs the known incarnation, the end of its quarantine, and a timely request (N1, N2, N8).
+local may_grant = is_marker_known and now_us >= ARGV[CALL.votesFromUs] + 0 and is_in_window
 local has_waiters = values[2]
 local granted_count = 0
 if first_letter == OP.acquire and may_grant then
@@ -137,11 +138,11 @@ local function check_admission(call)
     call.admission = load_module('marker').read_admission(call)
   end
 
-  -- N1: the incarnation must be the one that the client knows.
+  -- The incarnation must be the one that the client knows (N1).
   if not call.admission.is_admitted then
     return STATUS.unadmitted
   end
-  -- N2: a young incarnation may have forgotten locks that are still held.
+  -- A young incarnation may have forgotten locks that are still held (N2).
   if call.now_us < call.admission.votes_from_us then
     return STATUS.quarantined, call.admission.votes_from_us
   end
@@ -190,7 +191,7 @@ for operation, keys, first_field, last_field in each_request(opcodes, values) do
   end
 end
 
--- R1: the locks that the batch has freed share one DEL.
+-- The locks that the batch has freed share one DEL (R1).
 local store = load_module('store')
 store.delete_freed()
 list_new_records(store.new_records)

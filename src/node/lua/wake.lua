@@ -10,8 +10,8 @@
 -- include claim.lua
 
 --[[
-  Q3, J5: notifies the first waiter that still listens, or all readers at the front of the queue, and
-  removes them from it. A waiter's score is odd for a reader and even for a writer (queue.lua).
+  Notifies the first waiter that still listens, or all readers at the front of the queue, and removes them
+  from it (Q3, J5). A waiter's score is odd for a reader and even for a writer (queue.lua).
 
   Input   the Redis keys of a lock and of its queue; whether to stop at a writer
   Output  whether a waiter was notified; the reservation for the longest claim among them, and its
