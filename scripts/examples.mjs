@@ -10,7 +10,8 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const BLOCK = /```ts \[([\w/-]+\.ts)\]\n.*?```/gs;
 
 let blocks = 0;
-for (const page of readdirSync(`${root}docs`).filter((name) => name.endsWith(".md"))) {
+const files = readdirSync(`${root}docs`, { recursive: true, encoding: "utf8" });
+for (const page of files.filter((name) => name.endsWith(".md"))) {
   const before = readFileSync(`${root}docs/${page}`, "utf8");
   blocks += before.match(BLOCK)?.length ?? 0;
   const after = before.replaceAll(BLOCK, (_, name) => `\`\`\`ts [${name}]\n${shownOf(name)}\n\`\`\``);

@@ -18,7 +18,8 @@ const MOVED = {
   chaos: "fault-injection.html#fault-injection",
   cluster: "failover.html#redis-cluster",
   comparison: "performance.html",
-  scaling: "operations.html#shards",
+  coordination: "../index.html#documentation",
+  scaling: "shards.html",
   simulation: "fault-injection.html#simulation",
   waiting: "usage.html#waiting",
 };

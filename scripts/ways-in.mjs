@@ -48,7 +48,7 @@ async function walk() {
   });
   try {
     await once(server, "spawn");
-    const program = blockAfter("## Lock something", "js");
+    const program = blockAfter("# holdfast", "js");
     if (!program.includes(ADDRESS)) throw new Error(`the README's program no longer uses ${ADDRESS}`);
     const file = join(scratch, "lock.mjs");
     writeFileSync(file, program.replaceAll(ADDRESS, `127.0.0.1:${port}`));

@@ -41,7 +41,9 @@ function inGeneral(text: string): string {
 }
 
 test("only docs/cli.md contains terminal sessions", () => {
-  const pages = readdirSync(join(root, "docs")).map((name) => join("docs", name));
+  const pages = ["docs", "docs/guides"].flatMap((folder) =>
+    readdirSync(join(root, folder)).map((name) => join(folder, name)),
+  );
   const withSessions = [...pages.filter((page) => page.endsWith(".md")), "README.md"].filter(
     (page) => sessionsOf(page).length > 0,
   );

@@ -15,8 +15,10 @@ import { startFleet } from "../harness/fleet.ts";
 import { runModules, runProgram, runScript } from "../harness/program.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const docs = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
-const pages = ["README.md", ...docs.map((name) => join("docs", name))];
+const docs = ["docs", "docs/guides"].flatMap((folder) =>
+  readdirSync(join(root, folder)).map((name) => join(folder, name)),
+);
+const pages = ["README.md", ...docs.filter((name) => name.endsWith(".md"))];
 const snippetsIn = (language: "js" | "ts"): { readonly name: string; readonly code: string }[] =>
   pages.flatMap((page) =>
     [
@@ -44,10 +46,10 @@ describe("the README and docs", () => {
       ...redisCluster.urls.map((url, index) => [`redis://10.1.0.${index + 1}:6379`, url] as const),
     ].reduce((text, [address, url]) => text.replaceAll(address, url), code);
 
-  test("the README's config file and commands move its first program to a quorum", async () => {
-    const readme = readFileSync(join(root, "README.md"), "utf8");
+  test("the start page's config file and commands move its first program to a quorum", async () => {
+    const page = readFileSync(join(root, "docs/start.md"), "utf8");
     const [json = "", program = ""] = ["json", "js"].map(
-      (kind) => readme.split(`\`\`\`${kind}\n`)[1]?.split("```")[0],
+      (kind) => page.split(`\`\`\`${kind}\n`)[1]?.split("```")[0],
     );
     await using servers = await startCluster(3);
     const { folder, remove } = makeScratch("readme");
@@ -57,10 +59,10 @@ describe("the README and docs", () => {
       env.HOLDFAST_CONFIG,
       json.replaceAll(/redis:[^"]+710(\d)/g, (_, n: number) => servers.urls[n - 1] ?? ""),
     );
-    // test/chaos/modes.test.ts runs the command of the section before.
-    const commands = [
-      ...readme.slice(readme.indexOf("## Lock on a quorum")).matchAll(/^npx holdfast (\w+(?: --\w+)?)/gm),
-    ].map(([, command = ""]) => command);
+    const [section = ""] = /^## Lock on a quorum$.*?^## /ms.exec(page) ?? [];
+    const commands = [...section.matchAll(/^npx holdfast (\w+(?: --\w+)?)/gm)].map(
+      ([, command = ""]) => command,
+    );
     expect(commands).toEqual(["init --yes", "doctor"]);
     for (const command of commands) expect(await runCli(command.split(" "), env)).toMatchObject({ code: 0 });
     const changed = program

@@ -9,7 +9,7 @@ import { expect, test } from "vitest";
 import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const PAGES = ["", "docs", "scripts", "test", "test/chaos", "benchmarks"].flatMap((folder) =>
+const PAGES = ["", "docs", "docs/guides", "scripts", "test", "test/chaos", "benchmarks"].flatMap((folder) =>
   readdirSync(join(root, folder))
     .filter((name) => name.endsWith(".md"))
     .map((name) => join(folder, name)),
