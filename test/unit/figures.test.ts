@@ -50,11 +50,9 @@ const majors = (range = ""): string =>
 
 test("the figures in README.md match the code", () => {
   const [prose = ""] = proseOf("README.md").split(/^## Compared$/m);
-  const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
   expectFigures(prose, [
     `Node ${engines.node.replace(">=", "")}+`,
     `Redis ${MAJOR_VERSION_MIN}+`,
-    `${ports.length === 5 ? "five" : ports.length} servers on ports ${ports.at(0)} to ${ports.at(-1)}`,
     `ioredis ${majors(dependencies["ioredis"]).split(" ")[0]}+`,
     `first lock after ${quarantineMs(DEFAULTS.quorum.ttlMs, DEFAULTS.quorum) / 1_000} s`,
   ]);
@@ -191,19 +189,15 @@ const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "cli.md": () => [`uses up to ${RUN_TTL_MS / 1_000} s`],
   "concepts.md": () => [`the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`],
-  "coordination.md": () => [
-    `more than ${FOREIGN_SLOTS_MAX} permits`,
-    `up to ${KEYS_MAX} permits`,
+  "guides/semaphores.md": () => [`more than ${FOREIGN_SLOTS_MAX} permits`, `up to ${KEYS_MAX} permits`],
+  "guides/cache-stampedes.md": () => [`defaults to ${days(MAX_HOLD_MS)}`],
+  "guides/scheduled-jobs.md": () => [
     `${100 * KEPT}% of the period`,
-    `defaults to ${days(MAX_HOLD_MS)}`,
     `${PERIODS_MAX} periods or ${MAX_HOLD_MS_MIN / HOUR_MS} hours`,
   ],
   "faq.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
-  "integrations.md": () => [
-    `servers for ${100 * PART_OF_TIMEOUT}%`,
-    `at most ${START_MS_MAX / 1_000} s`,
-    `blocks the others for ${days(MAX_HOLD_MS_MIN)}`,
-  ],
+  "guides/fastify.md": () => [`servers for ${100 * PART_OF_TIMEOUT}%`, `at most ${START_MS_MAX / 1_000} s`],
+  "guides/cron.md": () => [`blocks the others for ${days(MAX_HOLD_MS_MIN)}`],
   "migrating.md": () => [
     `can wait ${days(DEFAULTS.single.lingerMs)}`,
     `at least ${TTL_MS_MIN} ms`,
@@ -213,6 +207,13 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
   "options.md": () => [`at least ${TTL_MS_MIN} ms`, `Up to ${NOTE_LENGTH_MAX} characters`],
   "safety.md": () => [`within ${INCARNATION_CHECK_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
+  "start.md": () => {
+    const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
+    return [
+      `${ports.length === 5 ? "five" : ports.length} servers on ports ${ports.at(0)} to ${ports.at(-1)}`,
+      `by default ${DEFAULTS.single.ttlMs / 1_000} s`,
+    ];
+  },
   "usage.md": () => [
     `up to ${KEYS_MAX} keys`,
     `After ${HAND_OVERS_MAX} handovers`,
