@@ -1,8 +1,8 @@
 /**
- * C2: estimates the nodes' clocks. A node reads its clock between request and reply, which bounds its offset. The narrowest bound is kept
- * until a new one contradicts it, which means a clock step. The estimate is the median, so a minority of wrong clocks cannot move it.
- * A pause of the client widens a bound at one end only, so the estimate counts from the other: the sending of the request.
- * Kernel: S1 hangs on this file, by which the restart guard compares clocks (docs/audit.md).
+ * Estimates the nodes' clocks (C2). A node reads its clock between request and reply, which bounds its offset. The narrowest bound is kept
+ * until a new one contradicts it, which means a clock step. The estimate, τ (`tauUs`), is the median, so a minority of wrong clocks cannot
+ * move it. A pause of the client widens a bound at one end only, so the estimate counts from the other: the sending of the request.
+ * Kernel: mutual exclusion (S1) depends on this file, by which the restart guard compares clocks (docs/audit.md).
  */
 import type { Instant } from "./clock.ts";
 import type { ClockAdvance, Offset, RateWatch } from "./rate-watch.ts";
@@ -12,9 +12,12 @@ import { UNSLEWED } from "./validity.ts";
 const AGEING_US_PER_MS = 0.2;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
 export const WITNESS_MS = 1_000;
-/** G3: how far a witness's clock may be from τ, in windows. A quarantine covers no more; less would exclude distant nodes. */
+/**
+ * How far a clock may be from the estimated node time and still confirm it, in clock windows. A quarantine covers no more; less would
+ * exclude distant nodes (G3).
+ */
 export const WITNESS_WINDOWS = 2;
-/** The fastest of so many round trips is a node's distance. With fewer, a run of stalls would pass for one. */
+/** A node's distance is the fastest of this many round trips. With fewer, a run of stalls would look like distance. */
 const TRIPS = 5;
 
 export class NodeTime {
@@ -34,7 +37,7 @@ export class NodeTime {
     }));
   }
 
-  /** Whether it was made for such a fleet, and corrects the client's clock by it (K6). */
+  /** Whether it corrects the client's clock rate by a fleet of this size and quorum (K6). */
   watchesRateOf(nodes: number, quorum: number): boolean {
     return this.#nodes.length === nodes && this.#rate?.quorum === quorum;
   }
@@ -63,12 +66,12 @@ export class NodeTime {
     this.#median = medianOf(this.#offsetsUs());
   }
 
-  /** τ. It is 0 before the first reply: the nodes then refuse, and the retry has their time (C6). */
+  /** The estimated time of the nodes, τ. It is 0 before the first reply: the nodes then refuse, and the retry has their time (C6). */
   estimateUs(now: Instant): number {
     return this.#median === undefined ? 0 : Math.round(now * 1_000 + this.#median);
   }
 
-  /** A late reading makes it early, and quarantines longer. */
+  /** One node's estimated time. A reply that was read late makes it too early, which only lengthens quarantines. */
   nodeUs(index: number, now: Instant): number | undefined {
     const sample = this.#nodes[index]?.sample;
     return sample && now * 1_000 + middle(sample);
@@ -88,8 +91,8 @@ export class NodeTime {
   }
 
   /**
-   * G3: how many of those also confirm τ. Only a promptly read reply shows that τ is not ahead. `mayBeAhead` does without that: a
-   * quarantine that begins too late only ends later.
+   * How many nodes agree with this one's clock, and also confirm the estimated time (G3). Only a promptly read reply shows that the
+   * estimate is not ahead. `mayBeAhead` waives that check: a quarantine that begins too late only ends later.
    */
   confirming(index: number, windowMs: number, now: Instant, mayBeAhead: boolean = false): number {
     const [own, tauUs, windowUs] = [guessOf(this.#nodes[index]), this.estimateUs(now), windowMs * 1_000];
@@ -148,7 +151,7 @@ function guessFrom(sample: Offset, tripUs: number): Guess {
   return { middleUs: middle(sample), likelyUs: Math.max(middle(sample), sample.high - tripUs / 2) };
 }
 
-/** As far as both guesses say, so that neither a distance nor a pause of the client looks like a wrong clock. */
+/** The distance between two clocks that both guesses support, so that neither latency nor a pause of the client looks like a wrong clock. */
 function apartUs(a: Guess, b: Guess): number {
   const [byMiddle, byLikely] = [a.middleUs - b.middleUs, a.likelyUs - b.likelyUs];
   return Math.max(Math.min(byMiddle, byLikely), Math.min(Math.max(byMiddle, byLikely), 0));
@@ -160,8 +163,8 @@ function agrees(node: HeardNode, other: Guess | undefined, windowUs: number, now
 }
 
 /**
- * G3: whether the node's clock is near τ at both ends of what is known of it. The middle won't do: a slow reply moves it by half the delay.
- * Both ends come from the last reply, which fits any older sample if it is slow enough.
+ * Whether the earliest and the latest time that the node's clock may show are both near the estimate (G3). Their middle won't do: a slow
+ * reply moves it by half the delay. Both bounds come from the last reply, which fits any older sample if it is slow enough.
  */
 function confirmsTau(
   { nodeUs, askedAt, heardAt }: HeardNode,

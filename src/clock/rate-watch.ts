@@ -1,6 +1,6 @@
 /**
  * Measures the client's clock against the nodes' clocks (K6).
- * Kernel: S1 hangs on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
 import type { Instant, Paced } from "./clock.ts";
 
@@ -37,7 +37,7 @@ export interface ClockAdvance {
 }
 
 /**
- * K6: speeds up the client's clock if it runs slower than the nodes'. On Linux, NTP slews every clock that Node can read, by up to 9 %,
+ * Speeds up the client's clock if it runs slower than the nodes' (K6). On Linux, NTP slews every clock that Node can read, by up to 9 %,
  * so only the times in replies reveal it. A quorum must prove the rate. If that quorum is wrong, leases end early, which is safe.
  */
 export class RateWatch {

@@ -1,6 +1,6 @@
 /**
  * How long a lock can be trusted, given its ttl, clock drift and the clock window (C4, K2, K3).
- * Kernel: S1 hangs on this file, by which a lease ends before its lock (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, by which a lease ends before its lock (docs/audit.md).
  */
 
 export interface ValidityRules {
@@ -32,7 +32,7 @@ export function unslewed({ driftFactor }: ValidityRules): number {
   return Math.min(driftFactor, UNSLEWED);
 }
 
-/** C4: counts from just before the request was sent. */
+/** How long a lock can be trusted, from just before its request was sent: the ttl, less allowances for drift and clock steps (C4). */
 export function validityMs(ttlMs: number, rules: ValidityRules): number {
   const slew = Math.ceil(rules.driftFactor * ttlMs);
   const steps = Math.ceil(unslewed(rules) * ttlMs) + MARGIN_WINDOWS * rules.clockWindowMs;
@@ -47,7 +47,7 @@ export function ttlForValidityMs(validMs: number, rules: ValidityRules): number 
   return Math.ceil(Math.max(slewed, stepped));
 }
 
-/** K2: how early the loss is signalled, so that the holder can stop in time. */
+/** How early the loss is signalled, so that the holder can stop in time (K2). */
 export function guardMs(ttlMs: number): number {
   return Math.min(Math.max(50, 0.05 * ttlMs), ttlMs / 4);
 }
@@ -57,20 +57,20 @@ export function surelyExpiredMs(ttlMs: number, rules: ValidityRules): number {
   return ttlMs + Math.ceil(rules.driftFactor * ttlMs) + EXPIRY_GRID_MS + MARGIN_WINDOWS * rules.clockWindowMs;
 }
 
-/** N3: longer ttls count as a day, so that a lock for weeks does not cause quarantines of weeks. */
+/** Longer ttls count as a day, so that a lock for weeks does not cause quarantines of weeks (N3). */
 export const QUARANTINE_TTL_MS_MAX = 86_400_000;
 
-/** G3: how long a node may not vote after a data loss. It counts by the node's clock, like the ttls of the lost locks. */
+/** How long a node may not vote after a data loss (G3). It counts by the node's clock, like the ttls of the lost locks. */
 export function quarantineMs(maxTtlMs: number, rules: ValidityRules): number {
   return Math.ceil(maxTtlMs * (1 + unslewed(rules))) + 2 * rules.clockWindowMs;
 }
 
-/** B: how far a fence may be ahead of a node's clock (N8). */
+/** How far a fence may be ahead of a node's clock. The bound lets a restarted node start above every fence that it forgot (B in N8). */
 export function leadMs(clockWindowMs: number): number {
   return clockWindowMs > 0 ? clockWindowMs : 1_000;
 }
 
-/** C4: the largest number of these times that fit in one window. NaN fits in none. */
+/** The largest number of these times that fit in one window (C4). NaN fits in none. */
 export function agreeing(timesUs: readonly number[], clockWindowMs: number): number {
   const windowUs = (clockWindowMs || Infinity) * 1_000;
   let most = 0;

@@ -1,7 +1,7 @@
 /**
  * Cluster mode: routes each call to the node of its hash slot, and reports the masters as the fleet.
- * Trusted: the kernel relies on this file to pass on the client's key prefix unchanged, and to repeat a declaration of `init` only as
- * G4 allows (docs/audit.md).
+ * Trusted: the kernel relies on this file to pass on the client's key prefix unchanged, and to repeat a declaration of `init` only for
+ * the incarnation that it first saw (G4, docs/audit.md).
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
@@ -188,8 +188,9 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   /**
-   * G4: declares the slots of each master while the incarnation that its reporter has declared lasts. Only refused slots, which may have
-   * moved, are tried again: a declared one may have voted, and been flushed. A slot that is missed stays in quarantine, which is safe.
+   * Declares each master's slots free of locks, while the incarnation that `init` first declared there lasts (G4). Only refused slots,
+   * which may have moved, are tried again: a declared one may have voted, and been flushed. A slot that is missed stays in quarantine,
+   * which is safe.
    */
   async #declareAllBut(declared: readonly number[], resetsFences: boolean): Promise<void> {
     const { clock, terms } = this.#context;
@@ -224,7 +225,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     });
   }
 
-  /** D3: with a guard, the quarantines of all slots of a server begin together. */
+  /** With a guard, the quarantines of all slots of a server begin together (D3). */
   #admitUnused(): void {
     const { restartGuard, access } = this.#context.terms.safety;
     if (restartGuard !== "trust" && access === "writer" && !this.#isClosed) this.#unused.startWalks();
@@ -269,7 +270,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return slot;
   }
 
-  /** G13: counts as a use. After a quiet time, settles when the map is current again. */
+  /** Counts as a use (G13). After a quiet time, settles when the map is current again. */
   #wake(): Promise<unknown> | undefined {
     this.activity.use();
     return this.#topology.waking;

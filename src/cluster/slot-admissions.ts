@@ -1,7 +1,7 @@
 /**
- * D3: with a guard, a client also admits the slots that it does not use. Otherwise a slot's quarantine would begin with its first lock,
+ * With a guard, a client also admits the slots that it does not use (D3). Otherwise a slot's quarantine would begin with its first lock,
  * hours after a failover. Clients pick slots at random, and slow down where others have done the work.
- * Trusted: the kernel relies on this file to repeat a declaration of `init` only as G4 allows (docs/audit.md).
+ * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, docs/audit.md).
  */
 import type { Timer } from "../clock/clock.ts";
 import { faultOf, mayHaveRun } from "../fleet/faults.ts";
@@ -90,7 +90,8 @@ export class UnusedSlots {
     let admitted = 0;
     const refused = await admitInBatches(turn, master, async (slot, marker) => {
       if (isPresent(master, marker)) return;
-      const reply = await master.confirmAdmission(slot); // D1
+      // The quarantine may begin only once the cluster names this master, or the former one could grant locks that outlast it (D1).
+      const reply = await master.confirmAdmission(slot);
       if ("fault" in reply) throw new Error(reply.fault);
       await admit(slot, marker);
       admitted++;
@@ -117,7 +118,7 @@ function walkKeyOf({ server }: AdmittedMaster): string {
   return `${incarnationOf(server)} ${server.marker?.history === "" ? "unknown" : "known"}`;
 }
 
-/** G4: declares all slots of a master new. Returns those whose declaration can't have run. */
+/** Declares all slots of a master new (G4). Returns those whose declaration can't have run. */
 export function declareSlots(
   master: AdmittedMaster,
   terms: SafetyTerms,
@@ -152,7 +153,7 @@ async function admitInBatches(
   return refused;
 }
 
-/** G1: markers of earlier releases lack the history, and are renewed if the server reports one. */
+/** Markers of earlier releases lack the history, and are renewed if the server reports one (G1). */
 function isPresent({ server }: AdmittedMaster, marker: Marker | undefined): boolean {
   return namesIncarnationOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
 }

@@ -80,7 +80,7 @@ export class SlotConnection implements Connection, SlotUser {
     return 1 / Math.max(1, this.#link === undefined ? 0 : this.#topology.slotsOf(this.#link).length);
   }
 
-  /** T1: a login at the master's replica counts too, since a failover would put it to use. */
+  /** A login at the master's replica counts too, since a failover would put it to use (T1). */
   get hasInheritedLogin(): boolean {
     if ((this.server?.connection.session ?? 0) > 0) return true;
     if (this.#link === undefined || !refusesLogin(this.lastError.cause)) return false;
@@ -164,7 +164,7 @@ export class SlotConnection implements Connection, SlotUser {
   }
 }
 
-/** D2: the server has executed nothing. */
+/** Errors by which a cluster's server says that it has not executed the request (D2). */
 const REFUSALS: Partial<Record<Cause, string>> = {
   moved: "another server of the cluster serves the key now",
   migrating: "the key is being moved to another server of the cluster",

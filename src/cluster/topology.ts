@@ -107,7 +107,7 @@ export class Topology {
     this.#planPoll(POLL_IN_TROUBLE_MS);
   }
 
-  /** G13: after a quiet time, settles when the map counts again, or has had as long as a new connection. */
+  /** After a quiet time, settles when the map counts again, or has had as long as a new connection (G13). */
   get waking(): Promise<unknown> | undefined {
     return this.#terms.activity?.phase === "waking" ? this.#waking : undefined;
   }
@@ -145,12 +145,12 @@ export class Topology {
     return range?.replicas.flatMap(({ host, port }) => this.#links.get(`${host}:${port}`) ?? []) ?? [];
   }
 
-  /** D1: the mandate of this master for the slot. */
+  /** The mandate of this master for the slot (D1). */
   confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
     return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, this.#clock.now()));
   }
 
-  /** D1: whether this master may begin a quarantine of the slot. `incarnation` has its IDs, from a reading that has come by now. */
+  /** Whether this master may begin a quarantine of the slot (D1). `incarnation` has its IDs, from a reading that has come by now. */
   confirmAdmission(slot: number, link: Member | undefined, incarnation: string): Promise<Confirmation> {
     const read =
       link?.admitting?.incarnation === incarnation ? link.admitting : { incarnation, at: this.#clock.now() };

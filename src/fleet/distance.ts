@@ -80,7 +80,7 @@ export class Distance {
   }
 }
 
-/** N8: a request must arrive within W, and takes about half a round trip. */
+/** The longest usable round trip. A request must arrive within the clock window, and takes about half a round trip (N8). */
 function windowLimitMs({ clockWindowMs }: Terms): number {
   return 2 * clockWindowMs || Infinity;
 }

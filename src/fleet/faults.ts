@@ -14,7 +14,7 @@ export function faultOf(error: unknown, trouble: Trouble = troubleOf(error)): Fa
   return error instanceof NotServedError ? unsent("unreachable", error.message) : errorReply(trouble);
 }
 
-/** G4: whether a declaration may have run in spite of this fault. */
+/** Whether a declaration may have run in spite of this fault (G4). */
 export function mayHaveRun({ sent, cause }: Faulted): boolean {
   return sent && !provesNoWrite(cause);
 }

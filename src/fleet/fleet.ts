@@ -219,7 +219,7 @@ export class RedisFleet implements Fleet {
     return this.#closing.signal.aborted;
   }
 
-  /** L10: a silent server keeps its state only while calls wait for it, since they fail at once in an outage that has been reported. */
+  /** A silent server keeps its state only while calls wait for it, since they fail at once in an outage that has been reported (L10). */
   #states(): FleetNodeState[] {
     return this.nodes.map((node, index) => {
       const isLeftOut = node.standing().isSilent === true && !this.#awaitsRecovery();
@@ -235,7 +235,7 @@ export class RedisFleet implements Fleet {
     return this.#standings().filter(isCounted).length;
   }
 
-  /** G13: counts as a use. After a quiet time, settles when a quorum has been read again, or cannot be. */
+  /** Counts as a use (G13). After a quiet time, settles when a quorum has been read again, or cannot be. */
   #wake(): Promise<void> | undefined {
     this.activity.use();
     return this.activity.phase === "waking" ? this.recovery() : undefined;
@@ -307,7 +307,7 @@ export class RedisFleet implements Fleet {
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     for (const each of this.#waiting) each.settle();
     if (this.#closed) return;
-    // G13: each failed dial of a dead node comes here, and the old markers of a quiet locker still show its last lock.
+    // Each failed dial of a dead node comes here, and the old markers of a quiet locker still show its last lock (G13).
     if (this.#terms.safety.access === "writer" && this.activity.phase !== "quiet") this.lists?.consider();
     for (const node of this.nodes) warnAbout(node, this.#terms);
     this.#pause = pauseAfter(this.#pause, this.#standings(), this.#clock.coarseNow());

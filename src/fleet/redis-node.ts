@@ -1,6 +1,9 @@
 /**
- * One locker's view of a server. It gathers the facts from which standing.ts says whether the server may vote, and sends or withholds
- * each request accordingly. Its `NodeGuard` decides what counts as a vote.
+ * One locker's view of one Redis server. It joins three parts:
+ * - standing.ts says whether the server may vote now, from the facts gathered here. `ask` sends or withholds each request accordingly.
+ * - guard/node-guard.ts decides which replies count as votes.
+ * - schedule/ decides when the periodic checks run, and calls the `check…` methods.
+ *
  * Trusted: the kernel relies on this file to forward requests, replies and `INFO` unchanged, and to report a lost connection
  * (docs/audit.md).
  */
@@ -43,7 +46,7 @@ export interface RedisNodeEvents {
   read(guard: NodeGuard, server: ServerInfo): void;
   /** The node's standing may have changed. */
   readonly changed: () => void;
-  /** Only its `stepFacts` may have changed. */
+  /** The node's background work (`stepFacts`) may have changed, although its standing has not. */
   readonly needsChanged: () => void;
   /** Called with each request. */
   used(): void;
@@ -52,13 +55,13 @@ export interface RedisNodeEvents {
 export interface RedisNodeTerms extends NodeTerms {
   readonly forgetAfterMs: number;
   readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip">;
-  /** The clock of the process. */
+  /** The clock that all lockers of the process share, so that they need only one alarm to time their replies. */
   readonly timers?: Clock;
-  /** L10: for how long a server that has stopped replying is not yet out. By default only until its connection is dropped. */
+  /** How long a silent server counts as stalled rather than unreachable. By default, only until its connection is dropped (L10). */
   readonly hiccupMs?: number | undefined;
 }
 
-/** What the node asked in the greeting of a new session (G12). */
+/** The queries that are sent together with the login, which saves the first lock a round trip (G12). */
 interface FirstQueries {
   readonly greeting: Reader;
   readonly hasVote: Promise<boolean>;
@@ -84,7 +87,7 @@ export class RedisNode implements LockNode {
   readonly #pendingReleases: PendingReleases;
   readonly #spent: SpentRecords;
   readonly #dryRun: DryRun | undefined;
-  /** Undefined for a hash slot, of which there are thousands. */
+  /** Measures the round trip to the server. Undefined for a hash slot, of which there are thousands. */
   readonly #distance: Distance | undefined;
   readonly #replyWatch: ReplyWatch;
   readonly #severalServers = new SeveralServers();
@@ -184,12 +187,12 @@ export class RedisNode implements LockNode {
     return this.#connection.isReady && this.#sender.unwritten === 0;
   }
 
-  /** In a cluster, each lock has the node of its slot. */
+  /** Whether one request may extend several locks. Not in a cluster, where each lock has the node of its slot. */
   get extendsTogether(): boolean {
     return this.#connection.keyPrefix === "" && this.#terms.safety.serverMode !== "cluster";
   }
 
-  /** A node whose votes wait for their mandate is busy, not silent. */
+  /** When the server last replied. While its votes wait for a mandate it counts as replying, so that they don't time out as silence. */
   get heardAt(): Instant {
     if (this.#renewal.hasWaitingVotes) return this.#clock.coarseNow();
     return this.#clock.coarseNow() - (this.#connection.server?.connection.health?.quietForMs ?? Infinity);
@@ -278,13 +281,13 @@ export class RedisNode implements LockNode {
     return this.#readings.refresh(first?.server);
   }
 
-  /** The regular check of a locker in use (G13). */
+  /** The check-up of a locker in use, which notices changes that no vote shows (G13). */
   checkFully(): void {
     void this.reread();
     this.checkMandate();
   }
 
-  /** P1: otherwise only a request would find that the server has lost its mandate. */
+  /** Renews a lapsed mandate. Otherwise only the next request would find that the server is no longer the primary (P1). */
   checkMandate(): void {
     this.#renewal.askIfLapsed();
   }
@@ -304,14 +307,17 @@ export class RedisNode implements LockNode {
   /** The frequent check of a node that waits for its admission, or for the end of its quarantine. */
   checkMarker(): void {
     const { status } = this.guard;
-    // A slot's admission may have failed on a reused INFO.
+    // Hash slots share a cached INFO, which may be why this one's admission failed. So an unadmitted slot gets a full reading.
     const isSlot = this.#terms.safety.serverMode === "cluster";
     const isKnown = status.kind === "admitted" || (status.kind === "unadmitted" && !isSlot);
     if (isKnown) this.#distance?.noteRequest();
     void (isKnown ? this.#readings.refreshMarker(status.server) : this.reread());
   }
 
-  /** G13: the rare check of a quiet locker. In a cluster, the topology makes it for all slots. */
+  /**
+   * The rare check of an idle locker: one INFO, and a full reading only if that has changed. A cluster's topology does it for all
+   * slots (G13).
+   */
   checkQuietly(): void {
     const { server } = this.guard.status;
     this.#spent.collect();
@@ -322,7 +328,7 @@ export class RedisNode implements LockNode {
     );
   }
 
-  /** Ends a quiet time, in which the server may have changed and the connection may have been dropped (G14). */
+  /** Call when an idle locker is used again. The server may have changed meanwhile, or the connection been dropped unnoticed (G14). */
   wake(): void {
     this.guard.outdateReading();
     this.#connection.server?.connection.health?.endQuietTime();
@@ -342,7 +348,7 @@ export class RedisNode implements LockNode {
     return this.#terms.safety.waitReplicas === 0 ? undefined : this.guard.replicaFault(session, false);
   }
 
-  /** Lowers fences that are more than B ahead of the node's clock. */
+  /** Lowers fences that are more than `leadMs` ahead of the node's clock, since no proposal can pass them. */
   resetFences(): Promise<void> {
     const { configuration, leadMs, serverMode } = this.#terms.safety;
     configuration?.assertDeclaration({ declared: undefined, resetsFloor: true });
@@ -374,7 +380,10 @@ export class RedisNode implements LockNode {
     };
   }
 
-  /** L10: a stall may have delayed the admission, and a reading begins the next. A second refusal in a row waits for the schedule. */
+  /**
+   * The node refuses an ADMIT that a stall has delayed. A new reading retries it at once, so that the stall fails no call (L10). A second
+   * refusal in a row may mean a wrong clock, and waits for the schedule.
+   */
   #rereadIfLate(isLate: boolean): void {
     if (isLate && !this.#wasAdmissionLate) void this.reread();
     this.#wasAdmissionLate = isLate;
@@ -416,7 +425,7 @@ export class RedisNode implements LockNode {
     return (this.#terms.hiccupMs ?? 0) - (this.#connection.server?.connection.silentForMs ?? Infinity);
   }
 
-  /** Nothing else happens at the moment when a silent server becomes one that is out. */
+  /** Sets a timer for the moment when a silent server begins to count as unreachable, since no event of the connection marks it. */
   #reportHiccupEnd(): void {
     const leftMs = this.#hiccupLeftMs;
     this.#hiccupEnd?.cancel();
@@ -447,7 +456,8 @@ export class RedisNode implements LockNode {
       return this.#renewal.noteRequest();
     }
     if (withholds === "replicas") this.#reportShortage();
-    if (standing.kind === "recovering" && this.guard.status.kind === "admitted") void this.reread(); // G7
+    // An admitted node stops voting after `staleAfterMs` without contact, until a new reading has been judged (G7).
+    if (standing.kind === "recovering" && this.guard.status.kind === "admitted") void this.reread();
     this.#replyUnsent(reply, withheld);
   }
 
@@ -457,7 +467,7 @@ export class RedisNode implements LockNode {
     else this.#clock.whenRead(() => reply(vote));
   }
 
-  /** Once for each shortage. In a cluster, another slot may have found it. */
+  /** Reports once that too few replicas acknowledge writes. In a cluster, another slot of the server may have found that out. */
   #reportShortage(): void {
     const shortage = this.#connection.server?.replicas.shortage;
     if (shortage === undefined || shortage === this.#reportedShortage) return;
@@ -476,7 +486,7 @@ export class RedisNode implements LockNode {
     if (this.#predatesAdmission(read)) return;
     const { guard, scripts } = this;
     guard.noteInfo(scripts.refusesInfo || read.lacks.length > 0);
-    // Scripts without INFO see no evictions, and the marker must match this reading.
+    // Scripts that skip INFO store no evictions in the marker. The reading must match, or it would look like a data loss.
     const server = guard.skipsInfo ? { ...read, evictedKeys: 0 } : read;
     if (guard.server !== undefined && guard.server.runId !== server.runId) scripts.forgetRefusal();
     guard.noteReading(server);
@@ -498,7 +508,10 @@ export class RedisNode implements LockNode {
     if (this.#connection.isReady) this.guard.become({ kind: "excluded", cause, detail, server: undefined });
   }
 
-  /** K7. The call names no incarnation and no time, so it could grant nothing; a release needs neither. */
+  /**
+   * Leaves a closing locker's unconfirmed release to the shared connection, which sends it when the server is back (K7). The call may
+   * bypass the guard: it names no incarnation and no time, so it can grant nothing.
+   */
   #handReleaseTo(server: Server, request: ReleaseRequest): void {
     const { safety, ownKeys } = this.#terms;
     const unknown = { marker: "", floor: 0, votesFromUs: 0 };

@@ -24,7 +24,7 @@ export interface NodeFacts {
   readonly phase: ConnectionPhase;
   /** Why the last session ended, or the last dial failed. */
   readonly lastError: Trouble;
-  /** L10: the server has no session, and has been silent for so short a time that it may only be stalled. */
+  /** The server has no session, and has been silent for so short a time that it may only be stalled (L10). */
   readonly isInHiccup?: boolean;
   /** Whether the server has accepted the credentials before. */
   readonly hasLoggedIn: boolean;
@@ -39,10 +39,10 @@ export interface NodeFacts {
   readonly wasAdmitted: boolean;
   /** What the restart guard is waiting for. */
   readonly check: "nothing" | "reading" | "admission";
-  /** G14 */
+  /** The last INFO is too old for a grant to count without a new one (G14). */
   readonly isReadingOld: boolean;
   readonly quarantineLeftMs: number;
-  /** G3: the ttl that makes the quarantine longer than the locker's options would, if any. */
+  /** The ttl that makes the quarantine longer than the locker's options would, if any (G3). */
   readonly longTtlMs: () => number | undefined;
   readonly mandate: MandateState;
   readonly isMandateAsked: boolean;
@@ -50,7 +50,7 @@ export interface NodeFacts {
   /** Why the authority last confirmed nothing, and why the last script of an admission failed. */
   readonly denialCause?: Cause | undefined;
   readonly admissionCause?: Cause | undefined;
-  /** G10: how many replicas acknowledged, of how many, if a WAIT fell short. */
+  /** How many replicas acknowledged, of how many, if a WAIT fell short (G10). */
   readonly shortage: { readonly acknowledged: number; readonly wanted: number } | undefined;
   /** The error with which the server last refused to vote. */
   readonly refusal: Trouble | undefined;
@@ -172,12 +172,15 @@ function unadmitted({ detail, server }: NodeStatus & { kind: "unadmitted" }, fac
 function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
   const { status, quarantineLeftMs, mandate, shortage, refusal } = facts;
   if (status.kind !== "admitted") return undefined;
-  if (mandate === "denied") return out("unadmitted", "not-admitted", noMandate(facts)); // P1
-  if (quarantineLeftMs > 0) return quarantined(status.cause, facts, now); // N2
-  if (shortage !== undefined) return out("excluded", "replicas", { detail: shortageDetail(shortage) }); // G10
+  // The server may no longer be the primary (P1).
+  if (mandate === "denied") return out("unadmitted", "not-admitted", noMandate(facts));
+  // It may have forgotten locks that are still valid (N2).
+  if (quarantineLeftMs > 0) return quarantined(status.cause, facts, now);
+  // Too few replicas would get a new lock (G10).
+  if (shortage !== undefined) return out("excluded", "replicas", { detail: shortageDetail(shortage) });
+  // Another server may have stood in for it meanwhile (G7).
   if (now > status.votesUntil)
-    return recovering("not-admitted", { detail: "no contact for staleAfterMs; being examined again" }); // G7
-  // Requests are still sent, since only they can show that the server votes again.
+    return recovering("not-admitted", { detail: "no contact for staleAfterMs; being examined again" });
   if (refusal !== undefined) {
     const detail = `answers no request for a vote: ${withRemedy(refusal)}`;
     return { kind: "out", state: "excluded", detail, cause: refusal.cause };
@@ -207,7 +210,7 @@ function byDistance(standing: Standing, isAsked: boolean, distance: NodeFacts["d
   return { ...standing, cause, detail: `${standing.detail}; ${detail}` };
 }
 
-/** G14, P1: what the client knows of the server is old, and it is asking. A reply at a new epoch is followed by a reading (P5). */
+/** What the client knows of the server is old, and it is asking (G14, P1). A reply at a new epoch is followed by a reading (P5). */
 function isBeingChecked({ phase, check, isReadingOld, mandate, isMandateAsked }: NodeFacts): boolean {
   if (phase === "doubted" || (check === "reading" && isReadingOld)) return true;
   return mandate === "lapsed" && (isMandateAsked || check === "reading");

@@ -25,7 +25,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   readonly grant: Grant;
   /** Released or detached; not set by the automatic release at the end of `maxHoldMs`. */
   isReleased = false;
-  /** Q7: whether the observer knows of the present waiters. */
+  /** Whether the observer knows of the present waiters (Q7). */
   isWanted = false;
   /** How many extensions have succeeded. */
   extensions = 0;
@@ -75,13 +75,16 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     if (this.isReleased) throw new LeaseLostError(this.lease, "released");
   }
 
-  /** K10: the loss that invalidates work ending now. A closing locker does not while validity is left. */
+  /** The loss that invalidates work which ends now, if any. A closing locker is no such loss while validity is left (K10). */
   lossOfWork(): LeaseLostError | undefined {
     const loss = this.loss();
     return loss?.lossCause === "closed" && this.isHeld() ? undefined : loss;
   }
 
-  /** K8, before the work starts. The coarse clock is enough, since `lossOfWork` checks again afterwards. */
+  /**
+   * Checks for a loss before the work starts, since the process may have paused after the grant (K8). The coarse clock is enough, since
+   * `lossOfWork` checks again afterwards.
+   */
   lossSinceGrant(): LeaseLostError | undefined {
     return this.isOpen && this.terms.home.clock.coarseNow() < this.validUntil ? undefined : this.lossOfWork();
   }
@@ -103,7 +106,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   async detach(): Promise<LeaseToken> {
     const { extender, terms } = this;
-    // The adopter relies on it that no top-up follows the token (H1).
+    // Waits for the round in flight: the adopter assumes that this client restores the lock nowhere once the token exists (H1).
     if (extender.isInFlight) await extender.pursue("end");
     extender.end();
     this.throwIfEnded();
@@ -120,7 +123,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     return shared.length > 0 ? { ...token, shared } : token;
   }
 
-  /** K7: aborts the signal, and leaves the holder the rest of the validity. Resolves after the release. */
+  /** Aborts the signal, and leaves the holder the rest of the validity (K7). Resolves after the release. */
   close(): Promise<unknown> {
     this.lose("closed");
     if (this.#report !== undefined) return this.#report; // A listener of the signal has released it.
@@ -139,7 +142,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   protected onLost(cause: DetectedLoss): void {
     const { keys, fence } = this.lease;
     this.#extender?.end();
-    // K9: a hung holder would otherwise block the key for the rest of the ttl.
+    // Releases at the limit, or a hung holder would block the key for the rest of the ttl (K9).
     if (cause === "max-hold") this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
     this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
   }
@@ -149,7 +152,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.terms.home.unlist(this.terms);
   }
 
-  /** An explicit release does not wait for them: one of them may be its caller. */
+  /** An explicit release does not wait for nested `using` bodies, since one of them may be its caller. */
   #stopNestedBodies(): void {
     if (this.nestedBodies?.count) this.abortSignal(new LeaseLostError(this.lease, "released"));
   }
@@ -159,7 +162,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const { clock, events } = terms.home;
     this.onYield?.("release");
     const beganAt = events.isHeard ? clock.coarseNow() : undefined;
-    // K8: the lock reports by its own validity, which may be longer than that of the lease.
+    // The lock reports by its own validity, which may be longer than that of the lease (K8).
     const mayEndFirst = terms.call.maxHoldMs < Infinity || !this.isOpen;
     const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
     this.end();

@@ -1,7 +1,7 @@
 /**
  * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal by a local timer
  * before the validity ends (K2), and never revives a lease that is lost or released.
- * Kernel: S1 hangs on this file, which decides `isHeld()` (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which decides `isHeld()` (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
@@ -65,7 +65,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     return this.#allowsReaders;
   }
 
-  /** J6: only `Lease.downgrade` calls this, so no other path can share the lock. */
+  /** Only `Lease.downgrade` calls this, so no other path can share the lock (J6). */
   allowReaders(): void {
     this.#allowsReaders = true;
   }
@@ -98,7 +98,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     return this.isOpen;
   }
 
-  /** K8: detects an expiry even if a blocked event loop has delayed the timer. */
+  /** Detects an expiry even if a blocked event loop has delayed the timer (K8). */
   loss(): Reason | undefined {
     if (this.isOpen) this.isOpenAt(this.clock.now());
     return this.#loss?.reason;
@@ -121,7 +121,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.onAborted();
   }
 
-  /** Ends the validity, as a release or detach must do first. K10: a closing locker is no loss if this is in time. */
+  /** Ends the validity, as a release or detach must do first. If it is still valid, a closing locker no longer counts as a loss (K10). */
   protected end(): void {
     if (this.#loss?.cause === "closed" && this.isHeld()) this.#loss = undefined;
     this.#hasEnded = true;
@@ -142,7 +142,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.lose(this.lock.validUntil - this.#limits.reserveMs > this.grantedUntil ? "max-hold" : "expired");
   }
 
-  /** K2. Set again when it fires, so that an extension costs no timer. */
+  /** Aborts the signal shortly before the validity ends (K2). The timer is set again when it fires, so that an extension costs no timer. */
   #setGuardTimer(): Timer {
     const { maxHoldMs, lockDelayMs } = this.#limits;
     const guard = Math.min(guardMs(this.lock.ttlMs - lockDelayMs), maxHoldMs / 4);

@@ -153,7 +153,7 @@ export class Lease implements AsyncDisposable {
       ask: () => lock.verify(),
       isDecided: (found) => found !== "unknown" || !isValid(),
     });
-    return isValid() ? finding : "lost"; // K8
+    return isValid() ? finding : "lost"; // The lease may have expired while the nodes replied (K8).
   }
 
   /**

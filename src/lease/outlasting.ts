@@ -9,7 +9,7 @@ export const SENTINEL_OUTAGE_MS = { planned: 2_000, crash: 3_000 } as const;
 export interface Interruption {
   /** From the old server's last reply until the client has admitted the next one. */
   readonly outageMs: number;
-  /** P4: `handOverMs` if the next server may have replaced a primary, and otherwise 0. */
+  /** `handOverMs` if the next server may have replaced a primary, and otherwise 0 (P4). */
   readonly handOverMs: number;
 }
 

@@ -63,7 +63,7 @@ export interface RoundsFacts<Result> {
   readonly remainingMs: number;
   /** How far a restarted server's fences may be ahead of its clock. */
   readonly leadMs: number;
-  /** Infinity, unless the user has set `nodeTimeoutMs`. */
+  /** How long a call waits for a silent server: Infinity, unless the user has set `nodeTimeoutMs`. */
   readonly bearsSilenceMs: number;
   prospectOf(goal: Goal, results: readonly Result[]): Prospect;
 }

@@ -15,7 +15,7 @@ export interface LeaseRequest extends LeaseLimits {
   readonly askedTtlMs?: number | undefined;
 }
 
-/** K10: what became of the work under a lease. `unused`: no caller ever got the lease. */
+/** What became of the work under a lease (K10). `unused`: no caller ever got the lease. */
 export type Work = "done" | "undone" | "unused";
 
 /** The call that acquired a lease, and its locker. */
@@ -23,7 +23,7 @@ export interface LeaseTerms {
   readonly call: LeaseRequest;
   /** `holdfast chaos` reads `home.clock` in programs with another version of this package, so these names must stay. */
   readonly home: LeaseServices<this>;
-  /** K5: set before the release by a caller that does not wait for its confirmation. */
+  /** Set before the release by a caller that does not wait for its confirmation (K5). */
   onReleaseWritten?: (() => void) | undefined;
 }
 

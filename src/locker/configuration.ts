@@ -1,7 +1,7 @@
 /**
  * Reads the user's options a second time, independently of the code that validates them and builds the locker. The kernel's parts work
  * with this reading alone, so no setting can be lost or changed on its way to them.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Configuration, Declaring, SafetyTerms, Voter } from "../node/configuration.ts";
@@ -18,7 +18,7 @@ type Options = SafetyOptions & {
 
 /** What only the library's own entry points can set. */
 export interface Embedding {
-  /** G2: the database of each node, if the databases of one server may each have a vote, as in holdfast/redlock. */
+  /** The database of each node, if the databases of one server may each have a vote, as in holdfast/redlock (G2). */
   readonly databases?: readonly number[];
   /** For the command line: a `readOnly` locker decides as any other does, and computes what it would store. */
   readonly isDryRun?: boolean;
@@ -60,7 +60,7 @@ export class LockerConfiguration implements Configuration {
     assert(voters.length === shard.voters, "a lease would come from another number of nodes than was given");
     if (this.#checked.has(voters)) return;
     assert(new Set(voters).size === voters.length, "a node would vote twice");
-    // P1: a read-only client asks for no mandate.
+    // A read-only client asks for no mandate, so it could get a grant from a replaced primary (P1).
     assert(this.terms.access === "writer", "a read-only locker would get a lease");
     for (const { fleetSize = shard.voters, isMemory = false } of voters) {
       assert(fleetSize === shard.voters, "a node would assume another size of its fleet");

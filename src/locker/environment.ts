@@ -35,7 +35,7 @@ export interface Environment extends Embedding {
   /** The same registry for all lockers that may share connections and timers. */
   readonly servers: () => Servers;
   readonly warn: (code: string, message: string) => void;
-  /** N11: how long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour. */
+  /** How long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour (N11). */
   readonly forgetAfterMs?: number;
   /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients (G16). */
   readonly areServersNew?: () => boolean;

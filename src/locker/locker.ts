@@ -394,7 +394,8 @@ export class Locker implements AsyncDisposable {
 
   /** The leases that this locker currently holds. */
   leases(): readonly Lease[] {
-    return this.#shards.all.flatMap(({ acquirer }) => acquirer.leases()).filter((lease) => lease.isHeld()); // K8
+    // A paused process may still list a lease that has expired, so each one reads the clock (K8).
+    return this.#shards.all.flatMap(({ acquirer }) => acquirer.leases()).filter((lease) => lease.isHeld());
   }
 
   /** Each node's state and its holder of the key. For diagnosis, never for decisions. */

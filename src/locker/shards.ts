@@ -119,7 +119,7 @@ export class Shards {
     return despiteHiccups(this.#context, fleet, { nodeKeys, ask, isDecided: (found) => found !== "unknown" });
   }
 
-  /** `held` and `gone` need a quorum. K8: a reply counts only until its lock would expire. */
+  /** `held` and `gone` need a quorum. A reply counts only until its lock would expire (K8). */
   async #readHolder(
     nodes: readonly LockNode[],
     nodeKeys: readonly string[],

@@ -60,14 +60,14 @@ export async function workUnder<T>(
   // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
   while (nestedBodies?.count) await nestedBodies.allEnded();
   const loss = controlOf(lease).lossOfWork();
-  // K10: a body that fails while its locker closes was interrupted, so its work does not count as done.
+  // A body that fails while its locker closes was interrupted, so its work does not count as done (K10).
   const wasInterrupted = "error" in outcome && !controlOf(lease).isOpen;
   const options = wasInterrupted ? NOT_DONE : undefined;
   await (awaitRelease ? lease.release(options) : releaseUnconfirmed(lease, options));
   return resultOrThrow(outcome, loss);
 }
 
-/** K5: resolves once the release is written to a quorum's sockets. If it cannot be written, resolves with its report. */
+/** Resolves once the release is written to a quorum's sockets (K5). If it cannot be written, resolves with its report. */
 function releaseUnconfirmed(lease: Lease, options: ReleaseOptions | undefined): Promise<void> {
   return new Promise((resolve) => {
     controlOf(lease).terms.onReleaseWritten = resolve;

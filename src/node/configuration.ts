@@ -1,7 +1,7 @@
 /**
  * The settings that safety depends on, and the kernel's checks of what other code builds from them. Types only: options/safety-terms.ts has
  * the defaults, and locker/configuration.ts the checks.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import type { ValidityRules } from "../clock/validity.ts";
 import type { KeptTerms } from "./memory/stored-keys.ts";
@@ -18,7 +18,7 @@ export interface SafetyValues extends ValidityRules, KeptTerms {
   readonly quarantineTtlMs: number;
   readonly staleAfterMs: number;
   readonly addressMoveMs: number;
-  /** P4: the user gave `addressMoveMs`, so any server behind an address may have replaced another. */
+  /** The user gave `addressMoveMs`, so any server behind an address may have replaced another (P4). */
   readonly isAddressMovable: boolean;
   readonly waitReplicas: number;
   readonly infoInScripts: boolean;
@@ -35,7 +35,7 @@ type Access = "writer" | "reader" | "dry-run";
 /** One frozen object for each locker. The kernel makes it from the user's options, and its parts accept no copy. */
 export interface SafetyTerms extends SafetyValues, Configured {
   readonly access: Access;
-  /** G2: the database of each node. Given only by holdfast/redlock, where each database of a server has a vote. */
+  /** The database of each node (G2). Given only by holdfast/redlock, where each database of a server has a vote. */
   readonly databases: readonly number[] | undefined;
 }
 
@@ -46,7 +46,7 @@ export interface Configuration {
   assertTerms(terms: object): void;
   /** These keys live on this shard, and `voters` are all of its nodes. */
   assertVoters(shardName: string, voters: readonly Voter[], nodeKeys: readonly string[]): void;
-  /** G4: the user has asked for what this request declares or resets. */
+  /** Asserts that the user has asked for what this request declares or resets (G4). */
   assertDeclaration(request: Declaring): void;
 }
 

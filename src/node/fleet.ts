@@ -13,7 +13,7 @@ export interface NoticeSource {
   ask(request: LeaveRequest | StayRequest, reply: (vote: Vote) => void): void;
 }
 
-/** G13: a fleet that is not in use becomes `quiet`. It is `waking` for the first seconds of its next use. */
+/** A fleet that is not in use becomes `quiet` (G13). It is `waking` for the first seconds of its next use. */
 export type ActivityPhase = "active" | "quiet" | "waking";
 
 export interface FleetActivity {
@@ -56,7 +56,10 @@ export interface Fleet {
   examined?(): Promise<void>;
   /** In a cluster: the markers of all slots of the master at this index of `state()`. */
   markerKeysOf?(index: number): readonly string[];
-  /** G4: declares that no lock is outstanding, which ends all quarantines. `resetsFences` lowers future fences, and gives up S2. */
+  /**
+   * Declares that no lock is outstanding, which ends all quarantines (G4). `resetsFences` lowers future fences, so a later lease may get a
+   * smaller fence than an earlier one (S2).
+   */
   init(resetsFences?: boolean): Promise<readonly FleetNodeState[]>;
   state(): readonly FleetNodeState[];
   /** Set once the nodes show that the configuration can never work. */

@@ -1,4 +1,4 @@
-/** L10: a hiccup is a silence of up to 2 s, as from a slow command, a fork or a lost packet. By default it delays a call, and fails none. */
+/** A hiccup is a silence of up to 2 s, as from a slow command, a fork or a lost packet (L10). By default it delays a call, and fails none. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { hasAborted, sleep, within } from "../clock/latch.ts";
 import { type Fleet, type Outlook, votersOf } from "./fleet.ts";

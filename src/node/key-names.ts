@@ -1,7 +1,7 @@
 /**
  * The keys on a server. A lock has the name its user chose, so that other Redlock clients contend for the same key; the names of all other keys
  * are reserved. The fence, queue and readers of a lock share its hash tag, and so its cluster slot.
- * Kernel: S1 to S3 hang on this file, by which all clients use the same keys (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, by which all clients use the same keys (docs/audit.md).
  */
 
 export const MARKER_KEY = "holdfast:node";
@@ -9,7 +9,7 @@ export const MARKER_KEY = "holdfast:node";
 /** Exists while any key may have a waiter, so that most releases skip the queue. */
 export const WAITING_KEY = "holdfast:waiting";
 
-/** N11: after the name of a marker, it names the list of that node's records. */
+/** After the name of a marker, it names the list of that node's records (N11). */
 export const LIST_SUFFIX = ":{records}";
 
 /** Where releases up to 0.6.0 list their released keys. */

@@ -1,6 +1,7 @@
 /**
  * Requests to a node, and its votes: the same for Redis, memory mode and the simulation.
- * Kernel: S1 to S3 hang on this file, which defines what requests and votes mean (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which defines what requests and votes mean
+ * (docs/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import type { Instant } from "../clock/clock.ts";
@@ -27,7 +28,7 @@ export interface AcquireRequest {
   readonly shared?: SharedKeys;
   /** Restores a lock that other nodes still have (K4). Such a reader passes waiting writers (J5). */
   readonly isTopUp?: boolean | undefined;
-  /** E4, for a top-up: when the validity of its lock ends. */
+  /** For a top-up: when the validity of its lock ends, which decides whether a node in quarantine may be asked (E4). */
   readonly validUntil?: Instant | undefined;
 }
 
@@ -43,7 +44,7 @@ export interface Waiter {
   readonly leavesOthers: boolean;
 }
 
-/** X1: a hand-over in one round trip. An acquire for which the lock `from` counts as free. */
+/** A hand-over in one round trip (X1). An acquire for which the lock `from` counts as free. */
 interface ExchangeRequest extends Pick<AcquireRequest, "keys" | "holder" | "proposal" | "tauUs" | "ttlMs"> {
   readonly op: "exchange";
   readonly from: string;
@@ -53,9 +54,9 @@ export interface ExtendRequest extends Pick<AcquireRequest, "keys" | "holder" | 
   readonly op: "extend";
   /** Downgrades these keys if they are held exclusively (J6). */
   readonly shared?: SharedKeys;
-  /** E4: when the validity of its locks ends, at the earliest. An adoption has none: -Infinity. */
+  /** When the validity of its locks ends, at the earliest (E4). An adoption has none: -Infinity. */
   readonly validUntil?: Instant | undefined;
-  /** @internal K3: the single-key locks that this request extends as a batch. */
+  /** @internal The single-key locks that this request extends as a batch (K3). */
   readonly others?: readonly Extended[] | undefined;
 }
 
@@ -74,14 +75,14 @@ export interface ReleaseRequest extends Pick<AcquireRequest, "keys" | "holder" |
   readonly wakes: boolean;
 }
 
-/** Q4: leaves the queues, and passes on an unused notice. */
+/** Leaves the queues, and passes on an unused notice (Q4). */
 export interface LeaveRequest {
   readonly op: "leave";
   readonly keys: readonly string[];
   readonly waiter: string;
 }
 
-/** Q5: renews the queue of one key. Granted if the waiter is queued behind another holder, otherwise `missing`. */
+/** Renews the queue of one key (Q5). Granted if the waiter is queued behind another holder, otherwise `missing`. */
 export interface StayRequest extends Omit<LeaveRequest, "op"> {
   readonly op: "stay";
   /** Joins the queue with this time, which must be even, if the holder sends notices. */
@@ -103,11 +104,11 @@ export interface Granted extends Reply {
   readonly kind: "granted";
   /** The release notified a waiter. */
   readonly woke?: true;
-  /** Q7: the number of waiters that an extension found, if any. */
+  /** The number of waiters that an extension found, if any (Q7). */
   readonly waiting?: number;
-  /** R2: the lock is released, but its tombstone is incomplete. Repeat the release, or a late acquire could still be granted. */
+  /** The lock is released, but its tombstone is incomplete (R2). Repeat the release, or a late acquire could still be granted. */
   readonly owesTombstone?: true;
-  /** E4: the node is in quarantine, and this is its vote unless every node grants. */
+  /** The node is in quarantine, and this is its vote unless every node grants (E4). */
   readonly quarantine?: Vote;
 }
 
@@ -120,7 +121,7 @@ export type Refused = { readonly kind: "refused" } & Reply & Refusal;
 export type QuarantineCause = "failover" | "data-loss" | "new";
 
 export type Refusal =
-  /** N6: another holder has `keys[key]`. `fence` is the largest fence accepted so far. */
+  /** Another holder has `keys[key]` (N6). `fence` is the largest fence accepted so far. */
   | {
       readonly reason: "held";
       readonly key: number;
@@ -130,13 +131,13 @@ export type Refusal =
       /** The waiter's rank in the queue, if it joined. */
       readonly ahead?: number | undefined;
     }
-  /** N5, N7: the proposal is not larger than `fence`. */
+  /** The proposal is not larger than `fence` (N5, N7). */
   | { readonly reason: "stale"; readonly fence: number }
-  /** N8: the client's τ or p does not fit the node's clock (`nowUs`). */
+  /** The client's estimate of the time, or its proposal, is too far from the node's clock, `nowUs` (N8). */
   | { readonly reason: "clock" }
-  /** N1: this client has not admitted the node's current incarnation. */
+  /** This client has not admitted the node's current incarnation (N1). */
   | { readonly reason: "unadmitted" }
-  /** N2: locks that the node has lost may still be valid. */
+  /** Locks that the node has lost may still be valid (N2). */
   | {
       readonly reason: "quarantined";
       readonly untilUs: number;
@@ -145,12 +146,12 @@ export type Refusal =
       readonly primary?: string | undefined;
       /** The ttl that makes the quarantine longer than the client's options would. */
       readonly ttlMs?: number | undefined;
-      /** E4: why the node refused, if it was asked all the same. */
+      /** Why the node refused, if it was asked all the same (E4). */
       readonly reply?: Refusal["reason"];
       /** The other holder that this reply names. */
       readonly holder?: string | undefined;
     }
-  /** E1, E2: `keys[key]` is free, or has another `holder`. */
+  /** `keys[key]` is free, or has another `holder` (E1, E2). */
   | { readonly reason: "missing"; readonly key: number; readonly holder: string | undefined };
 
 export interface Faulted {
@@ -192,17 +193,17 @@ export interface Marker {
   readonly declared: Declaration | undefined;
   /** No smaller fence is granted. */
   readonly floor: number;
-  /** N3: the longest ttl of this generation and the previous one, and the start of the next. */
+  /** The longest ttl of this generation and the previous one, and the start of the next (N3). */
   readonly ttlMs: number;
   readonly earlierTtlMs: number;
   readonly turnUs: number;
   /** The server's count at the admission. */
   readonly evictedKeys: number;
-  /** G7: the last check-up by a client with `staleAfterMs`. */
+  /** The last check-up by a client with `staleAfterMs` (G7). */
   readonly contactUs: number;
   /** The admitting client's options, to detect mixed configurations. */
   readonly options: string;
-  /** G3: the longest ttl that may have been lost; undefined until a client has computed it. */
+  /** The longest ttl that may have been lost; undefined until a client has computed it (G3). */
   readonly forgotTtlMs: number | undefined;
 }
 
@@ -217,7 +218,7 @@ export interface LockNode extends Voter {
   readonly isQuarantined?: boolean;
   /** The last reply to any request, or the first request after being idle: tells a busy server from a dead one. */
   readonly heardAt?: Instant | undefined;
-  /** K5: whether it is connected, and has passed all its requests to the connection. Never affects a vote. */
+  /** Whether it is connected, and has passed all its requests to the connection (K5). Never affects a vote. */
   readonly isFlushed?: boolean;
   /** Why its votes fail, if they would blame something else, such as its clock. Affects only messages. */
   readonly obstacle?: { readonly cause: Cause; readonly detail: string } | undefined;

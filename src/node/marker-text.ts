@@ -1,6 +1,6 @@
 /**
  * The stored format of the marker, `holdfast:node`.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
@@ -43,7 +43,7 @@ export interface KnownNode {
   /** The marker's text, or only its incarnation if the script has yet to note the usual ttl (N3). */
   readonly marker: string;
   readonly floor: number;
-  /** N2: the end of the quarantine; 0 if there is none. */
+  /** The end of the quarantine; 0 if there is none (N2). */
   readonly votesFromUs: number;
 }
 

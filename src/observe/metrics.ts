@@ -103,7 +103,7 @@ export function measured(
   };
 }
 
-/** G13: an idle locker checks its servers rarely, unless their states are being read. Keeps no closed locker in memory. */
+/** An idle locker checks its servers rarely, unless their states are being read (G13). Keeps no closed locker in memory. */
 class WatchedLockers {
   readonly #known = new WeakSet<Watchable>();
   readonly #all = new Set<WeakRef<Watchable>>();

@@ -1,6 +1,6 @@
 /**
- * The defaults of the options that S1 to S3 depend on. settings.ts only rejects values; it never changes one.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * The defaults of the options that safety depends on (S1–S3). settings.ts only rejects values; it never changes one.
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { DRIFT_FACTOR, leadMs, QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { SafetyValues } from "../node/configuration.ts";
@@ -14,7 +14,10 @@ export const DAY_MS = 86_400_000;
 export const TTL_MS = 10_000;
 /** Effectively unlimited, while sums stay exact integers. */
 export const TTL_MS_MAX: number = 2 ** 52;
-/** P3. Enough for proxies, virtual addresses and DNS records with a TTL of a few seconds; more pauses locks longer after a failover. */
+/**
+ * The default time for an address to move to a new primary (P3). Enough for proxies, virtual addresses and DNS records with a TTL of a few
+ * seconds; more pauses locks longer after a failover.
+ */
 const ADDRESS_MOVE_MS = 5_000;
 
 // oxlint-disable-next-line complexity -- One default for each option reads best as one list.
@@ -41,7 +44,8 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
     infoInScripts: given.infoInScripts ?? true,
     allowEviction: given.allowEviction ?? false,
     fenceTtlMs,
-    lingerMs: given.redlockClients || given.allowEviction ? 0 : fenceTtlMs, // N10
+    // Redis must delete a lock at its end if other libraries wait for that, or if the record of that end may be evicted (N10).
+    lingerMs: given.redlockClients || given.allowEviction ? 0 : fenceTtlMs,
     serverMode: mode === "cluster" ? "cluster" : "standalone",
   };
 }

@@ -147,7 +147,7 @@ export function resolveOptions(options: LockerOptions): Settings {
 /** How long a new fleet waits before it grants its first lock. */
 export function imposedQuarantineMs(guard: SafetyValues & Pick<Settings, "mode">): number {
   if (guard.mode === "memory" || guard.restartGuard === "trust") return 0;
-  // P4: in a cluster, any new incarnation may have replaced a primary.
+  // In a cluster, any new incarnation may have replaced a primary (P4).
   return quarantineMs(guard.quarantineTtlMs, guard) + (guard.mode === "cluster" ? MANDATE_MS : 0);
 }
 

@@ -1,7 +1,7 @@
 /**
  * Takes over a lock that another process detached (H1). That process sends no more top-ups, so a quorum that
  * has the lock now has had it all along.
- * Kernel: S1 hangs on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
 import { leadMs, validityMs } from "../clock/validity.ts";
 import type { KernelContext } from "./context.ts";
@@ -25,7 +25,7 @@ export async function adopt(
   const lock = new VotedLock(context, detached, detached.holder, detached.fence);
   lock.largestProposal = detached.largestProposal;
   proposals.learn(lock.nodeKeys, lock.largestProposal);
-  // K4: the token doesn't say which nodes were sent a top-up. One may still be on its way, so all of them will need the release.
+  // The token doesn't say which nodes were sent a top-up (K4). One may still be on its way, so all of them will need the release.
   voters.nodes.forEach((_, index) => {
     lock.presence.doubt(index);
     if (lock.largestProposal > lock.fence) lock.presence.noteTopUp(index, lock.largestProposal);
@@ -37,7 +37,7 @@ export async function adopt(
     return voters.nodes[index]?.isQuarantined !== true;
   });
 
-  // E2: only the nodes that had the lock are asked.
+  // Only the nodes that had the lock are asked, since only they show that it was held without a gap (E2).
   const heldBefore = lock.presence.holders();
   const t0 = clock.now();
   const request = extendRequest(lock, ttlMs, t0);
@@ -55,7 +55,7 @@ export async function adopt(
   return { kind: "lost", tally };
 }
 
-/** K4: until a right clock has reached the proposal of the last top-up, which may be B ahead (N8). No extension counts before then. */
+/** The time until a correct clock reaches the last top-up's proposal, which may be `leadMs` ahead. No extension counts before then (K4, N8). */
 function topUpAheadMs({ context, fence, largestProposal }: VotedLock): number {
   const { clock, nodeTime, rules } = context;
   if (largestProposal <= fence) return 0;

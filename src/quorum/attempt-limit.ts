@@ -1,6 +1,6 @@
 import type { Instant } from "../clock/clock.ts";
 
-/** C8: back-pressure from the servers (redis/requests/limit.ts). An operation takes a slot before it reads the clock. */
+/** Back-pressure from the servers (redis/requests/limit.ts) (C8). An operation takes a slot before it reads the clock. */
 export interface AttemptLimit {
   readonly hasRoom: boolean;
   /** Takes a slot at once, even if none is free. */

@@ -1,6 +1,6 @@
 /**
  * The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md).
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { validityMs } from "../clock/validity.ts";
 import { holderOf } from "../node/holder.ts";
@@ -9,7 +9,7 @@ import type { KernelContext, Poll } from "./context.ts";
 import { Grant, VotedLock } from "./held-lock.ts";
 import { Tally } from "./tally.ts";
 
-/** C6: one repeat corrects a stale fence or τ. Further ones are left to the caller, which waits between them. */
+/** One repeat corrects a stale fence or estimate of the time. Further ones are left to the caller, which waits between them (C6). */
 const ROUNDS_MAX = 2;
 
 /** Never rejects. `from`: this client's own lock on the same keys, which the new one replaces (X1). */
@@ -22,7 +22,7 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
   const { clock, entropy, nodeTime, proposals, rules, voters } = context;
 
   for (let round = 1; ; round++) {
-    // C1, C2: propose. Holder and fence are fresh, so votes on an earlier attempt can never count.
+    // Propose (C1, C2). Holder and fence are fresh, so votes on an earlier attempt can never count.
     const t0 = clock.now();
     const tauUs = nodeTime.estimateUs(t0);
     const fence = proposals.next(call.nodeKeys, tauUs);
@@ -34,23 +34,23 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
     );
     const request = new Acquire(lock, tauUs, call.ttlMs, plan.waiter);
 
-    // C3: ask, until a quorum has granted or no longer can. Late votes do not change that verdict:
-    // they only update the record of which nodes have the lock.
+    // Ask, until a quorum has granted or no longer can (C3). Late votes do not change that verdict: they only update the record of which
+    // nodes have the lock.
     const tally = new Tally(context, t0, tauUs, from?.exchangeFor(request) ?? request);
     await voters.poll(tally, plan);
     lock.follow(tally, call.ttlMs);
     from?.followExchange(tally);
 
-    // C4: read the clock again. The validity counts from t0, so the round trip is already spent.
+    // Read the clock again (C4). The validity counts from t0, so the round trip is already spent.
     const validUntil = t0 + validityMs(call.ttlMs, rules);
     if (tally.won && validUntil - clock.now() >= call.minValidityMs)
       return new Grant(lock, tally, call.ttlMs, validUntil);
 
-    // C5: undo, also on silent nodes, which may still grant. Waiters are notified if a quorum may have granted.
+    // Undo, also on silent nodes, which may still grant (C5). Waiters are notified if a quorum may have granted.
     const denial = plan.deny(tally, round > 1);
     lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
 
-    // C6: the refusals carried the right fence or time, so try once more.
+    // The refusals carried the right fence or time, so try once more (C6).
     if (denial.why !== "stale" || round === ROUNDS_MAX) return denial;
   }
 }
@@ -76,7 +76,7 @@ export interface AttemptPlan<Denial> extends Poll {
 export type RefusalKind =
   | "held" // Another holder has the key.
   | "split" // Several contenders got votes, and none a quorum.
-  | "stale" // The fence was too small, or τ was wrong.
+  | "stale" // The fence was too small, or the estimate of the nodes' time was wrong.
   | "unreachable" // Too few nodes can vote.
   | "slow"; // A quorum granted, but too little validity is left.
 

@@ -1,6 +1,6 @@
 /**
  * For thousands of leases: one request extends many locks (K3), at a tenth of the client's cost per lock.
- * Kernel: S1 hangs on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import { validityMs } from "../clock/validity.ts";
@@ -10,7 +10,7 @@ import { Tally } from "./tally.ts";
 
 /** A lock whose `extendedAt` has not moved afterwards must be extended alone. */
 export async function extendTogether(due: readonly VotedLock[], ttlMs: number): Promise<{ tally?: Tally }> {
-  // E2: every node has every batchable lock.
+  // A batch restores no lock, so it takes only those that every node has (E2).
   const locks = due.filter((lock) => lock.isBatchable && lock.state === "open");
   const [first] = locks;
   if (first === undefined) return {};
@@ -23,7 +23,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   if (remainingMs <= 0 || Math.max(...ends) > t0 + validityMs(ttlMs, rules)) return {};
 
   const request = { ...extendRequest(first, ttlMs, t0), validUntil: Math.min(...ends), others: locks };
-  // K4: a node counts once it does for every lock.
+  // One tally serves all locks, so a node's grant counts only from the latest time that any of them demands (K4).
   const ofLocks = locks.map(({ presence }) => presence.countsFromUs());
   const countsFromUs = voters.nodes.map((_, index) =>
     Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),

@@ -1,6 +1,6 @@
 /**
  * Extends one lock (E2, K3, K4). No other file prolongs a validity.
- * Kernel: S1 hangs on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
@@ -19,7 +19,7 @@ export type Renewal = { readonly tally?: Tally } & (
 export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant): Promise<Renewal> {
   const { context, presence } = lock;
   const { clock, rules, voters } = context;
-  // E2: late votes may have proved the loss. A lost lock must not be put back.
+  // Late votes may have proved the loss (E2). A lost lock must not be put back.
   if (isGone(lock) || lock.state !== "open") return { kind: "lost", cause: "gone" };
   const t0 = clock.now();
   const remainingMs = lock.validUntil - t0;
@@ -29,7 +29,7 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
   const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), rules.maxTtlMs);
   const request = extendRequest(lock, ttlMs, t0);
-  // E2: only nodes that had the lock before this round count.
+  // Only nodes that had the lock before this round count, since a rival may have held it on the others (E2).
   const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), presence.countsFromUs());
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   lock.follow(tally, ttlMs);
@@ -40,7 +40,7 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   return isGone(lock) ? { kind: "lost", cause: "gone", tally } : { kind: "unknown", tally };
 }
 
-/** K4: a round that moves no validity. It finds the nodes that lack the lock, or puts the lock back there. */
+/** A round that moves no validity (K4). It finds the nodes that lack the lock, or puts the lock back there. */
 export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> {
   const { context, presence } = lock;
   const { clock, rules, voters } = context;
@@ -61,7 +61,7 @@ export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> 
 /** By node: the extension, or a top-up if the node lacks the lock. */
 function withTopUps(lock: VotedLock, extension: ExtendRequest): (index: number) => Request {
   const { presence } = lock;
-  // E4: the nodes in quarantine may have restarted from a disk without the release. A request without a validity isn't sent there.
+  // The nodes in quarantine may have restarted from a disk without the release (E4). A request without a validity isn't sent there.
   const request = presence.mayBeReleased ? { ...extension, validUntil: undefined } : extension;
   let topUp: AcquireRequest | undefined;
   const requestFor = (index: number): Request => {
@@ -74,7 +74,7 @@ function withTopUps(lock: VotedLock, extension: ExtendRequest): (index: number) 
   return requestFor;
 }
 
-/** K3: an extension counts only if a quorum confirmed it within the old validity. */
+/** An extension counts only if a quorum confirmed it within the old validity (K3). */
 export function renew(lock: VotedLock, tally: Tally, ttlMs: number, now: Instant): boolean {
   lock.waiting = 0;
   for (const vote of tally.votes)
@@ -83,14 +83,14 @@ export function renew(lock: VotedLock, tally: Tally, ttlMs: number, now: Instant
     lock.failure = tally;
     return false;
   }
-  // K8: a lease can expire before its lock. It must be lost before the validity moves, or it would revive.
+  // A lease can expire before its lock (K8). It must be lost before the validity moves, or it would revive.
   lock.lease?.isOpenAt(now);
   lock.presence.renew();
   prolong(lock, tally.t0, ttlMs);
   return true;
 }
 
-/** K3: votes that arrive after the timeout still count, unless a quorum has lacked the lock since (E2). */
+/** Votes that arrive after the timeout still count, unless a quorum has lacked the lock since (K3, E2). */
 export function renewLate(lock: VotedLock, tally: Tally, ttlMs: number): void {
   if (tally.t0 <= lock.extendedAt || isGone(lock) || tally.grants() < quorumOf(tally.votes.length)) return;
   const now = lock.context.clock.now();
@@ -107,7 +107,7 @@ export function isGone({ presence, context }: VotedLock): boolean {
   return presence.isGoneFrom(quorumOf(context.voters.nodes.length));
 }
 
-/** C3: waits for a busy node until the validity ends, since a second request would only queue behind this one. */
+/** Waits for a busy node until the validity ends, since a second request would only queue behind this one (C3). */
 export function extensionPoll(nodeTimeoutMs: number, remainingMs: number): Poll {
   return { timeoutMs: Math.min(nodeTimeoutMs, remainingMs / 2), patienceMs: remainingMs };
 }
@@ -119,7 +119,7 @@ export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): Exte
   return { op: "extend", keys, holder, tauUs, ttlMs, shared, validUntil };
 }
 
-/** K4: puts the lock back on a node, by an ACQUIRE of the same holder with a fresh proposal. */
+/** Puts the lock back on a node, by an ACQUIRE of the same holder with a fresh proposal (K4). */
 function topUpRequest(
   lock: VotedLock,
   { keys, holder, tauUs, ttlMs, shared, validUntil }: ExtendRequest,

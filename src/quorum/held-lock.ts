@@ -1,7 +1,7 @@
 /**
  * A lock on the nodes, and the border of the kernel. Outside code gets a `Grant` with a `HeldLock`: it cannot
  * make either or set a validity, and assertions stop it from ending a lock under a valid lease.
- * Kernel: S1 hangs on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
@@ -23,12 +23,12 @@ export type HeldLock = Readonly<Omit<VotedLock, KernelOnly>>;
 /** What a lock needs to know of its lease: see lease/lease-state.ts. */
 export interface LockLease extends Configured {
   readonly clock: Clock;
-  /** J6: whether the holder has called `downgrade`. */
+  /** Whether the holder has called `downgrade` (J6). */
   readonly allowsReaders: boolean;
   isHeld(): boolean;
   /** False once the lease is released or lost. A lease that has expired by `now` is lost by this call. */
   isOpenAt(now: Instant): boolean;
-  /** K3: an extension that had timed out was confirmed after all. */
+  /** An extension that had timed out was confirmed after all (K3). */
   onLateExtension(tally: Tally): void;
 }
 
@@ -51,7 +51,7 @@ export class VotedLock implements Extended {
   readonly holder: string;
   readonly fence: number;
   sharedKeys: SharedKeys;
-  /** The tombstone of the release (R2), which must also cover top-ups (K4). */
+  /** The release raises the fence to this, so that the nodes refuse a late acquire or top-up of this lock (R2, K4). */
   largestProposal: number;
   /** The ttl and t0 of the last successful acquire or extension. */
   ttlMs = 0;
@@ -62,9 +62,9 @@ export class VotedLock implements Extended {
   lease: LockLease | undefined;
   /** The votes on the last failed extension. */
   failure: Tally | undefined;
-  /** Q7: the length of the nodes' queues at the last extension. */
+  /** The length of the nodes' queues at the last extension (Q7). */
   waiting = 0;
-  /** Q6: whether a node notified a waiter of the release. */
+  /** Whether a node notified a waiter of the release (Q6). */
   hasNotifiedWaiter = false;
   wire: Extended["wire"];
   /** The latest t0 and the longest ttl of any request, whichever replies were lost. */
@@ -89,7 +89,7 @@ export class VotedLock implements Extended {
     return this.context.voters.nodes;
   }
 
-  /** K3: one exclusive key that all nodes have, so it can be extended together with others. */
+  /** One exclusive key that all nodes have, so it can be extended together with others (K3). */
   get isBatchable(): boolean {
     return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.presence.isOnAllNodes;
   }
@@ -104,7 +104,7 @@ export class VotedLock implements Extended {
     return this.context.limitExtension(() => restore(this));
   }
 
-  /** E2: whether a node that has lost the lock in its quarantine gets it back. */
+  /** Whether a node that has lost the lock in its quarantine gets it back (E2). */
   get isRestorable(): boolean {
     return this.presence.isRestorable;
   }
@@ -123,7 +123,7 @@ export class VotedLock implements Extended {
     return this.context.release(this, beganAt, endsAt);
   }
 
-  /** J6: shares all keys. The nodes learn it from the next extension. */
+  /** Shares all keys (J6). The nodes learn it from the next extension. */
   share(): void {
     assert(this.lease?.allowsReaders !== false, "readers would join a holder that still writes");
     this.sharedKeys = this.nodeKeys;
@@ -147,13 +147,13 @@ export class VotedLock implements Extended {
     this.state = state;
   }
 
-  /** X1: ends this lock, and returns the request that replaces it. */
+  /** Ends this lock, and returns the request that replaces it (X1). */
   exchangeFor({ keys, holder, proposal, tauUs, ttlMs }: AcquireRequest): Request {
     this.end("ended");
     return { op: "exchange", keys, holder, proposal, tauUs, ttlMs, from: this.holder };
   }
 
-  /** C5: sends a release to every node that has the lock or may still get it. Returns their indices. */
+  /** Sends a release to every node that has the lock or may still get it (C5). Returns their indices. */
   releaseEverywhere(wakes: boolean, onVote?: (vote: Vote, index: number) => void): number[] {
     this.end("ended");
     const { nodeKeys: keys, holder, largestProposal: proposal, sharedKeys: shared } = this;
@@ -170,7 +170,7 @@ export class VotedLock implements Extended {
     return asked;
   }
 
-  /** The report on a release that began at `beganAt`. K8: a confirmation after the validity does not count. */
+  /** The report on a release that began at `beganAt`. A confirmation after the validity does not count (K8). */
   report(beganAt: Instant, isConfirmed: boolean): ReleaseReport {
     const { clock } = this.context;
     const uncertain = this.presence.possible().map((index) => this.nodes[index]?.name ?? "");

@@ -1,6 +1,7 @@
 /**
- * Where one lock stands on each node: which count in an extension (E2), need a top-up (K4) or a release (C5).
- * Kernel: S1 hangs on this file, which notices an interrupted lock (docs/audit.md).
+ * What the client knows of one lock on each node: which nodes count in an extension (E2), need the lock restored by a top-up (K4), or need
+ * a release (C5).
+ * Kernel: mutual exclusion (S1) depends on this file, which notices an interrupted lock (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Refused, Vote } from "../node/lock-node.ts";
@@ -15,13 +16,13 @@ export type Presence =
 
 export class LockPresence {
   readonly #nodes: Presence[];
-  /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
+  /** Nodes that lacked the lock at any time since the last successful acquire or extension (E2). */
   #lacking: Set<number> | undefined;
-  /** E4: whether one of them voted, in a round that was not won, so that its lock may have been released by force. */
+  /** Whether a node outside quarantine reported the lock missing in a round that failed. It may then have been released by force (E4). */
   mayBeReleased = false;
   /** The votes of the last round, late ones included, unless it was won. */
   lostRound: readonly (Vote | undefined)[] | undefined;
-  /** K4: by node, the largest proposal of a top-up that it was sent, whatever became of it. */
+  /** By node, the largest proposal of a top-up that it was sent, whatever became of it (K4). */
   #topUps: number[] | undefined;
 
   constructor(size: number) {
@@ -66,8 +67,9 @@ export class LockPresence {
   }
 
   /**
-   * By node: the time by its clock from which its extensions count. E2: never, unless it has confirmed the lock. K4: a top-up may have replaced
-   * a rival's lock that ended only by a wrong clock, and its proposal is above that end (N4).
+   * By node: the time by its clock from which its extensions count. Never, unless it has confirmed the lock (E2). After a top-up, from
+   * that top-up's proposal: it may have replaced a rival's lock that ended only by a wrong clock, and the proposal is above that
+   * end (K4, N4).
    */
   countsFromUs(): number[] {
     return this.#nodes.map((onNode, index) => (onNode === "holds" ? (this.#topUps?.[index] ?? 0) : Infinity));
@@ -142,7 +144,7 @@ export class LockPresence {
     return !this.mayHold(index) || this.#lacking?.has(index) === true;
   }
 
-  /** E1, E2: the node may have lost its data, and must confirm the lock again before it counts. */
+  /** The node may have lost its data, and must confirm the lock again before it counts (E1, E2). */
   #recordNewIncarnation(index: number, vote: Refused): void {
     // The quarantine has not kept another client out, such as one without a guard.
     if (vote.reason === "quarantined" && vote.holder !== undefined) this.noteLacking(index);

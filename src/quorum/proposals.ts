@@ -17,14 +17,14 @@ export class Proposals {
   /** Of both maps; Infinity while they are empty. */
   #largest = Infinity;
 
-  /** `leadMs`: B of rule N8. The nodes would refuse any proposal further ahead of their time. */
+  /** `leadMs`: the nodes refuse any proposal that is further ahead of their time (N8). */
   constructor(leadMs: number) {
     this.#leadUs = 1_000 * leadMs;
   }
 
   next(keys: readonly string[], tauUs: number): number {
     const most = tauUs + this.#leadUs;
-    // The client's clock had jumped, so an earlier τ was too far ahead.
+    // The client's clock had jumped, so an earlier estimate of the nodes' time was too far ahead.
     if (this.#tick >= most) this.#tick = 0;
     this.#tick = Math.max(this.#tick + 1, tauUs);
     if (this.#tick > this.#largest) this.#forget();

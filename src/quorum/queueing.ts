@@ -21,7 +21,10 @@ export class Queueing {
     this.#claims = (place.claimMs ?? 0) > 0;
   }
 
-  /** Q2: a node that refused has queued the winner, and would keep readers out for it (J5), or reserve the key (Q9). */
+  /**
+   * Leaves the queues of the nodes that refused. They have queued the winner, and would keep readers out or reserve the key for
+   * it (Q2, J5, Q9).
+   */
   onGranted(tally: Tally): void {
     const request = { op: "leave", keys: this.#call.nodeKeys, waiter: this.waiter.id } as const;
     const leave = (vote: Vote | undefined, index: number): void => {

@@ -32,7 +32,7 @@ export function reportsOfTally(
   const { clockWindowMs } = context.rules;
   // The late grant of a single node would hide why the request failed.
   const votes = timeout !== undefined && asked.length === 1 ? [timeout] : tally.votes;
-  // E4: a grant in quarantine would hide it too.
+  // A grant in quarantine is shown as a refusal if the round failed, since it did not count (E4).
   const counted = won ? votes : votes.map((vote) => (vote?.kind === "granted" && vote.quarantine) || vote);
   return reportsOf(
     context.voters.nodes,
@@ -93,7 +93,7 @@ export function termsOf(
   return { verdict: "refused", reason: isOutOfReach ? "fence-ahead" : vote.reason };
 }
 
-/** N8: how far a node's fence is ahead of its clock, if no proposal can pass it; otherwise undefined. */
+/** How far a node's fence is ahead of its clock, if no proposal can pass it; otherwise undefined (N8). */
 export function outOfReachMs(vote: Vote | undefined, clockWindowMs: number): number | undefined {
   if (vote?.kind !== "refused" || vote.reason !== "stale") return undefined;
   const aheadMs = (vote.fence - vote.nowUs) / 1_000;
@@ -191,7 +191,7 @@ export function sinceFailover(cause: QuarantineCause | undefined, primary = ""):
   return cause === "failover" ? `, since a failover has made ${printable(primary)} the primary` : "";
 }
 
-/** G3: why a quarantine is longer than the locker's `quarantineTtlMs`; empty if it is not. */
+/** Why a quarantine is longer than the locker's `quarantineTtlMs`; empty if it is not (G3). */
 export function prolongedBy(ttlMs: number | undefined): string {
   return ttlMs === undefined
     ? ""

@@ -129,7 +129,7 @@ export interface Endpoint extends Address {
 /** Opens the sessions of a connection: an adapter, or ioredis, which can do more. */
 export interface Dialler extends Omit<ClientAdapter, "at"> {
   open(terms: DialTerms): Promise<Session>;
-  /** P6: knocks without a socket, as the simulation must. By default, the client knocks where `connectsTo` says. */
+  /** Knocks without a socket, as the simulation must (P6). By default, the client knocks where `connectsTo` says. */
   readonly knock?: (terms: Omit<SessionTerms, "ended">) => Promise<Cause>;
   /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
   readonly sharesChannels?: boolean;

@@ -1,6 +1,6 @@
 /**
  * How the restart guard reads a server. Types only.
- * Kernel: S1 and S2 hang on this file, which says how old a reply may be (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which says how old a reply may be (docs/audit.md).
  */
 
 /** A reading that runs no script. */

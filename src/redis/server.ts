@@ -30,7 +30,7 @@ export interface ServerUser extends ConnectionEvents, Prober {
   rejoin(): void;
 }
 
-/** K7: how long `close` waits for a new session that can take the releases which were lost with the last one. */
+/** How long `close` waits for a new session that can take the releases which were lost with the last one (K7). */
 const LAST_DIAL_MS = 2_000;
 
 const ROLE: Reading<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };

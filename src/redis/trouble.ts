@@ -12,7 +12,7 @@ export interface Trouble {
   readonly cause: Cause;
   /** For people. Code may add to it, and never reads it. */
   readonly detail: string;
-  /** T1: whether it is too old to show that the cause remains. Set if a server has refused a dial. */
+  /** Whether it is too old to show that the cause remains (T1). Set if a server has refused a dial. */
   readonly isOutdated?: () => boolean;
 }
 

@@ -11,7 +11,7 @@ import type { NodeGuard } from "./node-guard.ts";
 import { objection } from "./server-info.ts";
 
 export interface AdmissionReport extends AdmissionListener {
-  /** G2: the error for two addresses that have led to one server since the first contact. */
+  /** The error for two addresses that have led to one server since the first contact (G2). */
   misconfigured(): ConfigError | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
  * The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
@@ -16,7 +16,7 @@ export type GuardTerms = ValidityRules &
     "restartGuard" | "quarantineTtlMs" | "maxTtlMs" | "staleAfterMs" | "allowEviction" | "infoInScripts"
   >;
 
-/** G6, G8: what this client has seen itself. */
+/** Bounds on an incarnation's start from this client's own observations, since a marker can overstate its age (G6, G8). */
 export type FirstHand = Pick<AdmitRequest, "notBeforeUs" | "youngSinceUs">;
 
 /** `known` may vote and `new` needs an admission. For `doubtful`, the ADMIT script decides. */
@@ -39,7 +39,7 @@ export function namesIncarnationOf({ runId, replicationId }: ServerInfo, marker?
   return marker?.incarnation.startsWith(runId) === true && marker.replicationId === replicationId;
 }
 
-/** D3: a slot whose incarnation is new anyway needs no INFO in ADMIT, which takes ten times as long. Its first vote checks the ids (G1). */
+/** A slot whose incarnation is new anyway needs no INFO in ADMIT, which takes ten times as long (D3). Its first vote checks the ids (G1). */
 export function reportedFacts(server: ServerInfo, old: Marker | undefined, terms: GuardTerms): ReportedFacts {
   const history = (namesIncarnationOf(server, server.marker) && server.marker?.history) || "";
   const isNew = old?.incarnation.startsWith(server.runId) !== true;
@@ -47,7 +47,7 @@ export function reportedFacts(server: ServerInfo, old: Marker | undefined, terms
   return { history, isAll: !terms.infoInScripts || server.lacks.length > 0 };
 }
 
-/** N2, G3: Z, given the longest ttl that the incarnation may have forgotten. */
+/** The length of the quarantine, given the longest ttl that the incarnation may have forgotten (N2, G3). */
 export function quarantineOf(declared: Marker["declared"], forgotTtlMs: number, terms: GuardTerms): number {
   const { restartGuard, quarantineTtlMs } = terms;
   if (restartGuard === "trust") return 0;
@@ -56,8 +56,8 @@ export function quarantineOf(declared: Marker["declared"], forgotTtlMs: number, 
 }
 
 /**
- * N2, P4: the node's time before which its grants don't count, although it gives them. The scripts exempt an incarnation that `init` has
- * declared, also from a quarantine that a later failover has begun.
+ * The end of a quarantine that only the client enforces, by the node's clock; 0 if there is none. The scripts exempt an incarnation that
+ * `init` has declared, even if a later failover has begun a new quarantine (N2, P4).
  */
 export function uncheckedQuarantineEndUs(status: NodeStatus): number {
   if (status.kind !== "admitted" || status.marker.declared !== "init" || status.votesFrom === -Infinity)
@@ -66,8 +66,11 @@ export function uncheckedQuarantineEndUs(status: NodeStatus): number {
 }
 
 /**
- * Where E4 is proved. A quorum's node may have a wrong clock, so after a failover it cannot say when the mandates for its predecessor
- * end. An even list tolerates fewer wrong clocks than a rival's list with one more node. By G7, a short-lived stand-in has cast no vote.
+ * Whether a lease may be extended on a node in quarantine, which is allowed only where it is proved safe (E4). That excludes:
+ * - a cluster, where older clients check their mandate only before they send;
+ * - a quorum's node after a failover, whose clock may be wrong about when the mandates for its predecessor end;
+ * - an even number of nodes, which tolerates fewer wrong clocks than a rival's list with one more node;
+ * - `staleAfterMs`, which relies on a server casting no vote at all in quarantine (G7).
  */
 export function extendsInQuarantine(
   nodes: number,
@@ -78,18 +81,18 @@ export function extendsInQuarantine(
   return isProved && terms.serverMode === "standalone" && terms.staleAfterMs === 0;
 }
 
-/** G3: Z until a client has read enough markers to know that ttl. */
+/** Until a strict client has read enough markers to know which ttls a node forgot, the quarantine must cover `maxTtlMs` (G3). */
 export function provisionalQuarantineMs(isKnown: boolean, nodes: number, terms: GuardTerms): number {
   if (terms.restartGuard !== "strict" || nodes === 1 || isKnown) return 0;
   return quarantineMs(Math.min(terms.maxTtlMs, QUARANTINE_TTL_MS_MAX), terms);
 }
 
-/** G15: the same, by the longest ttl that other clients have recorded. */
+/** While the forgotten ttls are unknown, the quarantine also covers the longest ttl that other clients have recorded (G15). */
 export function recordedQuarantineMs(isKnown: boolean, ttlMs: number, terms: GuardTerms): number {
   return terms.restartGuard === "strict" && !isKnown ? quarantineMs(ttlMs, terms) : 0;
 }
 
-/** N3, G3: the longest ttl among the unexpired locks that a node may have granted or forgotten. */
+/** The longest ttl among the unexpired locks that a node may have granted or forgotten (N3, G3). */
 export function outstandingTtlMs(marker: Marker, nowUs: number): number {
   const { sinceUs, forgotTtlMs = 0, ttlMs, earlierTtlMs, turnUs } = marker;
   const forgotMs = nowUs < sinceUs + forgotTtlMs * 1_000 ? forgotTtlMs : 0;
@@ -97,7 +100,7 @@ export function outstandingTtlMs(marker: Marker, nowUs: number): number {
   return Math.max(ttlMs, earlierMs, forgotMs);
 }
 
-/** G7: `staleAfterMs` after the last contact that the marker records. */
+/** A node stops voting `staleAfterMs` after its last recorded contact, since another server may have stood in for it since (G7). */
 export function votesUntil(server: ServerInfo, { contactUs }: Marker, staleAfterMs: number): Instant {
   if (staleAfterMs === 0) return Infinity;
   return server.askedAt - Math.max(0, server.nodeUs - contactUs) / 1_000 + staleAfterMs;

@@ -1,7 +1,7 @@
 /**
  * The restart guard (G1–G8): which servers may vote, and from when. A new incarnation gets a marker with its start time, and
  * stays in quarantine until every lock that it may have forgotten has expired. The script checks the marker again with every vote.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
@@ -28,7 +28,7 @@ export interface AdmissionListener {
   objection(node: NodeGuard, server: ServerInfo): { readonly detail: string } | undefined;
   clockRead(node: NodeGuard): void;
   admitted(node: NodeGuard, marker: Marker): void;
-  /** G4: whether to wait for the rest, if the servers that were reached are new. */
+  /** Under `first-use`, whether to wait for the remaining servers if all that were reached are new (G4). */
   waitsForServers(reached: number): boolean;
   waitsForOthers(node: NodeGuard): boolean;
   settled(): void;
@@ -46,7 +46,7 @@ export interface AdmissionContext {
   readonly nodeTime: NodeTime;
 }
 
-/** G4: an operator's declaration that no lock is outstanding. */
+/** An operator's declaration that no lock is outstanding (G4). */
 export interface Init extends Pick<AdmitRequest, "resetsFloor" | "onlyFor"> {
   readonly replied?: (reply: AdmitReply | Faulted) => void;
 }
@@ -58,10 +58,10 @@ export class Admission {
   readonly #listener: AdmissionListener;
   /** Admitted nodes whose marker needs an update. */
   readonly #renewing = new Set<NodeGuard>();
-  /** G4: the incarnations that `first-use` may still declare; undefined until decided. */
+  /** The incarnations that `first-use` may still declare new, which spares them the quarantine; undefined until decided (G4). */
   #unused: Set<string> | undefined;
   #wasUnused = false;
-  /** G4: when all servers had first been read as new. */
+  /** When all servers had first been read as new (G4). */
   #firstRound: { readonly endedAt: Instant; readonly incarnations: readonly string[] } | undefined;
   #isClosed = false;
 
@@ -89,7 +89,7 @@ export class Admission {
       nodeTime.observe(node.index, server.nodeUs, server.askedAt, server.answeredAt);
       this.#listener.clockRead(node);
     }
-    // G2: a server votes only at the address where it was seen first.
+    // Two addresses of one server must not give it two votes, so it votes only where it was seen first (G2).
     const first = nodes.find(
       (other) => other !== node && other.database === node.database && isCandidate(other, server.runId),
     );
@@ -104,7 +104,10 @@ export class Admission {
     this.considerAll();
   }
 
-  /** G3: each step needs q agreeing clocks, or a short jump of one would end a quarantine for good. */
+  /**
+   * Ends quarantines, admits nodes and renews markers where that is due. Each needs a quorum of agreeing clocks, or a short jump of one
+   * clock would end a quarantine for good (G3).
+   */
   considerAll(): void {
     for (const node of this.#context.nodes) {
       const isOld = node.status.kind === "admitted" && node.quarantineLeftMs(this.#context.clock.now()) === 0;
@@ -117,7 +120,10 @@ export class Admission {
     }
   }
 
-  /** G4: decided once and before any admission, since a fleet that loses all data later also looks unused. True in the deciding call. */
+  /**
+   * Decides whether the servers have never been used, in which case `first-use` skips their quarantine. It decides once, before any
+   * admission, since servers that all lose their data later also look unused (G4). Returns true from the call that decides.
+   */
   learnWhetherUsed(mayWait: boolean = true): boolean {
     const { nodes } = this.#context;
     if (this.#unused !== undefined) return false;
@@ -132,7 +138,7 @@ export class Admission {
     return true;
   }
 
-  /** G4: between two servers' readings, the fleet may have been used and have lost data. So all are read again once the last has come. */
+  /** Between two servers' readings, the fleet may have been used and have lost data (G4). So all are read again once the last has come. */
   #awaitsReadings(servers: readonly ServerInfo[]): boolean {
     const { clock, nodes } = this.#context;
     if (servers.length < nodes.length) return this.#listener.waitsForServers(servers.length);
@@ -147,7 +153,10 @@ export class Admission {
     return outdated.length > 0;
   }
 
-  /** Writes or updates the node's marker, if q clocks agree with the time that the node will write (G3). */
+  /**
+   * Writes or updates the node's marker. Its quarantine counts from the time that the node writes there, so a quorum of clocks must agree
+   * with that time (G3).
+   */
   async admit(node: NodeGuard, init?: Init): Promise<void> {
     const { status } = node;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return;
@@ -167,7 +176,10 @@ export class Admission {
     }
   }
 
-  /** Any other ADMIT may end a generation of recorded ttls (N3), which a clock that is ahead would do early. */
+  /**
+   * Whether this ADMIT starts or declares an incarnation, for which a clock that is ahead does no harm. Any other ADMIT may drop recorded
+   * ttls as expired, which such a clock would do too early (N3).
+   */
   #beginsOrDeclares(node: NodeGuard, server: ServerInfo, init: Init | undefined): boolean {
     return (
       init !== undefined ||
@@ -175,7 +187,7 @@ export class Admission {
     );
   }
 
-  /** D1: a cluster confirms the server before its quarantine may begin. */
+  /** A cluster confirms the server before its quarantine may begin (D1). */
   #isConfirmed(node: NodeGuard, { runId }: ServerInfo, reply: Confirmation): boolean {
     const { status } = node;
     if ("fault" in reply && status.kind === "unadmitted" && status.server.runId === runId)
@@ -196,7 +208,7 @@ export class Admission {
     const incarnation = incarnationOf(before);
     const askedAt = clock.now();
     const tauUs = nodeTime.estimateUs(askedAt);
-    // G4: only once, since a flush keeps the server's ids.
+    // Each incarnation is declared new only once: after a flush the server has the same ids, but has forgotten locks (G4).
     const firstUse = this.#unused?.delete(incarnation) === true ? "first-use" : undefined;
     const reply = await node.host.admit({
       incarnation,
@@ -230,13 +242,13 @@ export class Admission {
 
   async #acceptWritten(node: NodeGuard, server: ServerInfo, marker: Marker): Promise<void> {
     if (node.mandate.lacksRecord(marker) && !(await this.#recordMandate(node, server, marker))) return;
-    // G6: the reply may come from yet another incarnation.
+    // The reply may come from yet another incarnation (G6).
     node.watch.noteReading(server);
     if (marker.sinceUs < node.watch.notBeforeUs(server.nodeUs, server.askedAt)) void node.host.reread();
     else this.#accept(node, server, marker);
   }
 
-  /** P5: the quarantine counts from the first mandate, and begins anew if the Sentinels have named this server again. */
+  /** The quarantine counts from the first mandate, and begins anew if the Sentinels have named this server again (P5). */
   async #recordMandate(node: NodeGuard, server: ServerInfo, marker: Marker): Promise<boolean> {
     if (node.status.kind === "admitted") node.become({ kind: "unadmitted", server, detail: WAITING });
     node.watch.hasLeftQuarantine = false;
@@ -270,13 +282,13 @@ export class Admission {
     const { watch } = node;
     const { forgotTtlMs } = marker;
     const extraMs = node.mandate.extraQuarantineMs(marker);
-    // P4: a declaration from before the failover says nothing about the locks of the other primary.
+    // A declaration from before the failover says nothing about the locks of the other primary (P4).
     const declared = extraMs > 0 ? undefined : marker.declared;
     assert(objection(server, terms, nodes.length === 1) === undefined, "an unfit server votes");
     assert(node.mandate.hasRead(server.runId), "a server would vote although its replication is unknown");
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt, extraMs);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
-    // G4: another client may have admitted it, and it is in use all the same.
+    // Even if another client admitted it, this incarnation is now in use, and must not be declared new any more (G4).
     this.#unused?.delete(incarnationOf(server));
     this.#context.learnFloor(marker.floor);
     const wantedMs = rules.quarantineOf(declared, forgotTtlMs ?? this.#notedTtlMs(node), terms);
@@ -307,7 +319,7 @@ export class Admission {
     };
   }
 
-  /** G3: the longest forgotten ttl, stored once for later clients that reach fewer nodes. */
+  /** The longest forgotten ttl, stored once for later clients that reach fewer nodes (G3). */
   #forgot(node: NodeGuard, marker: Marker | undefined): AdmitRequest["forgot"] {
     const of = node.watch.incarnation;
     const isWanted = marker?.forgotTtlMs === undefined && this.#context.terms.restartGuard === "strict";
@@ -315,7 +327,7 @@ export class Admission {
     return { of, ttlMs: this.#notedTtlMs(node) };
   }
 
-  /** G3: whether q other markers were read, one of which has noted any lock that this node forgot. */
+  /** Whether the markers of a quorum of other nodes were read. One of them has recorded the ttl of any lock that this node forgot (G3). */
   #hasReadQuorum(node: NodeGuard): boolean {
     const { nodes, terms, quorum, nodeTime, clock } = this.#context;
     if (nodeTime.known(clock.now()) < quorum) return false;
@@ -325,7 +337,10 @@ export class Admission {
     return nodes.filter((other) => other !== node && isRead(other) && remembers(other)).length >= quorum;
   }
 
-  /** G15: our own while at least half of the reachable nodes remember, so that a minority's restart waits only for the locks in use. */
+  /**
+   * The longest ttl that clients have recorded, for when most reachable nodes have lost their data. While at least half remember their
+   * locks, it is only this client's `quarantineTtlMs`, so that a minority's restart waits only for the locks in use (G15).
+   */
   #recordedTtlMs(node: NodeGuard, server: ServerInfo, marker: Marker): number {
     const others = this.#context.nodes.filter((each) => each !== node && each.status.kind !== "unreachable");
     if (2 * others.filter(remembers).length > others.length) return this.#context.terms.quarantineTtlMs;
@@ -333,7 +348,7 @@ export class Admission {
     return Math.max(...servers.map((each) => recordedTtlMs(each, marker)));
   }
 
-  /** G3: the longest ttl noted by the other nodes, or by this node's earlier incarnations. */
+  /** The longest ttl noted by the other nodes, or by this node's earlier incarnations (G3). */
   #notedTtlMs(node: NodeGuard): number {
     const { nodes, quorum, nodeTime, clock } = this.#context;
     const now = clock.now();
@@ -348,7 +363,7 @@ export class Admission {
     return Math.max(...noted, node.watch.formerTtlMs(now));
   }
 
-  /** G3: with a τ of 0, a node can return a time that it has recorded, but writes none. */
+  /** The estimated node time if a quorum of clocks confirms it. Otherwise 0, with which a node returns a recorded time but writes none (G3). */
   #confirmedTauUs(node: NodeGuard): number {
     const { nodeTime, clock } = this.#context;
     return this.#clockAgrees(node) ? nodeTime.estimateUs(clock.now()) : 0;
@@ -363,19 +378,19 @@ export class Admission {
   }
 }
 
-/** D1: a server that its marker names was confirmed then, and has been a primary ever since. */
+/** Asks a cluster to confirm the server, unless the marker has its ids: it was confirmed then, and has been a primary ever since (D1). */
 function askForAdmission({ mandate }: NodeGuard, server: ServerInfo): Promise<Confirmation> | undefined {
   return rules.namesIncarnationOf(server, server.marker)
     ? undefined
     : mandate.confirmAdmission(incarnationOf(server));
 }
 
-/** G3: whether the node's marker accounts for every lock that it has granted. */
+/** Whether the node's marker accounts for every lock that it has granted (G3). */
 function remembers({ status, watch }: NodeGuard): boolean {
   return status.kind === "admitted" && (watch.hasLeftQuarantine || status.marker.forgotTtlMs !== undefined);
 }
 
-/** Only messages depend on it. */
+/** Why the node is in quarantine. Only messages depend on it. */
 function causeOf({ mandate, watch }: NodeGuard, server: ServerInfo, marker: Marker): QuarantineCause {
   if (server.wasReplica === true) return "failover";
   const wasUsed = mandate.hasPredecessor || watch.hasPredecessor || marker.turnUs + marker.ttlMs > 0;
@@ -387,7 +402,7 @@ function isCandidate({ status }: NodeGuard, runId: string): boolean {
   return (status.kind === "admitted" || status.kind === "unadmitted") && status.server.runId === runId;
 }
 
-/** G1: older releases stored no history in a cluster, so the next backup would look like a data loss. */
+/** Older releases stored no history in a cluster, so the next backup would look like a data loss (G1). */
 function lacksHistory({ history }: Marker, { serverMode, restartGuard }: SafetyTerms): boolean {
   return history === "" && serverMode === "cluster" && restartGuard !== "trust";
 }

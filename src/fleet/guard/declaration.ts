@@ -1,7 +1,8 @@
 /**
- * G4: one call of `init`. A node refuses a declaration that arrives late, and a busy process cannot compare the clocks (G3), so it is
- * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: a repeat declares only the first one.
- * Trusted: the kernel relies on this file to repeat a declaration of `init` only as G4 allows (docs/audit.md).
+ * One call of `init`, which declares that no lock is outstanding and so ends the quarantines (G4). A declaration can fail by arriving
+ * late, or because a busy process cannot compare the clocks, so it is repeated. Locks may be granted meanwhile, and a later incarnation
+ * may have forgotten them. A repeat therefore declares only the incarnation that `init` first saw.
+ * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, docs/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
 import { sleep, within } from "../../clock/latch.ts";
@@ -11,7 +12,7 @@ import type { Init } from "./admission.ts";
 import { incarnationOf, type ServerInfo } from "./node-status.ts";
 import type { RedisNode } from "../redis-node.ts";
 
-/** The maximum age of a clock reading for `init`, and its wait for a new one: half of what G3 allows. */
+/** The maximum age of a clock reading for `init`, and its wait for a new one: half the age that an admission accepts (G3). */
 export const JUST_NOW_MS = 500;
 /** After this time no round begins, except for the first `ROUNDS`: the process itself may have been paused. */
 const REPEATS_MS = 5_000;
@@ -87,7 +88,7 @@ class Target {
     return isFit ? new Target(node, status.server) : undefined;
   }
 
-  /** The first one is for whatever the node has: the caller may have flushed it since the last reading. */
+  /** The first declaration is for any incarnation, since the caller may have flushed the node after the last reading. */
   nextDeclaration(): InitRequest | undefined {
     const isRepeat = this.#isRepeat;
     this.#isRepeat = true;
@@ -127,7 +128,7 @@ class Target {
 
   #isIn(server: ServerInfo): boolean {
     if (this.#name === undefined) return incarnationOf(server) === incarnationOf(this.#first);
-    // G1: the replication id may change without a data loss, but then an admission has to show that.
+    // The replication id may change without a data loss, but then an admission has to show that (G1).
     const { marker, runId, replicationId } = server;
     const isKnownId =
       replicationId === this.#first.replicationId || this.node.guard.status.kind === "admitted";

@@ -1,7 +1,7 @@
 /**
  * What this client has itself seen of the incarnations at one address (G3, G6, G8). A marker alone can overstate an
  * incarnation's age: the node's clock may jump, and the address may have led to another server in between.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 import type { Marker } from "../../node/lock-node.ts";
@@ -9,7 +9,7 @@ import type { ServerInfo } from "./node-status.ts";
 
 /** The first reading in a quarantine: the incarnation was `ageMs` old at some instant between request and reply. */
 interface Accepted extends Pick<Marker, "incarnation" | "sinceUs"> {
-  /** P4: differs once a failover has begun the quarantine anew. */
+  /** What a failover adds to the quarantine. A change shows that the quarantine has begun anew (P4). */
   readonly extraMs: number;
   readonly askedAt: Instant;
   readonly readAt: Instant;
@@ -23,20 +23,23 @@ interface Noted {
   readonly until: Instant;
 }
 
-/** G8: a smaller value mistakes pauses for clock jumps; a larger one lets a jump cut more off a quarantine. */
+/**
+ * The smallest gain of a node's clock that counts as a jump. Less mistakes pauses for jumps; more lets a jump cut more off a
+ * quarantine (G8).
+ */
 const JUMP_MS_MIN = 1_000;
 
 export class IncarnationWatch {
   /** Every lock granted before the current incarnation has expired. */
   hasLeftQuarantine = false;
-  /** G6: a server that needs a mandate was in use only while it had one, however long it goes on replying. */
+  /** A server that needs a mandate was in use only while it had one, however long it goes on replying (G6). */
   needsMandate = false;
   /** Whether this client has accepted an earlier incarnation under the name. */
   hasPredecessor = false;
   #lastIncarnation: string | undefined;
   #runId: string | undefined;
   #askedAt: Instant = -Infinity;
-  /** The same, for the last reply that showed which incarnation gave it. */
+  /** When the request was sent for the last reply that showed which incarnation gave it. */
   #shownAt: Instant = -Infinity;
   #heardAt: Instant = -Infinity;
   /** When a cluster or the Sentinels last named the address as a primary. */
@@ -61,7 +64,7 @@ export class IncarnationWatch {
     return this.#askedAt;
   }
 
-  /** Call with every vote. `hasPassed`: the check of the incarnation (N1). Otherwise the next incarnation may have given the reply. */
+  /** Call with every vote. `hasPassed`: the script verified the incarnation (N1). Otherwise its successor may have given the reply. */
   heard(askedAt: Instant, at: Instant, hasPassed: boolean = true): void {
     if (!this.needsMandate) this.#heardAt = at;
     if (askedAt > this.#askedAt) this.#askedAt = askedAt;
@@ -110,11 +113,11 @@ export class IncarnationWatch {
     readAt: Instant,
     extraMs = 0,
   ): void {
-    // G6 is decided once: after a clock correction, the incarnation would look too old.
+    // An overlap with another incarnation is judged only once: after a clock correction, this one would look too old (G6).
     this.#otherHeardAt = -Infinity;
     const known = this.#accepted;
     const isSame = known?.incarnation === incarnation && known.sinceUs === sinceUs;
-    // E4: a reading from before a failover may be days old, and this client's clock has drifted since.
+    // A reading from before a failover may be days old, and this client's clock has drifted since (E4).
     if (isSame && known.extraMs === extraMs) return;
     this.hasPredecessor ||= (this.#lastIncarnation ?? incarnation) !== incarnation;
     this.#lastIncarnation = incarnation;
@@ -124,12 +127,12 @@ export class IncarnationWatch {
     this.hasLeftQuarantine = false;
   }
 
-  /** G6: an incarnation older than this node time may lack another one's grants; 0 if no other was seen. */
+  /** When another incarnation was last heard here, by the node's clock; 0 if never. One that began earlier may lack its grants (G6). */
   notBeforeUs(nowUs: number, at: Instant): number {
     return Math.max(0, Math.ceil(nowUs - (at - this.#otherHeardAt) * 1_000));
   }
 
-  /** G8: the earliest start of the incarnation by this client's clock; 0 unless the node's clock jumped ahead. */
+  /** The earliest start of the incarnation by this client's clock; 0 unless the node's clock jumped ahead (G8). */
   youngSinceUs({ incarnation, sinceUs }: Marker, nowUs: number, at: Instant, driftFactor: number): number {
     const known = this.#accepted;
     if (this.hasLeftQuarantine || known?.incarnation !== incarnation || known.sinceUs !== sinceUs) return 0;
@@ -139,7 +142,10 @@ export class IncarnationWatch {
     return jumpMs > JUMP_MS_MIN + driftFactor * ageMs ? Math.floor(nowUs - ageMs * 1_000) : 0;
   }
 
-  /** N2: the largest `wantedMs` so far, or the current `provisionalMs`. Frozen once the quarantine has ended, which a wrong clock can feign. */
+  /**
+   * The length of the quarantine: the largest `wantedMs` so far, or the current `provisionalMs` if that is longer (N2). It is frozen once
+   * the quarantine has ended, which a wrong clock can feign.
+   */
   quarantineMs(wantedMs: number, provisionalMs: number): number {
     if (this.hasLeftQuarantine) return this.#quarantineMs;
     this.#longestWantedMs = Math.max(this.#longestWantedMs, wantedMs);
@@ -151,12 +157,15 @@ export class IncarnationWatch {
     return this.#accepted === undefined ? Infinity : this.#accepted.readAt + ageMs - this.#accepted.ageMs;
   }
 
-  /** G3: by this instant, other nodes have noted or will refuse (N8) every request that an earlier incarnation granted. */
+  /**
+   * Whether requests that an earlier incarnation granted have had time to reach the other nodes. Each has then recorded their ttls, or
+   * will refuse them as late (G3, N8).
+   */
   isSettled(at: Instant, clockWindowMs: number): boolean {
     return this.#accepted !== undefined && at >= this.#accepted.readAt + 2 * clockWindowMs;
   }
 
-  /** N3: remembers a marker's ttl beyond its incarnation, since no other node may have noted it. */
+  /** Remembers a marker's ttl beyond its incarnation, since no other node may have noted it (N3). */
   note({ incarnation }: Marker, ttlMs: number, at: Instant): void {
     if (this.#noted !== undefined && this.#noted.incarnation !== incarnation) {
       this.#notedBefore = covering(this.#notedBefore, this.#noted, at);
@@ -165,7 +174,7 @@ export class IncarnationWatch {
     this.#noted = covering(this.#noted, { incarnation, ttlMs, until: at + ttlMs }, at);
   }
 
-  /** G3: the longest ttl of earlier incarnations that may still be outstanding. */
+  /** The longest ttl of earlier incarnations that may still be outstanding (G3). */
   formerTtlMs(at: Instant): number {
     return this.#notedBefore !== undefined && at < this.#notedBefore.until ? this.#notedBefore.ttlMs : 0;
   }

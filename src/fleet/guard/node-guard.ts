@@ -1,6 +1,17 @@
 /**
- * Writes and reads the calls of the VOTE script, under the restart guard and the mandate. No other code turns a reply of Redis into a granted lock.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Decides which replies of one server count as votes. It encodes the calls of the VOTE script and decodes their replies; no other code
+ * turns a reply of Redis into a granted lock.
+ *
+ * A server that restarts or fails over may forget a lock that is still valid, and grant it again. So admission.ts gives each incarnation
+ * (the time between two data losses) a quarantine that outlasts such locks, and this file enforces it. A grant counts only if:
+ * - it comes from the incarnation that this client admitted, after its quarantine (`vote`; the exception is `extendInQuarantine`);
+ * - a recent INFO shows that the server is still fit to vote (`#answerAfterReading`);
+ * - a server that can be replaced has a mandate, which is a recent confirmation that it is still the primary (`#mandateFault`);
+ * - as many replicas as `waitReplicas` demands have the lock (`#replicated`).
+ *
+ * `restartGuard: "trust"` does without quarantines and mandates. docs/glossary.md explains the terms, and docs/algorithm.md has the
+ * numbered rules.
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
@@ -35,7 +46,7 @@ export interface NodeTerms {
   readonly index: number;
   readonly fleetSize: number;
   readonly ownKeys: OwnKeys;
-  /** N11: how long a released key's record stays while there is room. Infinity, the default: every record stays for `fenceTtlMs`. */
+  /** How long a released key's record stays while there is room (N11). Infinity, the default: every record stays for `fenceTtlMs`. */
   readonly forgetAfterMs?: number;
   readonly nodeTime: Pick<NodeTime, "estimateUs" | "nodeUs" | "observe">;
 }
@@ -48,16 +59,19 @@ interface Transport extends NamedConnection {
   readonly server?: { readonly replicas: Pick<ReplicaWaits, "wait"> } | undefined;
 }
 
-/** What the guard asks of the node that holds it. Only the last two are trusted: to run their script, and return its reply. */
+/**
+ * What the guard needs from its `RedisNode`. Safety relies only on `admit` and `writeMandate`, which must run their script and return its
+ * reply.
+ */
 export interface GuardHost {
-  /** Resolves once a new reading of the server, or one that was under way, has been judged. */
+  /** Reads the server's INFO, time and marker, or joins a reading under way. Resolves once admission.ts has judged the result. */
   reread(): Promise<void>;
   redial(): void;
   /** Resolves once `askAuthority` has settled, whether this call started it or an earlier one. */
   renewMandate(): Promise<void>;
   readonly changed: () => void;
   replicasFellShort(): void;
-  /** Without an error: the session has ended. */
+  /** Turns an error into a failed vote. Without an error, the vote says that the connection has ended. */
   faultOf(error?: unknown): Faulted;
   admit(request: AdmitRequest): Promise<Admission | Faulted>;
   readonly writeMandate: WriteRecord;
@@ -65,52 +79,55 @@ export interface GuardHost {
 
 export type Requests = readonly codec.EncodedRequest[];
 
-/** A call of VOTE. Its holder is trusted to send it at once, and to give the server's reply to `decode`. */
+/** An encoded call of VOTE. The caller is trusted to send it at once, and to give the server's reply to `decode`. */
 export interface VoteCall {
   readonly wire: Wire;
   readonly requests: Requests;
-  /** `decode` calls it. The holder does so with faults after an error, or if `decode` returns false. */
+  /** Receives the votes from `decode`. After an error, or if `decode` returns false, the caller must pass it failed votes instead. */
   readonly answer: Answer;
   readonly decode: Decode;
 }
 
-/** How a call was sent. */
+/** The state in which a call was sent. The connection and the server may change before its reply is judged. */
 interface Sent {
   readonly session: number;
   /** The server, if its votes count only under a mandate. */
   readonly mandated: ServerInfo | undefined;
 }
 
-/** How a call was sent while the last INFO was old (G14). */
+/** A call that was sent while the last INFO was too old, so that its grants must wait for a new one (G14). */
 interface SentEarly extends Sent {
   readonly askedAt: Instant;
   readonly incarnation: string;
   readonly isAllowed: () => boolean;
 }
 
-/** G14: a little more than the time between check-ups, so that a locker in use never waits for one. */
+/** How long an INFO counts as recent. A little more than the time between check-ups, so that a locker in use doesn't wait for one (G14). */
 const READING_MS = 6_000;
 
-/** G11: longer saves few INFO calls; it is also how long a promotion can go unnoticed. */
+/**
+ * Under `restartGuard: "trust"`, how long the script may skip INFO after it has verified the incarnation. A longer time saves few INFO
+ * calls, and lets a promotion go unnoticed for longer (G11).
+ */
 export const INCARNATION_CHECK_MS = 100;
 
 export class NodeGuard {
   readonly host: GuardHost;
   readonly index: number;
   readonly fleetSize: number;
-  /** G2: nodes on one server each have a vote only if they differ in this. Undefined except in holdfast/redlock. */
+  /** Set only by holdfast/redlock, where each database of a server has its own vote. Otherwise a server has one (G2). */
   readonly database: number | undefined;
   readonly watch: IncarnationWatch = new IncarnationWatch();
   readonly mandate: Mandate;
   status: NodeStatus = { kind: "connecting" };
-  /** Whether the status is from the session on which the last admission ended. */
+  /** Whether the node had already been admitted on the same session when it got its present status. */
   wasJustAdmitted = false;
   /** The last reading, kept while the node is unreachable. */
   server: ServerInfo | undefined;
   wasAdmitted = false;
   /** Whether an ADMIT is under way. */
   isAdmitting = false;
-  /** N11: the session whose user may not name the list of records. */
+  /** The session whose ACL user was refused a key. Its calls omit the list of records, which only serves to delete old ones (N11). */
   sessionWithoutList: number | undefined;
   /** Whether the server reports no ids, or refuses INFO in scripts. */
   #lacksInfo = false;
@@ -122,11 +139,11 @@ export class NodeGuard {
   readonly #markerKey: string;
   readonly #callKeys: codec.CallKeys;
   readonly #keysWithoutList: codec.CallKeys;
-  /** Names no incarnation, so the script grants no lock (N1). */
+  /** The leading arguments of a call while the node may not vote. They name no incarnation, so the script grants no lock (N1). */
   readonly #unadmittedHead: Wire;
   #head: Wire;
   #incarnationCheck = { session: -1, until: -Infinity, untilUs: 0 };
-  /** Saves `mayVote` its clock reading. */
+  /** Set once the quarantine is over and no `staleAfterMs` applies, so that `mayVote` need not read the clock. */
   #votesForGood = false;
   /** When the last INFO was asked for. */
   #readAt: Instant = -Infinity;
@@ -163,7 +180,7 @@ export class NodeGuard {
     return this.#transport;
   }
 
-  /** P1, by the last reading or a later marker. */
+  /** Whether a failover could replace this server, judging by the last reading or a later marker. Its grants then need a mandate (P1). */
   get needsMandate(): boolean {
     return this.watch.needsMandate;
   }
@@ -181,7 +198,7 @@ export class NodeGuard {
     this.host.changed();
   }
 
-  /** N2: by the node's clock or this client's, whichever leaves more. */
+  /** The rest of the quarantine by the node's clock or this client's, whichever is longer, so that a jump of one cannot shorten it (N2). */
   quarantineLeftMs(now: Instant): number {
     const { status } = this;
     if (status.kind !== "admitted" || status.votesFrom === -Infinity) return 0;
@@ -197,7 +214,7 @@ export class NodeGuard {
     return this.mandate.fault === undefined ? "lapsed" : "denied";
   }
 
-  /** P1: whether the authority has refused a mandate that the server needs. An earlier one may still last. */
+  /** Whether the server needs a mandate, and the last request for one failed. An earlier mandate may still be valid (P1). */
   get isMandateRefused(): boolean {
     return this.status.kind === "admitted" && this.needsMandate && this.mandate.fault !== undefined;
   }
@@ -206,20 +223,21 @@ export class NodeGuard {
     if (this.status.kind !== "admitted") return;
     await this.mandate.renew(this.status.server.runId, this.status.marker);
     const { status } = this;
-    if (status.kind === "admitted" && this.mandate.lacksRecord(status.marker)) void this.host.reread(); // P5
+    // A new Sentinel epoch means that another primary may have served meanwhile, so the server must be admitted again (P5).
+    if (status.kind === "admitted" && this.mandate.lacksRecord(status.marker)) void this.host.reread();
   }
 
-  /** G14: whether a grant for a request of this instant must wait for a new INFO. */
+  /** Whether the last INFO is too old for a request sent at `instant`, whose grant must then wait for a new one (G14). */
   isReadingOldAt(instant: Instant): boolean {
     return instant > this.#readAt + READING_MS;
   }
 
-  /** G14: grants wait for a new INFO, however recent the last one is. */
+  /** Makes grants wait for a new INFO, however recent the last one is (G14). */
   outdateReading(): void {
     this.#readAt = -Infinity;
   }
 
-  /** G10, G14, P1: call with each new INFO, before the status changes. */
+  /** Call with each new INFO, before the status changes: admission depends on what it shows of the server's replication (G10, G14, P1). */
   noteReading(server: ServerInfo): void {
     this.#readAt = server.askedAt;
     this.#readSession = this.#transport.session;
@@ -229,7 +247,11 @@ export class NodeGuard {
     this.watch.needsMandate = this.mandate.isNeeded(server, server.marker);
   }
 
-  /** G6. `hasPassed`: the check of the incarnation (N1). Any other reply on a session that hasn't been read may come from the next server. */
+  /**
+   * Records when the known incarnation was last heard, since a successor that began earlier may lack its grants (G6). `hasPassed`: the
+   * script verified the incarnation. Other replies are ignored until this session has had a reading, since a new server may have sent
+   * them.
+   */
   noteReply(askedAt: Instant, at: Instant, hasPassed: boolean): void {
     if (hasPassed || this.#readSession === this.#transport.session) this.watch.heard(askedAt, at, hasPassed);
   }
@@ -238,14 +260,20 @@ export class NodeGuard {
     this.#lacksInfo = isLacking;
   }
 
-  /** G1: scripts do without the server's ids only by an option, or under `trust` in a single server that lacks them. */
+  /**
+   * Whether scripts skip INFO, and so cannot see a change of the server's ids. That takes `infoInScripts: false`, or `trust` in a single
+   * server that hides its ids from them (G1).
+   */
   get skipsInfo(): boolean {
     const { infoInScripts, restartGuard } = this.#terms;
     const mayLack = this.fleetSize === 1 && restartGuard === "trust";
     return !infoInScripts || (this.#lacksInfo && mayLack);
   }
 
-  /** Lockers may share an ADMIT with the same `name`. It omits their clocks: admission.ts checks G6 again on the reply. */
+  /**
+   * Lockers whose calls have the same `name` may share one ADMIT. The name omits the two times that differ between lockers. That is safe
+   * because each locker checks the incarnation's start again on the reply, in admission.ts (G6).
+   */
   admitCall(request: AdmitRequest): { readonly name: string; readonly call: () => Wire } {
     const [marker, { clockWindowMs }] = [this.#markerKey, this.#terms];
     const isAll = this.skipsInfo;
@@ -256,7 +284,10 @@ export class NodeGuard {
     };
   }
 
-  /** N2 and G7 by this client's clock; the script checks N2 by the node's. */
+  /**
+   * Whether the node is admitted, out of quarantine, and within `staleAfterMs` of its last contact, by this client's clock. The script
+   * checks the quarantine again by the node's clock (N2, G7).
+   */
   readonly mayVote = (): boolean => {
     const { status } = this;
     if (this.#votesForGood || status.kind !== "admitted") return this.#votesForGood;
@@ -276,8 +307,11 @@ export class NodeGuard {
   }
 
   /**
-   * E4: the call for an extension or a top-up although the node is in quarantine, if the lock's validity outlasts every mandate for another
-   * primary. Undefined otherwise. `refusal` replaces each vote but a grant: the quarantine still protects a lease whose lock the node lacks.
+   * Lets a valid lease extend or restore its lock on a node in quarantine, so that it survives a restart or failover (E4). Returns
+   * undefined for other requests, and if the lease ends before the last mandate for a former primary does: that primary could still grant
+   * the key.
+   *
+   * If the node refuses, the caller gets `refusal` ("quarantined"). A missing lock is no loss here, since the quarantine keeps rivals out.
    */
   extendInQuarantine(request: Request, refusal: Vote, reply: (vote: Vote) => void): VoteCall | undefined {
     const { status } = this;
@@ -300,7 +334,10 @@ export class NodeGuard {
     return validUntil >= status.extendsFrom;
   }
 
-  /** `fromUs`: the earliest time of a grant that counts. `isAllowed`: whether the node may still cast these votes, after a new reading. */
+  /**
+   * Encodes a call, with the decoder that judges its reply. Grants before `fromUs`, by the node's clock, don't count. If the votes have to
+   * wait for a new INFO, `isAllowed` says afterwards whether the node may still cast them.
+   */
   #call(requests: Requests, head: Wire, fromUs: number, isAllowed: () => boolean, answer: Answer): VoteCall {
     const nodeTime = this.#nodeTime;
     const { session } = this.#transport;
@@ -344,14 +381,14 @@ export class NodeGuard {
     return { wire, requests, answer, decode };
   }
 
-  /** G14: the admitted incarnation, if these requests need a new INFO to confirm it. */
+  /** The admitted incarnation, if grants to these requests must wait for a new INFO to confirm it; otherwise undefined (G14). */
   #unconfirmedIncarnation(requests: Requests, askedAt: Instant): string | undefined {
     const { status } = this;
     const isOld = this.isReadingOldAt(askedAt) && requests.some(codec.acquiresOrExtends);
     return isOld && status.kind === "admitted" ? status.marker.incarnation : undefined;
   }
 
-  /** G14: only INFO shows an eviction, a new eviction policy or a new replica. */
+  /** Holds the votes back until a new INFO has come, since the script sees no eviction, new eviction policy or new replica (G14). */
   async #answerAfterReading(
     requests: Requests,
     votes: readonly Vote[],
@@ -363,7 +400,8 @@ export class NodeGuard {
     // That reading may have been in flight since before a pause of this process.
     if (this.isReadingOldAt(askedAt)) await this.host.reread();
     if (!this.#isConfirmedByReading(sent)) return answer(withoutLocks(requests, votes, UNCONFIRMED));
-    // G6: not before now. A refusal from a later incarnation would make that one look as if it had replaced the known one just now.
+    // Only now is it certain that the known incarnation replied. Had a successor's refusal been recorded as its reply, the two would seem
+    // to overlap, and this client would quarantine a successor that others have long been using (G6).
     this.watch.heard(askedAt, this.#clock.coarseNow());
     const mandated = sent.mandated ?? (this.needsMandate ? this.server : undefined);
     this.#answer(requests, votes, { session, mandated }, answer);
@@ -375,7 +413,7 @@ export class NodeGuard {
     return status.kind === "admitted" && status.marker.incarnation === incarnation && isAllowed();
   }
 
-  /** Takes the marker in a reply. True if it shows that the server needs a mandate (P1). */
+  /** Learns from the marker that a reply carries if the client's copy is outdated. True if it shows that the server needs a mandate (P1). */
   #noteMarker(text: unknown, session: number): boolean {
     const marker = parseMarker(text);
     if (marker === undefined || this.server === undefined) return false;
@@ -404,12 +442,15 @@ export class NodeGuard {
     return fault === undefined ? replicated : withoutLocks(requests, replicated, fault);
   }
 
-  /** P1: the mandate must cover the reply, which has come by now. It may be asked for after the vote. */
+  /**
+   * A replaced primary goes on granting locks, so a grant counts only if a mandate lasts until its reply, which has come by now. A mandate
+   * that is obtained after the reply also does (P1).
+   */
   async #mandateFault(runId: string, session: number): Promise<Faulted | undefined> {
     const now = this.#clock.now();
     const isCovered = () => this.mandate.covers(runId, session, now);
     if (!isCovered()) await this.host.renewMandate();
-    // That question may have been in flight since before a pause of this process.
+    // That renewal may have been in flight since before a pause of this process, and be too old already.
     if (!isCovered() && this.mandate.fault === undefined) await this.host.renewMandate();
     if (isCovered()) return undefined;
     const detail = `granted, but without a mandate: ${this.mandate.fault ?? "the primary has changed"}`;
@@ -433,12 +474,12 @@ export class NodeGuard {
 
   async #replicated(requests: Requests, votes: readonly Vote[], session: number): Promise<readonly Vote[]> {
     const fault = await this.replicaFault(session, requests.some(codec.acquires));
-    // G10: extensions still count after a replica has left.
+    // A replica that left may have been promoted, which stops new locks. It may also just be restarting, so extensions still count (G10).
     const affected = requests.map(fault === REPLICA_LEFT ? codec.acquires : codec.acquiresOrExtends);
     return votes.map((vote, index) => (fault && affected[index] ? withoutGrant(vote, fault) : vote));
   }
 
-  /** Takes a newer text of the admitted marker. Another incarnation is for admission.ts to judge. */
+  /** Updates the copy of the marker that calls carry. Ignores the marker of another incarnation, which admission.ts must judge first. */
   #learn(marker: Marker): void {
     const { status } = this;
     if (status.kind !== "admitted" || marker.incarnation !== status.marker.incarnation) return;
@@ -473,13 +514,13 @@ function withReply(refusal: Vote, reply: Refused): Vote {
   return { ...refusal, reply: reply.reason, holder: reply.reason === "missing" ? reply.holder : undefined };
 }
 
-/** Replaces the grants of locks and extensions. A release counts anyway. */
+/** Replaces each grant of an acquire or extension with `fault`. Other votes stand, since they give no client a lock. */
 function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
   const isAffected = requests.map(codec.acquiresOrExtends);
   return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
 }
 
-/** G6, G11: the script checks the incarnation only for acquires and extensions. */
+/** Whether the votes show that the admitted incarnation replied. The script checks that only for acquires and extensions (G6, G11). */
 function passedIncarnationCheck(requests: Requests, votes: readonly Vote[]): boolean {
   const passed = (vote?: Vote) =>
     vote?.kind === "granted" || (vote?.kind === "refused" && vote.reason !== "unadmitted");

@@ -1,6 +1,6 @@
 /**
  * What a client has read from a server, and what it concluded.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
@@ -17,7 +17,7 @@ export interface MarkerReading {
   readonly marker: Marker | undefined;
   /** The marker's format version, if this client cannot read it. */
   readonly otherVersion: string | undefined;
-  /** G15: the server's record of its clients, if it has one. */
+  /** The server's record of its clients, if it has one (G15). */
   readonly clients?: string | undefined;
 }
 
@@ -47,11 +47,14 @@ export type NodeStatus = Readonly<
   | ({ kind: "admitted"; server: ServerInfo; marker: Marker } & VotingPeriod)
 >;
 
-/** The quarantine (N2) as an age for the node's clock and as an instant of the client's, and the limit of G7. */
+/**
+ * When an admitted node may vote. The quarantine is given as a length for the node's clock, and as an instant of the client's (N2).
+ * `votesUntil` is the limit of `staleAfterMs` (G7).
+ */
 interface VotingPeriod {
   readonly quarantineMs: number;
   readonly votesFrom: Instant;
-  /** E4: an extension counts in the quarantine if the lock is valid until this instant. Infinity where none does. */
+  /** An extension counts in the quarantine if the lock is valid until this instant (E4). Infinity where none does. */
   readonly extendsFrom: Instant;
   readonly cause: QuarantineCause;
   readonly votesUntil: Instant;
@@ -60,7 +63,7 @@ interface VotingPeriod {
 type Read = (command: string, ...args: string[]) => Promise<unknown>;
 
 export async function readMarker(read: Read, clock: Clock, markerKey: string): Promise<MarkerReading> {
-  const askedAt = clock.now(); // K6: an idle locker has no timer that would notice a suspend.
+  const askedAt = clock.now(); // The exact clock, since an idle locker has no timer that would notice a suspend (K6).
   const time = read("TIME").then((reply) => ({ reply, answeredAt: clock.coarseNow() }));
   // MGET treats a key of another type as absent, as the scripts do.
   const [{ reply, answeredAt }, texts] = await Promise.all([time, readTexts(read, markerKey)]);

@@ -1,7 +1,7 @@
 /**
- * G15: the ttls that other clients have recorded on a server, in its marker and its notes (list-record.ts). They stand in for the ttls
+ * The ttls that other clients have recorded on a server, in its marker and its notes (list-record.ts) (G15). They stand in for the ttls
  * that the servers granted, once those are lost.
- * Kernel: S1 hangs on this file if clients differ in their ttls (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file if clients differ in their ttls (docs/audit.md).
  */
 import { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 import type { Marker } from "../../node/lock-node.ts";
@@ -33,7 +33,8 @@ function ttlIn(words: string, { declared }: Marker): number {
   const valueOf = (name: string) => Number(new RegExp(`${name}=(\\d+)`).exec(words)?.[1] ?? 0);
   // A larger limit says nothing about the locks: holdfast/redlock accepts any ttl.
   const isLimited = valueOf("maxTtlMs") <= QUARANTINE_TTL_MS_MAX;
-  const assumesLimit = isLimited && has("strict") && valueOf("nodes") > 1; // G3
+  // A strict client of a quorum waits out its `maxTtlMs` while it doesn't know what a node forgot (G3).
+  const assumesLimit = isLimited && has("strict") && valueOf("nodes") > 1;
   return Math.max(valueOf("ttlMs"), valueOf("quarantineTtlMs"), assumesLimit ? valueOf("maxTtlMs") : 0);
 }
 

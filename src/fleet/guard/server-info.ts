@@ -1,6 +1,6 @@
 /**
  * Reads a server's identity and marker (G1), and decides whether it may vote (G2).
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
 import { departedReplicasIn } from "../../redis/mandate/address.ts";
@@ -69,7 +69,7 @@ const CHANGING = [
   "maxMemoryPolicy",
 ] as const;
 
-/** G13: whether INFO still says what it did, and shows no full memory. The quiet lockers of a connection share one reply in each period. */
+/** Whether INFO still says what it did, and shows no full memory (G13). The quiet lockers of a connection share one reply in each period. */
 export async function isUnchanged(connection: Reader, known: ServerInfo, periodMs: number): Promise<boolean> {
   const facts = factsIn(await connection.read(QUIET_INFO, 0.95 * periodMs));
   const isFull = facts.maxMemory > 0 && Number(facts.usedMemory) > facts.maxMemory;
@@ -109,7 +109,7 @@ function usedMemoryIn(info: Fields): number | undefined {
   return Number(info.get("used_memory")) - Number(info.get("mem_not_counted_for_evict") ?? 0);
 }
 
-/** G2: why INFO doesn't rule out evictions. Such a server still votes, since its policy may well be noeviction. */
+/** Why INFO doesn't rule out evictions (G2). Such a server still votes, since its policy may well be noeviction. */
 export function evictionDoubtIn(info: Fields): string | undefined {
   const policy = info.get("maxmemory_policy");
   if (policy === "noeviction" || (policy !== undefined && info.has("maxmemory"))) return undefined;
@@ -224,8 +224,8 @@ export interface ServerTerms {
 }
 
 /**
- * G2; the scripts check the clock (N8). `isOnly`: the server decides alone. A replica is no lasting fault: in a failover,
- * the address still leads to the demoted primary for a while.
+ * Why the server is unfit to vote, if it is (G2). Its clock is left to the scripts. `isOnly`: the server decides alone. A replica is no
+ * lasting fault: in a failover, the address still leads to the demoted primary for a while.
  */
 export function objection(server: ServerInfo, terms: ServerTerms, isOnly: boolean): Objection | undefined {
   const wrongKind = kindObjection(server, terms.serverMode) ?? identityObjection(server, terms, isOnly);
@@ -258,7 +258,7 @@ function isTooOld(version: string): boolean {
   return Number.parseInt(version, 10) < MAJOR_VERSION_MIN;
 }
 
-/** G1: guards and quorums must detect data loss. With `infoInScripts: false`, option validation covers that. */
+/** Guards and quorums must detect data loss (G1). With `infoInScripts: false`, option validation covers that. */
 function identityObjection(server: ServerInfo, terms: ServerTerms, isOnly: boolean): string | undefined {
   const weakness = weaknessOf(server);
   if (weakness === undefined || (isOnly && terms.restartGuard === "trust")) return undefined;

@@ -1,6 +1,6 @@
 /**
  * Reads one node's INFO, time and marker, one reading at a time, and drops a reading whose session has ended: it may describe another server.
- * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
 import type { Reader } from "../../redis/reader.ts";

@@ -1,4 +1,4 @@
-/** G16: reads whether one server shows that locks are in use. It can only keep `init` from declaring, so no grant rests on this file. */
+/** Reads whether one server shows that locks are in use (G16). It can only keep `init` from declaring, so no grant rests on this file. */
 import type { Clock } from "../../clock/clock.ts";
 import type { OpenSession } from "../../redis/mandate/address.ts";
 import type { FleetNodeState } from "../../node/fleet.ts";
@@ -53,7 +53,7 @@ export async function readUse(
     if (isLeaseNoted(reading, nodeUs)) return "lost its data while a client was using locks";
     if (isQuarantined && wasPromoted && markers.some(({ turnUs, ttlMs }) => turnUs + ttlMs > 0))
       return "has replaced a primary that granted locks";
-    // N3: a noted ttl stays while no client runs, so only the records can show that its locks have ended.
+    // A noted ttl stays while no client runs, so only the records can show that its locks have ended (N3).
     const isNoted = markers.some((each) => each.ttlMs > 0 || (each.earlierTtlMs > 0 && nodeUs < each.turnUs));
     return isNoted ? signInRecords(server, nodeUs, keysMax).catch(() => UNSCANNED) : undefined;
   };

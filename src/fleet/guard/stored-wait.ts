@@ -1,6 +1,6 @@
 /**
- * G4: since when `first-use` clients have waited for the last servers. A new server stores that time, so the wait outlasts the process that
- * began it. The key has no expiry, since jobs may be months apart.
+ * Since when `first-use` clients have waited for the last servers (G4). A new server stores that time, so the wait outlasts the process
+ * that began it. The key has no expiry, since jobs may be months apart.
  */
 import { MARKER_KEY } from "../../node/key-names.ts";
 import { textOf } from "../../node/marker-text.ts";

@@ -77,11 +77,11 @@ export interface QuarantineLeft<Guard> {
 
 export interface AdmittedSighting extends Sighting {
   readonly marker: Marker;
-  /** P4: what a failover adds to every quarantine. It also voids a declaration. */
+  /** What a failover adds to every quarantine (P4). It also voids a declaration. */
   readonly failoverMs: number;
 }
 
-/** N2, G3: until this server votes for all of `guards`. `others` are the other servers of its quorum. */
+/** The time until this server's quarantine has ended for all of `guards` (N2, G3). `others` are the other servers of its quorum. */
 export function quarantineLeft<Guard extends ClientGuard>(
   { nowUs, marker, notes, failoverMs }: AdmittedSighting,
   others: readonly Sighting[],

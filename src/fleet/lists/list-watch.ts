@@ -131,7 +131,7 @@ export class ListWatch {
       if (marker === undefined) return false;
       if (marker.incarnation !== last?.incarnation) return true;
       if (this.#longQuarantineMs(node) > (this.#longQuarantinesMs[index] ?? 0)) return true;
-      // N3: a grant notes its ttl, and the check-up that clears the note moves the turn.
+      // A grant leaves a trace in the marker: its ttl, or a new `turnUs` once a check-up has cleared that ttl (N3).
       return hasPaused && (marker.ttlMs + marker.earlierTtlMs > 0 || marker.turnUs !== last.turnUs);
     });
   }
@@ -181,8 +181,8 @@ export class ListWatch {
   }
 
   /**
-   * G16: a holder can't restore a lock that a quorum has lost (E2), so only this note shows that the quarantine protects one. After a flush,
-   * only our own leases count: test suites flush their servers and call `init`.
+   * A holder can't restore a lock that a quorum has lost (E2), so only this note shows that the quarantine protects one (G16). After a
+   * flush, only our own leases count: test suites flush their servers and call `init`.
    */
   #heldNotes(index: number, nowUs: number): Note[] {
     const [node, now] = [this.#nodes[index], this.#clock.coarseNow()];
@@ -216,7 +216,10 @@ export class ListWatch {
     return { kind: "guard", text: this.#guardText, value: nowUs };
   }
 
-  /** G3, P4: Z if a longer lock or a failover has raised it, and otherwise 0. A strict client's Z is provisional until `forgot` is set. */
+  /**
+   * The quarantine's length if a longer lock or a failover has raised it, and otherwise 0. For a strict client, the length is provisional
+   * until the marker says what the node forgot (G3, P4).
+   */
   #longQuarantineMs({ status }: NodeGuard): number {
     const { guard } = this.#terms;
     if (status.kind !== "admitted" || status.votesFrom <= this.#clock.coarseNow()) return 0;

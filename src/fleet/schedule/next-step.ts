@@ -90,14 +90,14 @@ export function nextSteps(node: StepFacts, fleet: FleetFacts, now: Instant): Ste
   };
 }
 
-/** G13: whether the locker must not become quiet, although no call uses it. */
+/** Whether the locker must not become quiet, although no call uses it (G13). */
 export function staysActive({ states, admits, staleAfterMs }: FleetFacts): boolean {
   // Only check-ups can change these states. An unreachable node reports its return by itself.
   const isUnsettled = states.some(({ state }) => isWaiting(state) || state === "excluded");
   return admits && (isUnsettled || staleAfterMs > 0);
 }
 
-/** G7: a node that no client contacts for `staleAfterMs` is quarantined. */
+/** A node that no client contacts for `staleAfterMs` is quarantined (G7). */
 function checkUpMs({ staleAfterMs }: FleetFacts): number {
   return staleAfterMs > 0 ? Math.min(CHECK_UP_MS, staleAfterMs / 3) : CHECK_UP_MS;
 }

@@ -66,7 +66,7 @@ export class Schedule {
     this.#timer = this.#clock.at(first, () => this.#run());
   }
 
-  /** Call before `plan`. `former`: the states until now. G3: the end of a quarantine needs check-ups too. */
+  /** Call before `plan`. `former`: the states until now. The end of a quarantine needs check-ups too (G3). */
   noteNewStates(former: readonly FleetNodeState[]): void {
     const facts = this.#facts();
     this.#noteClocks(0);

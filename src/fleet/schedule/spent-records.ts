@@ -1,6 +1,6 @@
 /**
- * N11: when to ask a node for its oldest records, and how many it may keep. The node lists them itself, so any client sweeps for all.
- * No grant rests on this file: FORGET checks each key, and raises the floor.
+ * When to ask a node for its oldest records, and how many it may keep (N11). The node lists them itself, so any client sweeps for all. No
+ * grant rests on this file: FORGET checks each key, and raises the floor.
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";

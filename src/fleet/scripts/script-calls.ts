@@ -34,7 +34,7 @@ interface Refusal extends Trouble {
 }
 
 export class ScriptCalls {
-  /** G1: the server refuses INFO in scripts, and this client does without. */
+  /** The server refuses INFO in scripts, and this client does without (G1). */
   refusesInfo = false;
   readonly memory: ServerMemory = new ServerMemory();
   readonly #connection: Connection;
@@ -175,7 +175,7 @@ export class ScriptCalls {
     );
   }
 
-  /** G1: whether the server refuses INFO in scripts, and this client may do without from now on. */
+  /** Whether the server refuses INFO in scripts, and this client may do without from now on (G1). */
   #doesWithoutInfo(cause: Cause): boolean {
     const guard = this.#guard;
     if (cause !== "no-info-in-scripts") return false;
@@ -183,7 +183,10 @@ export class ScriptCalls {
     return (this.refusesInfo = guard.skipsInfo);
   }
 
-  /** N11: an ACL that names holdfast's keys one by one may lack the list of records. If more is missing, the repeat fails and ends the session. */
+  /**
+   * An ACL that names holdfast's keys one by one may lack the list of records (N11). If more is missing, the repeat fails and ends the
+   * session.
+   */
   #doesWithoutList(cause: Cause, session: number): boolean {
     if (cause !== "no-permission" || session !== this.#connection.session) return false;
     this.#guard.sessionWithoutList = session;

@@ -1,5 +1,5 @@
 /**
- * Reads the record of P5 without the script. What it reads can only postpone an admission.
+ * Reads the record of a server's first mandate without the script (P5). What it reads can only postpone an admission.
  * Trusted: the kernel relies on this file to forward the record unchanged (docs/audit.md).
  */
 import {
@@ -22,7 +22,7 @@ export async function storedMandate(connection: Connection): Promise<MandateReco
 }
 
 /**
- * L6: a new Sentinel names the primary at epoch 0 until it hears of the others. A client that reaches no other would renew the record,
+ * A new Sentinel names the primary at epoch 0 until it hears of the others (L6). A client that reaches no other would renew the record,
  * and so quarantine the primary for every new process.
  */
 export function writeUnlessPremature(

@@ -206,7 +206,7 @@ function abortOf(lease: GivenLease): Observable<unknown> {
   return signal.aborted ? of(undefined) : fromEvent(signal, "abort");
 }
 
-/** Fails when the work must stop. K10: after `close`, it may use the rest of the validity. */
+/** Fails when the work must stop. After `close`, it may use the rest of the validity (K10). */
 function lossOf(lease: GivenLease): Observable<never> {
   const reason = () => lease?.signal?.reason as LeaseLostError;
   return abortOf(lease).pipe(

@@ -159,7 +159,7 @@ export class Operations {
     return this.#callOf(version, resources, settings);
   }
 
-  /** H1: adopts a rebuilt lock, or returns its lease if this process still holds it. */
+  /** Adopts a rebuilt lock, or returns its lease if this process still holds it (H1). */
   #adopt({ value: holder }: Lock, ttlMs: number, call: Call, step: Failure["step"]): Promise<Lease> {
     const fence = fenceIn(holder) ?? 0;
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {

@@ -2,7 +2,8 @@
  * Locks several slots at once. Under load they are rarely free together, so a waiting call collects them one by one, then swaps them for a
  * single lock, and starts over if another client wins the swap. The gate admits one collector at a time: two would deadlock.
  *
- * S12 depends on none of this. The caller gets only the single lock, which the nodes grant for all its slots or for none.
+ * The limit on permits (S12) depends on none of this. The caller gets only the single lock, which the nodes grant for all its slots or for
+ * none.
  */
 import { type AcquireCall, isSingleTry, tryOf } from "../../acquire/call.ts";
 import { type AcquireFailure, isByRivals, isFinal } from "../../acquire/failures.ts";
@@ -138,7 +139,7 @@ export class Collector {
       // Sent together, so each node runs the acquire right after the releases.
       const releases = releaseAll(taken);
       const outcome = await tryTogether();
-      // S6: a release may wait for a slow node, which would use up the new lease's validity.
+      // A release may wait for a slow node, which would use up the new lease's validity (S6).
       if (outcome instanceof Lease) return outcome;
       await releases;
       // A release may have waited for an extension (K5) or for the limit (C8), so that our own slots denied the acquire.

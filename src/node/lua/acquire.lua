@@ -1,8 +1,9 @@
 --[[
-  ACQUIRE grants all keys of a request or none, by rules N3 to N9. vote.lua has applied N1 and N2.
-  EXCHANGE is an ACQUIRE that names the previous holder (X1). Begin with the function `acquire`, at the end.
+  ACQUIRE grants all keys of a request or none (N3 to N9). vote.lua has checked the incarnation and its
+  quarantine (N1, N2). EXCHANGE is an ACQUIRE that names the previous holder (X1). Begin with the function
+  `acquire`, at the end.
 
-  Kernel: S1 to S3 hang on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
 
   Fields, in order. All but the first two may be empty or missing.
     holder         v: the lock's value, unique to the attempt
@@ -27,7 +28,7 @@
 local store = load_module('store')
 
 --[[
-  Gathers the facts for N4 to N7. It writes nothing.
+  Gathers the holders and the largest fence of the keys (N4 to N7). It writes nothing.
 
   Input   the call; the keys; the request's fields of these names
   Output  message        an error, if another program's data is in the way. Otherwise nil, and:

@@ -2,7 +2,8 @@
   Checks the incarnation in the usual case, in which the client knows the marker (N1). marker.lua decides all
   other cases.
 
-  Kernel: S1 and S2 hang on this file, which notices a data loss (docs/audit.md).
+  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
+  (docs/audit.md).
 
   Takes  ARGV of vote.lua
   Gives  is_current_marker

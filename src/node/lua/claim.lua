@@ -1,7 +1,8 @@
 --[[
   A waiter's claim, and the reservation that it leads to (Q9). memory/claims.ts describes both formats.
 
-  Kernel: S1 hangs on this file only in that a reservation must differ from every lock (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock
+  (docs/audit.md).
 
   Takes  nothing
   Gives  reservation_for

@@ -1,7 +1,8 @@
 /**
  * The constants of the Lua files. `npm run lua` inlines their values.
  *
- * Kernel: S1 to S3 hang on this file, by which the scripts read their arguments and the stored data (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, by which the scripts read their arguments and the stored
+ * data (docs/audit.md).
  */
 import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";
@@ -43,7 +44,7 @@ export const RECORD_END_TO: number = FENCE_DIGITS + 1 + 13 + 1;
 /** The length of a server's run id, and of its replication id. */
 export const ID_LENGTH = 40;
 export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);
-/** N11: an unused list expires after a day, like its records. */
+/** An unused list expires after a day, like its records (N11). */
 export const LIST_TTL_TEXT = "86400000";
 /** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */
 export const UNPACK_MAX = 4_000;

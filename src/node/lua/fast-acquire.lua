@@ -3,13 +3,13 @@
   A plain acquire has one exclusive key, the usual ttl and no waiter.
 
   It never refuses. It stops at the first request that it can't grant, and leaves that one and the rest to
-  acquire.lua, which has the general rules. vote.lua has checked N1, N2 and the window of N8, and a marker
-  that the client knows covers the usual ttl (N3).
+  acquire.lua, which has the general rules. vote.lua has checked the incarnation, its quarantine and the clock
+  window (N1, N2, N8), and a marker that the client knows covers the usual ttl (N3).
 
   End to end, on one node, it gives 1.1 times the locks per second with one lock in flight, and 1.3 times
   with 50 (benchmarks/costs.md).
 
-  Kernel: S1 to S3 hang on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  fast_acquire

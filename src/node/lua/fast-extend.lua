@@ -3,13 +3,13 @@
   A plain extension has one exclusive key and the usual ttl.
 
   It never refuses. It stops at the first request that it can't grant, and leaves that one and the rest to
-  extend.lua, which has the general rules. vote.lua has checked N1, N2 and the window of E1, and a marker
-  that the client knows covers the usual ttl (N3).
+  extend.lua, which has the general rules. vote.lua has checked the incarnation, its quarantine and the clock
+  window (N1, N2, E1), and a marker that the client knows covers the usual ttl (N3).
 
   End to end, with 50 extensions in flight, it gives 1.06 times the extensions per second
   (benchmarks/costs.md).
 
-  Kernel: S1 hangs on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  fast_extend

@@ -1,7 +1,8 @@
 --[[
   FORGET deletes what ended locks have left, and raises the floor to stand in for it (N11).
 
-  Kernel: S1 to S3 hang on this file (docs/audit.md). stored-keys.ts has the same rules.
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  stored-keys.ts has the same rules.
 
   KEYS   1   the marker
          2   the list of records (record-list.lua)

@@ -2,7 +2,8 @@
   Whether an incarnation survived a change of the server's replication id (G1). It does if a replica or a
   backup caused the change, and doesn't after a restart or a promotion.
 
-  Kernel: S1 and S2 hang on this file, which notices a data loss (docs/audit.md).
+  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
+  (docs/audit.md).
 
   Takes  nothing
   Gives  read_history, has_stayed_primary

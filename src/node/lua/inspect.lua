@@ -1,7 +1,8 @@
 --[[
   INSPECT reads keys, and writes nothing.
 
-  Kernel: S1 hangs on this file, by which a client verifies or adopts a lock (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file, by which a client verifies or adopts a lock
+  (docs/audit.md).
 
   KEYS   1   the marker
          2…  three for each key: its lock, its record, and its readers

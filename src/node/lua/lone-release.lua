@@ -5,7 +5,7 @@
   End to end, on one node, it gives 1.08 times the locks per second with one lock in flight
   (benchmarks/costs.md).
 
-  Kernel: S1 hangs on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
 
   KEYS   1  the waiting flag
          2  the lock

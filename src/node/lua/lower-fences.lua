@@ -1,6 +1,6 @@
 --[[
   LOWER_FENCES caps fences at now + B, and keeps the rest of each record (N10). Only an operator's reset of
-  the fences runs it, which gives up S2 for these keys.
+  the fences runs it, since these keys may then get smaller fences than before (S2).
 
   Trusted: the kernel relies on this file to lower only fences that lie in the future (docs/audit.md).
 

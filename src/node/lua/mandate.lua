@@ -2,8 +2,8 @@
   MANDATE records since when a name has led to this incarnation (P5). A client calls it only under a
   mandate that it obtained after it had read the incarnation.
 
-  Kernel: S1 hangs on this file, from whose time a new primary's quarantine counts (docs/audit.md).
-  mandate/record.ts has the same rules.
+  Kernel: mutual exclusion (S1) depends on this file, from whose time a new primary's quarantine counts
+  (docs/audit.md). mandate/record.ts has the same rules.
 
   KEYS   1  the record of the client's name for this node
          2  the marker

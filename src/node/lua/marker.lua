@@ -1,7 +1,9 @@
 --[[
-  Reads and updates the marker during VOTE, if the client's copy of it doesn't settle N1 to N3.
+  Reads and updates the marker during VOTE, if the client's copy of it doesn't settle the incarnation, its
+  quarantine and the recorded ttl (N1 to N3).
 
-  Kernel: S1 and S2 hang on this file, which notices a data loss and supplies the floor (docs/audit.md).
+  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss and
+  supplies the floor (docs/audit.md).
 
   Takes  the module store
   Gives  the table at the end

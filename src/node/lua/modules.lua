@@ -6,7 +6,8 @@
   30% of the server's instructions for a refused acquire (`npm run bench:profile -- --instructions`).
   A module's own variables last for one call.
 
-  Kernel: S1 to S3 hang on this file, which connects the rules (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which connects the rules
+  (docs/audit.md).
 
   Takes  nothing
   Gives  load_module

@@ -1,7 +1,7 @@
 --[[
   A key of another type is another library's lock (N6). Redisson keeps a hash, and Symfony a sorted set.
 
-  Kernel: S1 hangs on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
 
   Takes  nothing
   Gives  lock_of

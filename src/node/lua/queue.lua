@@ -5,7 +5,8 @@
   reader and even for a writer (J5). A queue is only a hint, so all its commands use pcall: neither another
   program's value nor a rejected write may fail a request.
 
-  Kernel: S1 hangs on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a
+  lock (docs/audit.md).
 
   Takes  the modules store and readers
   Gives  the table at the end

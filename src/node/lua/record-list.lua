@@ -2,7 +2,8 @@
   The list of a node's records, a sorted set of lock names by their last known use in µs (N11). It only
   proposes keys to FORGET, so a failed write to it fails no request.
 
-  Kernel: S1 hangs on this file only in that it must write nothing but the list (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file only in that it must write nothing but the list
+  (docs/audit.md).
 
   Takes  nothing
   Gives  add_to_list

@@ -15,7 +15,8 @@
     is_new        whether the current acquire found no lock in Redis (acquire.lua)
     has_yielded   whether it is reserved, but free for the current acquire (acquire.lua)
 
-  Kernel: S1 to S3 hang on this file, which gives each request its keys and fields (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which gives each request
+  its keys and fields (docs/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  each_request

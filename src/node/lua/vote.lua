@@ -1,8 +1,9 @@
 --[[
   VOTE runs a batch of independent requests (acquire, extend, release, leave, stay), and answers each.
 
-  Kernel: S1 to S3 hang on this file (docs/audit.md). Rules such as N1 are those of docs/algorithm.md.
-  node-state.ts has the same rules; test/contract/scripts.test.ts compares the two.
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md). Rules such
+  as N1 are those of docs/algorithm.md. node-state.ts has the same rules; test/contract/scripts.test.ts
+  compares the two.
 
   KEYS
     1     the marker, which describes the node's incarnation: the time since its last data loss
@@ -121,8 +122,8 @@ local call = {
 }
 
 --[[
-  Applies N1 and N2. The first time, it sets call.admission: from the client's copy of the marker if that
-  is current, or else from the node's.
+  Checks the incarnation and its quarantine (N1, N2). The first time, it sets call.admission: from the
+  client's copy of the marker if that is current, or else from the node's.
 
   Input   the call
   Output  the status and detail of a refusal, or nothing if the node may vote

@@ -1,7 +1,7 @@
 --[[
   Notifies the waiters of a key that has become free.
 
-  Kernel: S1 hangs on this file only in that it must leave locks alone (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
 
   Takes  nothing
   Gives  wake, and reservation_for of claim.lua

@@ -1,9 +1,9 @@
 /**
- * Q9: how a waiter's claim and its reservation are stored. lua/claim.lua and lua/queue.lua have the same formats.
+ * How a waiter's claim and its reservation are stored (Q9). lua/claim.lua and lua/queue.lua have the same formats.
  *
- * A score in a queue is a time in µs. Its lowest bit marks a reader (J5). The next five say for how many steps a node
- * reserves the key for this waiter. The reservation is the value `<waiter><score>`, in place of a lock.
- * Kernel: S1 hangs on this file only in that a reservation must differ from every lock (docs/audit.md).
+ * A score in a queue is a time in µs. Its lowest bit marks a reader (J5). The next five say for how many steps a node reserves the key for
+ * this waiter. The reservation is the value `<waiter><score>`, in place of a lock.
+ * Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock (docs/audit.md).
  */
 
 /** The suffix of waiters whose scores have claims. Up to release 0.5.0, those bits were part of the time. */
@@ -14,7 +14,7 @@ const CLAIM_STEPS_MAX = CLAIM_MODULUS / 2 - 1;
 
 /** A lock has a dot after its `#` (holder.ts), and a waiter's name has none. */
 const CLAIMED = /^([^#]*#[^#.]*\+\+)(\d+)$/;
-/** J7 reserves a key under the waiter's bare name. */
+/** The score is optional: after readers, a key is reserved under the waiter's bare name (J7). */
 const RESERVED = /^[^#]*#[^#.]*\+(?:\+\d+)?$/;
 
 export interface Reservation {

@@ -1,6 +1,7 @@
 /**
- * N10: a lock ends by the record in its fence key, not by Redis's expiry, which a brief clock jump would make permanent.
- * Kernel: S1 to S3 hang on this file in memory mode, and when a client reads a lock (docs/audit.md).
+ * A lock ends by the record in its fence key, not by Redis's expiry, which a brief clock jump would make permanent (N10).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode, and when a client reads a lock
+ * (docs/audit.md).
  */
 
 import { isReservation } from "./claims.ts";
@@ -12,7 +13,7 @@ export interface LockRecord {
   readonly lock: { readonly holder: string; readonly untilMs: number } | undefined;
 }
 
-/** N6: the holder that a node reports for a key of another type, such as Redisson's hash. */
+/** The holder that a node reports for a key of another type, such as Redisson's hash (N6). */
 export const OTHER_TYPE = "another program (the key is not a string)";
 
 const RECORD = /^(\d{1,16})(?: (\d{1,16}) ([^]*))?$/;

@@ -1,6 +1,7 @@
 /**
  * Whether a node's incarnation continues or a new one begins (A1, A2, G1 to G8, N3). lua/admit.lua has the same rules.
- * Kernel: S1 and S2 hang on this file, which also computes the end of a quarantine for Redis (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which also computes the end of a quarantine for Redis
+ * (docs/audit.md).
  */
 import type { Declaration, Marker } from "../lock-node.ts";
 
@@ -21,20 +22,20 @@ export interface AdmitRequest {
   readonly tauUs: number;
   /** Declares that no lock is outstanding. `init` also applies to an incarnation that continues. */
   readonly declared: Declaration | undefined;
-  /** G4: the request is refused unless the incarnation of this name continues. Empty or missing for any. */
+  /** The request is refused unless the incarnation of this name continues (G4). Empty or missing for any. */
   readonly onlyFor?: string | undefined;
-  /** G6: an incarnation that began earlier counts as new. */
+  /** An incarnation that began earlier counts as new (G6). */
   readonly notBeforeUs: number;
-  /** G8: the earliest start of the incarnation, judged by the client's clock; 0 if unknown. */
+  /** The earliest start of the incarnation, judged by the client's clock; 0 if unknown (G8). */
   readonly youngSinceUs: number;
-  /** G7: an incarnation without contact for longer counts as new; 0 for never. */
+  /** An incarnation without contact for longer counts as new; 0 for never (G7). */
   readonly staleAfterMs: number;
   /** Evictions do not count as a data loss. */
   readonly allowEviction: boolean;
-  /** Caps the floor at now + B, which gives up S2. */
+  /** Caps the floor at `leadMs` ahead of the clock, so later fences may be smaller than earlier ones (S2). */
   readonly resetsFloor: boolean;
   readonly options: string;
-  /** G3: the longest ttl that the incarnation `of` may have lost, if known. */
+  /** The longest ttl that the incarnation `of` may have lost, if known (G3). */
   readonly forgot: { readonly of: string; readonly ttlMs: number } | undefined;
 }
 
@@ -78,7 +79,7 @@ export function admit(
   return { kind: "admitted", nowUs, marker: { ...marker, replicationId, history } };
 }
 
-/** A1: the incarnation has lost nothing, and no other server stood in for it. */
+/** The incarnation has lost nothing, and no other server stood in for it (A1). */
 function isUnbroken(
   old: Marker,
   server: ServerFacts,
@@ -91,8 +92,8 @@ function isUnbroken(
 }
 
 /**
- * G1. A promotion changes the replication id, but so do harmless events: a backup, a first replica, a freed backlog.
- * With a new id, the data is intact if the same process has not been a replica and has run no command that changes its role.
+ * A promotion changes the replication id, but so do harmless events: a backup, a first replica, a freed backlog (G1). With a new id, the
+ * data is intact if the same process has not been a replica and has run no command that changes its role.
  */
 export function isSameIncarnation(marker: Marker, server: ServerFacts): boolean {
   if (!marker.incarnation.startsWith(server.runId)) return false;
@@ -100,7 +101,10 @@ export function isSameIncarnation(marker: Marker, server: ServerFacts): boolean 
   return !server.wasReplica && server.history !== "" && server.history === marker.history;
 }
 
-/** A1. If the node's clock stepped, `since` is in the future or before `youngSinceUs` (G8), and is corrected. */
+/**
+ * The marker of an incarnation that continues (A1). If the node's clock stepped, `since` is in the future or before `youngSinceUs`, and is
+ * corrected (G8).
+ */
 function continuedMarker(
   old: Marker,
   { declared, youngSinceUs, staleAfterMs, resetsFloor, forgot }: AdmitRequest,
@@ -113,7 +117,7 @@ function continuedMarker(
   const { ttlMs, forgotTtlMs } = old;
   return {
     ...old,
-    // N3: the locks granted so far have expired by the next turn.
+    // The locks granted so far have expired by the next turn (N3).
     ...(isTurnDue(old, nowUs) && { ttlMs: 0, earlierTtlMs: ttlMs, turnUs: nowUs + ttlMs * 1_000 }),
     contactUs: staleAfterMs > 0 ? nowUs : old.contactUs,
     sinceUs: isDeclared ? nowUs : Math.min(Math.max(old.sinceUs, youngSinceUs), nowUs),
@@ -121,17 +125,17 @@ function continuedMarker(
     floor: resetsFloor ? Math.min(floor, leadUs) : floor,
     // An eviction that this client allows is still a loss to the others.
     evictedKeys: Math.min(old.evictedKeys, evictedKeys),
-    // G3: the larger value is safe for all clients.
+    // The larger value is safe for all clients (G3).
     forgotTtlMs: forgot?.of === old.incarnation ? Math.max(forgotTtlMs ?? 0, forgot.ttlMs) : forgotTtlMs,
   };
 }
 
-/** N3: whether the previous generation of locks has expired. */
+/** Whether the previous generation of locks has expired (N3). */
 export function isTurnDue({ ttlMs, earlierTtlMs, turnUs }: Marker, nowUs: number): boolean {
   return nowUs >= turnUs && ttlMs + earlierTtlMs > 0;
 }
 
-/** A2 */
+/** The marker of a new incarnation. Its floor starts ahead of the clock, above every fence that the node may have forgotten (A2). */
 function newMarker(
   old: Marker | undefined,
   { incarnation, declared, options, resetsFloor }: AdmitRequest,
@@ -157,12 +161,12 @@ function newMarker(
   };
 }
 
-/** The window of rules N8, E1 and G3; 0 means that there is none. */
+/** Whether the client's estimate of the time is outside the clock window; a window of 0 accepts any (N8, E1, G3). */
 export function isOutside(tauUs: number, nowUs: number, windowMs: number): boolean {
   return windowMs > 0 && Math.abs(tauUs - nowUs) > windowMs * 1_000;
 }
 
-/** N2: the node time from which the incarnation may vote; 0 if it is exempt. */
+/** The node time from which the incarnation may vote; 0 if it is exempt (N2). */
 export function quarantineEndUs({ declared, sinceUs }: Marker, quarantineMs: number): number {
   return quarantineMs > 0 && declared !== "init" ? sinceUs + quarantineMs * 1_000 : 0;
 }

@@ -1,7 +1,7 @@
 /**
  * The rules of a node as a pure state machine, for memory mode and the simulation.
  * lua/vote.lua has the same rules; test/contract/scripts.test.ts compares the two.
- * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
@@ -37,11 +37,11 @@ export interface NodeTerms extends KeptTerms {
   /** The incarnation that this client admitted. */
   readonly incarnation: string;
   readonly clockWindowMs: number;
-  /** B of rule N8. */
+  /** How far a proposal may be ahead of the node's clock (N8). */
   readonly leadMs: number;
-  /** N2: the length of the quarantine; 0 if the client trusts restarts. */
+  /** The length of the quarantine; 0 if the client trusts restarts (N2). */
   readonly quarantineMs: number;
-  /** G11: the incarnation is not checked again before this time. */
+  /** The incarnation is not checked again before this time (G11). */
   readonly provenUntilUs?: number;
 }
 
@@ -54,7 +54,7 @@ type Outcome = Refusal | Faulted | Done | undefined;
 
 const UNWRITTEN = failed("the server refuses to write");
 
-/** N11 */
+/** Asks the node to delete the records of old keys, whose fences its floor then covers (N11). */
 export interface ForgetRequest {
   readonly keys: readonly string[];
   /** The floor may rise to this time, capped at the node's clock. */
@@ -96,7 +96,7 @@ export class NodeState {
     return this.#marker;
   }
 
-  /** N1 */
+  /** Whether the marker names the server's present incarnation. Otherwise the node may have lost locks (N1). */
   get isAdmitted(): boolean {
     return this.#marker !== undefined && isSameIncarnation(this.#marker, this.#server);
   }
@@ -171,7 +171,7 @@ export class NodeState {
     return admission;
   }
 
-  /** N11. Returns the number of records deleted. */
+  /** Deletes the records that the floor can replace, and returns their number (N11). */
   forget({ keys, floor, isShort = false }: ForgetRequest, nowUs: number): number {
     const marker = this.#marker;
     if (marker === undefined || this.refuses === "everything") return 0;
@@ -183,7 +183,7 @@ export class NodeState {
     return fences.length;
   }
 
-  /** N11: the key's fence, which is 0 without a record, and the floor that could replace it. */
+  /** The key's fence, which is 0 without a record, and the floor that could replace it (N11). */
   recordOf(name: string, nowUs: number): Pick<StoredKey, "fence" | "neededFloor"> {
     return this.#at(name, nowUs);
   }
@@ -216,7 +216,7 @@ export class NodeState {
       : this.#acquire(request, keys, terms, isInTime && request.proposal <= nowUs + terms.leadMs * 1_000);
   }
 
-  /** `isInTime` is the result of N8. */
+  /** `isInTime`: the request's time and proposal are close enough to the node's clock (N8). */
   #acquire(
     request: AcquireOrExchange,
     keys: readonly StoredKey[],
@@ -226,49 +226,56 @@ export class NodeState {
     const { holder, proposal, ttlMs, waiter, shared, from } = request;
     assert(this.#marker !== undefined, "an admitted node has no marker");
     const views = keys.map((key) => this.#viewOf(key, request));
-    const fence = Math.max(this.#marker.floor, ...views.map(({ bound }) => bound)); // N4
+    // The floor stands in for fences that the node has lost or deleted (N4).
+    const fence = Math.max(this.#marker.floor, ...views.map(({ bound }) => bound));
+    // A duplicate request is granted again, but only as the same grant (N5).
     if (views.some((view) => view.holder === holder))
-      return views.every(({ isGranted }) => isGranted) ? undefined : { reason: "stale", fence }; // N5
+      return views.every(({ isGranted }) => isGranted) ? undefined : { reason: "stale", fence };
+    // A handover replaces its own lock, and a waiter takes its own reservation (X1, J7).
     const isFree = (present: string | undefined) =>
-      present === undefined || present === from || present === waiter?.id; // X1, J7
+      present === undefined || present === from || present === waiter?.id;
     const waiters = this.#waiters;
-    const held = views.find((view) => !isFree(view.holder) && !waiters.yields(view.key, request)); // Q9
-    if (held !== undefined) return this.#held(request, keys, held.key, fence); // N6
+    // A reservation also yields to a waiter that arrived earlier (Q9).
+    const held = views.find((view) => !isFree(view.holder) && !waiters.yields(view.key, request));
+    // One held key refuses the whole request (N6).
+    if (held !== undefined) return this.#held(request, keys, held.key, fence);
     if (proposal <= fence) {
-      waiters.claim(keys, request); // Q9
-      return { reason: "stale", fence }; // N7
+      waiters.claim(keys, request); // A waiter with a claim keeps its turn while it retries with a larger proposal (Q9).
+      return { reason: "stale", fence }; // Fences must grow (N7).
     }
     if (!isInTime) return { reason: "clock" };
     if (this.refuses !== undefined) return UNWRITTEN;
     assert(proposal > fence, "a grant would not raise the fence");
     this.#noteTtl(ttlMs);
     for (const key of keys) {
-      waiters.beforeGrant(key, waiter); // Q2, Q9
+      // The winner leaves the queue, and a waiter that it displaced returns there (Q2, Q9).
+      waiters.beforeGrant(key, waiter);
       if (isShared(shared, key.name)) key.addReader(request, terms);
-      else key.grant(request, terms); // N9
+      else key.grant(request, terms); // Writes the lock and its fence (N9).
     }
     return undefined;
   }
 
   #viewOf(key: StoredKey, request: AcquireOrExchange): View {
     const { holder, proposal, shared } = request;
-    const present = key.state.holder; // N10
+    const present = key.state.holder; // Undefined once the record says that the lock has ended (N10).
     if (!isShared(shared, key.name)) {
       const isGranted = present === holder && key.fence === proposal;
       return { key, holder: present, bound: key.bound, isGranted };
     }
-    // J1–J5
+    // A reader may join other readers unless a writer waits ahead of it, and must exceed only the fences of writers (J1–J5).
     const { readers, boundOfReaders: bound } = key;
     const isGranted = key.hasReader(holder);
     if (isGranted) return { key, holder, bound, isGranted };
+    // A late acquire of a reader that has released is refused as stale (J4).
     if (readers?.isReleased(holder) === true)
-      return { key, holder, bound: Math.max(bound, proposal), isGranted }; // J4
+      return { key, holder, bound: Math.max(bound, proposal), isGranted };
     const isOpen =
       present === READERS && readers !== undefined && !this.#waiters.isBehindWriter(key, request);
     return { key, holder: isOpen ? undefined : present, bound, isGranted };
   }
 
-  /** N6. The waiter joins only the queue of the held key (Q1). */
+  /** The waiter joins only the queue of the held key (N6, Q1). */
   #held(request: AcquireOrExchange, keys: readonly StoredKey[], key: StoredKey, fence: number): Refusal {
     const { holder = "", remainingMs } = key.state;
     const refusal = { reason: "held", key: keys.indexOf(key), holder, remainingMs, fence } as const;
@@ -280,16 +287,19 @@ export class NodeState {
     const { holder, shared, ttlMs } = request;
     const isReader = (key: StoredKey) => isShared(shared, key.name) && key.hasReader(holder);
     const missing = keys.find((key) => key.state.holder !== holder && !isReader(key));
+    // An extension never recreates a lock, since another client may have held it meanwhile (E1, E2).
     if (missing !== undefined)
-      return { reason: "missing", key: keys.indexOf(missing), holder: missing.state.holder }; // E1, E2
+      return { reason: "missing", key: keys.indexOf(missing), holder: missing.state.holder };
     if (!isInTime) return { reason: "clock" };
     if (this.refuses === "everything") return UNWRITTEN;
     this.#noteTtl(ttlMs);
     for (const key of keys) {
       if (!isShared(shared, key.name)) key.extend(ttlMs, terms);
-      else if (key.extendReader(request, terms)) this.#waiters.wakeFirst(key, true); // J6
+      // After a downgrade, waiting readers may join (J6).
+      else if (key.extendReader(request, terms)) this.#waiters.wakeFirst(key, true);
     }
-    const waiting = Math.max(...keys.map(({ queue }) => queue?.size ?? 0)); // Q7
+    // Tells the holder how many clients wait, so that it can yield (Q7).
+    const waiting = Math.max(...keys.map(({ queue }) => queue?.size ?? 0));
     return waiting === 0 ? undefined : { waiting };
   }
 
@@ -300,12 +310,14 @@ export class NodeState {
     let woke = false;
     for (const key of ownKeys) {
       const wasShared = key.value === READERS;
-      const woken = key.release(holder, terms) && wakes ? this.#waiters.wakeFirst(key) : undefined; // Q3
+      // A release that frees the key notifies the first waiter (Q3).
+      const woken = key.release(holder, terms) && wakes ? this.#waiters.wakeFirst(key) : undefined;
       if (woken === undefined) continue;
       woke = true;
       const reservation =
         woken.reservation ?? (wasShared ? reservationAfterReaders(woken.writer) : undefined);
-      if (reservation !== undefined) key.reserve(reservation, terms); // J7, Q9
+      // Keeps the key for the notified waiter, which could otherwise lose the race for it (J7, Q9).
+      if (reservation !== undefined) key.reserve(reservation, terms);
     }
     // At maxmemory a deletion makes room for the tombstone.
     const isWritten = this.refuses === undefined || ownKeys.length > 0;
@@ -316,10 +328,10 @@ export class NodeState {
     return doneOf(woke, tombstone < proposal || !isWhole);
   }
 
-  /** N1, N2 */
+  /** Refuses if the client doesn't know this incarnation, or if it is still in quarantine (N1, N2). */
   #admission(terms: NodeTerms, nowUs: number): Refusal | undefined {
     const marker = this.#marker;
-    const { provenUntilUs = 0 } = terms; // G11
+    const { provenUntilUs = 0 } = terms; // Until then, the script skips the costly check of the server's ids (G11).
     if (marker?.incarnation !== terms.incarnation) return { reason: "unadmitted" };
     if (nowUs > provenUntilUs) {
       if (!isSameIncarnation(marker, this.#server)) return { reason: "unadmitted" };
@@ -331,7 +343,7 @@ export class NodeState {
     return nowUs < untilUs ? { reason: "quarantined", untilUs } : undefined;
   }
 
-  /** N3: lets other clients size the quarantine of a node that loses this lock. */
+  /** Lets other clients size the quarantine of a node that loses this lock (N3). */
   #noteTtl(grantedMs: number): void {
     const ttlMs = Math.min(grantedMs, QUARANTINE_TTL_MS_MAX);
     const marker = this.#marker;

@@ -1,10 +1,10 @@
 /**
  * The readers of a shared key, each with its own end (J1 to J6). lua/readers.lua has the same rules.
- * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
  */
 import type { SharedKeys } from "../lock-node.ts";
 
-/** J1: the lock's value while readers hold it, which excludes all other clients. No holder value has this form. */
+/** The lock's value while readers hold it, which excludes all other clients (J1). No holder value has this form. */
 export const READERS: string = "readers#shared";
 
 export function isShared(shared: SharedKeys, key: string): boolean {
@@ -18,9 +18,9 @@ export function isHeldBy(
   return key.holder === holder || key.readers?.some((reader) => reader.holder === holder) === true;
 }
 
-/** J4: beyond this number of released readers, the older half is replaced by a higher bound. */
+/** Beyond this number of released readers, the older half is replaced by a higher bound (J4). */
 export const RELEASED_MAX = 1_000;
-/** J4: once `bound` is 20 s old, it is raised to 10 s ago, and the tombstones of readers below it are dropped. */
+/** Once `bound` is 20 s old, it is raised to 10 s ago, and the tombstones of readers below it are dropped (J4). */
 export const RELEASED_KEPT_US = 10_000_000;
 
 export class Readers {
@@ -28,7 +28,7 @@ export class Readers {
   #ends = new Map<string, number>();
   /** The largest proposal of each released reader (J4). */
   #released = new Map<string, number>();
-  /** J2: the proposal of a reader must be larger. */
+  /** A reader's proposal must exceed this, which covers the fences of all earlier writers (J2). */
   bound: number;
 
   constructor(bound: number) {
@@ -74,7 +74,7 @@ export class Readers {
     this.#ends.delete(holder);
   }
 
-  /** J4. The key's `fence` covers every proposal noted here. */
+  /** Remembers a released reader, so that its late acquire is refused (J4). The key's `fence` covers every proposal noted here. */
   noteReleased(holder: string, proposal: number, fence: number, nowUs: number): void {
     this.#ends.delete(holder);
     this.#released.set(holder, proposal);

@@ -1,6 +1,6 @@
 /**
  * The four Redis keys of a lock, with their expiries: lock, record, readers and queue (N9, N10, E3, R1, R2, J1 to J4).
- * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "../lock-node.ts";
@@ -11,11 +11,14 @@ import { QUEUE_TTL_MS, WaitQueue } from "./wait-queue.ts";
 
 export interface KeptTerms {
   readonly fenceTtlMs: number;
-  /** N10: how long Redis keeps a lock past its end, to survive clock jumps. 0 if other libraries wait for its expiry. */
+  /** How long Redis keeps a lock past its end, to survive clock jumps (N10). 0 if other libraries wait for its expiry. */
   readonly lingerMs: number;
 }
 
-/** N11: how far the floor must be beyond the end of a forgotten lock. It is B without a window; with one, the end itself would do. */
+/**
+ * How far the floor must be beyond the end of a forgotten lock (N11). Without a clock window, a proposal may be this far ahead of the
+ * node's clock; with one, the end itself would do.
+ */
 export const FORGOTTEN_LEAD_US = 1_000_000;
 
 type NewLock = Pick<AcquireRequest, "holder" | "proposal" | "ttlMs">;
@@ -71,7 +74,7 @@ export class StoredKey {
     return this.#lock?.value;
   }
 
-  /** N10 */
+  /** Who holds the key now. A lock ends by its record, although Redis may keep its value longer (N10). */
   get state(): KeyState {
     const pttlMs = (this.#lock?.expiresMs ?? 0) - this.#nowMs;
     return keyStateOf(this.value, pttlMs, this.#record?.value, this.#nowMs);
@@ -96,13 +99,13 @@ export class StoredKey {
     return this.#queue?.value;
   }
 
-  /** N4: the fence, or the end of a lock that ended without a release. */
+  /** The fence, or the end of a lock that ended without a release (N4). */
   get bound(): number {
     const hasEnded = this.value !== undefined && this.state.holder === undefined;
     return Math.max(this.fence, hasEnded ? (this.#record?.value.lock?.untilMs ?? 0) * 1_000 : 0);
   }
 
-  /** J2: an upper bound on the fences of earlier writers. */
+  /** An upper bound on the fences of earlier writers (J2). */
   get boundOfReaders(): number {
     if (!this.#isReadersRecord || this.readers === undefined) return this.bound;
     return Math.min(this.readers.bound, this.fence);
@@ -113,7 +116,7 @@ export class StoredKey {
     return this.value !== undefined && this.#record?.value.lock?.holder === this.value;
   }
 
-  /** Q9: the waiter for whose claim the key is reserved. */
+  /** The waiter for whose claim the key is reserved (Q9). */
   get claimant(): Claimant | undefined {
     return this.value === undefined || this.isRecorded ? undefined : claimantIn(this.value);
   }
@@ -137,13 +140,13 @@ export class StoredKey {
     this.#lock = { value, expiresMs: this.#nowMs + ttlMs };
   }
 
-  /** J7, Q9. N4: it may replace readers that ended without a release, so their end becomes the fence. */
+  /** Reserves the key for a waiter (J7, Q9). That may replace readers that ended without a release, so their end becomes the fence (N4). */
   reserve({ value, ttlMs }: Reservation, terms: KeptTerms): void {
     if (this.fence < this.bound) this.#raiseFence(this.bound, terms);
     this.setValue(value, ttlMs);
   }
 
-  /** N9 */
+  /** Writes the lock, and a record with its end and the proposal as the new fence (N9). */
   grant({ holder, proposal, ttlMs }: NewLock, { fenceTtlMs, lingerMs }: KeptTerms): void {
     const untilMs = this.#nowMs + ttlMs;
     const record = { fence: proposal, lock: { holder, untilMs } };
@@ -151,7 +154,7 @@ export class StoredKey {
     this.#lock = { value: holder, expiresMs: untilMs + lingerMs };
   }
 
-  /** J3 */
+  /** Each reader has its own end, so that the others' extensions don't keep a dead one alive (J3). */
   addReader({ holder, proposal, ttlMs }: NewLock, terms: KeptTerms): void {
     const readers = this.#readersWith(this.boundOfReaders);
     readers.forgetEnded(this.#nowMs - terms.lingerMs);
@@ -159,7 +162,7 @@ export class StoredKey {
     this.#writeReaders(readers, Math.max(this.fence, proposal), terms);
   }
 
-  /** E3: never shortens a lock. The lock of another library gets no record (N10). */
+  /** Never shortens a lock (E3). The lock of another library gets no record (N10). */
   extend(ttlMs: number, { lingerMs, fenceTtlMs }: KeptTerms): void {
     const [lock, record] = [this.#lock, this.#record?.value];
     if (lock === undefined) return;
@@ -173,7 +176,7 @@ export class StoredKey {
     this.#record = { value, expiresMs: Math.max(endsMs + fenceTtlMs, expiresMs) };
   }
 
-  /** E3. Returns true if the holder was a writer, and is now downgraded (J6). */
+  /** Never shortens the reader's lock (E3). Returns true if the holder was a writer, and is now downgraded (J6). */
   extendReader({ holder, ttlMs }: Pick<ExtendRequest, "holder" | "ttlMs">, terms: KeptTerms): boolean {
     const wasWriter = this.value !== READERS;
     const record = this.#record?.value.lock;
@@ -184,7 +187,7 @@ export class StoredKey {
     return wasWriter;
   }
 
-  /** R1, J3. Returns whether the key is free. Ended readers stay, since the clock may be wrong (N10). */
+  /** Removes this holder, and returns whether that freed the key (R1, J3). Ended readers stay, since the clock may be wrong (N10). */
   release(holder: string, terms: KeptTerms): boolean {
     const readers = this.value === READERS ? this.readers : undefined;
     readers?.remove(holder);
@@ -197,7 +200,7 @@ export class StoredKey {
     this.#lock = undefined;
   }
 
-  /** R2, J4. Returns false if a needed write was rejected. */
+  /** Makes the node refuse an acquire that arrives after its own release (R2, J4). Returns false if a needed write was rejected. */
   writeTombstone(
     tombstone: number,
     reader: string | undefined,
@@ -216,7 +219,7 @@ export class StoredKey {
     return isWritten;
   }
 
-  /** N10: the record keeps naming another holder's lock, and outlives it. */
+  /** The record keeps naming another holder's lock, and outlives it (N10). */
   #raiseFence(fence: number, { fenceTtlMs }: KeptTerms): void {
     const recorded = this.#record?.value.lock;
     const lock = recorded?.holder === this.value ? recorded : undefined;
@@ -232,12 +235,12 @@ export class StoredKey {
     return ahead;
   }
 
-  /** Q5 */
+  /** A queue expires unless a waiter checks on it (Q5). */
   renewQueue(): void {
     this.#queue &&= { ...this.#queue, expiresMs: this.#nowMs + QUEUE_TTL_MS };
   }
 
-  /** N11: the lowest floor that can stand in for this key. None can for another library's lock, or a reservation. */
+  /** The lowest floor that can stand in for this key (N11). None can for another library's lock, or a reservation. */
   get neededFloor(): number {
     if (this.value === undefined || this.value === OTHER_TYPE) return this.fence;
     const lock = this.#record?.value.lock;
@@ -245,7 +248,7 @@ export class StoredKey {
     return Math.max(this.fence, lock.untilMs * 1_000 + FORGOTTEN_LEAD_US);
   }
 
-  /** N11. Returns the floor that the deleted record needs, or 0. */
+  /** Deletes the record if the floor can replace it. Returns the floor that the deleted record needs, or 0 (N11). */
   forgetSpent(floor: number, isShort: boolean): number {
     const { neededFloor, isRecorded } = this;
     if (neededFloor > floor) return 0;
@@ -263,7 +266,7 @@ export class StoredKey {
     return readers;
   }
 
-  /** J3: the record ends with the last reader. */
+  /** The record ends with the last reader (J3). */
   #writeReaders(readers: Readers, fence: number, { fenceTtlMs, lingerMs }: KeptTerms): void {
     const untilMs = readers.lastEndMs;
     assert(untilMs !== undefined, "a shared key has no readers");

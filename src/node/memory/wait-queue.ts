@@ -1,6 +1,6 @@
 /**
  * The waiters of a key (Q1 to Q5). They affect only fairness. lua/queue.lua has the same rules.
- * Kernel: S1 hangs on this file only in that it must leave locks alone (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
  */
 import type { Waiter } from "../lock-node.ts";
 import { type Reservation, reservationFor } from "./claims.ts";
@@ -11,15 +11,15 @@ export const QUEUE_TTL_MS = 60_000;
 export const QUEUE_LENGTH_MAX = 10_000;
 /** How many unsubscribed waiters one release skips. */
 export const DEAD_WAITERS_MAX = 8;
-/** J7: how long a key is reserved for the notified writer after its last reader left. */
+/** How long a key is reserved for the notified writer after its last reader left (J7). */
 export const KEPT_FOR_WRITER_MS = 100;
-/** J7: suffix of waiters for which a key may be reserved. Release 0.1.0 lacks it, and would see that key as held. */
+/** Suffix of waiters for which a key may be reserved (J7). Release 0.1.0 lacks it, and would see that key as held. */
 export const KEEPABLE = "+";
 
 /** Returns whether the waiter is subscribed. Without a key, it only checks. */
 export type Notify = (waiter: string, key?: string) => boolean;
 
-/** J5: how many waiters are searched for a writer. */
+/** How many waiters are searched for a writer (J5). */
 export const WRITERS_SOUGHT = 100;
 
 /** What a release has notified. `reservation` is for the longest claim among these waiters (Q9). */
@@ -32,7 +32,7 @@ type Entry = readonly [id: string, sinceUs: number];
 
 /** Arrival times in µs by waiter: odd for readers, even for writers (J5). */
 export class WaitQueue extends Map<string, number> {
-  /** Q1: returns the waiter's rank; undefined if the queue is full. */
+  /** Returns the waiter's rank; undefined if the queue is full (Q1). */
   join({ id, sinceUs }: Pick<Waiter, "id" | "sinceUs">, isReader: boolean): number | undefined {
     if (this.size >= QUEUE_LENGTH_MAX) return undefined;
     const place = scoreIn(sinceUs, isReader);
@@ -40,7 +40,7 @@ export class WaitQueue extends Map<string, number> {
     return [...this].filter((each) => order(each, [id, place]) < 0).length;
   }
 
-  /** Q3, J5: notifies the first subscribed writer, or all readers at the front. Undefined if there is none. */
+  /** Notifies the first subscribed writer, or all readers at the front (Q3, J5). Undefined if there is none. */
   wakeFirst(notify: (waiter: string) => boolean, onlyReaders: boolean): Woken | undefined {
     let woken: Woken | undefined;
     let dead = 0;
@@ -56,7 +56,7 @@ export class WaitQueue extends Map<string, number> {
     return woken;
   }
 
-  /** J5: only subscribed writers count. */
+  /** Only subscribed writers count (J5). */
   hasWriterBefore(sinceUs: number, except: string | undefined, notify: Notify): boolean {
     const first = [...this]
       .filter(([, since]) => since < sinceUs)
@@ -72,7 +72,7 @@ function longer(first: Reservation | undefined, second: Reservation | undefined)
   return second.ttlMs > first.ttlMs ? second : first;
 }
 
-/** J7: after readers, a notified writer needs no claim. */
+/** After readers, a notified writer needs no claim (J7). */
 export function reservationAfterReaders(writer: string | undefined): Reservation | undefined {
   return writer?.endsWith(KEEPABLE) === true ? { value: writer, ttlMs: KEPT_FOR_WRITER_MS } : undefined;
 }

@@ -1,6 +1,6 @@
 /**
  * What a node does for the waiters of its keys (Q1 to Q9, J5). lua/queue.lua has the same rules.
- * Kernel: S1 hangs on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
  */
 import type { AcquireRequest, Refusal, SharedKeys, StayRequest, Waiter } from "../lock-node.ts";
 import { reservationFor } from "./claims.ts";
@@ -22,7 +22,7 @@ export class Waiters {
     this.#refuses = refuses;
   }
 
-  /** Q1: queues the waiter of an acquire that found `held` held, and returns its rank. */
+  /** Queues the waiter of an acquire that found `held` held, and returns its rank (Q1). */
   join(keys: readonly StoredKey[], held: StoredKey, waiter: Waiter, shared: SharedKeys): number | undefined {
     const ahead = this.#refuses === undefined ? held.join(waiter, isShared(shared, held.name)) : undefined;
     const others = keys.filter((key) => key !== held);
@@ -31,12 +31,12 @@ export class Waiters {
     return ahead;
   }
 
-  /** Q4: a waiter that is no longer queued may have been notified, and passes that on. J5: a writer that leaves unblocks readers. */
+  /** A waiter that is no longer queued may have been notified, and passes that on (Q4). A writer that leaves unblocks readers (J5). */
   leave(key: StoredKey, waiter: string): boolean {
     if (this.#refuses === "everything") return false;
     const wasThere = key.queue?.delete(waiter) === true;
     if (key.value === waiter || key.claimant?.id === waiter) {
-      key.free(); // J7, Q9
+      key.free(); // The key was reserved for the waiter that leaves (J7, Q9).
       return this.#offer(key);
     }
     const { holder } = key.state;
@@ -44,7 +44,7 @@ export class Waiters {
     return holder === undefined && this.#offer(key);
   }
 
-  /** Q5 */
+  /** Checks that a waiter is still queued behind another holder, in case its notice was lost (Q5). */
   stay(key: StoredKey, { waiter, sinceUs }: StayRequest): Refusal | undefined {
     const { holder } = key.state;
     const missing = { reason: "missing", key: 0, holder } as const;
@@ -57,18 +57,18 @@ export class Waiters {
     return key.join({ id: waiter, sinceUs }, false) === undefined ? missing : undefined;
   }
 
-  /** Q3 */
+  /** Notifies the first waiter that is still subscribed, or the readers at the front (Q3). */
   wakeFirst({ name, queue }: StoredKey, onlyReaders = false): Woken | undefined {
     return queue?.wakeFirst((waiter) => this.#notify(waiter, name), onlyReaders);
   }
 
-  /** J5. A top-up counts as older than every waiting writer. */
+  /** Whether a waiting writer keeps this reader out (J5). A top-up counts as older than every waiting writer. */
   isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: Asker): boolean {
     const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : tauUs);
     return queue?.hasWriterBefore(sinceUs, waiter?.id, this.#notify) === true;
   }
 
-  /** Q9: whether the key is reserved, but counts as free for an acquire. A reader's reservation admits other readers. */
+  /** Whether the key is reserved, but counts as free for an acquire (Q9). A reader's reservation admits other readers. */
   yields(key: StoredKey, request: Asker): boolean {
     const { claimant } = key;
     if (claimant === undefined) return false;
@@ -78,15 +78,15 @@ export class Waiters {
     );
   }
 
-  /** Q2: the new holder waits no longer. */
+  /** The new holder waits no longer (Q2). */
   beforeGrant(key: StoredKey, waiter: Waiter | undefined): void {
     putBack(key, waiter?.id);
     if (waiter !== undefined) key.queue?.delete(waiter.id);
   }
 
   /**
-   * Q9: a refused waiter that has a claim joins the queues of its keys, and reserves those that no other client holds.
-   * A free key goes to the first waiter instead, if that is another one.
+   * A refused waiter that has a claim joins the queues of its keys, and reserves those that no other client holds (Q9). A free key goes to
+   * the first waiter instead, if that is another one.
    */
   claim(keys: readonly StoredKey[], request: Pick<Asker, "waiter" | "shared">): void {
     const { waiter, shared } = request;
@@ -105,7 +105,7 @@ export class Waiters {
     }
   }
 
-  /** Q3, Q9: notifies the first waiter of a free key. N4: a lock that has ended stays, since its end counts as a fence. */
+  /** Notifies the first waiter of a free key (Q3, Q9). A lock that has ended stays, since its end counts as a fence (N4). */
   #offer(key: StoredKey): boolean {
     const woken = this.wakeFirst(key);
     const reservation = key.value === undefined ? woken?.reservation : undefined;
@@ -114,14 +114,14 @@ export class Waiters {
   }
 }
 
-/** Q9: a waiter whose reservation another one takes gets its place in the queue back. */
+/** A waiter whose reservation another one takes gets its place in the queue back (Q9). */
 function putBack(key: StoredKey, taker: string | undefined): void {
   const { claimant } = key;
   if (claimant === undefined || claimant.id === taker) return;
   key.join({ id: claimant.id, sinceUs: claimant.score }, isReader(claimant.score));
 }
 
-/** Q9: whether the key is reserved for the request's waiter, or for one that began to wait later. */
+/** Whether the key is reserved for the request's waiter, or for one that began to wait later (Q9). */
 function isReservedFrom(key: StoredKey, { waiter, shared }: Pick<Asker, "waiter" | "shared">): boolean {
   const { claimant } = key;
   if (claimant === undefined || waiter === undefined) return false;

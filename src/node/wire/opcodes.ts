@@ -1,6 +1,6 @@
 /**
  * The argument order, opcodes and statuses of the scripts, shared by the encoder, the Lua and the simulation.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 
 export type Fields = Readonly<Record<string, "text" | "number" | "flag">>;
@@ -20,14 +20,14 @@ export const CALL_HEAD = {
   marker: "text",
   floor: "number",
   votesFromUs: "number",
-  /** W and B of N8. A window of 0 is none. */
+  /** The clock window, and how far a proposal may be ahead of the node's clock (N8). A window of 0 is none. */
   windowUs: "number",
   leadUs: "number",
   /** The default ttl of the requests, and the resulting expiries of lock and record (N10). */
   ttlMs: "number",
   lockTtlMs: "number",
   recordTtlMs: "number",
-  /** Z of N2. */
+  /** The length of the quarantine (N2). */
   silenceUs: "number",
 } as const;
 

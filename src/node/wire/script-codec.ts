@@ -1,6 +1,6 @@
 /**
  * Encodes requests as calls of the scripts in lua/. replies.ts decodes what they return.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import type { Configured } from "../configuration.ts";
@@ -102,7 +102,7 @@ type Field = string | number;
 
 /** The parameters of acquire.lua. An empty field has its default; trailing ones are not sent. */
 function acquireFieldsOf({ holder, proposal, waiter, isTopUp }: AcquireRequest, ttlMs: Field): Field[] {
-  // J5: a top-up counts as older than every waiting writer.
+  // A top-up counts as older than every waiting writer (J5).
   const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : "");
   return [holder, proposal, waiter?.id ?? "", sinceUs, ttlMs, waiter?.leavesOthers === true ? 1 : ""];
 }
@@ -116,7 +116,7 @@ function fieldsOf(request: Exclude<Request, AcquireRequest>, ttlMs: Field): Fiel
   return [request.holder, request.proposal, "", "", ttlMs, "", request.from];
 }
 
-/** K3. Cached, since a lease sends the same bytes with every beat. */
+/** Cached, since a lease sends the same bytes with every beat (K3). */
 function encodeExtension(lock: Extended): EncodedRequest {
   if (lock.wire !== undefined) return lock.wire;
   const wire = encode({ op: "extend", keys: lock.nodeKeys, holder: lock.holder, tauUs: 0, ttlMs: 0 }, 0);

@@ -1,6 +1,6 @@
 /**
  * Calls that grant nothing: no-ops, the list of records, and their deletion (N11).
- * Kernel: S1 and S2 hang on this file, which names the records that FORGET may delete (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which names the records that FORGET may delete (docs/audit.md).
  */
 import { argumentsOf } from "./commands.ts";
 import { fenceKey, LIST_SUFFIX, MARKER_KEY, readersKey } from "../key-names.ts";

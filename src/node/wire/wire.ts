@@ -1,6 +1,6 @@
 /**
  * Arguments as RESP text. A request to five nodes is encoded once, and a batch is the concatenation of its requests.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { digitsOf } from "../holder.ts";
 

@@ -23,7 +23,7 @@ export function reportEndpoint({ host, port, path, tls, Connector }: ServerOptio
   terms.connectsTo?.({ ...address, isTls: Boolean(tls), socketOptions: tls });
 }
 
-/** G13: TCP's probes keep a quiet connection in a NAT's table. They are no commands. */
+/** TCP keepalive keeps an idle connection in a NAT's table, without sending Redis a command (G13). */
 const KEEP_ALIVE_MS = 30_000;
 
 /** With 0, the default of ioredis 5 and iovalkey, the first probe would come after two hours. */

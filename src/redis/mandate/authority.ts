@@ -1,6 +1,6 @@
 /**
  * Whoever names a primary, and how long its word counts (P1).
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 
@@ -15,7 +15,7 @@ export function mandateEnd(askedAt: Instant, driftFactor: number): Instant {
 /** `held` also stands for a server that needs none. `lapsed`: nothing speaks against the server, but no mandate covers it now. */
 export type MandateState = "held" | "lapsed" | "denied";
 
-/** P6: what a server turned away. It counts each kind apart, and only a probe sends a knock (redis/address/knock.ts). */
+/** What a server turned away (P6). It counts each kind apart, and only a probe sends a knock (redis/address/knock.ts). */
 export type Refusal = "connection" | "login" | "knock";
 
 export type Confirmation =

@@ -1,7 +1,7 @@
 /**
  * The mandate of one node. A replaced primary may go on granting locks, so its votes count only shortly after its authority has named it
  * (P1), and the next primary's quarantine is longer by that time (P4, P5). fleet/schedule/next-step.ts only decides when to ask.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { quarantineMs } from "../../clock/validity.ts";
@@ -28,7 +28,7 @@ interface Held {
 /** Runs the MANDATE script. */
 export type WriteRecord = (request: RecordRequest) => Promise<MandateRecord | { readonly detail: string }>;
 
-/** P1: how long after its quarantine a restarted server may still be replaced by a replica that it no longer shows. */
+/** How long after its quarantine a restarted server may still be replaced by a replica that it no longer shows (P1). */
 const SETTLING_MS = 60_000;
 const SESSION_ENDED = "the connection ended";
 
@@ -44,7 +44,7 @@ export class Mandate {
   #refusedProbes: RefusedProbes | undefined;
   #held: Held | undefined;
   #record: MandateRecord | undefined;
-  /** P5: when a record at another epoch replaced the first. A vote from before then has skipped the new quarantine. */
+  /** When a record at another epoch replaced the first (P5). A vote from before then has skipped the new quarantine. */
   #namedAgainAt: Instant = -Infinity;
 
   constructor(
@@ -86,8 +86,8 @@ export class Mandate {
   }
 
   /**
-   * P1: a server that has had no replica cannot be replaced by one. Its first replica changes its replication id, which the marker in
-   * any later reply shows, even if this client has not read INFO since.
+   * A server that has had no replica cannot be replaced by one (P1). Its first replica changes its replication id, which the marker in any
+   * later reply shows, even if this client has not read INFO since.
    */
   isNeeded(server: Replication, marker: Marker | undefined): boolean {
     if (this.#bindsSuccessor || !this.#isGuarded) return this.#bindsSuccessor;
@@ -97,13 +97,13 @@ export class Mandate {
     );
   }
 
-  /** P1: a primary that has restarted shows none of its replicas, and one of them may take its place. */
+  /** A primary that has restarted shows none of its replicas, and one of them may take its place (P1). */
   #isUnsettled(marker: Marker): boolean {
     const youthMs = quarantineMs(this.#terms.quarantineTtlMs, this.#terms) + SETTLING_MS;
     return marker.declared === undefined && this.#history.reachedUs < marker.sinceUs + youthMs * 1_000;
   }
 
-  /** P1: whether a vote counts whose reply came at this instant, on this session. */
+  /** Whether a vote counts whose reply came at this instant, on this session (P1). */
   covers(runId: string, session: number, repliedAt: Instant): boolean {
     const held = this.#held;
     if (held?.session !== session || held.runId !== runId || this.#isRecordOutdated) return false;
@@ -123,17 +123,18 @@ export class Mandate {
     const { epoch, askedAt = calledAt } = reply;
     this.#held = { session, runId, epoch, until: mandateEnd(askedAt, this.#terms.driftFactor) };
     noteConfirmation();
-    this.#confirmed(this.#bindsSuccessor ? askedAt : askedAt + MANDATE_MS); // G6
+    // The server counts as in use until the mandate ends, unless its successor's quarantine covers that time anyway (G6).
+    this.#confirmed(this.#bindsSuccessor ? askedAt : askedAt + MANDATE_MS);
     this.fault = undefined;
     return true;
   }
 
-  /** D1: a cluster's quarantine counts from the admission, which therefore waits for this. Undefined elsewhere, and without a guard. */
+  /** A cluster's quarantine counts from the admission, which therefore waits for this (D1). Undefined elsewhere, and without a guard. */
   confirmAdmission(incarnation: string): Promise<Confirmation> | undefined {
     return this.#isGuarded ? this.#connection.authority.confirmAdmission?.(incarnation) : undefined;
   }
 
-  /** P5: whether the incarnation must not be admitted before `record` has succeeded. */
+  /** Whether the incarnation must not be admitted before `record` has succeeded (P5). */
   lacksRecord({ incarnation }: Marker): boolean {
     const isWanted = this.#source === "sentinel" || (this.#source === "address" && this.#isSuccessor);
     return (
@@ -141,7 +142,10 @@ export class Mandate {
     );
   }
 
-  /** P5: obtains a new mandate, and only then reads τ and lets `write` run the script. Resolves to the fault, if any. */
+  /**
+   * Stores on the node when its first mandate was given, from which its quarantine counts (P5). Obtains a new mandate, and only then
+   * estimates the node's time and lets `write` run the script. Resolves to the fault, if any.
+   */
   async record(
     server: Replication,
     marker: Marker,
@@ -169,7 +173,7 @@ export class Mandate {
   }
 
   /**
-   * P4: the incarnation's age at which every mandate for another primary has ended, and so how much longer its quarantine is. 0 if its
+   * The incarnation's age at which every mandate for another primary has ended, and so how much longer its quarantine is (P4). 0 if its
    * server has replaced no other, or was declared new since it did.
    */
   extraQuarantineMs(marker: Marker): number {
@@ -183,8 +187,8 @@ export class Mandate {
   }
 
   /**
-   * P5: the incarnation's start, if only guarded clients from before the mandate have used it, and for longer than a quarantine. No client
-   * has a mandate for its predecessor then. The evidence is a key that expires, so `strict` does without.
+   * The incarnation's start, if only guarded clients from before the mandate have used it, and for longer than a quarantine (P5). No
+   * client has a mandate for its predecessor then. The evidence is a key that expires, so `strict` does without.
    */
   async #usedSinceUs({ nodeUs, wasReplica }: Replication, marker: Marker): Promise<number | undefined> {
     const { restartGuard, isAddressMovable } = this.#terms;
@@ -204,7 +208,7 @@ export class Mandate {
     );
   }
 
-  /** G4: strict clients ignore the declaration of a `first-use` client. */
+  /** Strict clients ignore the declaration of a `first-use` client (G4). */
   #isDeclared({ declared }: Marker): boolean {
     return declared === "init" || (declared === "first-use" && this.#terms.restartGuard === "first-use");
   }
@@ -213,7 +217,7 @@ export class Mandate {
     return this.#terms.restartGuard !== "trust" && this.#terms.access !== "reader";
   }
 
-  /** P4: whether the server may have taken the place of another primary. */
+  /** Whether the server may have taken the place of another primary (P4). */
   get #isSuccessor(): boolean {
     const isMovable = this.#source === "address" && this.#terms.isAddressMovable;
     return isMovable || this.#history.lineage === "successor";
@@ -226,7 +230,7 @@ export class Mandate {
 }
 
 /**
- * P4: how long after the first mandate for a new primary a client can still have one for the old. A node's clock counts it, which may be
+ * How long after the first mandate for a new primary a client can still have one for the old (P4). A node's clock counts it, which may be
  * fast by `driftFactor`, while an address moves in real time.
  */
 export function handOverMs(

@@ -1,6 +1,6 @@
 /**
  * Since when a name has led to an incarnation (P5). lua/mandate.lua has the same rules.
- * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { failed } from "../../node/faults.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
@@ -32,7 +32,7 @@ export interface RecordRequest {
   readonly epoch: number;
   /** The start of a name's very first record, if that is before now. */
   readonly usedSinceUs?: number | undefined;
-  /** G3: τ if q clocks confirm it, and otherwise 0. */
+  /** The estimated node time if a quorum of clocks confirms it, and otherwise 0 (G3). */
   readonly tauUs: number;
   readonly clockWindowMs: number;
 }

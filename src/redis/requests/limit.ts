@@ -19,7 +19,7 @@ const KINDS: Record<Kind, { readonly share: number; readonly min: number }> = {
   release: { share: MAX, min: MAX },
   attempt: { share: 256, min: 4 },
 };
-/** K5: releases of one locker that never wait for extensions, whose queue may not drain for seconds. They fit in one script call. */
+/** Releases of one locker that never wait for extensions, whose queue may not drain for seconds (K5). They fit in one script call. */
 const RESERVED_RELEASES = 64;
 /** Distant and silent nodes need more attempts to stay busy: this many for each ms of the round trip. */
 const ATTEMPTS_PER_MS = 64;

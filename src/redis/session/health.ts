@@ -94,7 +94,7 @@ export class Health {
     this.replied();
   }
 
-  /** G13: a locker uses the session again. */
+  /** A locker uses the session again (G13). */
   endQuietTime(): void {
     this.#followsQuietTime = true;
   }
