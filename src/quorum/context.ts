@@ -1,6 +1,6 @@
 /**
  * Everything that the kernel takes from outside. Types only.
- * Kernel: S1 hangs on this file, which limits what other code can do to a vote (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which limits what other code can do to a vote (docs/audit.md).
  */
 import type { Clock, Entropy, Instant } from "../clock/clock.ts";
 import type { ValidityRules } from "../clock/validity.ts";
@@ -15,9 +15,9 @@ export interface Poll {
   readonly timeoutMs: number;
   /** The longest wait for a busy node, which replies to other requests meanwhile. Default `timeoutMs`. */
   readonly patienceMs?: number;
-  /** C3: an attempt gives up on slow nodes early, because it can be repeated. An extension does not. */
+  /** An attempt gives up on slow nodes early, because it can be repeated (C3). An extension does not. */
   readonly isAttempt?: boolean;
-  /** C7: one node must grant before the others are asked. */
+  /** One node must grant before the others are asked (C7). */
   readonly probeFirst?: boolean;
 }
 
@@ -36,7 +36,7 @@ export interface ClientContext {
   readonly rules: ValidityRules & Configured & Readonly<{ nodeTimeoutMs: number; maxTtlMs: number }>;
   readonly clock: Clock;
   readonly entropy: Entropy;
-  /** C2. The nodes check τ and the proposal (N7, N8), so a wrong one only costs a round trip. */
+  /** The nodes check the estimated time and the proposal, so a wrong one only costs a round trip (C2, N7, N8). */
   readonly nodeTime: { estimateUs(now: Instant): number };
   readonly proposals: {
     next(keys: readonly string[], tauUs: number): number;
@@ -46,7 +46,7 @@ export interface ClientContext {
 
 /** Adds the waiting that the kernel leaves to lock-protocol.ts. */
 export interface KernelContext extends ClientContext {
-  /** C8: runs the extension when the limit has room. */
+  /** Runs the extension when the limit has room (C8). */
   limitExtension<T extends { readonly tally?: Tally | undefined }>(extend: () => Promise<T>): Promise<T>;
   release(lock: HeldLock, beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport>;
   /** Reads the keys on all nodes, until `onReply` returns true or the node timeout expires. */

@@ -14,44 +14,44 @@ export interface LockProtocol {
   adopt(detached: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption>;
   /** Ends `from`, whether or not the new lock is granted. */
   handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver>;
-  /** K3; undefined if the nodes cannot do it. `due` is called just before sending, to omit released locks. */
+  /** Extends many locks with one request; undefined if the nodes cannot (K3). `due` is called just before sending, to omit released locks. */
   readonly extendTogether?: ((due: () => readonly HeldLock[], ttlMs: number) => Promise<void>) | undefined;
 }
 
 /** How a waiting call asks. Read when the attempt starts, which the limit may delay (C8). */
 export interface AttemptOptions {
-  /** C7: one node must grant before the others are asked. */
+  /** One node must grant before the others are asked (C7). */
   readonly probeFirst?: boolean;
-  /** C8: the call was notified and bypasses the limit, or its key would sit idle. */
+  /** The call was notified and bypasses the limit, or its key would sit idle (C8). */
   readonly bypassesLimit?: boolean;
-  /** C3: how many attempts in a row got no reply in time. */
+  /** How many attempts in a row got no reply in time (C3). */
   readonly timeoutsInARow?: number;
   /** The call gave up: the attempt is dropped, and never settles. */
   readonly hasEnded?: boolean;
-  /** Q5: true if the call joins the nodes' queue instead of making an attempt. It calls `onJoined` then. */
+  /** True if the call joins the nodes' queue instead of making an attempt (Q5). It calls `onJoined` then. */
   startsInQueue?(onJoined: () => void): boolean;
   queuePlace?(): QueuePlace | undefined;
 }
 
-/** Q1: a waiter, and since when it waits. */
+/** A waiter, and since when it waits (Q1). */
 export interface QueuePlace {
   readonly id: string;
   readonly since: Instant;
-  /** Q4: whether it gives up its places for the other keys of the request. */
+  /** Whether it gives up its places for the other keys of the request (Q4). */
   readonly leavesOthers: boolean;
-  /** Q9: for how long a node reserves a key for it; 0 or absent if it has no claim. */
+  /** For how long a node reserves a key for it; 0 or absent if it has no claim (Q9). */
   readonly claimMs?: number;
 }
 
 export interface Denial {
   readonly kind: "denied";
   readonly why: RefusalKind;
-  /** C10: a quorum of nodes has one value under a key, and it is no reservation. */
+  /** A quorum of nodes has one value under a key, and it is no reservation (C10). */
   readonly showsHolder?: boolean;
   /** The value that a quorum of nodes has under a key: a lock or a reservation. */
   readonly blocker?: string | undefined;
   readonly split?: Split | undefined;
-  /** C7: the probed node is held, so the others were not asked. */
+  /** The tiebreak node is held, so the others were not asked (C7). */
   readonly isLostProbe?: boolean;
   /** What left too few nodes to vote, if the next attempt need not meet it: nodes that were silent, or only things that have passed. */
   readonly hindrance?: "silence" | "passing" | undefined;
@@ -72,7 +72,7 @@ export interface Denial {
   reports(): NodeReport[];
 }
 
-/** C10: the votes of a quorum that show no holder and no winner. */
+/** The votes of a quorum that show no holder and no winner (C10). */
 export interface Split {
   /** The values that the nodes have, without reservations. */
   readonly rivals: readonly string[];

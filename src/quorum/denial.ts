@@ -48,7 +48,8 @@ export function denialOf(
     isLasting: lasting.length > Math.max(0, votes.length - quorum),
     isSilent: votes.every(isTimeout),
     freeInMs: freeInMs(tally, quorum),
-    roundTripMs: Math.min(medianOf(latencies) ?? 1, nodeTimeoutMs), // C7: longer means a paused process.
+    // A time above the node timeout means a paused process, and is no round trip (C7).
+    roundTripMs: Math.min(medianOf(latencies) ?? 1, nodeTimeoutMs),
     ahead: placeInQueue(tally),
     heldNodeKeys: nodeKeys.length > 1 ? heldNodeKeysOf(tally, nodeKeys) : NO_KEYS,
     tally,
@@ -56,7 +57,7 @@ export function denialOf(
   };
 }
 
-/** Q5: the denial that all calls share which start in the nodes' queue, without an attempt. */
+/** The denial that all calls share which start in the nodes' queue, without an attempt (Q5). */
 export function queuedDenial({ rules, voters }: ClientContext): Denial {
   const detail = "was asked for a place in the queue of the key, and not yet for the lock";
   return {
@@ -76,7 +77,7 @@ function reasonOf(ballot: Ballot, clockWindowMs: number, isRepeat: boolean): Ref
   const { won, votes } = ballot;
   const quorum = quorumOf(votes.length);
   if (won) return "slow";
-  // C4: the clocks of the nodes that granted do not agree.
+  // A quorum granted and the attempt still failed, so the clocks of those nodes do not agree (C4).
   if (votes.filter((vote) => vote?.kind === "granted").length >= quorum) return "unreachable";
   const behind = votes.filter((vote) => isBehind(vote, clockWindowMs, isRepeat)).length;
   const open = votes.filter((vote) => vote === undefined || vote.kind === "granted").length;
@@ -145,7 +146,7 @@ function hindranceOf({ votes, tauUs }: Tally, clockWindowMs: number, ageMs: numb
   return able + votes.filter(isTimeout).length >= quorum ? "silence" : undefined;
 }
 
-/** C6: whether a larger fence or a better τ would win this vote. A node that refuses τ twice has a wrong clock. */
+/** Whether a larger fence or a corrected time would win this vote. A node that refuses the time twice has a wrong clock (C6). */
 function isBehind(vote: Vote | undefined, clockWindowMs: number, isRepeat: boolean): boolean {
   if (vote?.kind !== "refused") return false;
   if (vote.reason === "clock") return !isRepeat;

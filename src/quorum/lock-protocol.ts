@@ -65,7 +65,7 @@ export class VotingProtocol implements LockProtocol {
   }
 
   async handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
-    this.#context.attemptLimit.takeSlot(); // C8: it never waits, or the key would sit idle.
+    this.#context.attemptLimit.takeSlot(); // A handover never waits for a slot, or the key would sit idle (C8).
     const plan = new Plan(this.#context, request);
     const handed = await handOver(from as VotedLock, request, plan);
     plan.end(handed.outcome);
@@ -101,7 +101,7 @@ export class VotingProtocol implements LockProtocol {
   }
 }
 
-/** C8: narrows the limit of the servers that a failed request reached too late (N8). */
+/** Narrows the limit of the servers that a failed request reached too late (C8, N8). */
 function narrow(limit: AttemptLimit, { t0, tauUs, votes }: Tally): void {
   const late = votes.map((vote) => isClockVote(vote) && vote.nowUs > tauUs);
   if (late.includes(true)) limit.narrow(t0, late);

@@ -30,13 +30,13 @@ export class Quorum implements Voters {
   poll(tally: Tally, poll: Poll): Promise<void> {
     return new Promise((resolve) => {
       const round = new QuorumRound(this.#clock, tally, poll, resolve, this.patience);
-      if (poll.probeFirst === true) round.probe(this.#probeOrder());
+      if (poll.probeFirst === true) round.breakTie(this.#tiebreakOrder());
       else tally.askAll(round.onVote);
     });
   }
 
   /** Responsive nodes by run id, an order that all clients share. */
-  #probeOrder(): number[] {
+  #tiebreakOrder(): number[] {
     const { nodes, patience } = this;
     const identity = (index: number) => nodes[index]?.identity ?? "";
     return [...nodes.keys()]
@@ -46,7 +46,7 @@ export class Quorum implements Voters {
 }
 
 class QuorumRound extends Round<NodePatience> {
-  /** When all nodes were asked, which a probe delays. */
+  /** When all nodes were asked, which a tiebreak delays. */
   #askedAt: Instant = this.tally.t0;
   #contested = 0;
   #quorumTookMs: number | undefined;
@@ -60,15 +60,15 @@ class QuorumRound extends Round<NodePatience> {
     if (isOver) this.end();
   };
 
-  /** C10: a lost attempt still listens if the missing votes can tell a holder from a rival's attempt. */
+  /** A lost attempt still listens if the missing votes can tell a holder from a rival's attempt (C10). */
   #mayShowHolder(): boolean {
     const { votes, won } = this.tally;
     if (won || this.poll.isAttempt !== true || !votes.some(isHeldVote)) return false;
     return valuesOn(quorumOf(votes.length), votes).length === 0 && this.tally.silentNodes().length > 0;
   }
 
-  /** C7: only the winner at the first node asks the others. A node that is slow or cannot vote is skipped. */
-  probe([index, ...others]: readonly number[]): void {
+  /** Only the winner at the first node asks the others (C7). A node that is slow or cannot vote is skipped. */
+  breakTie([index, ...others]: readonly number[]): void {
     const { clock, tally } = this;
     if (index === undefined) {
       this.#askedAt = clock.coarseNow();
@@ -79,17 +79,17 @@ class QuorumRound extends Round<NodePatience> {
     const timer = deadline(clock, clock.coarseNow() + patienceMs, () => {
       if (tally.isClosed || tally.votes[index] !== undefined) return;
       this.patience.late.add(index);
-      this.probe(others);
+      this.breakTie(others);
     });
-    tally.probe(index, (vote) => {
+    tally.breakTie(index, (vote) => {
       timer.cancel();
       this.onVote(vote, index);
       if (vote.kind === "refused" && (vote.reason === "held" || vote.reason === "stale")) this.end();
-      else this.probe(vote.kind === "granted" ? [] : others);
+      else this.breakTie(vote.kind === "granted" ? [] : others);
     });
   }
 
-  /** C3: once the silent nodes are not needed, an attempt gives them only a few round trips. */
+  /** Once the silent nodes are not needed, an attempt gives them only a few round trips (C3). */
   #shortenWait(isOver: boolean): void {
     const { clock, tally } = this;
     if (!canDecideWithoutTheSilent(tally.grants(), this.#contested, quorumOf(tally.votes.length))) return;

@@ -1,6 +1,7 @@
 /**
  * Sends one request to the nodes and counts their votes (C3, C4). Each server votes at most once.
- * Kernel: S1 to S3 hang on this file, which decides whether a quorum has granted (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which decides whether a quorum has granted
+ * (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
@@ -23,7 +24,7 @@ const SAME_SERVER = notAsked("excluded", "its server was asked under another nam
 
 export class Tally {
   readonly context: TallyContext;
-  /** The client's clock before the first request was sent, and τ at that instant. */
+  /** The client's clock before the first request was sent, and its estimate of the nodes' time at that instant. */
   readonly t0: Instant;
   readonly tauUs: number;
   #votes: (Vote | undefined)[];
@@ -35,7 +36,7 @@ export class Tally {
   #won = false;
   #voted = 0;
   #pending = 0;
-  #probedServers: string[] | undefined;
+  #tiebreakServers: string[] | undefined;
   #lateListeners: VoteListener[] | undefined;
 
   /** `countsFromUs`: by node, the earliest time of a grant that counts (E2, K4); by default all count. */
@@ -79,7 +80,10 @@ export class Tally {
     return this.#won;
   }
 
-  /** C4: the number of grants, late ones included, whose node clocks lie within one window. E4: those in quarantine count only if all do. */
+  /**
+   * The number of grants, late ones included, whose node clocks lie within one window, which bounds the harm of a wrong clock (C4). Grants
+   * in quarantine count only if every node has granted (E4).
+   */
   grants(): number {
     const { clockWindowMs } = this.context.rules;
     const timesUs = this.votes.map((vote, index) =>
@@ -96,11 +100,11 @@ export class Tally {
     for (let index = 0; index < this.votes.length; index++) this.#ask(index, onVote);
   }
 
-  /** C7: asks one node ahead of the others. */
-  probe(index: number, onVote: VoteListener): void {
+  /** Asks one node ahead of the others (C7). */
+  breakTie(index: number, onVote: VoteListener): void {
     const server = this.context.voters.nodes[index]?.identity;
     this.#ask(index, onVote);
-    if (server !== undefined) (this.#probedServers ??= []).push(server);
+    if (server !== undefined) (this.#tiebreakServers ??= []).push(server);
   }
 
   /** Ends the count: an undecided tally is lost. `timeout` becomes the vote of each silent node. */
@@ -130,7 +134,7 @@ export class Tally {
     });
   }
 
-  /** K3: the votes so far on one of several locks that a request extends. */
+  /** The votes so far on one of several locks that a request extends (K3). */
   part(place: number): Tally {
     const part = new Tally(this.context, this.t0, this.tauUs, undefined, this.#countsFromUs);
     part.#votes = this.votes.map((vote) => vote?.each?.[place] ?? vote);
@@ -145,8 +149,8 @@ export class Tally {
     if (node === undefined || this.asked[index] === true || isCounted || this.isClosed) return;
     const request = typeof this.#requests === "function" ? this.#requests(index) : this.#requests;
     if (request === undefined) return this.#count(NOT_ASKED, index, onVote);
-    // G2: since the probe, this node's address may have moved to the probed server.
-    if (this.#probedServers?.includes(node.identity ?? "")) return this.#count(SAME_SERVER, index, onVote);
+    // Since the tiebreak, this node's address may have moved to the tiebreak server (G2).
+    if (this.#tiebreakServers?.includes(node.identity ?? "")) return this.#count(SAME_SERVER, index, onVote);
     this.#asked[index] = true;
     this.#pending++;
     let hasReplied = false;
@@ -162,7 +166,7 @@ export class Tally {
     assert(this.isClosed || this.votes[index] === undefined, "a node would vote twice in a round");
     this.#votes[index] = vote;
     if (!this.isClosed) {
-      // C3: won at the q-th grant, lost as soon as q grants are out of reach.
+      // Won as soon as a quorum has granted, and lost as soon as that is out of reach (C3).
       const granted = this.grants();
       const quorum = quorumOf(this.votes.length);
       this.#voted++;
@@ -176,7 +180,7 @@ export class Tally {
     onVote(vote, index);
   }
 
-  /** E4 */
+  /** Whether every node may still grant, which would make the grants in quarantine count (E4). */
   #mayBeUnanimous(): boolean {
     const { votes } = this;
     const isUndecided = votes.includes(undefined) && votes.some(isGrantInQuarantine);

@@ -78,7 +78,7 @@ describe("an attempt", () => {
     await granted(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
   });
 
-  test("a probe moves to the next node if one is silent or can't vote (C7)", async () => {
+  test("a tiebreak moves to the next node if one is silent or can't vote (C7)", async () => {
     const { clock, nodes } = setUp(5);
     const [gate, next] = nodes;
     const protocol = testProtocol(nodes, clock);

@@ -118,7 +118,7 @@ describe("what the votes show of a holder (C10)", () => {
     },
   );
 
-  test("a lost probe makes a call wait for its winner, and shows no holder", () => {
+  test("a lost tiebreak makes a call wait for its winner, and shows no holder", () => {
     const denial = classify(ballotOf(votesOf("h - -"), { asked: [true, false, false] }));
     expect(denial).toMatchObject({ why: "held", isLostProbe: true, showsHolder: false });
   });

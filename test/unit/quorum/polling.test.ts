@@ -49,16 +49,16 @@ test("G2: a server reached under a second name during a round gets no second vot
   expect(ballot.votes[1]).toMatchObject({ reason: "excluded", sent: false });
 });
 
-test("G2: a second name of the probed server is excluded only once, even if all nodes are asked twice", async () => {
+test("G2: a second name of the tiebreak server is excluded only once, even if all nodes are asked twice", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
   quorum.patience.quorumTookMs = 1;
-  quorum.patience.late.add(1).add(2); // Only the first node is probed.
+  quorum.patience.late.add(1).add(2); // Only the first node is asked for the tiebreak.
   let ballot: { readonly won: boolean } | undefined;
   void pollOf(quorum, { probeFirst: true }).then((tally) => (ballot = tally));
   leads[1] = "a";
-  await clock.advance(10); // The probed node is late: all are asked. Its grant then asks all again.
+  await clock.advance(10); // The tiebreak node is late: all are asked. Its grant then asks all again.
   answer(0);
   await clock.advance(0);
   expect(ballot).toBeUndefined();
@@ -107,7 +107,7 @@ test.each([
 test.each<[string, Vote, boolean]>([
   ["skips a node that can't vote", { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 }, true],
   ["stops at a node that refuses the key", { kind: "refused", reason: "stale", fence: 1, nowUs: 0 }, false],
-])("C7: a probe %s", async (_, vote, won) => {
+])("C7: a tiebreak %s", async (_, vote, won) => {
   const { list, answer } = nodes("a", "b", "c");
   const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
   const polled = pollOf(quorum, { probeFirst: true });
@@ -134,14 +134,14 @@ test.each<[string, number[], boolean]>([
   expect((await polled).won).toBe(won);
 });
 
-test("G2: a second probe doesn't ask the same server under another name", async () => {
+test("G2: a second tiebreak doesn't ask the same server under another name", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
   quorum.patience.quorumTookMs = 1;
   const polled = pollOf(quorum, { probeFirst: true });
   leads[1] = "a";
-  await clock.advance(6); // The first probe is late.
+  await clock.advance(6); // The first tiebreak is late.
   answer(0);
   answer(1);
   await clock.advance(200);

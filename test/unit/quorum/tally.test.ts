@@ -146,7 +146,7 @@ describe("votes after the verdict", () => {
   test("a closed tally asks no more nodes", () => {
     const nodes = new ScriptedNodes();
     const tally = new Tally(nodes.context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
-    tally.probe(0, () => {});
+    tally.breakTie(0, () => {});
     tally.close(TIMEOUT);
     tally.askAll(() => {});
     expect([tally.asked, tally.votes]).toEqual([
