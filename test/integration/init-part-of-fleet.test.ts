@@ -29,7 +29,8 @@ test("init, init --dry-run and doctor warn if given only one node of a three-nod
   expect(whole.out).not.toContain("was used in a fleet");
   expect(await marker()).not.toContain("|init|");
 
-  const init = await runCli(["init", "--yes", ...alone]);
+  // For a second, the test lock of doctor is a sign of use.
+  const init = await runCli(["init", "--yes", "--force", ...alone]);
   expect([init.code, init.err]).toEqual([0, expect.stringContaining("was used in a fleet of 3 nodes")]);
   expect(await marker()).toContain("|init|");
 });
