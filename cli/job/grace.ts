@@ -75,7 +75,7 @@ function limitsTtl(options: LockerOptions): boolean {
 
 /** `quarantineTtlMs` would follow `maxTtlMs`, and other clients would report `mixed-options`. */
 function limitsFor(ttlMs: number, settings: Settings): GracePlan["limits"] {
-  if (ttlMs <= settings.maxTtlMs) return {};
+  if (ttlMs <= settings.namedTtlMs) return {};
   const fenceTtlMs = Math.max(settings.fenceTtlMs, leastFenceTtlMs(ttlMs));
   return {
     maxTtlMs: ttlMs,

@@ -20,7 +20,7 @@ export function lockerOptionsOf({ locker: plan = {} }: Pick<Scenario, "locker">)
 /** A program keeps its own settings, so the referee assumes those of the library. */
 export function withLibraryDefaults(plan: LockerPlan): LockerPlan {
   const { mode = "quorum" } = plan;
-  const { ttlMs, maxTtlMs, clockWindowMs, restartGuard } = resolveOptions({
+  const { ttlMs, namedTtlMs, clockWindowMs, restartGuard } = resolveOptions({
     ...plan,
     mode,
     nodes: [ANY_NODE],
@@ -29,7 +29,7 @@ export function withLibraryDefaults(plan: LockerPlan): LockerPlan {
     ...plan,
     mode,
     ttlMs,
-    maxTtlMs,
+    maxTtlMs: namedTtlMs,
     clockWindowMs,
     restartGuard: restartGuard === "trust" ? "trust" : "strict",
   };
