@@ -29,11 +29,6 @@ export interface Starved {
 const QUEUED = { roundTrips: 10, extraMs: 50 };
 /** Later calls may get this many turns in a row, or as many as fit into these round trips, which need not be adjacent. */
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
-/**
- * The first of those lasts this many instead. The first waiter leaves the key to pollers for six round trips after its first lost race
- * (Q9), and that race takes two if it needs a second proposal (C6).
- */
-const OPEN_ROUND_TRIPS = 8;
 /** A semaphore adds these, since each of its bids loses its own races (Q9). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
 /** An earlier call for several keys loses its races too, and may then not take the turn that would end the run. */
@@ -91,7 +86,7 @@ function longestRun(call: TimedCall, calls: readonly TimedCall[], turns: readonl
   for (const turn of turns) {
     if (turn.ended <= queuedBy || turn.ended >= call.ended || !conflict(call, turn)) continue;
     length = turn.began > queuedBy ? length + 1 : 0;
-    if (length <= 1) [spans, spanEnd] = [1, turn.ended + OPEN_ROUND_TRIPS * spanMsAt(turn.ended)];
+    if (length <= 1) [spans, spanEnd] = [0, -Infinity];
     if (turn.ended > spanEnd) [spans, spanEnd] = [spans + 1, turn.ended + spanMsAt(turn.ended)];
     if (spans > roundTrips) longest = Math.max(longest, length);
   }

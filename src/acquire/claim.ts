@@ -1,7 +1,6 @@
 /**
  * Q9: whether a waiting call asks the nodes to reserve its keys, and for how long. A client that polls can't get a reserved key. So a call
- * earns its claim by losing races while no older call is ahead: each reservation follows its own time in which the key was open to all
- * clients (L11). Pure.
+ * earns its claim by losing races: each of them was a release that the nodes left open to all clients (L11). Pure.
  */
 import type { Instant } from "../clock/clock.ts";
 import { claimantIn, isReservation } from "../node/memory/claims.ts";
@@ -23,10 +22,7 @@ export interface Claim {
   readonly isGathering: boolean;
   /** The last denial began or ended the claim, and the nodes learn that only from another attempt. */
   readonly hasChanged: boolean;
-  /** Since it last saw an older call ahead. */
   readonly lostRaces: number;
-  /** The call leaves the key open until then, however many races it loses. */
-  readonly openUntil: Instant;
   /** The value that the last attempt found on a quorum. */
   readonly blocker: string | undefined;
   readonly slowestMs: number;
@@ -42,7 +38,6 @@ export const NO_CLAIM: Claim = {
   isGathering: false,
   hasChanged: false,
   lostRaces: 0,
-  openUntil: 0,
   blocker: undefined,
   slowestMs: 0,
   staleInARow: 0,
@@ -64,8 +59,6 @@ const NEAR_MS = 5;
  * chances; after three, L8 fails. A claim on several keys reserves each of them and may still fail, so it costs more and doesn't last.
  */
 const RACES = { oneKey: { from: 2, until: Infinity }, severalKeys: { from: 6, until: 8 } };
-/** From the first lost race to the claim. Seven workers at 80 ms leave a poller 52 to 61% of its chances, and 45 to 52% with two fewer. */
-const OPEN_ROUND_TRIPS = 5.5;
 /** A reservation covers the rest of an attempt in flight, a pause (C7, C9) and the next attempt. Longer, a hung waiter idles the key longer. */
 const RESERVED = { roundTrips: 2.5, extraMs: 25 };
 /** A call that the nodes can't serve would idle the key at each turn. After such a denial, it makes no claim for this many reservations. */
@@ -88,19 +81,14 @@ function afterLoss(claim: Claim, denial: Denial, loss: Loss, now: Instant): Clai
   const isNew = (key: string) => claim.blockedOn.length > 0 && !claim.blockedOn.includes(key);
   const hasChangedKeys = claim.hasChangedKeys || heldNodeKeys.some(isNew);
   const { from, until } = hasChangedKeys ? RACES.severalKeys : RACES.oneKey;
-  const races = claim.lostRaces + (isLostRace(claim, denial, loss) ? 1 : 0);
-  // Only races that are lost despite a claim use it up.
-  const counted = claim.ms > 0 ? races % until : Math.min(races, from);
-  const lostRaces = isBehindOlderCall(claim, denial) ? 0 : counted;
+  const lostRaces = (claim.lostRaces + (isLostRace(claim, denial, loss) ? 1 : 0)) % until;
+  const isDue = lostRaces >= from && now >= claim.suspendedUntil;
   const slowestMs = Math.max(claim.slowestMs, loss.tookMs);
-  const openUntil = claim.lostRaces === 0 ? now + OPEN_ROUND_TRIPS * denial.roundTripMs : claim.openUntil;
-  const isDue = lostRaces >= from && now >= Math.max(openUntil, claim.suspendedUntil);
   return {
     ...claim,
     ms: isDue ? RESERVED.roundTrips * slowestMs + RESERVED.extraMs : 0,
     hasChanged: isDue !== claim.ms > 0,
     lostRaces,
-    openUntil,
     blocker,
     slowestMs,
     blockedOn: heldNodeKeys.length > 0 ? heldNodeKeys : claim.blockedOn,
@@ -108,18 +96,10 @@ function afterLoss(claim: Claim, denial: Denial, loss: Loss, now: Instant): Clai
   };
 }
 
-/**
- * Distant calls lose the same races, and would all claim in a row. The oldest goes on, since a younger call's reservation doesn't deny it.
- * A claim's place in the queue proves nothing: its bits put it behind a call of the same age, and the two would give way forever.
- */
-function isBehindOlderCall({ ms }: Claim, { ahead = 0, blocker }: Denial): boolean {
-  return (ms === 0 && ahead > 0) || (blocker !== undefined && claimantIn(blocker) !== undefined);
-}
-
-/** Each node sends its own notice of one release, so a winner counts once. */
+/** Each node sends its own notice of one release, so a winner counts once. An older call's claim has left no race open. */
 function isLostRace(claim: Claim, { blocker, why }: Denial, { isNotified }: Loss): boolean {
   if (blocker === undefined) return isNotified || why !== "held";
-  if (!isNotified) return false;
+  if (!isNotified || claimantIn(blocker) !== undefined) return false;
   // Readers leave the same value at each turn: their own, or the reservation for the next writer (J7).
   return blocker !== claim.blocker || blocker === READERS || isReservation(blocker);
 }

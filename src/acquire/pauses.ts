@@ -42,9 +42,9 @@ export function byAge(denial: Denial, chance: number): number {
   return (denial.ahead ?? 0) === 0 ? chance * roundTripMs(denial) : forWinner(denial, chance);
 }
 
-/** L8: a probe has queued a call that keeps losing on only one node, and the others may be granting later calls. */
+/** L8: a probe has queued a claim on only one node, and the others may be granting later calls. */
 export function afterProbe(denial: Denial, claim: Claim, chance: number): number {
-  return claim.lostRaces > 1 && denial.ahead === 0 ? roundTripMs(denial) : forWinner(denial, chance);
+  return claim.ms > 0 && denial.ahead === 0 ? roundTripMs(denial) : forWinner(denial, chance);
 }
 
 function forWinner(denial: Denial, chance: number): number {

@@ -16,8 +16,6 @@ import { startFleet } from "../harness/fleet.ts";
 
 /** Without Q9, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */
 const TURNS_MAX = 30;
-/** L8 counts short turns by round trips, of which a distant call takes about ten. */
-const TURN_MS = 80;
 
 let fleet: Cluster;
 
@@ -84,7 +82,7 @@ test.each<[string, number[], Kind, Kind]>([
   await Promise.all([far, ...near].map((client) => client(() => sleep(0))));
 
   // A turn lasts one round trip through another proxy, so a slow machine slows it like the distant client.
-  const clock = new Redis((await behind([TURN_MS]))[0]?.url ?? "");
+  const clock = new Redis((await behind([40]))[0]?.url ?? "");
   onTestFinished(() => clock.disconnect());
   let [turns, isBusy] = [0, true];
   const loops = near.map(async (client) => {

@@ -60,26 +60,6 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("6304-0", "several keys")))).toEqual([]);
   });
 
-  test("a client stays within the bound if each of its races needs a second proposal", async () => {
-    expect(broken(await runTurns(turnsPlanOf("n7", "exclusive")))).toEqual([]);
-  });
-
-  test("two distant calls of the same age don't keep giving way to each other", async () => {
-    expect(broken(await runTurns(turnsPlanOf("x4", "exclusive")))).toEqual([]);
-  });
-
-  test("a call for several keys doesn't use up its claim before it has one", async () => {
-    expect(broken(await runTurns(turnsPlanOf("n10", "several keys")))).toEqual([]);
-  });
-
-  test("a call that is queued on one server doesn't sleep while its claim falls due", async () => {
-    expect(broken(await runTurns(turnsPlanOf("x24", "exclusive")))).toEqual([]);
-  });
-
-  test("an attempt of two round trips doesn't double the time before a claim", async () => {
-    expect(broken(await runTurns(turnsPlanOf("x12", "exclusive")))).toEqual([]);
-  });
-
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
@@ -103,9 +83,7 @@ describe("L8: no waiter starves", () => {
       [rival(far, { keys: ["a", "b"] }), rival(near), rival(near, { keys: ["b"], holdMs: 33 })],
     ],
   ])("a distant client gets its turns %s", async (_, rivals, permits) => {
-    // A call takes up to 15 of its round trips.
-    const durationMs = Math.max(4_000, 30 * Math.max(...(rivals[0]?.roundTripsMs ?? [])));
-    const calls = await run(rivals, permits, durationMs);
+    const calls = await run(rivals, permits);
     expect(broken(calls)).toEqual([]);
     expect(turnsOf(calls, "p1")).toBeGreaterThanOrEqual(3);
   });
@@ -200,11 +178,11 @@ describe("the judge", () => {
     ["five behind a call for several keys", [...later(5), call("both", -1, 400, { keys: ["a", "b"] })], []],
     ["six behind it", [...later(6), call("both", -1, 400, { keys: ["a", "b"] })], [6]],
     [
-      "four, two of them within eight round trips of a call ahead",
-      [...later(4), call("far", -1, 400, { roundTripMs: 1.25 })],
+      "four within three round trips of a call ahead",
+      [...later(4), call("far", -1, 400, { roundTripMs: 10 })],
       [],
     ],
-    ["four that take longer", [...later(4), call("far", -1, 400, { roundTripMs: 1.2 })], [4]],
+    ["four that take longer", [...later(4), call("far", -1, 400, { roundTripMs: 9 })], [4]],
     ["four after that call has had its turn", [...later(4), call("far", -1, 90, { roundTripMs: 10 })], [4]],
     ["handovers", later(4, { continuesTurn: true }), []],
     ["another key", later(4, { keys: ["b"] }), []],

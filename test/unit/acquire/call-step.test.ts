@@ -230,17 +230,17 @@ describe("a call that may wait", () => {
   });
 
   test("asks at once when it has earned its claim, so that the nodes store it (Q9)", () => {
-    const lose = (state: CallState, blocker: string, now: number) => {
+    const lose = (state: CallState, blocker: string) => {
       const notified = advance(state, { type: "woke", freed: ["k"] });
       return advance(
         notified,
         { type: "denied", denial: { ...queued, blocker }, tookMs: 1 },
-        { place: "asked", now },
+        { place: "asked" },
       );
     };
-    const first = lose(stateAfter(queued), "a", 0);
-    const second = lose(first, "b", 10);
-    expect([first, second, lose(second, "c", 20)].map(({ step }) => step)).toEqual(
+    const first = lose(stateAfter(queued), "a");
+    const second = lose(first, "b");
+    expect([first, second, lose(second, "c")].map(({ step }) => step)).toEqual(
       [500, 0, 500].map((ms) => wait("notice", ms)),
     );
   });

@@ -9,8 +9,6 @@ type Step = {
   why?: Denial["why"];
   heldNodeKeys?: string[];
   blocker?: string;
-  ahead?: number;
-  /** By default, the steps are a second apart. */
   at?: number;
   tookMs?: number;
   isNotified?: boolean;
@@ -18,13 +16,9 @@ type Step = {
 
 function after(...steps: Step[]): Claim {
   return steps.reduce(
-    (
-      claim,
-      { why = "held", blocker, ahead, heldNodeKeys = [], at, tookMs = 2, isNotified = false },
-      index,
-    ) => {
-      const denial = { why, blocker, ahead, heldNodeKeys, roundTripMs: tookMs } as unknown as Denial;
-      return claimAfter(claim, denial, { tookMs, isNotified }, at ?? 1_000 * index);
+    (claim, { why = "held", blocker, heldNodeKeys = [], at = 1_000, tookMs = 2, isNotified = false }) => {
+      const denial = { why, blocker, heldNodeKeys } as unknown as Denial;
+      return claimAfter(claim, denial, { tookMs, isNotified }, at);
     },
     NO_CLAIM,
   );
@@ -44,17 +38,12 @@ test.each<[string, Step[], number]>([
   ["one that three nodes notified of that release", [by("a"), by("a"), by("a")], 0],
   ["one that then met a reservation", [by("a"), by("eve#1++64")], 0],
   ["a call that was overtaken twice", [by("a"), by("b")], 30],
-  ["one that lost both races within 5.5 round trips", [by("a"), { ...by("b"), at: 10 }], 0],
-  ["the same call after that time", [by("a"), { ...by("b"), at: 10 }, { at: 11 }], 30],
-  ["one that saw an older call ahead between them", [by("a"), { ahead: 1 }, by("b")], 0],
-  ["a claim that meets an older one's reservation", [by("a"), by("b"), by("eve#1++64"), by("c")], 0],
-  ["a claim that is only second in the queue", [by("a"), by("b"), { ahead: 1 }], 30],
   ["one that readers overtook twice", [by(READERS), by(READERS)], 30],
   ["a reader that twice came after the other readers had left", [by("eve#1++"), by("eve#1++")], 30],
   ["one that lost two split votes", [{ why: "split" }, { why: "split" }, {}], 30],
   ["a distant call, by its slowest attempt", [far, overtaken], 225],
-  ["a call that found too few nodes", [far, far, { why: "unreachable" }, { at: 4_249 }], 0],
-  ["the same call ten reservations later", [far, far, { why: "unreachable" }, { at: 4_250 }], 225],
+  ["a call that found too few nodes", [far, far, { why: "unreachable" }, { at: 3_249 }], 0],
+  ["the same call ten reservations later", [far, far, { why: "unreachable" }, { at: 3_250 }], 225],
   ["a call that was STALE three times despite its claim", [stale, stale, stale, stale, stale], 225],
   ["a call that was STALE four times", [far, far, stale, stale, stale, stale, far], 0],
   ["a call for two busy keys, after five races", on("ababa"), 0],
@@ -78,5 +67,5 @@ test("it claims them all for one attempt, so no reservation is renewed", () => {
   const claim = gathering(after(...on("ababab")), ["b"]);
   const denial = { why: "held", heldNodeKeys: ["a"], roundTripMs: 2 } as unknown as Denial;
   const loss = { tookMs: 2, isNotified: true };
-  expect(claimAfter(claim, denial, loss, 6_000)).toMatchObject({ isGathering: false, ms: 30 });
+  expect(claimAfter(claim, denial, loss, 1_000)).toMatchObject({ isGathering: false, ms: 30 });
 });
