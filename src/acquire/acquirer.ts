@@ -78,10 +78,10 @@ export class Acquisition extends Ticket implements LeaseTerms {
   lease: Lease | undefined;
   /** In the acquirer's list of leases, or -1. */
   index = -1;
-  /** X3: since when this process has held the lock without a break, through how many hand-overs. */
+  /** Since when this process has held the lock without a break, through how many hand-overs (X3). */
   heldSince: Instant = -Infinity;
   handOvers = 0;
-  /** K11: when the caller got the lease; set only with `holdAtLeastMs`. */
+  /** When the caller got the lease; set only with `holdAtLeastMs` (K11). */
   handedOutAt: Instant = 0;
   onReleaseWritten: (() => void) | undefined;
 
@@ -147,7 +147,7 @@ export class Acquirer {
     });
   }
 
-  /** H1: see `Locker.adopt`. */
+  /** See `Locker.adopt` (H1). */
   adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
     return this.#parts.open.during(this.#adopt(new Acquisition(call, this.#parts), lock));
   }
@@ -167,7 +167,7 @@ export class Acquirer {
     return controlOf(lease).terms.home === (this.#parts as object);
   }
 
-  /** K7: waits for the holders until `timeout` aborts. Locks that are still held then are left to expire. */
+  /** Waits for the holders until `timeout` aborts (K7). Locks that are still held then are left to expire. */
   async close(timeout: AbortSignal): Promise<void> {
     const { clock, open, releaseLimit } = this.#parts;
     const waitFor = (work: Promise<unknown>) => within(clock, Infinity, work, [timeout]);
@@ -212,7 +212,7 @@ export class Acquirer {
     );
   }
 
-  /** Q7: emits `wanted` for each lease of this locker that gets its first waiter. */
+  /** Emits `wanted` for each lease of this locker that gets its first waiter (Q7). */
   #emitWanted(waiter: Acquisition): void {
     for (const { lease } of this.#parts.queue.holdersBefore(waiter))
       if (lease !== undefined && !controlOf(lease).isWanted) controlOf(lease).noteWaiters();

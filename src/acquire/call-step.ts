@@ -24,15 +24,15 @@ export interface CallTerms {
   readonly bearsSilenceUntil: Instant;
   /** How long a single try waits for a new connection. */
   readonly contactMs: number;
-  /** G13: it may meet a dropped connection, or an outdated estimate of the nodes' time. */
+  /** It may meet a dropped connection, or an outdated estimate of the nodes' time (G13). */
   readonly followsQuietTime: boolean;
   readonly retry: RetryFunction | undefined;
 }
 
 export type CallEvent =
-  /** Q6: `holdBackMs` is the time that a waiter gets first, which this locker's own release has notified. */
+  /** `holdBackMs` is the time that a waiter gets first, which this locker's own release has notified (Q6). */
   | { readonly type: "began"; readonly holdBackMs: number }
-  /** C9: its turn has come while the key is rate-limited. It goes on from the denial of the call before it. */
+  /** Its turn has come while the key is rate-limited (C9). It goes on from the denial of the call before it. */
   | { readonly type: "inherited"; readonly denial: Denial }
   | { readonly type: "granted" }
   | { readonly type: "denied"; readonly denial: Denial; readonly tookMs: number }
@@ -51,7 +51,7 @@ export interface CallFacts {
   readonly outlook: Outlook;
   /** Undefined without notices. */
   readonly queue: QueueFacts | undefined;
-  /** C9: the least pause that the rate limit allows. */
+  /** The least pause that the rate limit allows (C9). */
   readonly paceMs: number;
   /** Uniform in [0, 1). */
   readonly chance: number;
@@ -59,8 +59,8 @@ export interface CallFacts {
 
 export interface Send {
   readonly do: "send";
-  /** C7: one node must grant before the others are asked. */
-  readonly probeFirst: boolean;
+  /** One node must grant before the others are asked (C7). */
+  readonly breaksTie: boolean;
   readonly isNotified: boolean;
   readonly withinMs: number;
 }
@@ -80,7 +80,7 @@ export interface CallState {
   /** Those that ended without a grant. */
   readonly attempts: number;
   readonly last: Denial | undefined;
-  /** The denial that an error describes: the last one, unless that only lost a probe. */
+  /** The denial that an error describes: the last one, unless that only lost a tiebreak. */
   readonly reported: Denial | undefined;
   /** Denials in a row for the same reason, and in which no node replied. */
   readonly failures: number;
@@ -115,14 +115,14 @@ export const NEW_CALL: CallState = {
 };
 
 /** A first attempt may outlast any deadline, or a call with a short one could never succeed. */
-const FIRST_ATTEMPT: Send = { do: "send", probeFirst: false, isNotified: false, withinMs: Infinity };
+const FIRST_ATTEMPT: Send = { do: "send", breaksTie: false, isNotified: false, withinMs: Infinity };
 const GRANTED: Step = { do: "settle", answer: "granted" };
 /** The last attempt starts this far before the deadline. */
 const LAST_ATTEMPT_ROUND_TRIPS = 4;
 /** So many grants in a row with too little validity are no hiccup. */
 const SLOW_GRANTS_MAX = 4;
-/** C7: every eighth attempt asks all nodes, in case the probed node is the problem. */
-const PROBES_IN_A_ROW_MAX = 8;
+/** Every eighth attempt asks all nodes, in case the tiebreak node is the problem (C7). */
+const TIEBREAKS_IN_A_ROW_MAX = 8;
 
 /** Throws what the user's retry strategy throws. */
 export function nextStep(state: CallState, event: CallEvent, terms: CallTerms, facts: CallFacts): Stepped {
@@ -186,7 +186,7 @@ function afterDenial(
     ...state,
     attempts: state.attempts + (loss ? 1 : 0),
     last: denial,
-    reported: denial.isLostProbe === true ? (state.reported ?? denial) : denial,
+    reported: denial.isLostTiebreak === true ? (state.reported ?? denial) : denial,
     failures: denial.why === state.last?.why ? state.failures + 1 : 1,
     timeoutsInARow: denial.isSilent === true ? state.timeoutsInARow + 1 : 0,
     evidence: evidenceAfter(state.evidence, denial, now),
@@ -195,7 +195,7 @@ function afterDenial(
   };
 }
 
-/** C10: a single try is repeated while it is undecided, and the next attempt may decide it. */
+/** A single try is repeated while it is undecided, and the next attempt may decide it (C10). */
 function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   const { now, paceMs } = facts;
   if (state.evidence.showsHolder || now + denial.roundTripMs >= state.patientUntil) return undefined;
@@ -239,7 +239,7 @@ function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: Call
   return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, step };
 }
 
-/** L10: a default wait doesn't end during a hiccup, since the key may be free by then. */
+/** A default wait doesn't end during a hiccup, since the key may be free by then (L10). */
 function deadlineAfter(denial: Denial, terms: CallTerms, { deadline, outlook }: CallFacts): Instant {
   const mayPass = outlook === "votes" ? denial.hindrance !== undefined : outlook !== "out";
   return mayPass && terms.bearsSilenceUntil === Infinity ? deadline + terms.patienceMs : deadline;
@@ -266,7 +266,7 @@ function forKey(state: CallState, denial: Denial, terms: CallTerms, facts: CallF
   const { chance, queue } = facts;
   const isBehindHolder = pauses.waitsForHolder(denial, failures);
   const on = queue !== undefined && (isBehindHolder || claim.ms > 0) ? "notice" : "timer";
-  // Q1: only an attempt can join the queue, or change the claim that is stored there.
+  // Only an attempt can join the queue, or change the claim that is stored there (Q1).
   if (on === "notice" && (queue?.place === "can join" || claim.hasChanged)) return { on, ms: 0 };
   if (isBehindHolder) return { on, ms: behindHolderMs(state, denial, terms, facts) };
   return {
@@ -286,8 +286,8 @@ function behindHolderMs(
   if (queue === undefined || denial.ahead === undefined)
     return pauses.chosen(retry, { failures, why: "held", chance }, pauses.polling(denial, queue, chance));
   const queuedMs = pauses.inQueue(denial, queue, chance);
-  return denial.isLostProbe === true
-    ? Math.min(queuedMs, pauses.afterProbe(denial, claim, chance))
+  return denial.isLostTiebreak === true
+    ? Math.min(queuedMs, pauses.afterTiebreak(denial, claim, chance))
     : queuedMs;
 }
 
@@ -300,12 +300,12 @@ function woken(state: CallState, freed: readonly string[], { now, deadline, queu
   if (endsBy === undefined) return settled(state);
   const claim = gathering(state.claim, freed);
   const wasSplit = last.why === "split" || last.why === "stale";
-  const probeFirst = wasSplit && !settlesByAge(claim, queue) && failures % PROBES_IN_A_ROW_MAX !== 0;
+  const breaksTie = wasSplit && !settlesByAge(claim, queue) && failures % TIEBREAKS_IN_A_ROW_MAX !== 0;
   return {
     ...state,
     claim,
     patientUntil: state.patientUntil + Math.max(0, now - state.wakesBy),
     wakesBy: Infinity,
-    step: { do: "send", probeFirst, isNotified, withinMs: Math.max(0, endsBy - now) },
+    step: { do: "send", breaksTie, isNotified, withinMs: Math.max(0, endsBy - now) },
   };
 }

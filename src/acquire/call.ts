@@ -218,7 +218,7 @@ function adviceOn(ttlMs: number, settings: Settings): string {
 
 type Wanted = Pick<AcquireCall, "ttlMs" | "maxHoldMs">;
 
-/** K9: a short `maxHoldMs` shortens the ttl, so the lock ends soon after a crashed holder. */
+/** A short `maxHoldMs` shortens the ttl, so the lock ends soon after a crashed holder (K9). */
 function ttlWithinMaxHold({ ttlMs, maxHoldMs }: Wanted, minValidityMs: number, settings: Settings): number {
   if (maxHoldMs === Infinity) return ttlMs;
   const neededMs = Math.max(maxHoldMs, minValidityMs + votingMs(settings));

@@ -1,5 +1,5 @@
 /**
- * Q9: whether a waiting call asks the nodes to reserve its keys, and for how long. A client that polls can't get a reserved key. So a call
+ * Whether a waiting call asks the nodes to reserve its keys, and for how long (Q9). A client that polls can't get a reserved key. So a call
  * earns its claim by losing races: each of them was a release that the nodes left open to all clients (L11). Pure.
  */
 import type { Instant } from "../clock/clock.ts";
@@ -114,8 +114,8 @@ export function gathering(claim: Claim, freed: readonly string[]): Claim {
 }
 
 /**
- * Whether the call settles a split vote by its age, since among claims the oldest wins. A near call probes instead (C7): its quick repeats
- * would split the votes of those who probe.
+ * Whether the call settles a split vote by its age, since among claims the oldest wins. A near call uses a tiebreak (C7): its quick repeats
+ * would split the votes of the calls in a tiebreak.
  */
 export function settlesByAge({ ms, slowestMs }: Claim, queue: QueueFacts | undefined): boolean {
   return ms > 0 && slowestMs > NEAR_MS && queue !== undefined && queue.place !== "not listening";

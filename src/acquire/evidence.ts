@@ -1,5 +1,5 @@
 /**
- * C10: whether a call has seen a holder, and not only a rival's attempt. One lock on a quorum shows that at once. Split votes can only
+ * Whether a call has seen a holder, and not only a rival's attempt (C10). One lock on a quorum shows that at once. Split votes can only
  * suggest it, and later attempts must confirm them. Pure.
  */
 import type { Instant } from "../clock/clock.ts";
@@ -36,9 +36,9 @@ const ATTEMPT_LIFETIME = { ms: 250, roundTrips: 4 } as const;
 const SIGHTINGS_MIN = 3;
 
 export function evidenceAfter(evidence: Evidence, denial: Denial, now: Instant): Evidence {
-  const { showsHolder, isLostProbe, split, roundTripMs } = denial;
+  const { showsHolder, isLostTiebreak, split, roundTripMs } = denial;
   if (evidence.showsHolder || showsHolder === true) return HOLDER;
-  if (isLostProbe === true) return evidence;
+  if (isLostTiebreak === true) return evidence;
   if (split === undefined) return { ...evidence, staying: [] };
   const lifetimeMs = Math.max(ATTEMPT_LIFETIME.ms, ATTEMPT_LIFETIME.roundTrips * roundTripMs);
   const known = afterSplit(evidence, split, now);

@@ -4,10 +4,10 @@ import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 import { UnconfirmedReleases } from "./unconfirmed-releases.ts";
 
-/** X3: larger limits save round trips, and keep other processes waiting longer. */
+/** Larger limits save round trips, and keep other processes waiting longer (X3). */
 export const HAND_OVERS_MAX = 32;
 export const HELD_MS_MAX = 100;
-/** K5: after a full window of unanswered releases, the queued ones stop waiting for the silent nodes. */
+/** After a full window of unanswered releases, the queued ones stop waiting for the silent nodes (K5). */
 const UNANSWERED_MAX = 1_024;
 
 export class HandOver {

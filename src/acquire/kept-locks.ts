@@ -44,7 +44,7 @@ export class KeptLocks {
       this.#at(grantedUntil + lockDelayMs, () => void open.during(lock.release()));
       return Promise.resolve({ ...lock.report(clock.now(), false), outcome: "expired" });
     }
-    // K10: a lock stays for finished work, and a permit for any call that was made.
+    // A lock stays for finished work, and a permit for any call that was made (K10).
     const stays = slotIn(keys[0] ?? "") === undefined ? work === "done" && !wasLost : work !== "unused";
     return holdAtLeastMs > 0 && stays ? open.during(this.#hold(acquisition, control)) : undefined;
   }
@@ -72,7 +72,7 @@ export class KeptLocks {
     const timer = closing.aborted ? undefined : this.#at(until, () => void free());
     void this.extending.during(this.#extendUntil(until, lock, first, extend)).then((last) => {
       if (last !== "lost" || timer === undefined) return;
-      // K11: the remaining minority keeps the lock, since the other nodes may vote again before `until`.
+      // The remaining minority keeps the lock, since the other nodes may vote again before `until` (K11).
       timer.cancel();
       if (this.#timers.delete(timer)) queue.leave(acquisition);
     });

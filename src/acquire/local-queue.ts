@@ -99,7 +99,7 @@ export class LocalQueue<T extends Ticket> {
     if (ticket.timesStarved > 0) ticket.allowOvertaking();
   }
 
-  /** J6: the lock was downgraded, so readers may go. */
+  /** The lock was downgraded, so readers may go (J6). */
   share(ticket: T): void {
     ticket.sharedKeys = ticket.nodeKeys;
     if (ticket.isInQueue && this.#waiting > 0) this.#activateNext(ticket.nodeKeys);

@@ -7,18 +7,18 @@ import type { Claim, QueueFacts } from "./claim.ts";
 
 /** A loopback round trip is too short to spread contenders over. */
 export const ROUND_TRIP_MS_MIN = 0.2;
-/** C7: full jitter after a split vote. A longer series means votes that stay, and the call waits as for a holder. */
+/** Full jitter after a split vote (C7). A longer series means votes that stay, and the call waits as for a holder. */
 const SPLIT = { roundTripsMax: 64, inARowMax: 12 };
 /** A distant single try needs several attempts within its patience. */
 const REPEAT_MS_MAX = 250;
 /** Polling a held key without notices: shorter is quicker and adds load. Slow nodes are polled less. */
 const POLL = { ms: 50, roundTrips: 16 };
-/** Q5: the timer behind a lost notice. It grows with the queue, and stays below the nodes' queue ttl of 60 s. */
+/** The timer behind a lost notice (Q5). It grows with the queue, and stays below the nodes' queue ttl of 60 s. */
 const RECHECK = { ms: 500, msPerWaiter: 50, msPerCall: 1, msMax: 10_000, roundTripsPerWaiter: 4 };
 /** The fallback of a watched call, in case the watch misses a release. */
 const WATCHED_MS = 300_000;
-/** C7: the time that the winner of a probe gets. It sends no notice if it fails. */
-const PROBED = { roundTrips: 16, msMin: 20, msPerWaiter: 10, msMax: 2_000 };
+/** The time that the winner of a tiebreak gets (C7). It sends no notice if it fails. */
+const TIEBREAK = { roundTrips: 16, msMin: 20, msPerWaiter: 10, msMax: 2_000 };
 /** Polling nodes that cannot vote; rarely if their recovery is reported, since polls delay reconnects. */
 const UNREACHABLE = { msMax: 200, outageMs: 10_000 };
 
@@ -26,33 +26,33 @@ export function waitsForHolder({ why }: Denial, failures: number): boolean {
   return why === "held" || (why !== "unreachable" && failures > SPLIT.inARowMax);
 }
 
-/** C7 */
+/** A random pause, so that the contenders do not split the vote again (C7). */
 export function afterSplit(denial: Denial, failures: number, chance: number): number {
   return chance * Math.min(2 ** failures, SPLIT.roundTripsMax) * roundTripMs(denial);
 }
 
-/** Of a single try. If another call has won the probe or has a reservation, it needs a round trip to get its lock. */
+/** Of a single try. If another call has won the tiebreak or has a reservation, it needs a round trip to get its lock. */
 export function afterRivals(denial: Denial, attempts: number, chance: number): number {
   const turnMs = denial.why === "held" ? roundTripMs(denial) : 0;
   return turnMs + Math.min(afterSplit(denial, attempts, chance), chance * REPEAT_MS_MAX);
 }
 
-/** Q9: after a split vote, the first waiter asks again while its reservations stand, and the others give it time to win. */
+/** After a split vote, the first waiter asks again while its reservations stand, and the others give it time to win (Q9). */
 export function byAge(denial: Denial, chance: number): number {
   return (denial.ahead ?? 0) === 0 ? chance * roundTripMs(denial) : forWinner(denial, chance);
 }
 
-/** L8: a probe has queued a claim on only one node, and the others may be granting later calls. */
-export function afterProbe(denial: Denial, claim: Claim, chance: number): number {
+/** A tiebreak has queued a claim on only one node, and the others may be granting later calls (L8). */
+export function afterTiebreak(denial: Denial, claim: Claim, chance: number): number {
   return claim.ms > 0 && denial.ahead === 0 ? roundTripMs(denial) : forWinner(denial, chance);
 }
 
 function forWinner(denial: Denial, chance: number): number {
-  const crowdMs = Math.min((denial.ahead ?? 0) * PROBED.msPerWaiter, PROBED.msMax);
-  return Math.max(PROBED.msMin, PROBED.roundTrips * roundTripMs(denial), crowdMs) * (0.5 + chance);
+  const crowdMs = Math.min((denial.ahead ?? 0) * TIEBREAK.msPerWaiter, TIEBREAK.msMax);
+  return Math.max(TIEBREAK.msMin, TIEBREAK.roundTrips * roundTripMs(denial), crowdMs) * (0.5 + chance);
 }
 
-/** Q5 */
+/** When a queued call asks again, in case its notice is lost (Q5). */
 export function inQueue(denial: Denial, { place, calls }: QueueFacts, chance: number): number {
   if (place === "watched") return WATCHED_MS * (0.5 + chance);
   const { ahead = 0 } = denial;

@@ -24,7 +24,7 @@ interface NoticeTerms extends Pick<AcquirerContext, Shared> {
   readonly isInUse: (key: string) => boolean;
 }
 
-/** C8: how many notified calls are woken at a time. More would only wait for the limit, which doubled the garbage collector's work. */
+/** How many notified calls are woken at a time (C8). More would only wait for the limit, which doubled the garbage collector's work. */
 const AWAKE_MAX = 256;
 const NO_KEYS: readonly string[] = [];
 
@@ -82,7 +82,7 @@ export class ReleaseNotices {
     if (this.#open.size === 0) this.#idle = background.at(clock.coarseNow() + idleMs, () => this.close());
   }
 
-  /** Q4: the locker stays in the nodes' queue of a key for which another call waits. */
+  /** The locker stays in the nodes' queue of a key for which another call waits (Q4). */
   leaveQueues({ keys }: NoticeSubscription): void {
     const left = keys.filter((key) => !this.isShared([key]));
     if (left.length > 0) for (const source of this.terms.noticeSources) this.#leave(source, left);
@@ -119,7 +119,7 @@ export class ReleaseNotices {
   #onNotice(source: NoticeSource, key: string): void {
     const subscriptions = this.#byKey.get(key);
     if (subscriptions !== undefined) for (const subscription of subscriptions) subscription.notify(key);
-    else if (!this.terms.isInUse(key)) this.#leave(source, [key]); // Q4: passes the notice on.
+    else if (!this.terms.isInUse(key)) this.#leave(source, [key]); // Passes the notice on (Q4).
   }
 }
 
@@ -158,15 +158,15 @@ export class NoticeSubscription {
     this.#lastAttemptJoined = this.canJoin;
     if (this.since === undefined || !this.#lastAttemptJoined) return undefined;
     this.hasJoined = true;
-    // Q4: a locker has one place per key, which another of its calls may still need.
+    // A locker has one place per key, which another of its calls may still need (Q4).
     const hasOthers = this.keys.length > 1 && claim?.isGathering !== true;
     const leavesOthers = hasOthers && !this.#notices.isShared(this.keys);
-    // Q9: a claim covers every key whose queue the call doesn't leave.
+    // A claim covers every key whose queue the call doesn't leave (Q9).
     const claimMs = hasOthers && !leavesOthers ? 0 : (claim?.ms ?? 0);
     return { id: this.#notices.terms.waiter, since: this.since, leavesOthers, claimMs };
   }
 
-  /** Q5: joins without an attempt, if the watch takes the call. */
+  /** Joins without an attempt, if the watch takes the call (Q5). */
   startInQueue(leftMs: number, onJoined: () => void): boolean {
     this.open();
     this.hasJoined = this.#lastAttemptJoined = this.#notices.watch.join(this, leftMs, onJoined);
@@ -186,7 +186,7 @@ export class NoticeSubscription {
     this.#notices.add(this);
   }
 
-  /** Q2: a grant has already removed the locker from the nodes' queues. */
+  /** A grant has already removed the locker from the nodes' queues (Q2). */
   close({ isGranted }: { readonly isGranted: boolean }): void {
     this.beginAttempt();
     this.#notices.noteAsleep(this);

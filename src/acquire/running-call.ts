@@ -70,7 +70,7 @@ export class RunningCall implements AttemptOptions {
     } catch (error) {
       return this.#end({ kind: "given-up", error }); // From the user's retry strategy.
     }
-    // Q9: the nodes would go on reserving keys for a claim that the call has given up.
+    // The nodes would go on reserving keys for a claim that the call has given up (Q9).
     if (acquisition.state.claim.ms > 0 && state.claim.ms === 0) this.#subscription?.leaveQueues();
     acquisition.state = state;
     const { step } = state;
@@ -89,13 +89,13 @@ export class RunningCall implements AttemptOptions {
     queue.noteBlocked(this.#acquisition, outcome.heldNodeKeys);
     pace.noteFailure(this.#acquisition.nodeKeys, outcome);
     const ageMs = outcome.tally === undefined ? 0 : clock.coarseNow() - outcome.tally.t0;
-    // C7: longer means a paused process.
+    // Longer means a paused process (C7).
     this.on({ type: "denied", denial: outcome, tookMs: Math.min(ageMs, settings.nodeTimeoutMs) });
   }
 
-  get probeFirst(): boolean {
+  get breaksTie(): boolean {
     const { step } = this.#acquisition.state;
-    return step?.do === "send" && step.probeFirst;
+    return step?.do === "send" && step.breaksTie;
   }
 
   get bypassesLimit(): boolean {
@@ -155,7 +155,7 @@ export class RunningCall implements AttemptOptions {
       return void attempt.then((outcome) => this.onOutcome(outcome), fail);
     within(this.#parts.clock, withinMs, attempt, [signal]).then((outcome) => {
       if (outcome !== undefined && signal?.aborted !== true) return this.onOutcome(outcome);
-      void attempt.then((late) => (late.kind === "granted" ? late.lock.release() : undefined)); // C5
+      void attempt.then((late) => (late.kind === "granted" ? late.lock.release() : undefined)); // No caller will use it (C5).
       this.on({ type: "overdue" });
     }, fail);
   }
@@ -164,7 +164,7 @@ export class RunningCall implements AttemptOptions {
     const { clock, fleet, notices } = this.#parts;
     const subscription = this.#subscription;
     if (subscription !== undefined) notices?.noteAsleep(subscription);
-    // Q6: a call that holds back will meet the waiter's lock, so it subscribes meanwhile.
+    // A call that holds back will meet the waiter's lock, so it subscribes meanwhile (Q6).
     if (on === "notice" || this.#isFirstAttempt) subscription?.open();
     if (afterMs === 0) return Promise.resolve();
     if (on === "timer") return sleep(clock, afterMs, this.#ends);

@@ -30,7 +30,7 @@ export class UnconfirmedReleases {
     });
   }
 
-  /** Q6 needs the reply, which comes too late to delay the next attempt. The previous release of the key stands in for it. */
+  /** Yielding to a waiter needs the reply, which comes too late to delay the next attempt (Q6). The previous release of the key stands in for it. */
   #yieldToWaiters(lock: HeldLock, report: Promise<ReleaseReport>): void {
     const { clock, pace } = this.#parts;
     const sentAt = clock.coarseNow();

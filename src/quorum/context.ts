@@ -18,7 +18,7 @@ export interface Poll {
   /** An attempt gives up on slow nodes early, because it can be repeated (C3). An extension does not. */
   readonly isAttempt?: boolean;
   /** One node must grant before the others are asked (C7). */
-  readonly probeFirst?: boolean;
+  readonly breaksTie?: boolean;
 }
 
 /** A mode (quorum/, single/) decides when each node is asked and when to give up. It cannot add a vote. */

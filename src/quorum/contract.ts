@@ -21,7 +21,7 @@ export interface LockProtocol {
 /** How a waiting call asks. Read when the attempt starts, which the limit may delay (C8). */
 export interface AttemptOptions {
   /** One node must grant before the others are asked (C7). */
-  readonly probeFirst?: boolean;
+  readonly breaksTie?: boolean;
   /** The call was notified and bypasses the limit, or its key would sit idle (C8). */
   readonly bypassesLimit?: boolean;
   /** How many attempts in a row got no reply in time (C3). */
@@ -52,7 +52,7 @@ export interface Denial {
   readonly blocker?: string | undefined;
   readonly split?: Split | undefined;
   /** The tiebreak node is held, so the others were not asked (C7). */
-  readonly isLostProbe?: boolean;
+  readonly isLostTiebreak?: boolean;
   /** What left too few nodes to vote, if the next attempt need not meet it: nodes that were silent, or only things that have passed. */
   readonly hindrance?: "silence" | "passing" | undefined;
   /** Keys that others hold; each node names only the first. Empty for an attempt on one key. */

@@ -42,7 +42,7 @@ export function denialOf(
     showsHolder: blocker !== undefined && isLock(blocker),
     blocker,
     split: why === "split" ? splitOf(tally) : undefined,
-    isLostProbe: isLostProbe(tally),
+    isLostTiebreak: isLostTiebreak(tally),
     hindrance:
       why === "unreachable" ? hindranceOf(tally, clockWindowMs, clock.coarseNow() - tally.t0) : undefined,
     isLasting: lasting.length > Math.max(0, votes.length - quorum),
@@ -84,7 +84,7 @@ function reasonOf(ballot: Ballot, clockWindowMs: number, isRepeat: boolean): Ref
   if (behind > 0 && behind + open >= quorum) return "stale";
   if (votes.filter((vote) => canVote(termsOf(vote, true, clockWindowMs))).length < quorum)
     return "unreachable";
-  return valuesOn(quorum, votes).length > 0 || isLostProbe(ballot) ? "held" : "split";
+  return valuesOn(quorum, votes).length > 0 || isLostTiebreak(ballot) ? "held" : "split";
 }
 
 /** Whether a quorum voted in time, so that other clients stood in the way, and not the nodes. */
@@ -118,7 +118,7 @@ function isLock(value: string): boolean {
   return !isReservation(value);
 }
 
-function isLostProbe({ votes, asked }: Ballot): boolean {
+function isLostTiebreak({ votes, asked }: Ballot): boolean {
   return votes.some(isHeldVote) && votes.some((vote, index) => vote === undefined && asked[index] !== true);
 }
 

@@ -109,7 +109,7 @@ function narrow(limit: AttemptLimit, { t0, tauUs, votes }: Tally): void {
 
 class Plan implements AttemptPlan<Denial> {
   readonly isAttempt = true;
-  readonly probeFirst: boolean;
+  readonly breaksTie: boolean;
   readonly timeoutMs: number;
   readonly patienceMs: number;
   readonly waiter: Waiter | undefined;
@@ -120,7 +120,7 @@ class Plan implements AttemptPlan<Denial> {
   constructor(context: ProtocolContext, call: AttemptRequest, options?: AttemptOptions) {
     const { nodeTimeoutMs } = context.rules;
     const validMs = validityMs(call.ttlMs, context.rules);
-    this.probeFirst = options?.probeFirst === true;
+    this.breaksTie = options?.breaksTie === true;
     this.patienceMs = validMs - call.minValidityMs;
     const longerMs = options?.timeoutsInARow ? attemptTimeoutMs(nodeTimeoutMs, options.timeoutsInARow) : 0;
     this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.patienceMs));

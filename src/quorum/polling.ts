@@ -30,7 +30,7 @@ export class Quorum implements Voters {
   poll(tally: Tally, poll: Poll): Promise<void> {
     return new Promise((resolve) => {
       const round = new QuorumRound(this.#clock, tally, poll, resolve, this.patience);
-      if (poll.probeFirst === true) round.breakTie(this.#tiebreakOrder());
+      if (poll.breaksTie === true) round.breakTie(this.#tiebreakOrder());
       else tally.askAll(round.onVote);
     });
   }

@@ -58,7 +58,7 @@ function stateAfter(denial: Denial, situation: Situation = {}) {
   const state: CallState = {
     ...NEW_CALL,
     ...(failures > 1 && { attempts: failures - 1, failures: failures - 1, last: denial, reported: denial }),
-    step: { do: "send", probeFirst: false, isNotified: false, withinMs: Infinity },
+    step: { do: "send", breaksTie: false, isNotified: false, withinMs: Infinity },
     claim: claims ? { ...NO_CLAIM, ms: 50, lostRaces: 2, slowestMs: 10 } : NO_CLAIM,
   };
   return advance(state, { type: "denied", denial, tookMs: 1 }, situation);
@@ -146,7 +146,7 @@ describe("a single try (C10, L10)", () => {
         silent: nodesWith("-"),
         isShutOut: !picture.includes("+"),
       };
-      const probed = denied("held", { showsHolder: false, isLostProbe: true });
+      const probed = denied("held", { showsHolder: false, isLostTiebreak: true });
       const denial = { PROBE: probed, "---": silent }[picture] ?? denied("split", { split });
       state = advance(state, { type: "denied", denial, tookMs: 1 }, { ...ONCE, now: Number(at) });
     }
@@ -157,7 +157,7 @@ describe("a single try (C10, L10)", () => {
     ["one value stays for 251 ms", { 0: "a+.", 9: "a+.", 251: "a+." }, "held"],
     ["it stays beside a hung node", { 0: "a+-", 9: "a+-", 251: "a+-" }, "held"],
     ["it stays beside changing rivals", { 0: "ab+", 9: "ac+", 251: "a+." }, "held"],
-    ["it stays while the call loses a probe", { 0: "a+.", 9: "a+.", 99: "PROBE", 251: "a+." }, "held"],
+    ["it stays while the call loses a tiebreak", { 0: "a+.", 9: "a+.", 99: "PROBE", 251: "a+." }, "held"],
     ["it has stayed for 250 ms", { 0: "a+.", 9: "a+.", 250: "a+." }, "goes on"],
     ["it was seen only twice", { 0: "a+.", 900: "a+." }, "goes on"],
     ["all nodes stalled in between", { 0: "a+.", 9: "a+.", 250: "---", 300: "a+." }, "goes on"],
@@ -247,7 +247,7 @@ describe("a call that may wait", () => {
 
   const send = (withinMs: number, more = {}) => ({
     do: "send",
-    probeFirst: false,
+    breaksTie: false,
     isNotified: false,
     withinMs,
     ...more,
@@ -283,9 +283,9 @@ describe("a call that may wait", () => {
     ["split", claiming, false],
     ["held", {}, false],
     ["unreachable", {}, false],
-  ])("after a '%s' denial with %j, probes first: %s (C7)", (why, more, probeFirst) => {
+  ])("after a '%s' denial with %j, probes first: %s (C7)", (why, more, breaksTie) => {
     const state = advance(stateAfter(denied(why), more), { type: "woke", freed: [] }, more);
-    expect(state.step).toMatchObject({ do: "send", probeFirst });
+    expect(state.step).toMatchObject({ do: "send", breaksTie });
   });
 
   test("holds back for a notified waiter, at most until its deadline, and then makes its first attempt (Q6)", () => {
@@ -362,9 +362,9 @@ describe("retry delay for a queued waiter", () => {
     expect(delayMs(denied("held", said), { chance })).toBeCloseTo(expected, 9);
   });
 
-  test("the loser of a probe retries after 16 round trips, since a failing winner sends no notice", () => {
+  test("the loser of a tiebreak retries after 16 round trips, since a failing winner sends no notice", () => {
     const at = (roundTripMs: number) =>
-      delayMs(denied("held", { ahead: 0, roundTripMs, isLostProbe: true }), { chance: 0.5 });
+      delayMs(denied("held", { ahead: 0, roundTripMs, isLostTiebreak: true }), { chance: 0.5 });
     expect(at(1)).toBe(20);
     expect(at(2)).toBe(32);
     expect(at(100)).toBe(500);
@@ -372,7 +372,7 @@ describe("retry delay for a queued waiter", () => {
 
   test("a waiter further back in the queue polls later, up to 2 s", () => {
     const at = (ahead: number) =>
-      delayMs(denied("held", { ahead, isLostProbe: true }), {
+      delayMs(denied("held", { ahead, isLostTiebreak: true }), {
         chance: 0.5,
       });
     expect(at(2)).toBe(20);

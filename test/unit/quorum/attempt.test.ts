@@ -71,11 +71,11 @@ describe("an attempt", () => {
   test("a probing attempt asks one node first, and skips the others if it refuses (C7)", async () => {
     const { clock, nodes } = setUp(5);
     const other = await granted(testProtocol(nodes.slice(0, 1), clock, "other").attempt(REQUEST), clock);
-    const denial = await settle(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
+    const denial = await settle(testProtocol(nodes, clock).attempt(REQUEST, { breaksTie: true }), clock);
     expect(denial).toMatchObject({ kind: "denied", why: "held" });
     expect(nodes.slice(1).map(({ asked }) => asked)).toEqual([[], [], [], []]);
     await settle(other.release(), clock);
-    await granted(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
+    await granted(testProtocol(nodes, clock).attempt(REQUEST, { breaksTie: true }), clock);
   });
 
   test("a tiebreak moves to the next node if one is silent or can't vote (C7)", async () => {
@@ -90,7 +90,7 @@ describe("an attempt", () => {
     if (gate) gate.isMute = true;
     if (next) next.state = new NodeState(serverOf("another:memory"));
     const began = clock.now();
-    const lock = await granted(protocol.attempt(REQUEST, { probeFirst: true }), clock);
+    const lock = await granted(protocol.attempt(REQUEST, { breaksTie: true }), clock);
     expect(clock.now() - began).toBe(3 * 2 + 2 + 3 * 2); // The silent node gets three round trips of 2 ms, 1 ms and a turn; the others one round trip each.
     expect(holders(nodes).slice(2)).toEqual([lock.holder, lock.holder, lock.holder]);
   });

@@ -99,7 +99,7 @@ describe("what the votes show of a holder (C10)", () => {
     ["r r g", false],
     ["h f f", false],
   ])("the votes '%s' show one: %s", (picture, showsHolder) => {
-    expect(read(picture)).toMatchObject({ showsHolder, split: undefined, isLostProbe: false });
+    expect(read(picture)).toMatchObject({ showsHolder, split: undefined, isLostTiebreak: false });
   });
 
   test.each<[string, string[], number[], number[], boolean]>([
@@ -120,7 +120,7 @@ describe("what the votes show of a holder (C10)", () => {
 
   test("a lost tiebreak makes a call wait for its winner, and shows no holder", () => {
     const denial = classify(ballotOf(votesOf("h - -"), { asked: [true, false, false] }));
-    expect(denial).toMatchObject({ why: "held", isLostProbe: true, showsHolder: false });
+    expect(denial).toMatchObject({ why: "held", isLostTiebreak: true, showsHolder: false });
   });
 });
 

@@ -35,7 +35,7 @@ function nodes(...servers: string[]): {
 test("G2: a server reached under a second name during a round gets no second vote", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
-  const polled = pollOf(quorum, { probeFirst: true });
+  const polled = pollOf(quorum, { breaksTie: true });
   leads[1] = "a"; // while the vote of "a" is under way
   answer(0);
   answer(1);
@@ -56,7 +56,7 @@ test("G2: a second name of the tiebreak server is excluded only once, even if al
   quorum.patience.quorumTookMs = 1;
   quorum.patience.late.add(1).add(2); // Only the first node is asked for the tiebreak.
   let ballot: { readonly won: boolean } | undefined;
-  void pollOf(quorum, { probeFirst: true }).then((tally) => (ballot = tally));
+  void pollOf(quorum, { breaksTie: true }).then((tally) => (ballot = tally));
   leads[1] = "a";
   await clock.advance(10); // The tiebreak node is late: all are asked. Its grant then asks all again.
   answer(0);
@@ -110,7 +110,7 @@ test.each<[string, Vote, boolean]>([
 ])("C7: a tiebreak %s", async (_, vote, won) => {
   const { list, answer } = nodes("a", "b", "c");
   const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
-  const polled = pollOf(quorum, { probeFirst: true });
+  const polled = pollOf(quorum, { breaksTie: true });
   answer(0, vote);
   answer(1);
   answer(2);
@@ -139,7 +139,7 @@ test("G2: a second tiebreak doesn't ask the same server under another name", asy
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
   quorum.patience.quorumTookMs = 1;
-  const polled = pollOf(quorum, { probeFirst: true });
+  const polled = pollOf(quorum, { breaksTie: true });
   leads[1] = "a";
   await clock.advance(6); // The first tiebreak is late.
   answer(0);
