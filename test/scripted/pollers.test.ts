@@ -13,6 +13,7 @@ interface Worker {
   readonly roundTripMs: number;
   readonly keys: readonly string[];
   readonly holdMs: number;
+  readonly pauseMs?: number;
 }
 
 const DURATION_MS = 10_000;
@@ -40,9 +41,9 @@ async function play(
     }
     return steps;
   };
-  const working = load.map(({ roundTripMs, keys, holdMs }, index) => {
+  const working = load.map(({ roundTripMs, keys, holdMs, pauseMs = 5 }, index) => {
     network.distanceMs.set(`p${index}`, roundTripMs / 2);
-    return repeat(`p${index}`, 5, ({ locker, process }) =>
+    return repeat(`p${index}`, pauseMs, ({ locker, process }) =>
       locker.using(keys, () => process.sleep(holdMs * prng.between(0.8, 1.2))),
     );
   });
@@ -63,6 +64,19 @@ async function chancesBeside(load: readonly Worker[], reserves: boolean) {
   });
   return { chances, turns };
 }
+
+const SELDOM_HOLDS: Worker = { roundTripMs: 1, keys: ["a"], holdMs: 2, pauseMs: 10 };
+
+// An open hole, listed under L11's limits.
+test.fails.each([7])(
+  "%i distant workers leave a poller half its chances of a mostly free key",
+  async (count) => {
+    const load = [...workers(count, 80), SELDOM_HOLDS];
+    const [run, control] = [await chancesBeside(load, true), await chancesBeside(load, false)];
+    expect(run.chances / control.chances).toBeGreaterThanOrEqual(0.5);
+    expect(Math.min(...run.turns)).toBeGreaterThanOrEqual(3);
+  },
+);
 
 describe.each<[string, Worker[]]>([
   ["six workers at 10 ms", workers(6, 10)],

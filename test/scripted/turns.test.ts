@@ -60,6 +60,11 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("6304-0", "several keys")))).toEqual([]);
   });
 
+  // An open hole, listed under L8's limits.
+  test.fails("a client stays within the bound if each of its races needs a second proposal", async () => {
+    expect(broken(await runTurns(turnsPlanOf("n7", "exclusive")))).toEqual([]);
+  });
+
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
