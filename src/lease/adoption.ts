@@ -4,7 +4,7 @@ import { votersOf } from "../node/fleet.ts";
 import { watchRead } from "../node/hiccups.ts";
 import type { Adoption } from "../quorum/contract.ts";
 import type { Tally } from "../quorum/tally.ts";
-import { DECIDED, prospectOfReading, prospectOfWinning } from "./prospect.ts";
+import { prospectOfReading, prospectOfWinning } from "./prospect.ts";
 import type { Goal, Prospect } from "./round-step.ts";
 import { type Home, Rounds } from "./rounds.ts";
 
@@ -35,10 +35,13 @@ export class AdoptionRounds extends Rounds<Result> {
     return result?.adoption;
   }
 
+  isDecided({ adoption }: Result): boolean {
+    return adoption.kind === "granted" || adoption.kind === "lost";
+  }
+
   /** A round reads who has the lock, and then extends it there. Either step may have failed. */
   prospectOf(_: Goal, results: readonly Result[]): Prospect {
     const kind = results.at(-1)?.adoption.kind;
-    if (kind === "granted" || kind === "lost") return DECIDED;
     const { nodes, outlook } = votersOf(this.home.fleet, this.#nodeKeys);
     const reading = prospectOfReading(results, outlook);
     if (reading.kind !== "hopeless" || kind === "slow") return reading;

@@ -9,7 +9,7 @@ import type { Tally } from "../quorum/tally.ts";
 import { quoted } from "../support/text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import { DECIDED, prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
+import { prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
 import type { Goal, Job, Prospect } from "./round-step.ts";
 import { Rounds } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
@@ -53,7 +53,7 @@ export class Extender extends Rounds<Result> {
     const { control } = this;
     this.home.checkTtl(ttlMs);
     const result = await this.pursue("extend", ttlMs);
-    if (!this.#hasSucceeded(result)) {
+    if (!this.isDecided(result)) {
       control.throwIfEnded();
       const what = `extension of ${quoted(control.lease.keys)} not confirmed`;
       throw new QuorumUnreachableError(
@@ -71,7 +71,7 @@ export class Extender extends Rounds<Result> {
   async downgrade(): Promise<void> {
     const result = await this.pursue("downgrade");
     this.control.lease.assertHeld();
-    assert(this.#hasSucceeded(result), "a downgrade has given up under a valid lease");
+    assert(this.isDecided(result), "a downgrade has given up under a valid lease");
   }
 
   /** A read changes nothing, so it needs no turn among the rounds. If it is undecided, an extension decides. */
@@ -128,7 +128,6 @@ export class Extender extends Rounds<Result> {
   }
 
   prospectOf(goal: Goal, results: readonly Result[]): Prospect {
-    if (this.#hasSucceeded(results.at(-1))) return DECIDED;
     const { lock } = this.control;
     const { nodes } = votersOf(this.home.fleet, lock.nodeKeys);
     const voting = { results, nodes, restores: lock.isRestorable ? "all" : "voters" } as const;
@@ -147,7 +146,7 @@ export class Extender extends Rounds<Result> {
     if (this.control.lock.isGone) this.control.lose("gone");
   }
 
-  #hasSucceeded({ kind, tally }: Result = {}): boolean {
+  isDecided({ kind, tally }: Result = {}): boolean {
     return kind === "renewed" || (tally !== undefined && tally === this.#wonLate);
   }
 

@@ -5,11 +5,11 @@ import { quorumOf } from "../node/majority.ts";
 import type { Tally } from "../quorum/tally.ts";
 import type { Prospect } from "./round-step.ts";
 
-export const DECIDED: Prospect = { kind: "decided", repeats: 0 };
 const HOPELESS: Prospect = { kind: "hopeless", repeats: 0 };
 
 /** Whether a server may grant the next round, in the words of `Prospect`, from best to worst. */
-const CHANCES = ["decided", "corrected", "recovered", "pending", "hopeless"] as const;
+const KINDS = ["corrected", "recovered", "pending", "hopeless"] as const;
+const CHANCES = ["granted", ...KINDS] as const;
 type Chance = (typeof CHANCES)[number];
 
 interface Voting {
@@ -28,7 +28,7 @@ export function prospectOfWinning(voting: Voting): Prospect {
     const voters = able.filter(({ isQuarantined }) => !isQuarantined);
     return voters.length >= quorumOf(servers.length) || able.length === voting.nodes.length;
   };
-  return { kind: CHANCES.slice(1).find(wins) ?? "hopeless", repeats };
+  return { kind: KINDS.find(wins) ?? "hopeless", repeats };
 }
 
 /** Restoring goes on until every server that can have the lock has it, and a round has shown that no other client had it meanwhile. */
@@ -36,8 +36,8 @@ export function prospectOfRestoring(voting: Voting): Prospect {
   const { servers, repeats } = read(voting);
   const winning = voting.results.at(-1)?.tally?.won === true ? HOPELESS : prospectOfWinning(voting);
   if (winning.kind !== "hopeless") return winning;
-  const kind = CHANCES.slice(1).find((wanted) => servers.some(({ chance }) => chance === wanted));
-  return { kind: kind ?? "decided", repeats };
+  const kind = KINDS.find((wanted) => servers.some(({ chance }) => chance === wanted));
+  return { kind: kind ?? "hopeless", repeats };
 }
 
 /** A read keeps no votes, so the fleet answers for its servers. `wasHindered`: by servers that were silent or reconnecting. */
@@ -88,7 +88,7 @@ const AFTER_ABSENCE = {
 
 function chanceOf(vote: Vote | undefined, server: Server): Chance {
   const reply = replyOf(vote);
-  if (reply === "granted") return "decided";
+  if (reply === "granted") return "granted";
   // Its reply still counts when it comes, and a second request would only queue behind the first.
   if (reply === "timeout") return "pending";
   if (reply === "clock") return chanceAfterClock(vote, server);

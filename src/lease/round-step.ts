@@ -11,13 +11,12 @@ export type Goal = "extend" | "renew" | "downgrade" | "restore" | "adopt" | "end
 /** What another round could do for a goal, by the replies to the last one and the servers' present state. */
 export interface Prospect {
   /**
-   * - `decided`: none is needed.
    * - `corrected`: it can win with what the replies have taught, such as that a server lacks the lock.
    * - `recovered`: it can win with servers that were late or away, and are back.
    * - `pending`: it depends on a reply or a connection that has yet to come.
-   * - `hopeless`: it would fail like the last.
+   * - `hopeless`: it would do no better than the last.
    */
-  readonly kind: "decided" | "corrected" | "recovered" | "pending" | "hopeless";
+  readonly kind: "corrected" | "recovered" | "pending" | "hopeless";
   /** How many earlier rounds got the same replies. */
   readonly repeats: number;
 }
@@ -65,6 +64,8 @@ export interface RoundsFacts<Result> {
   readonly leadMs: number;
   /** How long a call waits for a silent server: Infinity, unless the user has set `nodeTimeoutMs`. */
   readonly bearsSilenceMs: number;
+  /** Whether this result ends its jobs. */
+  isDecided(result: Result): boolean;
   prospectOf(goal: Goal, results: readonly Result[]): Prospect;
 }
 
@@ -82,6 +83,7 @@ export const IDLE: RoundsState<never> = {
   step: FOR_AN_EVENT,
 };
 const BATCH = { jobs: NO_JOBS, sentAt: -Infinity };
+const IN_BATCH: RoundsState<never> = { ...IDLE, inFlight: BATCH };
 
 /** An automatic extension starts over after this part of the remaining validity: more allows fewer tries, less adds load. */
 export const RETRY_FRACTION: number = 1 / 8;
@@ -96,6 +98,8 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
   event: RoundsEvent<Own, Result>,
   facts: RoundsFacts<Result>,
 ): RoundsState<Own> {
+  const shortcut = state.waiting.length === 0 && !state.hasEnded && loneStep(state, event, facts);
+  if (shortcut) return shortcut;
   const { inFlight, hasEnded } = state;
   const waiting = afterWait(state, facts);
   switch (event.type) {
@@ -110,6 +114,37 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
     case "ended":
       return stepped(inFlight, waiting, true, facts);
   }
+}
+
+/**
+ * The same steps for the usual case, a lone round that succeeds. Without the lists of plans, a server extends about 10% more leases
+ * (`npm run bench -- --beside`).
+ */
+function loneStep<Result, Own extends Job<Result>>(
+  { inFlight }: RoundsState<Own>,
+  event: RoundsEvent<Own, Result>,
+  facts: RoundsFacts<Result>,
+): RoundsState<Own> | undefined {
+  if (event.type === "batched") return IN_BATCH;
+  if (event.type === "asked" && inFlight === undefined && event.job.goal !== "end") {
+    const { job } = event;
+    return {
+      inFlight: { jobs: [job], sentAt: facts.now },
+      waiting: NO_JOBS,
+      hasEnded: false,
+      step: { do: "send", job },
+    };
+  }
+  if (event.type !== "replied" || inFlight === undefined) return undefined;
+  const { result } = event;
+  if (result === undefined) return IDLE;
+  if (!facts.isDecided(result)) return undefined;
+  return {
+    inFlight: undefined,
+    waiting: NO_JOBS,
+    hasEnded: false,
+    step: { do: "settle", jobs: inFlight.jobs },
+  };
 }
 
 /** A wait that ends late shows a pause of this process, which uses up no call's patience. */
@@ -187,8 +222,8 @@ function planOf<Result>(
   facts: RoundsFacts<Result>,
 ): "send" | "settle" | Instant {
   if (tried === undefined) return "send";
+  if (tried.results.slice(-1).some((last) => facts.isDecided(last))) return "settle";
   const prospect = facts.prospectOf(goal, tried.results);
-  if (prospect.kind === "decided") return "settle";
   const [{ now }, { sentAt, endedAt, patientUntil }] = [facts, tried];
   const sendAt = (instant: Instant) => (instant <= now ? "send" : instant);
   const nextAt = endedAt + pauseMs(prospect, facts);

@@ -17,7 +17,8 @@ import type { LeaseServices } from "./terms.ts";
 export type Home = Pick<LeaseServices<never>, "clock" | "settings" | "fleet">;
 
 interface Call<Result> extends Job<Result> {
-  /** With the result of its last round, if it had one. */
+  /** The result of its last round. Copies of the job share this box. */
+  readonly last: { result: Result | undefined };
   readonly resolve: (result: Result | undefined) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -33,6 +34,7 @@ export abstract class Rounds<
   #timer: Timer | undefined;
 
   abstract readonly remainingMs: number;
+  abstract isDecided(result: Result): boolean;
   abstract prospectOf(goal: Goal, results: readonly Result[]): Prospect;
   protected abstract send(job: Job<Result>): Promise<Result>;
 
@@ -66,7 +68,7 @@ export abstract class Rounds<
   /** Resolves to the result of the goal's last round; undefined if the rounds ended before it had one. */
   pursue(goal: Goal, ttlMs: number = 0): Promise<Result | undefined> {
     return new Promise((resolve, reject) =>
-      this.on({ type: "asked", job: { goal, ttlMs, resolve, reject } }),
+      this.on({ type: "asked", job: { goal, ttlMs, last: { result: undefined }, resolve, reject } }),
     );
   }
 
@@ -75,7 +77,7 @@ export abstract class Rounds<
     this.on(ENDED);
   }
 
-  /** Called after each round and each late reply, before the next step. */
+  /** Called after an undecided round and each of its late replies, before the next step. */
   protected onReplies(): void {}
 
   protected on(event: RoundsEvent<Call<Result>, Result>): void {
@@ -90,7 +92,7 @@ export abstract class Rounds<
         (error: unknown) => this.#onBug(error),
       );
     } else if (step.do === "settle") {
-      for (const { resolve, tried } of step.jobs) resolve(tried?.results.at(-1));
+      for (const { resolve, last } of step.jobs) resolve(last.result);
       this.on(WOKE);
     } else if (step.until < Infinity) {
       this.#timer = this.home.clock.at(step.until, () => this.on(WOKE));
@@ -98,11 +100,14 @@ export abstract class Rounds<
   }
 
   #onResult(result: Result): void {
-    result.tally?.onLateVote(() => {
+    for (const { last } of this.#state.inFlight?.jobs ?? []) last.result = result;
+    if (!this.isDecided(result)) {
+      result.tally?.onLateVote(() => {
+        this.onReplies();
+        this.on(WOKE);
+      });
       this.onReplies();
-      this.on(WOKE);
-    });
-    this.onReplies();
+    }
     this.on({ type: "replied", result });
   }
 

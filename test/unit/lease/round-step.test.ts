@@ -12,15 +12,16 @@ import {
 } from "../../../src/lease/round-step.ts";
 
 /** Here a round's result is its prospect. */
-type Kind = Prospect["kind"];
+type Kind = Prospect["kind"] | "decided";
 
 function rounds(bearsSilenceMs = Infinity) {
   let state: RoundsState<Job<Kind>> = IDLE;
   const prospectOf = (_: Goal, results: readonly Kind[]) => ({
-    kind: results.at(-1)!,
+    kind: results.at(-1) as Prospect["kind"],
     repeats: results.length - 1,
   });
-  const facts = { now: 0, remainingMs: 8_000, leadMs: 100, bearsSilenceMs, prospectOf };
+  const isDecided = (result: Kind) => result === "decided";
+  const facts = { isDecided, now: 0, remainingMs: 8_000, leadMs: 100, bearsSilenceMs, prospectOf };
   const on = (event: RoundsEvent<Job<Kind>, Kind>) => {
     const next = nextRoundStep(state, event, facts);
     state = next;
