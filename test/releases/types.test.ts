@@ -86,7 +86,8 @@ function forgetPrivates(declarations: string): ReadonlySet<string> {
   const names = new Set<string>();
   edit(declarations, (text) => {
     for (const [, name = ""] of text.matchAll(/\bclass (\w+)[^{]*\{\s*#private;/g)) names.add(name);
-    return text.replaceAll(/^\s*#private;$/gm, "");
+    // A protected member makes its class nominal too. It is compared like a public one.
+    return text.replaceAll(/^\s*#private;$|(?<=^\s*)protected /gm, "");
   });
   return names;
 }
