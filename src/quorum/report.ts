@@ -208,7 +208,7 @@ function staleDetail(fence: number, aheadMs: number | undefined): string {
 export function clockDetail(aheadMs: number, clockWindowMs: number, tookMs: number = 0): string {
   const by = `${Math.abs(Math.round(aheadMs))} ms`;
   if (Math.abs(aheadMs) <= clockWindowMs) return "the fence that was proposed is too far ahead of its clock";
-  if (aheadMs > 0 && aheadMs <= tookMs)
+  if (aheadMs > 0 && aheadMs <= tookMs + clockWindowMs / 2)
     return `the request came ${by} late, as after a stall of this process, the network or the server (see clockWindowMs, ${clockWindowMs} ms)`;
   return aheadMs > 0
     ? `its clock is ${by} ahead of the other nodes', or the request came so late (see clockWindowMs, ${clockWindowMs} ms)`
