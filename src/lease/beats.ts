@@ -76,7 +76,7 @@ export class Beats {
 
   #extendTogether(extenders: readonly Extender[]): void {
     const beganAt = this.#clock.coarseNow();
-    const due = () => extenders.flatMap(({ control, hasEnded }) => (hasEnded ? [] : [control.lock]));
+    const due = () => extenders.filter(({ hasEnded }) => !hasEnded).map(({ control }) => control.lock);
     // Starts after all are marked, since user code may run then and extend or release one of them.
     const inFlight = Promise.resolve().then(() => this.#protocol.extendTogether?.(due, this.#usualTtlMs));
     for (const each of extenders) each.joinBatch();
