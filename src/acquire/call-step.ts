@@ -198,7 +198,8 @@ function afterDenial(
 /** A single try is repeated while it is undecided, and the next attempt may decide it (C10). */
 function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   const { now, paceMs } = facts;
-  if (state.evidence.showsHolder || now + denial.roundTripMs >= state.patientUntil) return undefined;
+  const patientUntil = state.patientUntil + overtimeMs(denial, terms, facts);
+  if (state.evidence.showsHolder || now + denial.roundTripMs >= patientUntil) return undefined;
   const pause = beforeRepeat(state, denial, terms, facts);
   const attemptEndsBy = pause?.isForSilence === true ? terms.bearsSilenceUntil : Infinity;
   if (pause === undefined || attemptEndsBy <= now) return undefined;
@@ -226,7 +227,7 @@ function beforeRepeat(
 /** A call that may wait goes on until its deadline, or until the user's retry strategy gives up. */
 function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   const { now, paceMs } = facts;
-  const deadline = deadlineAfter(denial, terms, facts);
+  const deadline = facts.deadline + overtimeMs(denial, terms, facts);
   const { on, ms } =
     denial.why === "unreachable" ? forQuorum(state, terms, facts) : forKey(state, denial, terms, facts);
   if (ms === undefined) return undefined;
@@ -239,10 +240,10 @@ function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: Call
   return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, step };
 }
 
-/** A default wait doesn't end during a hiccup, since the key may be free by then (L10). */
-function deadlineAfter(denial: Denial, terms: CallTerms, { deadline, outlook }: CallFacts): Instant {
+/** Neither a default wait nor a single try's patience ends during a hiccup, since the key may be free by then (L10). */
+function overtimeMs(denial: Denial, terms: CallTerms, { outlook }: CallFacts): number {
   const mayPass = outlook === "votes" ? denial.hindrance !== undefined : outlook !== "out";
-  return mayPass && terms.bearsSilenceUntil === Infinity ? deadline + terms.patienceMs : deadline;
+  return mayPass && terms.bearsSilenceUntil === Infinity ? terms.patienceMs : 0;
 }
 
 /** `ms` is undefined if the user's retry strategy gives up. */

@@ -239,3 +239,16 @@ test("a request that a stall has made late is not blamed on a clock", async () =
   await expect(simulation.run(lease.extend())).rejects.toThrow(/the request came 30\d ms late/);
   expect(simulation.clock.now() - beganAt, "two rounds").toBeCloseTo(600, -2);
 });
+
+test("a single try whose patience ends during a stall outlasts that stall", async () => {
+  const { simulation, locker, stall } = await start("quorum", 3);
+  const delay = (ms: number) => {
+    for (const { name } of simulation.servers) simulation.network.path("a", name).delayMs = ms;
+  };
+  delay(150); // Every request is late.
+  const outcome = locker.attempt("k");
+  await simulation.pass(4_500);
+  delay(0);
+  stall(1_500);
+  expect((await simulation.run(outcome)).outcome).toBe("acquired");
+});
