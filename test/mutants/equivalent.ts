@@ -55,7 +55,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [1, "It only frees memory earlier"],
   ],
   "RefusedProbes.#doubt": [[1, "The function returns undefined anyway"]],
-  sumIn: [[2, "Only the difference of two sums counts"]],
+  withReply: [[2, "Only narrows the type: the refusal of a node in quarantine always has that reason"]],
   "ServerHistory.reachedUs": [[2, "A node's clock is later than the first ms of 1970"]],
   "ServerHistory.expectConfirmation": [[2, "A node's clock is later than the first ms of 1970"]],
   encodeExtension: [

@@ -186,7 +186,8 @@ describe("with Sentinels", () => {
     // With `redlockClients`, an expired lock leaves no end behind that would make the request stale (N4).
     const options = { ttlMs: 6_000, nodeTimeoutMs: 5_500, redlockClients: true };
     const lease = await take(start("holder", options));
-    const rival = start("rival", options).locker;
+    // It gives up on the Sentinels before its attempt times out, so that only the mandate decides.
+    const rival = start("rival", { ...options, connectTimeoutMs: 100 }).locker;
     await simulation.pass(1_500);
     await simulation.run(rival.tryAcquire("k"));
     for (const { name } of [b, ...set.sentinels]) simulation.network.cut("rival", name);

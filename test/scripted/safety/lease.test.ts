@@ -5,6 +5,8 @@ import type { Wanted } from "./referee.ts";
 import { type Role, SINGLE, type Stage, testStories } from "./stage.ts";
 
 const PATIENT: Role = { ...SINGLE, nodeTimeoutMs: 900 };
+/** By default, a call would wait for silent servers until the lease of its story has ended. */
+const HASTY: Role = { nodeTimeoutMs: 50 };
 
 async function pair(stage: Stage, holder: Role, rival: Role = holder): Promise<[Client, Client]> {
   await stage.init(rival);
@@ -15,7 +17,7 @@ async function pair(stage: Stage, holder: Role, rival: Role = holder): Promise<[
 function clocksAtTheLimit(skewMs: number, hasThirdClient = false) {
   return async (stage: Stage) => {
     await stage.init();
-    const third = hasThirdClient ? await stage.start({ cut: ["n1", "n3"] }, 1_100) : undefined;
+    const third = hasThirdClient ? await stage.start({ ...HASTY, cut: ["n1", "n3"] }, 1_100) : undefined;
     stage.setClocks({ n1: -48, n2: -skewMs, n3: -48 });
     const lease = await stage.run(stage.bid(await stage.start({ cut: ["n3"] })));
     if (lease === undefined) return;
@@ -41,7 +43,7 @@ async function grantAtTheEnd(stage: Stage, client: Client, lease: Lease): Promis
 /** K3: a long extension is confirmed late, after the node has executed a shorter request. */
 function lateConfirmation(downgrades: boolean) {
   return async (stage: Stage) => {
-    const [holder, rival] = await pair(stage, { ...SINGLE, maxTtlMs: 3_000 });
+    const [holder, rival] = await pair(stage, { ...SINGLE, ...HASTY, maxTtlMs: 3_000 });
     const wanted: Wanted = { keys: ["k"] };
     const lease = await stage.run(holder.locker.acquire("k").then(stage.referee.expect(wanted)));
     if (lease === undefined) return;

@@ -709,3 +709,17 @@ describe("D1: in a cluster", () => {
     expect([strict.node.status.kind, trusting.node.status.kind]).toEqual(["admitted", "admitted"]);
   });
 });
+
+test("G3: replies that were read late admit a new incarnation, but end no generation of ttls", async () => {
+  const { fleet } = afterLoss({ ttlMs: 1_000, turnUs: 0 });
+  const admissions = () => fleet.nodes.map(({ requests }) => requests.length);
+  fleet.clock.skip(300);
+  for (const node of fleet.nodes) {
+    fleet.nodeTime.noteTrip(node.index, 0);
+    fleet.read(node, { askedAt: 0, nodeUs: EPOCH_US });
+  }
+  await fleet.clock.advance(0);
+  expect(admissions()).toEqual([1, 0, 0]);
+  await fleet.readAt(300);
+  expect(admissions().slice(1)).not.toContain(0);
+});
