@@ -90,8 +90,10 @@ describe("compatibility with redlock 5", () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     await redlock.acquire(["long"], 365 * 86_400_000);
-    const [node] = cluster.nodes;
-    expect(node && (await markerOf(node)).ttlMs).toBe(86_400_000);
+    // Only a quorum must have replied by now, and a check may have moved the ttl to the earlier generation.
+    const markers = await Promise.all(cluster.nodes.map(markerOf));
+    const ttlsMs = markers.map(({ ttlMs, earlierTtlMs }) => Math.max(ttlMs, earlierTtlMs));
+    expect(ttlsMs.sort((a, b) => b - a).slice(0, 2)).toEqual([86_400_000, 86_400_000]);
   });
 
   test("a failed acquire reports every attempt, and releases its partial locks before it rejects", async () => {
