@@ -2,6 +2,8 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 import * as holdfast from "../../src/index.ts";
+import { HoldfastModule, Locked, OncePer } from "../../src/integrations/plugins/nestjs.ts";
+import { runCoordinator } from "../../src/integrations/plugins/node-cron.ts";
 import { createTestLocker } from "../../src/integrations/testing/index.ts";
 import { warned } from "../../src/support/warn-once.ts";
 
@@ -96,4 +98,15 @@ test.each<[string, unknown[]]>([
   const warnings = watchWarnings();
   await call(holdfast, name, ...args);
   expect(warnings()).toEqual([expect.stringContaining(`${name} ignores`)]);
+});
+
+test.each<[string, object, () => unknown[]]>([
+  ["Locked", { Locked }, () => [() => "key", {}]],
+  ["OncePer", { OncePer }, () => ["hour", "key", {}]],
+  ["forRoot", HoldfastModule, () => [{ mode: "memory" }]],
+  ["runCoordinator", { runCoordinator }, () => [open(), {}]],
+])("the plugins' %s warns of a surplus argument", async (name, target, argsOf) => {
+  const warnings = watchWarnings();
+  await call(target, name, ...argsOf(), 5_000);
+  expect(warnings()).toEqual([expect.stringContaining(`${name} ignores 5000`)]);
 });

@@ -97,6 +97,7 @@ export function nodeRedisCluster(
   cluster: NodeRedisCluster,
   createClient: (options: object) => NodeRedisClient,
 ): readonly ClientAdapter[] {
+  warnOfSurplus("nodeRedisCluster", ["cluster", "createClient"], arguments);
   if (!isNodeRedisCluster(cluster))
     throw new ConfigError(
       `nodeRedisCluster must be given a cluster client of node-redis 5 or 6 (createCluster), got ${kindOf(cluster)}`,
@@ -149,6 +150,7 @@ export function nodeRedisSentinel(
   options: NodeRedisSentinelOptions,
   createClient: (options: object) => NodeRedisClient,
 ): ClientAdapter {
+  warnOfSurplus("nodeRedisSentinel", ["options", "createClient"], arguments);
   checkSentinelOptions(options);
   if (typeof createClient !== "function")
     throw new ConfigError(

@@ -4,6 +4,7 @@
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
  * reconnect (docs/audit.md).
  */
+import { warnOfSurplus } from "../../call-forms.ts";
 import type { ClientAdapter, ClientSession, DialTerms, SessionTerms } from "../../redis/connection.ts";
 import { madeFrom } from "../../redis/identity.ts";
 import { otherTrouble, TroubleError, troubleOf } from "../../redis/trouble.ts";
@@ -57,6 +58,7 @@ export function valkeyGlide<Configuration extends GlideConfiguration>(
   glideClient: GlideClientClass<Configuration>,
   configuration: Configuration,
 ): ClientAdapter {
+  warnOfSurplus("valkeyGlide", ["glideClient", "configuration"], arguments);
   const isClass = typeof glideClient === "function" && "createClient" in glideClient;
   if (!isClass || !Array.isArray(configuration?.addresses))
     throw new ConfigError(

@@ -16,6 +16,7 @@ import {
 } from "@nestjs/common";
 import { ApplicationConfig, BaseExceptionFilter, HttpAdapterHost, ModulesContainer } from "@nestjs/core";
 
+import { warnOfSurplus } from "../../call-forms.ts";
 import { checkKey } from "../../acquire/call.ts";
 import { warn } from "../../support/callbacks.ts";
 import { ConfigError, HoldfastError } from "../../errors.ts";
@@ -93,11 +94,13 @@ export class HoldfastModule {
 
   /** The module with these options. */
   static forRoot(options: LockerOptions): DynamicModule {
+    warnOfSurplus("forRoot", ["options"], arguments);
     return HoldfastModule.forRootAsync({ useFactory: () => options });
   }
 
   /** The module with options from other providers. */
   static forRootAsync({ imports = [], inject = [], useFactory }: HoldfastAsyncOptions): DynamicModule {
+    warnOfSurplus("forRootAsync", ["options"], arguments);
     const make = async (...given: unknown[]) => applicationLocker(await useFactory(...given));
     const providers = [{ provide: Locker, inject, useFactory: make }];
     return { module: HoldfastModule, imports: [...imports, NearestModule], providers, exports: [Locker] };
@@ -169,6 +172,7 @@ export function Locked<Args extends readonly unknown[]>(
   keyOf: (...args: Args) => string | readonly string[],
   options: UsingOptions = {},
 ): AsyncMethodDecorator<Args> {
+  warnOfSurplus("Locked", ["keyOf", "options"], arguments);
   return (target, name, descriptor) =>
     wrapInLock(target, name, descriptor, ({ locker }, _, args) => {
       const keys = keyOf(...(args as unknown as Args));
@@ -191,6 +195,7 @@ export function Locked<Args extends readonly unknown[]>(
  * console.log(typeof OnOneMachine);
  */
 export function OncePer(period: Period, key?: string, options?: OncePerOptions): AsyncMethodDecorator {
+  warnOfSurplus("OncePer", ["period", "key", "options"], arguments);
   maxHoldMsOf(options ?? {}, periodMsOf(period));
   if (key !== undefined) checkKey(key, [""]);
   return (target, name, descriptor) => {

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 
+import { warnOfSurplus } from "../../call-forms.ts";
 import { warn } from "../../support/callbacks.ts";
 import { maxHoldMsOf, type OncePerOptions } from "../../locker/once-per.ts";
 import type { WorkspaceLocks } from "../../locker/workspace.ts";
@@ -42,6 +43,7 @@ export function runCoordinator(
   locker: Partial<Pick<WorkspaceLocks, "oncePer" | "whenFree">>,
   options?: Pick<OncePerOptions, "maxHoldMs">,
 ): Required<RunCoordinator> {
+  warnOfSurplus("runCoordinator", ["locker", "options"], arguments);
   checkFunction("locker.oncePer", locker?.oncePer);
   maxHoldMsOf(options ?? {}, PERIOD_MS_MIN); // Fails at startup instead of at the first run.
   warnIfTooOld();

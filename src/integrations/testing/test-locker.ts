@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A real locker over a private in-memory node, with fault injection for users' tests. */
 import type { Attempt } from "../../acquire/failures.ts";
-import { checkCalls } from "../../call-forms.ts";
+import { checkCalls, warnOfSurplus } from "../../call-forms.ts";
 import { processMicros } from "../../clock/machine-time.ts";
 import {
   AcquireTimeoutError,
@@ -54,6 +54,7 @@ export type Refusal = "held" | "unreachable";
  * await locker.close();
  */
 export function createTestLocker(options: TestLockerOptions = {}): TestLocker {
+  warnOfSurplus("createTestLocker", ["options"], arguments);
   return new TestLocker(options);
 }
 
