@@ -7,7 +7,11 @@ const NO_BODY = {
   awaitRelease: "only using and tryUsing release by themselves",
 };
 const ONE_TRY = "it never waits for a held key; acquire and using do";
-const NO_WAIT = { ...NO_BODY, waitMs: ONE_TRY, retry: ONE_TRY };
+const NO_WAIT = {
+  ...NO_BODY,
+  waitMs: `${ONE_TRY}. Here it only limits a wait for silent servers`,
+  retry: ONE_TRY,
+};
 const BY_TOKEN = "the token decides that";
 
 type Forms<Name extends string> = Readonly<Record<Name, CallForm>>;
