@@ -15,6 +15,8 @@ export interface TimedCall {
   readonly isGranted: boolean;
   /** It got the lock from a call of its own client (X3), or joined a reader of that client. */
   readonly continuesTurn: boolean;
+  /** It got its lease at a release for which a node's open time had overruled all claims (Q10). */
+  readonly isInOpenTime?: boolean;
   /** Whether L8 covers it: it waits for one key, and not behind a call of its own client. */
   readonly isCovered: boolean;
 }
@@ -85,6 +87,7 @@ function longestRun(call: TimedCall, calls: readonly TimedCall[], turns: readonl
   let [longest, length, spans, spanEnd] = [0, 0, 0, 0];
   for (const turn of turns) {
     if (turn.ended <= queuedBy || turn.ended >= call.ended || !conflict(call, turn)) continue;
+    if (turn.began > queuedBy && turn.isInOpenTime === true) continue;
     length = turn.began > queuedBy ? length + 1 : 0;
     if (length <= 1) [spans, spanEnd] = [0, -Infinity];
     if (turn.ended > spanEnd) [spans, spanEnd] = [spans + 1, turn.ended + spanMsAt(turn.ended)];

@@ -17,6 +17,7 @@ import { markerText } from "../../src/node/marker-text.ts";
 import { scoreOf } from "../../src/node/memory/claims.ts";
 import { type ServerFacts } from "../../src/node/memory/node-admission.ts";
 import type { NodeState, NodeTerms, WriteRefusal } from "../../src/node/memory/node-state.ts";
+import { OPEN_TIME_SCORE } from "../../src/node/memory/open-time.ts";
 import { isHeldBy } from "../../src/node/memory/readers.ts";
 import type { Notify } from "../../src/node/memory/wait-queue.ts";
 import { STATUS } from "../../src/node/wire/opcodes.ts";
@@ -253,6 +254,12 @@ export class SimServer {
   /** The holder of the key on this server now. */
   holderOf(key: string): string | undefined {
     return this.#data.of(key).holders([key], this.nowUs())[0];
+  }
+
+  /** @internal For how much longer the key is open to all clients, whatever the waiters claim (Q10). */
+  openMsOf(key: string): number {
+    const score = this.#data.of(key).openTimeOf(key, this.nowUs()) ?? OPEN_TIME_SCORE;
+    return Math.max(0, (score - OPEN_TIME_SCORE) / 2 - this.nowUs() / 1_000);
   }
 
   /** Whether the holder has the key on this server now, alone or with other readers. */

@@ -66,6 +66,7 @@ export function turnsPlanOf(seed: string, contest: (typeof CONTESTS)[number]): T
 
 export async function runTurns(plan: TurnsPlan): Promise<TimedCall[]> {
   const simulation = new Simulation({ seed: plan.seed, nodes: plan.servers });
+  const inOpenTime = watchOpenTimes(simulation);
   const contestants = plan.rivals.map(
     (rival, index) => new Contestant(simulation, plan, rival, `p${index + 1}`),
   );
@@ -75,13 +76,29 @@ export async function runTurns(plan: TurnsPlan): Promise<TimedCall[]> {
   const until = simulation.clock.now() + plan.durationMs;
   await simulation.run(Promise.all(contestants.map((each) => each.compete(until))));
   await simulation.run(Promise.all(contestants.map(({ client }) => client.locker.close())));
-  return contestants.flatMap(({ calls }) => calls);
+  const calls = contestants.flatMap((contestant) => contestant.calls);
+  return calls.map(({ holder, ...call }) => ({ ...call, isInOpenTime: inOpenTime.has(holder) }));
+}
+
+/** Gathers the holders that a server grants a key which was last released in its open time (Q10). */
+function watchOpenTimes({ servers }: Simulation): ReadonlySet<string | undefined> {
+  const holders = new Set<string>();
+  for (const server of servers) {
+    const isOpen = new Map<string, boolean>();
+    server.executed = ({ request: { op, keys, holder }, vote, before }) => {
+      if (op === "acquire" && vote.kind === "granted" && keys.some((key) => isOpen.get(key)))
+        holders.add(holder);
+      if (op === "release" && before.includes(holder))
+        for (const key of keys) isOpen.set(key, server.openMsOf(key) > 0);
+    };
+  }
+  return holders;
 }
 
 class Contestant {
   readonly name: string;
   readonly client: Client;
-  readonly calls: TimedCall[] = [];
+  readonly calls: (TimedCall & { readonly holder: string | undefined })[] = [];
   readonly #simulation: Simulation;
   readonly #permits: number;
   readonly #rival: Rival;
@@ -117,7 +134,7 @@ class Contestant {
       const began = clock.now();
       const lease = await this.#acquire().catch(() => undefined);
       const outcome = { isGranted: lease !== undefined, continuesTurn: this.#inTurn > 0 };
-      this.calls.push({ ...terms, began, ended: clock.now(), ...outcome });
+      this.calls.push({ ...terms, began, ended: clock.now(), holder: lease?.holder, ...outcome });
       if (lease !== undefined) await this.#hold(lease);
       if (pauseMs > 0 || polls) await process.sleep(Math.max(pauseMs, 5));
     }

@@ -122,17 +122,17 @@ export const NODES: Model = {
 
     // J7
     reservationRaisesFence: {
-      in: "lua:release_key(call, key, holder, is_quiet)",
+      in: "lua:release_key(call, key, holder, proposal, is_quiet)",
       reaches: "raise_fence()",
       where: reservation(),
     },
     reservationFence: {
-      in: "lua:release_key(call, key, holder, is_quiet)",
+      in: "lua:release_key(call, key, holder, proposal, is_quiet)",
       value: "raise_fence(_, _, it)",
       where: reservation(),
     },
     reserves: {
-      in: "lua:release_key(call, key, holder, is_quiet)",
+      in: "lua:release_key(call, key, holder, proposal, is_quiet)",
       reaches: "_.set(key, 'lock')",
       where: reservation(),
     },
@@ -338,7 +338,7 @@ function reservation() {
     "key.is_shared and load_module('readers').remove(call, key, holder)": "true",
     is_quiet: "false",
     "call.has_waiters": "true",
-    "load_module('queue').wake()": "[true, true, true, true]",
+    "load_module('queue').hand_on()": "[true, true, true, true]",
     "string.sub(_writer, -1) == KEEPABLE": "true",
   };
 }

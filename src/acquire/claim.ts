@@ -1,6 +1,6 @@
 /**
- * Whether a waiting call asks the nodes to reserve its keys, and for how long (Q9). A client that polls can't get a reserved key. So a call
- * earns its claim by losing races: each of them was a release that the nodes left open to all clients (L11). Pure.
+ * Whether a waiting call asks the nodes to reserve its keys, and for how long (Q9). A reserved key is idle, and leads to an open time
+ * in which no claim counts (Q10). So a call claims only after it has lost races for the free key. Pure.
  */
 import type { Instant } from "../clock/clock.ts";
 import { claimantIn, isReservation } from "../node/memory/claims.ts";
@@ -55,8 +55,8 @@ export interface Loss {
 /** A call whose attempt takes longer loses every race against a near one. Lower, a busy machine would count as far. */
 const NEAR_MS = 5;
 /**
- * A call claims after `from` lost races, and counts anew at `until`. After one race, six equal workers would leave a poller 36% of its
- * chances; after three, L8 fails. A claim on several keys reserves each of them and may still fail, so it costs more and doesn't last.
+ * A call claims after `from` lost races, and counts anew at `until`. After one race, six equal workers would leave a poller 65% of its
+ * chances instead of 79%; after three, L8 fails. A claim on several keys reserves each of them and may still fail, so it costs more and doesn't last.
  */
 const RACES = { oneKey: { from: 2, until: Infinity }, severalKeys: { from: 6, until: 8 } };
 /** A reservation covers the rest of an attempt in flight, a pause (C7, C9) and the next attempt. Longer, a hung waiter idles the key longer. */
@@ -81,7 +81,9 @@ function afterLoss(claim: Claim, denial: Denial, loss: Loss, now: Instant): Clai
   const isNew = (key: string) => claim.blockedOn.length > 0 && !claim.blockedOn.includes(key);
   const hasChangedKeys = claim.hasChangedKeys || heldNodeKeys.some(isNew);
   const { from, until } = hasChangedKeys ? RACES.severalKeys : RACES.oneKey;
-  const lostRaces = (claim.lostRaces + (isLostRace(claim, denial, loss) ? 1 : 0)) % until;
+  // A proposal that had to be repeated has lost a race too: another client took the key since this call last asked.
+  const races = Number(isLostRace(claim, denial, loss)) + Number(denial.isRepeat === true);
+  const lostRaces = (claim.lostRaces + races) % until;
   const isDue = lostRaces >= from && now >= claim.suspendedUntil;
   const slowestMs = Math.max(claim.slowestMs, loss.tookMs);
   return {

@@ -51,6 +51,8 @@ export interface Denial {
   /** The value that a quorum of nodes has under a key: a lock or a reservation. */
   readonly blocker?: string | undefined;
   readonly split?: Split | undefined;
+  /** The attempt's first proposal was refused too (C6). */
+  readonly isRepeat?: boolean;
   /** The tiebreak node is held, so the others were not asked (C7). */
   readonly isLostTiebreak?: boolean;
   /** What left too few nodes to vote, if the next attempt need not meet it: nodes that were silent, or only things that have passed. */

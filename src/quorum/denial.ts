@@ -42,6 +42,7 @@ export function denialOf(
     showsHolder: blocker !== undefined && isLock(blocker),
     blocker,
     split: why === "split" ? splitOf(tally) : undefined,
+    isRepeat,
     isLostTiebreak: isLostTiebreak(tally),
     hindrance:
       why === "unreachable" ? hindranceOf(tally, clockWindowMs, clock.coarseNow() - tally.t0) : undefined,

@@ -16,6 +16,7 @@ import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.t
 import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
 import { type AdmitRequest, type ServerFacts } from "../../src/node/memory/node-admission.ts";
 import { isReservation, scoreOf } from "../../src/node/memory/claims.ts";
+import { isRun, OPEN_TIME } from "../../src/node/memory/open-time.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/memory/node-state.ts";
 import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import {
@@ -383,7 +384,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     await fc.assert(property, { numRuns: extent(100, 1_000) });
   });
 
-  test("the Lua scripts match the model on claims and reservations (Q9)", async () => {
+  test("the Lua scripts match the model on claims, reservations and open times (Q9, Q10)", async () => {
     const request = fc.record({
       op: fc.constantFrom("acquire", "acquire", "acquire", "release", "release", "leave", "stay"),
       keys: fc.constantFrom(["a"], ["a"], ["a"], ["a", "b"], ["b"]),
@@ -399,7 +400,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
       }),
       pauseMs: fc.constantFrom(1, 1, 1, 1, 1, 1, 63, 64, USUAL_TTL_MS),
     });
-    let reservations = 0;
+    let [reservations, openTimes] = [0, 0];
     const property = fc.asyncProperty(fc.array(request, { minLength: 30, maxLength: 40 }), async (all) => {
       const start = await startAnew();
       const terms = { ...start.terms, lingerMs: 3_000 };
@@ -427,13 +428,15 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
         const votes = (await loneRelease([made[op]], nowUs)) ?? (await votesOn([made[op]], terms));
         expect(votes).toEqual([state.apply(made[op], terms, nowUs)]);
         if (op === "acquire" && votes?.[0]?.kind === "granted") proposals.set(holder, nowUs);
-        if (!isReservation(state.holders(["a"], nowUs)[0] ?? "")) continue;
-        expect([await redis.get("a")]).toEqual(state.holders(["a"], nowUs));
+        const [value, modelled = ""] = [(await redis.get("a")) ?? "", ...state.holders(["a"], nowUs)];
+        if (!isRun(Number(await redis.zscore("{a}:line", OPEN_TIME)))) openTimes++;
+        if (!isReservation(value) && !isReservation(modelled)) continue;
+        expect(value).toBe(modelled);
         reservations++;
       }
     });
     await fc.assert(property, { numRuns: extent(60, 300) });
-    expect(reservations).toBeGreaterThan(100);
+    expect(Math.min(reservations, openTimes)).toBeGreaterThan(100);
     // The other tests compare notices.
     await Promise.all([
       new Promise<void>((resolve) => (endHeard = resolve)),

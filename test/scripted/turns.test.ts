@@ -60,8 +60,7 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("6304-0", "several keys")))).toEqual([]);
   });
 
-  // An open hole, listed under L8's limits.
-  test.fails("a client stays within the bound if each of its races needs a second proposal", async () => {
+  test("a client stays within the bound if each of its races needs a second proposal", async () => {
     expect(broken(await runTurns(turnsPlanOf("n7", "exclusive")))).toEqual([]);
   });
 
@@ -189,6 +188,8 @@ describe("the judge", () => {
     ],
     ["four that take longer", [...later(4), call("far", -1, 400, { roundTripMs: 9 })], [4]],
     ["four after that call has had its turn", [...later(4), call("far", -1, 90, { roundTripMs: 10 })], [4]],
+    ["four in the key's open time", later(4, { isInOpenTime: true }), []],
+    ["four around an open time", [...later(4), call("other", 115, 116, { isInOpenTime: true })], [4]],
     ["handovers", later(4, { continuesTurn: true }), []],
     ["another key", later(4, { keys: ["b"] }), []],
   ])("counts overtaking: %s", (_, others, turns) => {

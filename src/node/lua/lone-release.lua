@@ -1,6 +1,6 @@
 --[[
   A fast path of VOTE: a call with a single release of one exclusive key, whose fence is its tombstone
-  already. It needs neither the time nor the marker. release.lua has the general rules.
+  already. It needs no marker, and the time only if there are waiters. release.lua has the general rules.
 
   End to end, on one node, it gives 1.08 times the locks per second with one lock in flight
   (benchmarks/costs.md).
@@ -41,13 +41,17 @@ if fence_text ~= proposal and (tonumber(fence_text) or 0) < proposal + 0 then
   return 0
 end
 
-redis.call('DEL', lock_name)
 if not has_waiters then
+  redis.call('DEL', lock_name)
   return 1
 end
 
+-- include effects.lua
+-- include now.lua
 -- include wake.lua
-local is_notified, reservation, reserved_ms = wake(lock_name, KEYS[4]) -- Notifies the first waiter (Q3).
+redis.call('DEL', lock_name)
+-- Notifies the first waiter (Q3).
+local is_notified, reservation, reserved_ms = hand_on(lock_name, KEYS[4], KEYS[1], read_time_us(), proposal)
 if reservation then
   redis.pcall('SET', lock_name, reservation, 'PX', reserved_ms, 'NX') -- Keeps the key for that waiter (Q9).
 end

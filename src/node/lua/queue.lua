@@ -1,5 +1,5 @@
 --[[
-  The waiters of a key (Q1 to Q9), and the requests LEAVE and STAY.
+  The waiters of a key (Q1 to Q10), and the requests LEAVE and STAY.
 
   A queue is a sorted set. A waiter's score is the time in µs at which it began to wait, made odd for a
   reader and even for a writer (J5). A queue is only a hint, so all its commands use pcall: neither another
@@ -37,8 +37,8 @@ local function claimant_of(call, key)
 end
 
 -- Notifies the first waiter of a free key, and returns whether there was one (Q3, Q9).
-local function offer(key)
-  local is_notified, reservation, reserved_ms = wake(key.name, key.queue_name)
+local function offer(call, key)
+  local is_notified, reservation, reserved_ms = hand_on(key.name, key.queue_name, KEYS[2], call.now_us)
   -- A lock that has ended stays, since its end counts as a fence (N4).
   if reservation and not key.lock then
     store.set(key, 'lock', reservation, reserved_ms)
@@ -59,7 +59,7 @@ local function leave_queue(call, key, waiter)
   -- The key was reserved for this waiter (J7, Q9).
   if (holder == waiter or claimant_of(call, key) == waiter) and redis.pcall('DEL', key.name) == 1 then
     key.lock = false
-    return offer(key)
+    return offer(call, key)
   end
   -- The waiter may have kept readers from joining (J5).
   if holder == READERS and was_queued then
@@ -67,7 +67,7 @@ local function leave_queue(call, key, waiter)
   end
   -- A waiter that is no longer queued may have been notified, and passes that on (Q4).
   if not holder and not was_queued then
-    return offer(key)
+    return offer(call, key)
   end
   return false
 end
@@ -132,8 +132,12 @@ local function claim(call, keys, waiter, since_us, held_key)
     local reservation, reserved_ms = reservation_for(waiter, score)
     local rank = reservation and key ~= held_key and enqueue(call, key, waiter, score)
     if rank and rank > 0 and not key.lock then
-      offer(key)
-    elseif rank and (not key.lock or is_reserved_from(call, key, waiter, since_us)) then
+      offer(call, key)
+    elseif
+      rank
+      and (not key.lock or is_reserved_from(call, key, waiter, since_us))
+      and may_reserve(key.queue_name, KEYS[2], call.now_us, score)
+    then
       put_back(call, key, waiter)
       store.set(key, 'lock', reservation, reserved_ms)
     end
@@ -167,11 +171,15 @@ local function remove(keys, waiter)
   end
 end
 
--- Returns the length of the longest queue of the keys (Q7).
+-- Returns the number of waiters in the longest queue of the keys (Q7).
 local function longest(keys)
   local length = 0
   for _, key in ipairs(keys) do
-    length = math.max(length, tonumber(redis.pcall('ZCARD', key.queue_name)) or 0)
+    local count = tonumber(redis.pcall('ZCARD', key.queue_name)) or 0
+    if count > 0 and tonumber(redis.pcall('ZRANK', key.queue_name, OPEN_TIME)) then
+      count = count - 1
+    end
+    length = math.max(length, count)
   end
   return length
 end
@@ -221,6 +229,7 @@ end
 
 return {
   wake = wake,
+  hand_on = hand_on,
   join = join,
   yields = yields,
   put_back = put_back,

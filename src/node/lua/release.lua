@@ -51,10 +51,10 @@ end
 --[[
   Frees a key if it is the holder's, and notifies the first waiter (R1, Q3).
 
-  Input   the call; a key; the request's holder and is_quiet
+  Input   the call; a key; the request's holder, proposal and is_quiet
   Output  whether a waiter was notified
 ]]
-local function release_key(call, key, holder, is_quiet)
+local function release_key(call, key, holder, proposal, is_quiet)
   local was_writer = key.lock == holder
   if was_writer then
     store.free_lock(key)
@@ -67,7 +67,8 @@ local function release_key(call, key, holder, is_quiet)
   if is_quiet or not call.has_waiters or other_holder then
     return false
   end
-  local is_notified, reservation, reserved_ms, writer = load_module('queue').wake(key.name, key.queue_name)
+  local is_notified, reservation, reserved_ms, writer =
+    load_module('queue').hand_on(key.name, key.queue_name, KEYS[2], call.now_us, proposal)
   -- After readers, a writer needs no claim, or new readers could keep overtaking it (J7).
   if writer and not reservation and not was_writer and string.sub(writer, -1) == KEEPABLE then
     reservation, reserved_ms = writer, KEPT_FOR_WRITER_MS
@@ -90,7 +91,7 @@ local function release(call, keys, holder, proposal, is_quiet)
   -- All keys are freed before any write, since a server at maxmemory can still delete (R1).
   local is_notified = false
   for position = 1, #keys do
-    if release_key(call, keys[position], holder, is_quiet) then
+    if release_key(call, keys[position], holder, proposal, is_quiet) then
       is_notified = true
     end
   end

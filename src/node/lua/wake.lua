@@ -4,10 +4,11 @@
   Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
 
   Takes  nothing
-  Gives  wake, and reservation_for of claim.lua
+  Gives  wake, hand_on, reservation_for of claim.lua, and may_reserve of open-time.lua
 ]]
 
 -- include claim.lua
+-- include open-time.lua
 
 --[[
   Notifies the first waiter that still listens, or all readers at the front of the queue, and removes them
@@ -31,7 +32,11 @@ local function wake(lock_name, queue_name, only_readers)
 
     local popped = redis.pcall('ZPOPMIN', queue_name)
     local waiter, score = popped[1], popped[2]
-    if not waiter then
+    if waiter == OPEN_TIME then
+      -- It is no waiter. hand_on renews the expiry that the emptied queue has lost.
+      redis.pcall('ZADD', queue_name, score, waiter)
+    end
+    if not waiter or waiter == OPEN_TIME then
       break
     end
 
@@ -51,4 +56,18 @@ local function wake(lock_name, queue_name, only_readers)
     end
   end
   return has_notified_reader, reservation, reserved_ms
+end
+
+--[[
+  Notifies the first waiter of a free key. Its claim counts unless the key is in its open time (Q10).
+
+  Input   the Redis keys of a lock, of its queue and of the waiting flag; the node's time; the proposal of
+          the lock that was just released, if one was
+  Output  as of wake
+]]
+local function hand_on(lock_name, queue_name, flag_name, now_us, proposal)
+  local is_notified, reservation, reserved_ms, writer = wake(lock_name, queue_name)
+  local since_us = reservation and string.match(reservation, '%d+$')
+  local reserves = may_reserve(queue_name, flag_name, now_us, since_us, proposal)
+  return is_notified, reserves and reservation, reserved_ms, writer
 end

@@ -27,6 +27,7 @@ import {
   quarantineEndUs,
   type ServerFacts,
 } from "./node-admission.ts";
+import { OPEN_TIME } from "./open-time.ts";
 import { isShared, READERS } from "./readers.ts";
 import { type KeptTerms, StoredKey } from "./stored-keys.ts";
 import { type Notify, reservationAfterReaders } from "./wait-queue.ts";
@@ -65,6 +66,12 @@ export interface ForgetRequest {
 
 /** An acquire or an exchange (X1). */
 type AcquireOrExchange = Omit<AcquireRequest, "op"> & { readonly from?: string };
+
+/** The keys of a request, and their waiters, at the time of the request. */
+interface Loaded {
+  readonly keys: readonly StoredKey[];
+  readonly waiters: Waiters;
+}
 
 /** A key, as a request for it sees it. */
 interface View {
@@ -188,6 +195,11 @@ export class NodeState {
     return this.#at(name, nowUs);
   }
 
+  /** The score by which the key's queue stores its run or open time (Q10). */
+  openTimeOf(name: string, nowUs: number): number | undefined {
+    return this.#at(name, nowUs).queue?.get(OPEN_TIME);
+  }
+
   holders(keys: readonly string[], nowUs: number): (string | undefined)[] {
     return keys.map((key) => this.#at(key, nowUs).state.holder);
   }
@@ -196,36 +208,33 @@ export class NodeState {
     return { nowUs, keys: keys.map((key) => this.#at(key, nowUs).snapshot), marker: this.#marker };
   }
 
-  get #waiters(): Waiters {
-    return new Waiters(this.#notify, this.refuses);
-  }
-
   #decide(request: Request, terms: NodeTerms, nowUs: number): Outcome {
     const keys = this.#load(request.keys, nowUs);
+    const waiters = new Waiters(this.#notify, this.refuses, nowUs);
     if (request.op === "leave") {
-      const notified = keys.map((key) => this.#waiters.leave(key, request.waiter));
+      const notified = keys.map((key) => waiters.leave(key, request.waiter));
       return doneOf(notified.includes(true));
     }
-    if (request.op === "stay") return keys[0] && this.#waiters.stay(keys[0], request);
-    if (request.op === "release") return this.#release(request, keys, terms, nowUs);
+    if (request.op === "stay") return keys[0] && waiters.stay(keys[0], request);
+    if (request.op === "release") return this.#release(request, { keys, waiters }, terms, nowUs);
     const refusal = this.#admission(terms, nowUs);
     if (refusal !== undefined) return refusal;
     const isInTime = !isOutside(request.tauUs, nowUs, terms.clockWindowMs);
-    return request.op === "extend"
-      ? this.#extend(request, keys, terms, isInTime)
-      : this.#acquire(request, keys, terms, isInTime && request.proposal <= nowUs + terms.leadMs * 1_000);
+    if (request.op === "extend") return this.#extend(request, { keys, waiters }, terms, isInTime);
+    const isProposalInTime = request.proposal <= nowUs + terms.leadMs * 1_000;
+    return this.#acquire(request, { keys, waiters }, terms, isInTime && isProposalInTime);
   }
 
   /** `isInTime`: the request's time and proposal are close enough to the node's clock (N8). */
   #acquire(
     request: AcquireOrExchange,
-    keys: readonly StoredKey[],
+    { keys, waiters }: Loaded,
     terms: NodeTerms,
     isInTime: boolean,
   ): Outcome {
     const { holder, proposal, ttlMs, waiter, shared, from } = request;
     assert(this.#marker !== undefined, "an admitted node has no marker");
-    const views = keys.map((key) => this.#viewOf(key, request));
+    const views = keys.map((key) => this.#viewOf(key, request, waiters));
     // The floor stands in for fences that the node has lost or deleted (N4).
     const fence = Math.max(this.#marker.floor, ...views.map(({ bound }) => bound));
     // A duplicate request is granted again, but only as the same grant (N5).
@@ -234,11 +243,10 @@ export class NodeState {
     // A handover replaces its own lock, and a waiter takes its own reservation (X1, J7).
     const isFree = (present: string | undefined) =>
       present === undefined || present === from || present === waiter?.id;
-    const waiters = this.#waiters;
     // A reservation also yields to a waiter that arrived earlier (Q9).
     const held = views.find((view) => !isFree(view.holder) && !waiters.yields(view.key, request));
     // One held key refuses the whole request (N6).
-    if (held !== undefined) return this.#held(request, keys, held.key, fence);
+    if (held !== undefined) return this.#held(request, { keys, waiters }, held.key, fence);
     if (proposal <= fence) {
       waiters.claim(keys, request); // A waiter with a claim keeps its turn while it retries with a larger proposal (Q9).
       return { reason: "stale", fence }; // Fences must grow (N7).
@@ -256,7 +264,7 @@ export class NodeState {
     return undefined;
   }
 
-  #viewOf(key: StoredKey, request: AcquireOrExchange): View {
+  #viewOf(key: StoredKey, request: AcquireOrExchange, waiters: Waiters): View {
     const { holder, proposal, shared } = request;
     const present = key.state.holder; // Undefined once the record says that the lock has ended (N10).
     if (!isShared(shared, key.name)) {
@@ -270,20 +278,19 @@ export class NodeState {
     // A late acquire of a reader that has released is refused as stale (J4).
     if (readers?.isReleased(holder) === true)
       return { key, holder, bound: Math.max(bound, proposal), isGranted };
-    const isOpen =
-      present === READERS && readers !== undefined && !this.#waiters.isBehindWriter(key, request);
+    const isOpen = present === READERS && readers !== undefined && !waiters.isBehindWriter(key, request);
     return { key, holder: isOpen ? undefined : present, bound, isGranted };
   }
 
   /** The waiter joins only the queue of the held key (N6, Q1). */
-  #held(request: AcquireOrExchange, keys: readonly StoredKey[], key: StoredKey, fence: number): Refusal {
+  #held(request: AcquireOrExchange, { keys, waiters }: Loaded, key: StoredKey, fence: number): Refusal {
     const { holder = "", remainingMs } = key.state;
     const refusal = { reason: "held", key: keys.indexOf(key), holder, remainingMs, fence } as const;
     if (request.waiter === undefined) return refusal;
-    return { ...refusal, ahead: this.#waiters.join(keys, key, request.waiter, request.shared) };
+    return { ...refusal, ahead: waiters.join(keys, key, request.waiter, request.shared) };
   }
 
-  #extend(request: ExtendRequest, keys: readonly StoredKey[], terms: NodeTerms, isInTime: boolean): Outcome {
+  #extend(request: ExtendRequest, { keys, waiters }: Loaded, terms: NodeTerms, isInTime: boolean): Outcome {
     const { holder, shared, ttlMs } = request;
     const isReader = (key: StoredKey) => isShared(shared, key.name) && key.hasReader(holder);
     const missing = keys.find((key) => key.state.holder !== holder && !isReader(key));
@@ -296,14 +303,14 @@ export class NodeState {
     for (const key of keys) {
       if (!isShared(shared, key.name)) key.extend(ttlMs, terms);
       // After a downgrade, waiting readers may join (J6).
-      else if (key.extendReader(request, terms)) this.#waiters.wakeFirst(key, true);
+      else if (key.extendReader(request, terms)) waiters.wakeFirst(key, true);
     }
     // Tells the holder how many clients wait, so that it can yield (Q7).
-    const waiting = Math.max(...keys.map(({ queue }) => queue?.size ?? 0));
+    const waiting = Math.max(...keys.map(({ queue }) => queue?.length ?? 0));
     return waiting === 0 ? undefined : { waiting };
   }
 
-  #release(request: ReleaseRequest, keys: readonly StoredKey[], terms: NodeTerms, nowUs: number): Outcome {
+  #release(request: ReleaseRequest, { keys, waiters }: Loaded, terms: NodeTerms, nowUs: number): Outcome {
     const { holder, proposal, wakes, shared } = request;
     const ownKeys = keys.filter((key) => key.belongsTo(holder, isShared(shared, key.name)));
     if (ownKeys.length > 0 && this.refuses === "everything") return UNWRITTEN;
@@ -311,7 +318,7 @@ export class NodeState {
     for (const key of ownKeys) {
       const wasShared = key.value === READERS;
       // A release that frees the key notifies the first waiter (Q3).
-      const woken = key.release(holder, terms) && wakes ? this.#waiters.wakeFirst(key) : undefined;
+      const woken = key.release(holder, terms) && wakes ? waiters.handOn(key, proposal) : undefined;
       if (woken === undefined) continue;
       woke = true;
       const reservation =

@@ -4,6 +4,9 @@
  */
 import type { Waiter } from "../lock-node.ts";
 import { type Reservation, reservationFor } from "./claims.ts";
+import { OPEN_TIME } from "./open-time.ts";
+
+export { OPEN_TIME, OPEN_TIME_FACTOR, OPEN_TIME_MS_MAX, OPEN_TIME_SCORE } from "./open-time.ts";
 
 /** A queue expires unless a waiter joins or renews it within this time (Q5). */
 export const QUEUE_TTL_MS = 60_000;
@@ -32,6 +35,11 @@ type Entry = readonly [id: string, sinceUs: number];
 
 /** Arrival times in µs by waiter: odd for readers, even for writers (J5). */
 export class WaitQueue extends Map<string, number> {
+  /** How many wait. One member may store the key's open time instead (Q10). */
+  get length(): number {
+    return this.size - (this.has(OPEN_TIME) ? 1 : 0);
+  }
+
   /** Returns the waiter's rank; undefined if the queue is full (Q1). */
   join({ id, sinceUs }: Pick<Waiter, "id" | "sinceUs">, isReader: boolean): number | undefined {
     if (this.size >= QUEUE_LENGTH_MAX) return undefined;
@@ -44,7 +52,7 @@ export class WaitQueue extends Map<string, number> {
   wakeFirst(notify: (waiter: string) => boolean, onlyReaders: boolean): Woken | undefined {
     let woken: Woken | undefined;
     let dead = 0;
-    while (dead < DEAD_WAITERS_MAX && this.size > 0) {
+    while (dead < DEAD_WAITERS_MAX && this.length > 0) {
       const [waiter, sinceUs] = [...this].reduce((first, each) => (order(each, first) < 0 ? each : first));
       if ((woken !== undefined || onlyReaders) && !isReader(sinceUs)) break;
       this.delete(waiter);

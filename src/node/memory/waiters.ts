@@ -1,9 +1,10 @@
 /**
- * What a node does for the waiters of its keys (Q1 to Q9, J5). lua/queue.lua has the same rules.
+ * What a node does for the waiters of its keys (Q1 to Q10, J5). lua/queue.lua has the same rules.
  * Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
  */
 import type { AcquireRequest, Refusal, SharedKeys, StayRequest, Waiter } from "../lock-node.ts";
-import { reservationFor } from "./claims.ts";
+import { claimantIn, reservationFor } from "./claims.ts";
+import { isRun, type Offer, OPEN_TIME, scoreAfter } from "./open-time.ts";
 import { isShared, READERS } from "./readers.ts";
 import type { StoredKey } from "./stored-keys.ts";
 import { isReader, type Notify, scoreIn, type Woken } from "./wait-queue.ts";
@@ -16,8 +17,10 @@ type Asker = Pick<AcquireRequest, "waiter" | "shared" | "tauUs" | "isTopUp">;
 export class Waiters {
   readonly #notify: Notify;
   readonly #refuses: WriteRefusal | undefined;
+  readonly #nowUs: number;
 
-  constructor(notify: Notify, refuses: WriteRefusal | undefined) {
+  constructor(notify: Notify, refuses: WriteRefusal | undefined, nowUs: number) {
+    this.#nowUs = nowUs;
     this.#notify = notify;
     this.#refuses = refuses;
   }
@@ -62,6 +65,14 @@ export class Waiters {
     return queue?.wakeFirst((waiter) => this.#notify(waiter, name), onlyReaders);
   }
 
+  /** Notifies the first waiter of a free key. Its claim counts unless the key is in its open time (Q10). `proposal`: of a lock just released. */
+  handOn(key: StoredKey, proposal?: number): Woken | undefined {
+    const woken = this.wakeFirst(key);
+    const sinceUs = woken?.reservation && claimantIn(woken.reservation.value)?.score;
+    const reserves = mayReserve(key, { nowUs: this.#nowUs, sinceUs, proposal });
+    return reserves ? woken : woken && { ...woken, reservation: undefined };
+  }
+
   /** Whether a waiting writer keeps this reader out (J5). A top-up counts as older than every waiting writer. */
   isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: Asker): boolean {
     const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : tauUs);
@@ -98,7 +109,10 @@ export class Waiters {
       if (reservation === undefined || ahead === undefined) continue;
       if (key.value === undefined && ahead > 0) {
         this.#offer(key);
-      } else if (key.value === undefined || isReservedFrom(key, request)) {
+      } else if (
+        (key.value === undefined || isReservedFrom(key, request)) &&
+        mayReserve(key, { nowUs: this.#nowUs, sinceUs: waiter.sinceUs })
+      ) {
         putBack(key, waiter.id);
         key.setValue(reservation.value, reservation.ttlMs);
       }
@@ -107,11 +121,19 @@ export class Waiters {
 
   /** Notifies the first waiter of a free key (Q3, Q9). A lock that has ended stays, since its end counts as a fence (N4). */
   #offer(key: StoredKey): boolean {
-    const woken = this.wakeFirst(key);
+    const woken = this.handOn(key);
     const reservation = key.value === undefined ? woken?.reservation : undefined;
     if (reservation !== undefined) key.setValue(reservation.value, reservation.ttlMs);
     return woken !== undefined;
   }
+}
+
+/** Whether a claim may become a reservation. It stores the key's run or its open time (Q10). */
+function mayReserve(key: StoredKey, offer: Offer): boolean {
+  const score = scoreAfter(key.queue?.get(OPEN_TIME), offer);
+  if (score === undefined) key.queue?.delete(OPEN_TIME);
+  else key.join({ id: OPEN_TIME, sinceUs: score }, false);
+  return score !== undefined && isRun(score);
 }
 
 /** A waiter whose reservation another one takes gets its place in the queue back (Q9). */

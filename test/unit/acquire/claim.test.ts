@@ -12,16 +12,14 @@ type Step = {
   at?: number;
   tookMs?: number;
   isNotified?: boolean;
+  isRepeat?: boolean;
 };
 
 function after(...steps: Step[]): Claim {
-  return steps.reduce(
-    (claim, { why = "held", blocker, heldNodeKeys = [], at = 1_000, tookMs = 2, isNotified = false }) => {
-      const denial = { why, blocker, heldNodeKeys } as unknown as Denial;
-      return claimAfter(claim, denial, { tookMs, isNotified }, at);
-    },
-    NO_CLAIM,
-  );
+  return steps.reduce((claim, { at = 1_000, tookMs = 2, isNotified = false, ...more }) => {
+    const denial = { why: "held", heldNodeKeys: [], ...more } as unknown as Denial;
+    return claimAfter(claim, denial, { tookMs, isNotified }, at);
+  }, NO_CLAIM);
 }
 
 const overtaken = { isNotified: true };
@@ -41,6 +39,7 @@ test.each<[string, Step[], number]>([
   ["one that readers overtook twice", [by(READERS), by(READERS)], 30],
   ["a reader that twice came after the other readers had left", [by("eve#1++"), by("eve#1++")], 30],
   ["one that lost two split votes", [{ why: "split" }, { why: "split" }, {}], 30],
+  ["one whose second proposal was too old as well", [{ why: "stale", isRepeat: true }], 30],
   ["a distant call, by its slowest attempt", [far, overtaken], 225],
   ["a call that found too few nodes", [far, far, { why: "unreachable" }, { at: 3_249 }], 0],
   ["the same call ten reservations later", [far, far, { why: "unreachable" }, { at: 3_250 }], 225],

@@ -59,7 +59,7 @@ const acquire = (holder: string, waiter?: Waiter, more = {}) =>
   ask({ op: "acquire", ...bid(holder), waiter, ...more });
 const claim = (waiter: Waiter, more = {}) => acquire("claim", waiter, { proposal: 0, ...more });
 const release = (holder: string, more = {}) =>
-  ask({ op: "release", ...bid(holder), proposal: 1, wakes: true, ...more });
+  ask({ op: "release", ...bid(holder), proposal: START_US, wakes: true, ...more });
 const leave = ({ id }: Waiter) => ask({ op: "leave", keys: ["k"], waiter: id });
 const reservedFor = (key = "k") => claimantIn(node.holders([key], now)[0] ?? "")?.id;
 const pass = (ms: number) => (now += 1_000 * ms);
@@ -171,6 +171,105 @@ describe("a reservation", () => {
     acquire("y", young);
     const stay = ({ id }: Waiter) => ask({ op: "stay", keys: ["k"], waiter: id });
     expect([stay(old), stay(young)]).toEqual(["missing", "granted"]);
+  });
+});
+
+describe("the open time (Q10)", () => {
+  /** The waiter takes its turn, and releases the key after this time. */
+  function takeTurn(waiter: Waiter, holdMs: number, meanwhile: readonly Waiter[] = []): void {
+    const proposal = now;
+    expect(acquire(waiter.id, waiter, { ttlMs: 100_000 })).toBe("granted");
+    pass(holdMs);
+    for (const other of meanwhile) acquire("waits", other);
+    release(waiter.id, { proposal });
+  }
+
+  /** Whether a claim is overruled for exactly this time. */
+  function expectOpenFor(ms: number): void {
+    pass(ms - 1);
+    expect([claim(young), reservedFor()]).toEqual(["stale", undefined]);
+    pass(1);
+    expect([claim(young), reservedFor()]).toEqual(["stale", young.id]);
+  }
+
+  test("lasts twice as long as the reserved turn before it", () => {
+    releaseTo([old]);
+    takeTurn(old, 100);
+    expectOpenFor(200);
+  });
+
+  test("begins once all that were waiting have had their turns, and lasts twice as long as those", () => {
+    releaseTo([old, young]);
+    takeTurn(old, 100);
+    expect(reservedFor()).toBe(young.id);
+    takeTurn(young, 50);
+    expectOpenFor(300);
+  });
+
+  test("begins before the turn of a waiter that came during the run, which is still notified", () => {
+    const late = waiterOf("late", -1);
+    releaseTo([old]);
+    takeTurn(old, 100, [late]);
+    expect([reservedFor(), notified.at(-1), acquire("poller")]).toEqual([undefined, late.id, "granted"]);
+  });
+
+  test("is not prolonged by the turns in it", () => {
+    releaseTo([old]);
+    takeTurn(old, 100);
+    takeTurn(waiterOf("near", 0, 0), 150, [young]);
+    expect(reservedFor()).toBeUndefined();
+    expectOpenFor(50);
+  });
+
+  test("follows no turn that was not reserved", () => {
+    takeTurn(old, 100, [waiterOf("near", 0, 0)]);
+    expect([claim(young), reservedFor()]).toEqual(["stale", young.id]);
+  });
+
+  test("doesn't begin when a waiter passes its reservation on, and counts the turns before that", () => {
+    const third = waiterOf("third", 5);
+    releaseTo([old, young, third]);
+    takeTurn(old, 100);
+    leave(young);
+    takeTurn(third, 50);
+    expectOpenFor(300);
+  });
+
+  test("lasts a minute at most", () => {
+    releaseTo([old]);
+    takeTurn(old, 40_000);
+    expectOpenFor(60_000);
+  });
+
+  test("ends if the clock is set back by more than that", () => {
+    releaseTo([old]);
+    takeTurn(old, 100);
+    pass(200 - 60_000);
+    expect([claim(young), reservedFor()]).toEqual(["stale", undefined]);
+    pass(-1);
+    expect([claim(young), reservedFor()]).toEqual(["stale", young.id]);
+  });
+
+  test("is not shortened by a proposal that was ahead of the node's clock", () => {
+    releaseTo([old, young]);
+    takeTurn(old, 100);
+    acquire("y", young, { proposal: now + 50_000 });
+    release("y", { proposal: now + 50_000 });
+    expectOpenFor(200);
+  });
+
+  test("counts as no waiter (Q7), and leaves nothing once it is over", () => {
+    releaseTo([old]);
+    takeTurn(old, 100);
+    acquire("next");
+    const extend = () => node.apply({ op: "extend", ...bid("next") }, TERMS, ++now);
+    expect(extend()).not.toHaveProperty("waiting");
+    acquire("y", young);
+    expect(extend()).toMatchObject({ waiting: 1 });
+    leave(young);
+    pass(200);
+    release("next");
+    expect([node.openTimeOf("k", now), notified]).toEqual([undefined, [old.id]]);
   });
 });
 
