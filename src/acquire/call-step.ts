@@ -4,6 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import type { Outlook } from "../node/fleet.ts";
+import { patienceAfterWait } from "../node/hiccups.ts";
 import type { RetryFunction } from "../options/retry-strategies.ts";
 import type { Denial } from "../quorum/contract.ts";
 import { hadQuorum } from "../quorum/denial.ts";
@@ -89,7 +90,7 @@ export interface CallState {
   readonly claim: Claim;
   /** Not from the call's start: a wait for the limit (C8) or for the first connection must not use up its patience. */
   readonly patientUntil: Instant;
-  /** When the wait before a repeat ends at the latest. Any time beyond is a pause of this process, which uses up no patience. */
+  /** When the wait before a repeat ends at the latest. */
   readonly wakesBy: Instant;
   /** By when the next attempt must have ended. Undefined if the present wait has no room for one, and only a notice brings another. */
   readonly attemptEndsBy: Instant | undefined;
@@ -198,8 +199,7 @@ function afterDenial(
 /** A single try is repeated while it is undecided, and the next attempt may decide it (C10). */
 function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   const { now, paceMs } = facts;
-  const patientUntil = state.patientUntil + overtimeMs(denial, terms, facts);
-  if (state.evidence.showsHolder || now + denial.roundTripMs >= patientUntil) return undefined;
+  if (state.evidence.showsHolder || now + denial.roundTripMs >= state.patientUntil) return undefined;
   const pause = beforeRepeat(state, denial, terms, facts);
   const attemptEndsBy = pause?.isForSilence === true ? terms.bearsSilenceUntil : Infinity;
   if (pause === undefined || attemptEndsBy <= now) return undefined;
@@ -240,7 +240,7 @@ function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: Call
   return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, step };
 }
 
-/** Neither a default wait nor a single try's patience ends during a hiccup, since the key may be free by then (L10). */
+/** A default wait doesn't end during a hiccup, since the key may be free by then (L10). */
 function overtimeMs(denial: Denial, terms: CallTerms, { outlook }: CallFacts): number {
   const mayPass = outlook === "votes" ? denial.hindrance !== undefined : outlook !== "out";
   return mayPass && terms.bearsSilenceUntil === Infinity ? terms.patienceMs : 0;
@@ -305,7 +305,7 @@ function woken(state: CallState, freed: readonly string[], { now, deadline, queu
   return {
     ...state,
     claim,
-    patientUntil: state.patientUntil + Math.max(0, now - state.wakesBy),
+    patientUntil: patienceAfterWait(state.patientUntil, state.wakesBy, now),
     wakesBy: Infinity,
     step: { do: "send", breaksTie, isNotified, withinMs: Math.max(0, endsBy - now) },
   };

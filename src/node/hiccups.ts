@@ -5,8 +5,11 @@ import { type Fleet, type Outlook, votersOf } from "./fleet.ts";
 
 /** A hiccup, and the time to reconnect after it. A server that is silent for longer is out. */
 const HICCUP_MS = 2_500;
-/** How long an undecided call goes on while a quorum is not out. Late packets can follow one another, so one hiccup would be too short. */
-export const PATIENCE_MS: number = 2 * HICCUP_MS;
+/**
+ * How long a single try, an extension or a read goes on while it is undecided and a quorum is not out. Stalls and late packets can follow
+ * one another, and each can cost an attempt and the release of its votes. With half of this, a single try failed on a simulated day.
+ */
+export const PATIENCE_MS: number = 4 * HICCUP_MS;
 /** The default of `connectTimeoutMs`. */
 export const CONNECT_TIMEOUT_MS = 1_000;
 /** Login, loading, INFO and admission may each take one connect timeout. */
@@ -25,6 +28,11 @@ export interface Timeouts {
 /** For how long a silent server is not yet out. A user who has chosen shorter timeouts wants to know sooner. */
 export function hiccupMsOf({ connectTimeoutMs, hasNodeTimeout }: Timeouts): number {
   return hasNodeTimeout ? 0 : HICCUP_MS * Math.min(1, connectTimeoutMs / CONNECT_TIMEOUT_MS);
+}
+
+/** A wait that ends late shows a pause of this process, which uses up no patience. Timers are always a little late. */
+export function patienceAfterWait(patientUntil: Instant, dueAt: Instant, now: Instant): Instant {
+  return patientUntil + Math.max(0, now - dueAt - PAUSE_MS);
 }
 
 /** How long a call waits for a new connection. */
@@ -54,14 +62,15 @@ export async function despiteHiccups<T>(
   fleet: Pick<Fleet, "outlook" | "recovery" | "partFor">,
   { nodeKeys, ask, isDecided, signal, until = Infinity }: Question<T>,
 ): Promise<T> {
-  for (let endsAt = until; ;) {
+  for (let patientUntil = Infinity; ;) {
     const wasHindered = watchRead({ clock, settings }, () => votersOf(fleet, nodeKeys).outlook);
     const result = await ask();
     if (isDecided(result)) return result;
     const [now, voters, ends] = [clock.now(), votersOf(fleet, nodeKeys), [signal, closing]];
-    endsAt = Math.min(endsAt, now + PATIENCE_MS);
     if (!wasHindered()) return result;
     await sleep(clock, PAUSE_MS, ends);
+    patientUntil = patienceAfterWait(Math.min(patientUntil, now + PATIENCE_MS), now + PAUSE_MS, clock.now());
+    const endsAt = Math.min(until, patientUntil);
     await within(clock, Math.max(0, endsAt - clock.now()), Promise.resolve(voters.recovery?.()), ends);
     if (hasAborted(ends) || clock.now() >= endsAt) return result;
   }

@@ -240,7 +240,7 @@ test("a request that a stall has made late is not blamed on a clock", async () =
   expect(simulation.clock.now() - beganAt, "two rounds").toBeCloseTo(600, -2);
 });
 
-test("a single try whose patience ends during a stall outlasts that stall", async () => {
+test("a single try outlasts a stall that follows seconds of late requests", async () => {
   const { simulation, locker, stall } = await start("quorum", 3);
   const delay = (ms: number) => {
     for (const { name } of simulation.servers) simulation.network.path("a", name).delayMs = ms;
@@ -251,4 +251,17 @@ test("a single try whose patience ends during a stall outlasts that stall", asyn
   delay(0);
   stall(1_500);
   expect((await simulation.run(outcome)).outcome).toBe("acquired");
+});
+
+test("an extension has the same patience", async () => {
+  const { simulation, lease, stall } = await start("quorum", 3);
+  const delay = (ms: number) => {
+    for (const { name } of simulation.servers) simulation.network.path("a", name).delayMs = ms;
+  };
+  delay(150);
+  const extended = lease.extend().then(() => lease.remainingMs());
+  await simulation.pass(4_500);
+  delay(0);
+  stall(1_500);
+  expect(await simulation.run(extended)).toBeGreaterThan(8_000);
 });
