@@ -40,6 +40,9 @@ exit codes: 0 every promise was kept; 1 one was broken; 2 wrong arguments`;
 
 const FAILURES_SHOWN_MAX = 20;
 
+/** The runs cause these on purpose: some observers throw, and some single tries get a `waitMs`. */
+const INTENDED_WARNINGS = ["HOLDFAST_OBSERVER", "HOLDFAST_ARGUMENT"];
+
 /** Resolves to the exit code. */
 export function simCommand(args: readonly string[], output: CommandOutput): Promise<number> {
   return exitCodeOrUsage(() => run(parse(args), output), output);
@@ -118,8 +121,7 @@ async function runMany(args: Arguments, output: CommandOutput): Promise<number> 
 function inThread(share: Share): Promise<Summary> {
   const worker = new Worker(new URL("./worker.js", import.meta.url), {
     workerData: share,
-    // Some observers throw on purpose.
-    execArgv: ["--disable-warning=HOLDFAST_OBSERVER"],
+    execArgv: INTENDED_WARNINGS.map((code) => `--disable-warning=${code}`),
     // Histories are garbage after their run; a large young generation collects them cheaply.
     resourceLimits: { maxYoungGenerationSizeMb: 96 },
   });
@@ -154,11 +156,20 @@ function print(summary: Summary, tookMs: number, args: string, { line, name }: C
   }
 }
 
+/** As `--disable-warning` does for a thread. Node prints warnings from a listener of its own. */
+function hideIntendedWarnings(): void {
+  const listeners = process.listeners("warning");
+  process.removeAllListeners("warning").on("warning", (warning: NodeJS.ErrnoException) => {
+    if (!INTENDED_WARNINGS.includes(warning.code ?? "")) for (const listener of listeners) listener(warning);
+  });
+}
+
 async function replay(
   seed: string,
   { variants, jsonl }: Arguments,
   { line }: CommandOutput,
 ): Promise<number> {
+  hideIntendedWarnings();
   const { plan, history, violations } = await runSeed(seed, variants);
   const exitCode = violations.length > 0 ? 1 : 0;
   if (jsonl) {

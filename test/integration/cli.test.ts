@@ -338,4 +338,5 @@ test("holdfast bench and holdfast sim run and print their results", async () => 
   expect([many.code, many.out]).toEqual([0, expect.stringContaining("No property was violated.")]);
   const one = await elsewhere({}, "sim", "--seed", "1");
   expect([one.code, one.out]).toEqual([0, expect.stringContaining("sha256 of the history")]);
+  expect([many.err, one.err]).toEqual(["", ""]);
 });
