@@ -325,15 +325,42 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(locker.leases()).toEqual([]);
     });
 
-    test("a feed in no visible field is reported once a call waits for its key", async () => {
-      const { service, warnings } = await startWithWarnings("HiddenFeeds");
-      const feed = new Subject();
-      (await service.locked(() => feed)).subscribe();
-      const second = service.locked(() => "ran");
-      await vi.waitUntil(() => warnings().length > 0, { timeout: 60_000 });
-      expect(warnings()).toEqual([expect.stringContaining("HiddenFeeds.locked keeps its key locked")]);
-      feed.complete();
-      expect(await second).toBe("ran");
+    /** `watch` returns a feed, and `start` the progress of a job. Both return an older Subject, and neither starts a timer or a promise. */
+    class Exports {
+      readonly queue: (() => void)[] = [];
+      readonly #events = new Subject<number>();
+
+      watch(): Subject<number> {
+        return this.#events;
+      }
+
+      start(): Subject<number> {
+        this.queue.push(() => this.#events.complete());
+        return this.#events;
+      }
+    }
+
+    describe.each<[string, (subject: Subject<number>) => Observable<number>]>([
+      ["a Subject in no visible field", (subject) => subject],
+      ["its asObservable()", (subject) => subject.asObservable()],
+    ])("%s", (name, resultOf) => {
+      test("keeps the lock for a job that an existing worker runs, and is reported once a call waits", async () => {
+        const { service, warnings } = await startWithWarnings(name);
+        const exports = new Exports();
+        (await service.locked(() => resultOf(exports.start()))).subscribe();
+        const second = service.locked(() => exports.queue.length);
+        await vi.waitUntil(() => warnings().length > 0, { timeout: 60_000 });
+        expect(warnings()).toEqual([expect.stringContaining(`${name}.locked keeps its key locked`)]);
+        exports.queue.pop()?.();
+        expect(await second).toBe(0);
+      });
+
+      test("frees the key if it is returned as the warning says", async () => {
+        const { locker, service, warnings } = await startWithWarnings(`${name}, in an object`);
+        const exports = new Exports();
+        (await service.locked(() => ({ feed: resultOf(exports.watch()) }))).feed.subscribe();
+        expect([locker.leases(), warnings()]).toEqual([[], []]);
+      });
     });
 
     test("a Subject that the call itself puts into a field keeps the lock", async () => {
