@@ -1,6 +1,7 @@
 /** Flags shared by the commands, and the format of durations. */
 import { loadConfig, type LockerOptions, type QuorumOptions } from "../src/index.ts";
 import { machine } from "../src/locker/environment.ts";
+import type { InitWatcher } from "../src/locker/init.ts";
 import { Locker } from "../src/locker/locker.ts";
 import { asVariable, respelled, type Spelling } from "../src/options/respelled.ts";
 import { UNITS } from "../lab/usage.ts";
@@ -110,10 +111,11 @@ export function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "sin
 }
 
 /** A locker whose warnings name the options as a command line gives them. */
-export function openLocker(options: LockerOptions): Locker {
+export function openLocker(options: LockerOptions, watcher: InitWatcher = {}): Locker {
   const spell: Spelling = (option, value) => (option === "waitMs" ? "--wait" : asVariable(option, value));
   return new Locker(options, {
     ...machine,
+    ...watcher,
     warn: (code, text) => machine.warn(code, respelled(text, spell)),
   });
 }

@@ -22,6 +22,12 @@ export interface Use {
   readonly reconnectMs: number;
 }
 
+/** Part of the environment of `holdfast init`, which reports what the states alone don't show. */
+export interface InitWatcher {
+  /** Called if no server is declared, with the sign of use as a clause. */
+  readonly onInitDeclined?: (sign: string) => void;
+}
+
 /** A few seconds of scanning. A larger server counts as in use until its noted ttls have aged (N3). */
 const SCANNED_KEYS_MAX = 1_000_000;
 /** Without a quarantine, a declaration gains too little to delay an application's start. */
@@ -34,11 +40,12 @@ const PAUSE_MS = 250;
 export async function init(
   shards: readonly Shard[],
   { resetsFences, isForced }: InitTerms,
-  context: ShardContext,
+  context: ShardContext & InitWatcher,
 ): Promise<readonly FleetNodeState[]> {
   const use = isForced ? undefined : await findUse(shards, context);
-  if (use?.sign === undefined || (resetsFences && !use.hasQuarantine))
+  if (use === undefined || !declines(use, resetsFences))
     return (await Promise.all(shards.map(({ fleet }) => fleet.init(resetsFences)))).flat();
+  context.onInitDeclined?.(use.sign);
   if (use.hasQuarantine)
     context.warn(
       "HOLDFAST_INIT",
@@ -46,6 +53,11 @@ export async function init(
         "The quarantine keeps a held lock from getting a second holder, and ends by itself",
     );
   return shards.flatMap(({ fleet }) => fleet.state());
+}
+
+/** Fences are reset while locks are in use, unless that would also end a quarantine. */
+export function declines(use: Use, resetsFences: boolean): use is Use & { sign: string } {
+  return use.sign !== undefined && (use.hasQuarantine || !resetsFences);
 }
 
 /** Servers that have just restarted look new, so they are read again once their clients have had the time to reconnect. */

@@ -53,8 +53,8 @@ test.each([
     const starting = open();
     await starting.init();
     await starting.init({ resetFences: true });
-    const { err } = await runCli(["init", "--yes", "--these-are-all", ...flags]);
-    expect(err).toContain("init has ended no quarantine");
+    const { code, err } = await runCli(["init", "--yes", "--these-are-all", ...flags]);
+    expect([code, err]).toEqual([0, expect.stringContaining("init has ended no quarantine")]);
     expect((await runCli(["init", "--dry-run", ...flags])).out).toContain("init would end no quarantine");
     expect(await Promise.all(nodes.map(isDeclared))).not.toContain(true);
     expect(await starting.tryAcquire("job").catch(String)).not.toContain("init");
@@ -64,10 +64,41 @@ test.each([
   },
 );
 
+test("a start script goes on beside a quarantine that init leaves, and init says what it didn't do", async () => {
+  const { nodes, open, flags } = await fleetOf("quorum", 3);
+  const init = (...more: string[]) => runCli(["init", "--yes", ...more, ...flags]);
+  const holder = open();
+  await initialize(holder);
+  await holder.acquire("job");
+  const undeclared = { code: 0, out: expect.stringContaining("init has declared no node new, since") };
+  expect(await init()).toMatchObject(undeclared);
+  expect((await init("--dry-run")).out).not.toContain("declare it new");
+  expect((await init("--dry-run", "--reset-fences")).out).toContain("declare it new");
+
+  await nodes[0].restartEmpty();
+  await untilRecorded(nodes[0], '["held",');
+  expect(await init()).toMatchObject(undeclared);
+  expect(JSON.parse((await init("--json")).out)).toMatchObject({
+    nodes: [{ state: "quarantined" }, { state: "admitted" }, { state: "admitted" }],
+    declined: expect.stringContaining("was using locks"),
+  });
+  expect(await open().using("other", () => "started")).toBe("started");
+  expect(await init("--reset-fences")).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("reset no fence"),
+  });
+
+  await nodes[1]?.kill();
+  expect((await init()).code).toBe(1);
+  await nodes[2]?.kill();
+  expect((await init()).code).toBe(69);
+  expect(await isDeclared(nodes[0])).toBe(false);
+});
+
 test.each(["quorum", "cluster"] as const)(
   "%s: a lock on another server stops init until it has expired (G16)",
   async (mode) => {
-    const { servers, nodes, open } = await fleetOf(mode, 3);
+    const { servers, nodes, open, flags } = await fleetOf(mode, 3);
     const holder = open();
     await initialize(holder);
     const { fence } = await (await holder.acquire("job")).detach();
@@ -79,6 +110,10 @@ test.each(["quorum", "cluster"] as const)(
 
     const operator = open();
     expect((await operator.init()).filter(({ state }) => state === "admitted").length).toBeLessThan(2);
+    expect(await runCli(["init", "--yes", ...flags], { HOLDFAST_RESTART_GUARD: "strict" })).toMatchObject({
+      code: 0,
+      out: expect.stringContaining("declared no node"),
+    });
     await keeper?.cli("SET", "{job}:fence", `${fence} 1 expired`);
     await initialize(operator);
   },

@@ -1,6 +1,6 @@
 /** `holdfast init --dry-run`: shows what init would do and which locks it would endanger. Read-only. */
 import type { LockerOptions } from "../../../src/index.ts";
-import type { Use } from "../../../src/locker/init.ts";
+import { declines, type Use } from "../../../src/locker/init.ts";
 import { printableJson } from "../../../src/support/text.ts";
 import { EXIT } from "../../exit.ts";
 import { lockerOptions, type NodeFlags } from "../../flags.ts";
@@ -14,7 +14,7 @@ import { isRefusedAdmission } from "../../fleet/verdict.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { FAILOVER_WARNING, failoversIn } from "./failovers.ts";
 
-type Flags = NodeFlags & Readonly<Record<"json" | "these-are-all" | "force", boolean>>;
+type Flags = NodeFlags & Readonly<Record<"json" | "these-are-all" | "force" | "reset-fences", boolean>>;
 
 export async function dryRun(flags: Flags, out: Terminal): Promise<number> {
   const options = lockerOptions(flags);
@@ -28,7 +28,8 @@ export async function dryRun(flags: Flags, out: Terminal): Promise<number> {
   const allVote = view.nodes.every(({ state }) => state === "admitted");
   const risks = flags["these-are-all"] ? [] : otherLists.filter(({ mayBeStep }) => !(mayBeStep && allVote));
   const missing = risks.map(({ text }) => text);
-  const declined = use.hasQuarantine && !flags.force ? use.sign : undefined;
+  const declined = !flags.force && declines(use, flags["reset-fences"]) ? use.sign : undefined;
+  const leavesQuarantine = declined !== undefined && use.hasQuarantine;
   if (flags.json)
     out.line(printableJson({ dryRun: true, missing, failovers, declined, ...fleetToJson(view) }));
   else print(view, { missing, failovers, declined }, out);
@@ -36,7 +37,7 @@ export async function dryRun(flags: Flags, out: Terminal): Promise<number> {
   const seesAll =
     missing.length + failovers.length === 0 &&
     view.nodes.every((node) => node.isScanned && !mayBeReplaced(node));
-  return seesAll && declined === undefined && view.locks.length === 0 ? EXIT.ok : EXIT.failed;
+  return seesAll && !leavesQuarantine && view.locks.length === 0 ? EXIT.ok : EXIT.failed;
 }
 
 async function useIn(options: LockerOptions): Promise<Use> {
@@ -47,7 +48,7 @@ async function useIn(options: LockerOptions): Promise<Use> {
 interface Findings {
   readonly missing: readonly string[];
   readonly failovers: readonly string[];
-  /** Why init would leave a quarantine in place. */
+  /** Why init would declare no node. */
   readonly declined: string | undefined;
 }
 

@@ -1,30 +1,55 @@
 /** `holdfast init`: declares a fleet new. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { FleetNodeState, InitOptions, Locker } from "../../../src/index.ts";
+import type { FleetNodeState, InitOptions, LockerOptions } from "../../../src/index.ts";
 import { printableJson, shown } from "../../../src/support/text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
-import { lockerOptions, NODE_FLAGS, parsedFlags, withLocker } from "../../flags.ts";
+import { lockerOptions, NODE_FLAGS, openLocker, parsedFlags } from "../../flags.ts";
 import { dryRun } from "./dry-run.ts";
 import { FAILOVER_WARNING, failoversIn } from "./failovers.ts";
 import { printable, table } from "../../output/layout.ts";
+import type { Terminal } from "../../output/terminal.ts";
 import { confirmNodes, missingNodes } from "../../fleet/part-of-fleet.ts";
 
 /** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
 const POLLS_MAX = 40;
 const POLL_MS = 5;
 
-async function initAndAwaitAdmission(
-  locker: Locker,
-  options: InitOptions,
-): Promise<readonly FleetNodeState[]> {
-  let states = await locker.init(options);
-  for (let i = 0; i < POLLS_MAX && states.some(({ state }) => state === "quarantined"); i++) {
+interface Outcome {
+  readonly nodes: readonly FleetNodeState[];
+  /** Why no node was declared, as a clause (G16). */
+  readonly declined: string | undefined;
+}
+
+async function initAndAwaitAdmission(options: LockerOptions, terms: InitOptions): Promise<Outcome> {
+  let declined: string | undefined;
+  await using locker = openLocker(options, { onInitDeclined: (sign) => (declined = sign) });
+  let nodes = await locker.init(terms);
+  const awaited = declined === undefined ? "quarantined" : "unadmitted";
+  for (let i = 0; i < POLLS_MAX && nodes.some(({ state }) => state === awaited); i++) {
     await sleep(POLL_MS);
-    states = locker.nodes();
+    nodes = locker.nodes();
   }
-  return states;
+  return { nodes, declined };
+}
+
+/** A quarantine that init leaves on purpose ends by itself, so it must not keep `holdfast init && app` from starting the application. */
+function exitCodeOf({ nodes, declined }: Outcome, resetsFences: boolean): number {
+  const isLeft = declined !== undefined;
+  const fit = nodes.filter(({ state }) => state === "admitted" || (isLeft && state === "quarantined")).length;
+  if (2 * fit <= nodes.length) return EXIT.unreachable;
+  return fit < nodes.length || (isLeft && resetsFences) ? EXIT.failed : EXIT.ok;
+}
+
+function print({ nodes, declined }: Outcome, out: Terminal): void {
+  const rows = nodes.map(({ node, state, detail }) => [
+    printable(node),
+    state === "admitted" ? out.paint.good(state) : out.paint.bad(state),
+    out.paint.dim(printable(detail)),
+  ]);
+  out.line(table(rows));
+  if (declined !== undefined) out.line(`init has declared no node new, since ${declined}.`);
 }
 
 const MISSING_NODES_WARNING =
@@ -36,7 +61,7 @@ const HELP = `usage: holdfast init [--yes] [--dry-run] [--reset-fences] [--these
 Declares that no lock is held on these nodes, which ends their quarantine. Use
 it once for new nodes, or if no lock was held for the longest ttl because all
 clients were stopped. If a node shows that locks are in use, or has just replaced
-a primary that was in use, init changes nothing: the quarantine ends by itself.
+a primary that was in use, init declares nothing: the quarantine ends by itself.
 It cannot see a holder that has reached no node since they all lost their data,
 so keep it out of deploy scripts.
 
@@ -53,7 +78,8 @@ init says so: a lock may be held on the others.
   --these-are-all  declare that no client uses another list of nodes any more.
                    This also ends the warnings about earlier lists
 
-exit codes: 0 all nodes may vote; ${EXIT.failed} some may not; ${EXIT.unreachable} a majority may not.
+exit codes: 0 all nodes may vote, now or after a quarantine that init has left in
+place; ${EXIT.failed} some may not, or the fences were not reset; ${EXIT.unreachable} a majority may not.
 With --dry-run: 0 all nodes answer, none is missing and no lock is in danger;
 ${EXIT.failed} otherwise; ${EXIT.unreachable} too few nodes answer`;
 
@@ -84,20 +110,10 @@ export const initCommand: Command = {
       throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
     if (!isConfirmed) return EXIT.failed;
     if (values["these-are-all"]) await confirmNodes(options);
-    return withLocker(values, async (locker) => {
-      const nodes = await initAndAwaitAdmission(locker, {
-        resetFences: values["reset-fences"],
-        force: values.force,
-      });
-      const rows = nodes.map(({ node, state, detail }) => [
-        printable(node),
-        state === "admitted" ? out.paint.good(state) : out.paint.bad(state),
-        out.paint.dim(printable(detail)),
-      ]);
-      out.line(values.json ? printableJson({ nodes }) : table(rows));
-      const admitted = nodes.filter(({ state }) => state === "admitted").length;
-      if (admitted === nodes.length) return EXIT.ok;
-      return 2 * admitted > nodes.length ? EXIT.failed : EXIT.unreachable;
-    });
+    const resetFences = values["reset-fences"];
+    const outcome = await initAndAwaitAdmission(options, { resetFences, force: values.force });
+    if (values.json) out.line(printableJson(outcome));
+    else print(outcome, out);
+    return exitCodeOf(outcome, resetFences);
   },
 };
