@@ -11,6 +11,7 @@ import { addressesIn } from "../src/redis/address/redis-url.ts";
 import { variable, type Variables } from "../src/support/variables.ts";
 import { shown } from "../src/support/text.ts";
 import { UsageError } from "./exit.ts";
+import { READER } from "./fleet/onlookers.ts";
 
 export { parsedFlags } from "../lab/usage.ts";
 
@@ -126,7 +127,7 @@ export async function withLocker<T>(
   more: Partial<Pick<QuorumOptions, "readOnly" | "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">> = {},
 ): Promise<T> {
   const options = { ...lockerOptions(flags), ...more } as LockerOptions;
-  await using locker = openLocker(options);
+  await using locker = openLocker(more.readOnly ? { ...options, owner: READER } : options);
   return await work(locker, options);
 }
 

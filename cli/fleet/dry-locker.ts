@@ -14,6 +14,7 @@ import type { LockNode, Marker } from "../../src/node/lock-node.ts";
 import type { Settings } from "../../src/options/settings.ts";
 import type { Link } from "../../src/redis/link.ts";
 import { UsageError } from "../exit.ts";
+import { READER } from "./onlookers.ts";
 import { pollOpening } from "./opening.ts";
 import { isRefusedAdmission, type NodeHealth } from "./verdict.ts";
 
@@ -112,8 +113,8 @@ export class CommandLocker implements AsyncDisposable {
 }
 
 export class DryLocker extends CommandLocker {
-  constructor(options: LockerOptions) {
-    super(options, true);
+  constructor(options: LockerOptions, owner: string = READER) {
+    super({ ...options, owner }, true);
   }
 }
 

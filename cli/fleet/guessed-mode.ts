@@ -6,6 +6,7 @@ import { quorumOf } from "../../src/node/majority.ts";
 import { resolveOptions, type Settings } from "../../src/options/settings.ts";
 import { counted, printable } from "../../src/support/text.ts";
 import { guessedMode, lockerOptions, type NodeFlags } from "../flags.ts";
+import { isApplication } from "./onlookers.ts";
 import { ServerLink } from "./server-link.ts";
 import { readServer, type ServerReport } from "./server-report.ts";
 
@@ -70,7 +71,7 @@ function readMajority(links: readonly ServerLink[]): Promise<Reading[]> {
   });
 }
 
-/** The age of the oldest connection of another holdfast client to this database; -Infinity if there is none. */
+/** The age of the oldest connection of an application to this database; -Infinity if there is none. */
 async function oldestClientMs(
   link: ServerLink,
   { info, listed }: ServerReport,
@@ -82,7 +83,7 @@ async function oldestClientMs(
   const list = await link.call("CLIENT", "LIST").catch(() => undefined);
   if (typeof list !== "string") return "unknown";
   const database = /^[^/]+\/(\d+)$/.exec(link.name)?.[1] ?? "0";
-  return [...list.matchAll(/ name=holdfast:.* age=(\d+) .* db=(\d+) .* cmd=(\S+)/g)]
-    .filter(([, , db, command]) => db === database && command?.startsWith("client") === false)
-    .reduce((oldestMs, [, age]) => Math.max(oldestMs, Number(age) * 1_000), -Infinity);
+  return [...list.matchAll(/ name=(\S*) age=(\d+) .* db=(\d+) /g)]
+    .filter(([, name = "", , db]) => db === database && isApplication(name))
+    .reduce((oldestMs, [, , age]) => Math.max(oldestMs, Number(age) * 1_000), -Infinity);
 }

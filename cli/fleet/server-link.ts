@@ -8,11 +8,12 @@ import type { Settings } from "../../src/options/settings.ts";
 import { ConnectionEndedError } from "../../src/redis/connection.ts";
 import { Link } from "../../src/redis/link.ts";
 import { TroubleError } from "../../src/redis/trouble.ts";
+import { READER } from "./onlookers.ts";
 
 /** A server that is silent for longer counts as unreachable, unless `nodeTimeoutMs` allows it more. */
 export const TIMEOUT_MS = 2_000;
 
-export type LinkSettings = Pick<Settings, "connectTimeoutMs" | "nodeTimeoutMs" | "owner">;
+export type LinkSettings = Pick<Settings, "connectTimeoutMs" | "nodeTimeoutMs">;
 
 /** An error that the server replied with, as opposed to a lost connection. */
 export function isRefusal(error: unknown): boolean {
@@ -26,12 +27,12 @@ export class ServerLink extends Link implements AsyncDisposable {
   readonly opened: Promise<void>;
 
   /** Shares its connection with no locker: a test lock that blocks must not block reads, and a subscriber can send nothing else. */
-  constructor(input: NodeInput, { connectTimeoutMs, nodeTimeoutMs, owner }: LinkSettings) {
+  constructor(input: NodeInput, { connectTimeoutMs, nodeTimeoutMs }: LinkSettings) {
     const silenceMs = Math.max(TIMEOUT_MS, nodeTimeoutMs);
     super(machine.servers(), input, {
       connectTimeoutMs,
       silenceMs,
-      clientName: clientName(owner),
+      clientName: clientName(READER),
       isExclusive: true,
     });
     this.opened = new Promise((resolve) => this.open({ up: () => resolve(), down: () => resolve() }));

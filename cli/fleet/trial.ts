@@ -22,6 +22,7 @@ import type {
   ReleaseReport,
 } from "../../src/quorum/contract.ts";
 import { DryLocker, type Member, type Voter } from "./dry-locker.ts";
+import { DOCTOR } from "./onlookers.ts";
 import type { NoticeTrial } from "./notice-trial.ts";
 import { TIMEOUT_MS } from "./server-link.ts";
 import { groupByShard, lockVerdict, type NodeHealth } from "./verdict.ts";
@@ -40,7 +41,7 @@ const SILENT: Fault = { detail: `no answer within ${TIMEOUT_MS} ms` };
 /** A locker for trials. Its options differ only in how long the server keeps what an interrupted trial leaves. */
 export function trialLocker(options: LockerOptions): DryLocker {
   const fenceTtlMs = leastFenceTtlMs(resolveOptions(options).namedTtlMs);
-  return new DryLocker({ ...options, owner: "doctor", fenceTtlMs, redlockClients: true } as LockerOptions);
+  return new DryLocker({ ...options, fenceTtlMs, redlockClients: true } as LockerOptions, DOCTOR);
 }
 
 export interface TrialTerms {

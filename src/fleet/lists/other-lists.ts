@@ -78,11 +78,15 @@ export function runningQuorum(own: OwnList, connectedMs: number | "unknown"): Ot
   const isRunning = (entry: ListEntry, { nowUs, entries }: Sighting): boolean => {
     const ageUs = nowUs - entry.lastUs;
     if (Math.abs(ageUs) <= Math.min(RECENT_US, entry.maxTtlMs * 1_000)) return true;
-    const later = entries.filter((other) => sharesKeys(entry, other) && other.lastUs > entry.lastUs);
+    const usedSince = entries.filter((other) => other.lastUs > entry.lastUs);
+    const later = usedSince.filter((other) => sharesKeys(entry, other));
     if (later.some(({ nodes }) => nodes.length === entry.nodes.length - 1)) return false; // It has shrunk by a step.
     if (connectedMs === "unknown") return later.length === 0;
     // A connection that is about as old as the entry may be that of a later list.
-    return connectedMs * 1_000 >= ageUs + (later.length === 0 ? -AGE_ERROR_US : AGE_ERROR_US);
+    const asOldUs = ageUs + (later.length === 0 ? -AGE_ERROR_US : AGE_ERROR_US);
+    // A new client records its list, so a connection that no later list explains has been reopened. A busy process may record it late.
+    const explainedUs = usedSince.map(({ firstUs }) => nowUs - firstUs + RECENT_US);
+    return connectedMs * 1_000 >= Math.min(asOldUs, Math.max(AGE_ERROR_US, ...explainedUs));
   };
   return enteredLists(own, (sighting) => sighting.entries.filter((entry) => isRunning(entry, sighting))).find(
     ({ size, shared }) => size > length && mayBeDisjoint(size, length, shared),
