@@ -6,8 +6,7 @@ import { expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
 import { Simulation } from "../../lab/sim/index.ts";
-import type { SimServer } from "../../lab/sim/server.ts";
-import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
+import { storeRecord } from "./client-record.ts";
 
 const KEY = "invoice";
 const LONG = { ttlMs: 30_000 };
@@ -29,25 +28,6 @@ function lossesOf(nodes: number): Loss[] {
   return setsOf(nodes)
     .filter((set) => isMajority(set, nodes) && (set & (set + 1)) === 0)
     .flatMap((granted) => setsOf(nodes).map((restarted) => ({ nodes, granted, restarted })));
-}
-
-/** Simulated servers lack the record of their clients (list-record.ts). */
-function storeRecord(server: SimServer): void {
-  const execute = server.execute.bind(server);
-  const lines = new Map<string | undefined, string>();
-  let { starts } = server;
-  const read = (key: string | number) => {
-    if (key === LISTS_KEY) return [...lines.values()].join("\n") || null;
-    return (execute("MGET", [key]) as { value: unknown[] }).value[0];
-  };
-  server.execute = (command, args) => {
-    if (starts !== server.starts) lines.clear();
-    ({ starts } = server);
-    if (!args.includes(LISTS_KEY)) return execute(command, args);
-    if (command === "MGET") return { value: args.map(read) };
-    for (const line of String(args.at(-1)).split("\n").toReversed()) lines.set(line.split("\t")[0], line);
-    return { value: null };
-  };
 }
 
 /** Leaves Alice cut off from all servers. */
