@@ -42,7 +42,8 @@ function exitCodeOf({ nodes, declined }: Outcome, resetsFences: boolean): number
   return fit < nodes.length || (isLeft && resetsFences) ? EXIT.failed : EXIT.ok;
 }
 
-function print({ nodes, declined }: Outcome, out: Terminal): void {
+function print({ nodes, declined }: Outcome, isJson: boolean, out: Terminal): void {
+  if (isJson) return out.line(printableJson({ nodes, declined }));
   const rows = nodes.map(({ node, state, detail }) => [
     printable(node),
     state === "admitted" ? out.paint.good(state) : out.paint.bad(state),
@@ -112,8 +113,7 @@ export const initCommand: Command = {
     if (values["these-are-all"]) await confirmNodes(options);
     const resetFences = values["reset-fences"];
     const outcome = await initAndAwaitAdmission(options, { resetFences, force: values.force });
-    if (values.json) out.line(printableJson(outcome));
-    else print(outcome, out);
+    print(outcome, values.json, out);
     return exitCodeOf(outcome, resetFences);
   },
 };
