@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeInput } from "../../src/index.ts";
 import { fenceKey, readersKey } from "../../src/node/key-names.ts";
 import { FENCE_KEY_PATTERN, lockOfFence, TEST_LOCK_PREFIX, queueKey } from "../../src/node/key-scan.ts";
+import { OPEN_TIME } from "../../src/node/memory/open-time.ts";
 import { keySnapshotOf, OTHER_TYPE, parseRecord } from "../../src/node/memory/lock-record.ts";
 import { READERS } from "../../src/node/memory/readers.ts";
 import { NOT_CONNECTED_YET } from "../../src/redis/connection.ts";
@@ -279,7 +280,7 @@ export class NodeReader {
         this.#nowUs,
         (holders as unknown[])[index],
         (fences as unknown[])[index],
-        rest.slice(3 * index, 3 * index + 3),
+        rest.slice(4 * index, 4 * index + 4),
       ),
     );
     return this.#withReaders(names, readings);
@@ -316,7 +317,7 @@ export class NodeReader {
     return (await Promise.all(batches.map((batch) => this.#link.call("MGET", ...batch)))).flat();
   }
 
-  /** Holders, fences, then PTTL, ZCARD and ZRANGE per key. A refused command yields undefined. */
+  /** Holders, fences, then PTTL, ZCARD, ZRANK and ZRANGE per key. A refused command yields undefined. */
   #queryKeys(names: readonly string[]): Promise<unknown[]> {
     const ask = (command: string, ...args: (string | number)[]) =>
       this.#link.call(command, ...args).catch((error: unknown) => {
@@ -328,6 +329,7 @@ export class NodeReader {
       ...names.flatMap((name) => [
         ask("PTTL", name),
         ask("ZCARD", queueKey(name)),
+        ask("ZRANK", queueKey(name), OPEN_TIME),
         ask("ZRANGE", queueKey(name), 0, QUEUE_READ_MAX - 1, "WITHSCORES"),
       ]),
     ]);
@@ -346,20 +348,20 @@ export class NodeReader {
   }
 }
 
-/** The array has the replies to PTTL, ZCARD and ZRANGE. */
+/** The array has the replies to PTTL, ZCARD, ZRANK and ZRANGE. The member that stores an open time is no waiter (Q10). */
 function parseReading(
   nowUs: number,
   holder: unknown,
   fence: unknown,
-  [pttl, length, queue]: readonly unknown[],
+  [pttl, length, openRank, queue]: readonly unknown[],
 ): KeyReading {
   const lock = typeof fence === "string" ? parseRecord(fence)?.lock : undefined;
   return {
     nowUs,
     ...keySnapshotOf(holder, pttl, fence, nowUs),
     lastLock: lock && { ...lock, isStored: lock.holder === holder },
-    waiting: typeof length === "number" ? length : 0,
-    queue: parseScores(queue),
+    waiting: typeof length === "number" ? length - (typeof openRank === "number" ? 1 : 0) : 0,
+    queue: parseScores(queue).filter(([member]) => member !== OPEN_TIME),
   };
 }
 

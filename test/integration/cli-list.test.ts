@@ -6,6 +6,7 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/memory/open-time.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
 import { PATIENT } from "../harness/patient.ts";
 
@@ -65,6 +66,8 @@ describe("holdfast list", () => {
     await waitFor(async () => (await listed(cluster.urls)).locks.some((lock) => lock.waiting === 1), {
       what: "the waiter is in line",
     });
+    for (const node of cluster.nodes)
+      await node.cli("ZADD", "{plain}:line", String(OPEN_TIME_SCORE), OPEN_TIME);
     const { locks, complete } = await listed(cluster.urls, "--sort", "key");
     expect([complete, locks.map(({ key }) => key)]).toEqual([true, [...keys].sort()]);
     for (const { key, holder, owner, state, fence, ageMs, remainingMs, waiters } of locks) {
