@@ -11,7 +11,7 @@ import type {
   Vote,
 } from "../../src/node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../../src/node/memory/node-admission.ts";
-import type { ForgetRequest, NodeTerms } from "../../src/node/memory/node-state.ts";
+import type { NodeTerms } from "../../src/node/memory/node-state.ts";
 import {
   ADMIT,
   BID_FIELDS,
@@ -21,7 +21,7 @@ import {
   LETTER,
   STATUS,
 } from "../../src/node/wire/opcodes.ts";
-import type { SpentRequest } from "../../src/node/wire/upkeep-codec.ts";
+import { decodeEntry, type ForgetCall, type SpentRequest } from "../../src/node/wire/upkeep-codec.ts";
 import { LIST_SUFFIX } from "../../src/node/key-names.ts";
 import { markerText, parseMarker } from "../../src/node/marker-text.ts";
 import {
@@ -62,7 +62,7 @@ export type ScriptCall =
   | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: NodeTerms }
   | ({ readonly kind: "mandate"; readonly key: string; readonly readsMarker: boolean } & RecordRequest)
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
-  | { readonly kind: "forget"; readonly request: ForgetRequest }
+  | { readonly kind: "forget"; readonly request: ForgetCall }
   | { readonly kind: "spent"; readonly request: SpentRequest };
 
 type Arguments = readonly (string | number)[];
@@ -94,8 +94,13 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
     case "inspect":
       return { kind: "inspect", keys: keys.slice(1).filter((_, index) => index % 3 === 0) };
     case "forget": {
-      const locks = keys.slice(2).filter((_, index) => index % 3 === 0);
-      return { kind: "forget", request: { keys: locks, ...read(FORGET, fields) } };
+      const locks = keys.slice(2, 2 + (keyCount - 2) / 3);
+      const entries = fields
+        .slice(Object.keys(FORGET).length)
+        .filter((_, index) => index % 2 === 0)
+        .map(String)
+        .map(decodeEntry);
+      return { kind: "forget", request: { keys: locks, entries, ...read(FORGET, fields) } };
     }
     case "spent":
       return { kind: "spent", request: read(SPENT, fields) };

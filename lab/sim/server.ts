@@ -581,7 +581,7 @@ export class SimServer {
       case "forget": {
         data.refuses = this.#refuses;
         const count = data.forget(call.request, nowUs);
-        this.#list(firstKey + LIST_SUFFIX).update(call.request.keys, call.request.floor, data, nowUs);
+        this.#list(firstKey + LIST_SUFFIX).update(call.request, data, nowUs);
         return count;
       }
       case "spent":

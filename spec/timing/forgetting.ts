@@ -14,9 +14,8 @@ const FORGET = {
     "#_marker ~= MARKER.count or _marker[MARKER.version] ~= MARKER_VERSION": "false",
     "_marker[MARKER.floor] + 0": "1000 * oldFloor",
     "redis.call('MGET')[_index]": "oldKey.lock",
-    "tonumber(_fence) or 0": "1000 * oldKey.fence",
-    "string.match(_record or '', _pattern)": "[1000 * oldKey.fence, oldKey.end, 'alice']",
-    "_end ~= ''": "true",
+    "(string.match(_record, '^%d+') or 0) + 0": "1000 * oldKey.fence",
+    "string.match(_record, '^%d+ (%d+) (.*)$')": "[oldKey.end, 'alice']",
     // These only keep more.
     "_fence == 0": "false",
     "ARGV[2] == '1' or not _": "true",

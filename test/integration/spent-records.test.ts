@@ -45,8 +45,8 @@ test("a server whose clock alone is ahead drops no record, and votes after the c
   await sleep(1_100);
   await use(cluster, "once", 1);
   const locker = await votingLocker(cluster);
-  // Only a sweep asks for a rank here. The first check-up after a lock makes one.
-  const sweeps = async () => /zrank:calls=\d+/.exec(String(await ahead?.cli("INFO", "commandstats")))?.[0];
+  // Only a sweep pops an entry here. The first check-up after a lock makes one.
+  const sweeps = async () => /zpopmin:calls=\d+/.exec(String(await ahead?.cli("INFO", "commandstats")))?.[0];
   ahead?.clock?.step(3_700_000);
   const before = await sweeps();
   await locker.using("later", () => {});

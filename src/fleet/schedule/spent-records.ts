@@ -6,7 +6,14 @@ import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
 import type { AcquireRequest } from "../../node/lock-node.ts";
 import type { ForgetRequest } from "../../node/memory/node-state.ts";
-import { decodeSpent, type DueKeys, forgetCall, spentCall } from "../../node/wire/upkeep-codec.ts";
+import {
+  decodeSpent,
+  DUE_KEYS_MAX,
+  type DueEntries,
+  type Entry,
+  forgetCall,
+  spentCall,
+} from "../../node/wire/upkeep-codec.ts";
 import type { Connection } from "../../redis/connection.ts";
 import { troubleOf } from "../../redis/trouble.ts";
 import type { NodeTerms } from "../guard/node-guard.ts";
@@ -19,6 +26,8 @@ export const FORGET_AFTER_MS = 3_600_000;
 const KEPT_IF_SHORT_MS = 10_000;
 /** On a small or filling server. A floor that is closer to the clock would refuse requests that are merely slow (N7). */
 const KEPT_MS_MIN = 1_000;
+/** A key is due later than the floor could cover it, by this part. Otherwise each sweep of a busy server would change the marker. */
+const FLOOR_STEP = 1 / 10;
 const PERIOD_MS_MAX = 60_000;
 /** A locker sweeps whenever it may have added this part of the budget, so 16 lockers in step exceed it by a quarter at most. */
 const STEP = 1 / 64;
@@ -110,15 +119,14 @@ export class SpentRecords {
       const request = { tauUs: this.#terms.nodeTime.estimateUs(this.#clock.now()), ...this.#limits() };
       const call = spentCall(request, this.#terms.ownKeys.marker);
       const due = decodeSpent(await runScript(this.#connection, SPENT, call));
-      const { keys, isShort } = due;
+      const { isShort } = due;
       this.#isShort = isShort;
-      const floor = Math.min(overshoot(due, request.tauUs), request.tauUs - request.keptIfShortUs);
-      const calls = [];
-      for (let first = 0; first < keys.length; first += KEYS_PER_CALL)
-        calls.push(this.#forget({ keys: keys.slice(first, first + KEYS_PER_CALL), floor, isShort }));
-      const isFruitless = (await Promise.all(calls)).every((count) => count === 0);
+      const floor = Math.min(overshoot(due, request.tauUs), request.tauUs - request.floorLagUs);
+      const parts = partsOf(due.entries);
+      const counts = await Promise.all(parts.map((part) => this.#forget(part, { floor, isShort })));
+      const isLast = due.entries.reduce((sum, { keys }) => sum + keys.length, 0) < DUE_KEYS_MAX;
       // Held leases are listed too, and a locker that adds no key needn't walk through them all.
-      if (keys.length < KEYS_PER_CALL || (isFruitless && !hasAdded)) return;
+      if (isLast || (!hasAdded && counts.every((count) => count === 0))) return;
     }
   }
 
@@ -133,24 +141,42 @@ export class SpentRecords {
     return {
       keysMax: Math.floor(share * keysOfServer),
       keptUs: 1_000 * Math.max(this.#keptMs, Math.ceil(keptIfShortMs)),
-      keptIfShortUs: 1_000 * Math.ceil(keptIfShortMs),
+      keptIfShortUs: 1_000 * Math.ceil((1 + FLOOR_STEP) * keptIfShortMs),
+      floorLagUs: 1_000 * Math.ceil(keptIfShortMs),
     };
   }
 
-  /** ACL users with different key patterns share the list, and one forbidden key fails a whole call. */
-  async #forget(request: ForgetRequest): Promise<unknown> {
-    const run = (keys: readonly string[]) =>
-      runScript(this.#connection, FORGET, forgetCall({ ...request, keys }, this.#terms.ownKeys.marker));
+  /** ACL users with different key patterns share the list, and one forbidden key fails a whole call. An entry has the keys of one user. */
+  async #forget(entries: readonly Entry[], terms: Omit<ForgetRequest, "keys">): Promise<unknown> {
+    const run = (some: readonly Entry[]) => {
+      const request = { ...terms, entries: some, keys: some.flatMap(({ keys }) => keys) };
+      return runScript(this.#connection, FORGET, forgetCall(request, this.#terms.ownKeys.marker));
+    };
     try {
-      return await run(request.keys);
+      return await run(entries);
     } catch (error) {
       if (troubleOf(error).cause !== "no-permission") throw error;
-      return Promise.any(request.keys.map((key) => run([key])));
+      return Promise.any(entries.map((entry) => run([entry])));
     }
   }
 }
 
+/** The entries for each FORGET. */
+function partsOf(entries: readonly Entry[]): Entry[][] {
+  const parts: Entry[][] = [];
+  let count = Infinity;
+  for (const entry of entries) {
+    if (count >= KEYS_PER_CALL) {
+      parts.push([]);
+      count = 0;
+    }
+    parts.at(-1)?.push(entry);
+    count += entry.keys.length;
+  }
+  return parts;
+}
+
 /** A floor beyond the due keys, so that the marker changes rarely: each change takes every client off the fast path once. */
-function overshoot({ atUs }: DueKeys, tauUs: number): number {
+function overshoot({ atUs }: DueEntries, tauUs: number): number {
   return atUs + Math.min(1_000 * PERIOD_MS_MAX, Math.floor((tauUs - atUs) / 2));
 }

@@ -14,7 +14,7 @@ export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS, CLAIMING } from "../memory/claims.ts";
 export { LIST_SUFFIX } from "../key-names.ts";
-export { DUE_KEYS_MAX } from "../wire/upkeep-codec.ts";
+export { DUE_KEYS_MAX, ENTRY_NAMES_MAX, ESCAPED_BAR, NAME_SEPARATOR } from "../wire/upkeep-codec.ts";
 export { FORGOTTEN_LEAD_US } from "../memory/stored-keys.ts";
 export { OTHER_TYPE } from "../memory/lock-record.ts";
 export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../memory/readers.ts";
@@ -46,6 +46,8 @@ export const ID_LENGTH = 40;
 export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);
 /** An unused list expires after a day, like its records (N11). */
 export const LIST_TTL_TEXT = "86400000";
+/** No entry of the list has this form (record-list.lua). */
+export const LIST_TALLY = "|#";
 /** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */
 export const UNPACK_MAX = 4_000;
 export const FOREIGN_VALUE = " holds something else: delete it, or use another lock name or keyPrefix";

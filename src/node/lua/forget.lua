@@ -4,26 +4,37 @@
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
   stored-keys.ts has the same rules.
 
-  KEYS   1   the marker
-         2   the list of records (record-list.lua)
-         3…  three for each key: its lock, its record, and its readers
-  ARGV   1   the time in µs to which the floor may rise
-         2   '1' if room is short: expired locks and readers go too
+  KEYS   1     the marker
+         2     the list of records (record-list.lua)
+         3…    the lock of each key
+         then  their records, and then their readers
+  ARGV   1     the time in µs to which the floor may rise
+         2     '1' if room is short: expired locks and readers go too
+         3…    two for each of the list's entries that hold these keys: the entry, and its number of names
   Reply  the number of records deleted
 ]]
 
 -- include now.lua
 -- include integer-text.lua
 -- include fields.lua
+-- include list-entry.lua
+
+-- Returns the holder and the end in ms of the last lock, if the record has them.
+local function last_lock_in(record)
+  local end_ms, holder = string.match(record, '^%d+ (%d+) (.*)$')
+  return holder, end_ms
+end
 
 --[[
-  Input   a key's lock, or false if it is absent or of another type; the three fields of its record
+  Input   a key's lock, or false if it is absent or of another type; its record; its fence
   Output  the lowest floor that can stand in for the key, or nil if none can
 ]]
-local function floor_for(lock, fence, end_ms, holder)
+local function floor_for(lock, record, fence)
   if not lock then
     return fence
-  elseif lock == holder then
+  end
+  local holder, end_ms = last_lock_in(record)
+  if lock == holder then
     -- This clock may be ahead, and the lock still valid (N4). A proposal may run ahead of the clock (N8), so
     -- only a floor that far beyond the end keeps the key closed until then.
     return math.max(fence, end_ms * 1000 + FORGOTTEN_LEAD_US)
@@ -37,7 +48,8 @@ local now_us = read_time_us()
 
 local list_name = KEYS[2]
 local is_short = ARGV[2] == '1'
-local values = redis.call('MGET', unpack(KEYS))
+local key_count = math.floor((#KEYS - 2) / 3)
+local values = redis.call('MGET', unpack(KEYS, 1, 2 + 2 * key_count))
 local marker = split_marker(values[1])
 if #marker ~= MARKER.count or marker[MARKER.version] ~= MARKER_VERSION then
   return 0
@@ -47,38 +59,44 @@ end
 local old_floor = marker[MARKER.floor] + 0
 local new_floor = math.max(old_floor, math.min(ARGV[1] + 0, now_us))
 
--- The arguments of DEL, and of the list's ZREM and ZADD.
-local deleted, unlisted, postponed = {}, {}, {}
-local forgotten_count = 0
+-- The arguments of DEL, and of the list's ZADD.
+local deleted, relisted = {}, {}
+local deleted_count, forgotten_count = 0, 0
 
 local function forget_key(index)
+  deleted[deleted_count + 1] = KEYS[index + key_count]
+  deleted[deleted_count + 2] = KEYS[index + 2 * key_count]
+  deleted_count = deleted_count + 2
   -- MGET shows a lock of another type as absent, and that one stays (N6).
-  for position = values[index] and index or index + 1, index + 2 do
-    deleted[#deleted + 1] = KEYS[position]
+  if values[index] then
+    deleted_count = deleted_count + 1
+    deleted[deleted_count] = KEYS[index]
   end
-  unlisted[#unlisted + 1] = KEYS[index]
   forgotten_count = forgotten_count + 1
 end
 
--- Lists a key by its last use. A long lock may be released early, so it is due again at twice its age.
-local function postpone(index, fence, needed_floor)
-  postponed[#postponed + 1] = integer_text(math.min(needed_floor, now_us + math.abs(now_us - fence)))
-  postponed[#postponed + 1] = KEYS[index]
+-- Gives a key an entry of its own.
+local function relist(index, time_us)
+  relisted[#relisted + 1] = integer_text(time_us - time_us % 1000)
+  relisted[#relisted + 1] = escaped(KEYS[index])
 end
 
 local needs_new_floor = false
-for index = 3, #KEYS, 3 do
+for index = 3, 2 + key_count do
   local lock = values[index]
-  local fence_text, end_text, holder = string.match(values[index + 1] or '', '^(%d+) ?(%d*) ?(.*)$')
-  local fence = tonumber(fence_text) or 0
-  local needed_floor = floor_for(lock, fence, tonumber(end_text), end_text ~= '' and holder)
+  local record = values[index + key_count] or ''
+  local fence = (string.match(record, '^%d+') or 0) + 0
+  local needed_floor = floor_for(lock, record, fence)
   if fence == 0 then
-    unlisted[#unlisted + 1] = KEYS[index]
+    -- The record is gone already.
   elseif needed_floor and needed_floor > new_floor then
-    postpone(index, fence, needed_floor)
-  elseif needed_floor and (is_short or not (lock or holder == READERS)) then
+    -- By its last use. A long lock may be released early, so it is due again at twice its age.
+    relist(index, math.min(needed_floor, now_us + math.abs(now_us - fence)))
+  elseif needed_floor and (is_short or not (lock or last_lock_in(record) == READERS)) then
     forget_key(index)
     needs_new_floor = needs_new_floor or needed_floor > old_floor
+  else
+    relist(index, now_us)
   end
 end
 
@@ -91,10 +109,21 @@ if needs_new_floor then
   redis.call('SET', KEYS[1], table.concat(marker, '|'))
 end
 
-if unlisted[1] then
-  redis.pcall('ZREM', list_name, unpack(unlisted))
+-- Another client may have removed an entry, and its part of the tally, already.
+local further_count = 0
+for position = 3, #ARGV, 2 do
+  if redis.pcall('ZREM', list_name, ARGV[position]) == 1 then
+    further_count = further_count + ARGV[position + 1] - 1
+  end
 end
-if postponed[1] then
-  redis.pcall('ZADD', list_name, 'XX', unpack(postponed))
+if further_count > 0 then
+  local tally = redis.pcall('ZADD', list_name, 'INCR', integer_text(further_count), LIST_TALLY)
+  if (tonumber(tally) or 0) >= 0 then
+    redis.pcall('ZREM', list_name, LIST_TALLY)
+  end
+end
+if ARGV[3] and relisted[1] then
+  redis.pcall('ZADD', list_name, unpack(relisted))
+  redis.pcall('PEXPIRE', list_name, LIST_TTL_TEXT)
 end
 return forgotten_count

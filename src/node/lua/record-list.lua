@@ -1,6 +1,13 @@
 --[[
-  The list of a node's records, a sorted set of lock names by their last known use in µs (N11). It only
-  proposes keys to FORGET, so a failed write to it fails no request.
+  The list of a node's records, a sorted set (N11). It only proposes keys to FORGET, so a failed write to it
+  fails no request.
+
+    an entry   the lock names that one call listed. Its score is their last known use in µs, with the last
+               three digits replaced by the number of names after the first.
+    the tally  the member LIST_TALLY. Its score is minus the sum of those numbers, so it sorts first.
+
+  So the number of keys is that of the entries plus the tally. upkeep-codec.ts reads an entry's names, and
+  lab/sim/record-list.ts has the same rules.
 
   Kernel: mutual exclusion (S1) depends on this file only in that it must write nothing but the list
   (docs/audit.md).
@@ -9,19 +16,24 @@
   Gives  add_to_list
 ]]
 
+-- include list-entry.lua
+
 --[[
-  Input   the Redis key of the list; lock names; their time, as text
+  Input   the Redis key of the list; lock names, which it overwrites; their time in µs, as text
   Output  nothing
 ]]
 local function add_to_list(list_name, names, time_text)
-  local entries, count = {}, 0
   for position = 1, #names do
-    entries[count + 1] = time_text
-    entries[count + 2] = names[position]
-    count = count + 2
-    if count == UNPACK_MAX or position == #names then
-      redis.pcall('ZADD', list_name, unpack(entries, 1, count))
-      count = 0
+    names[position] = escaped(names[position])
+  end
+  local ms_text = string.sub(time_text, 1, -4)
+  for first = 1, #names, ENTRY_NAMES_MAX do
+    local last = math.min(#names, first + ENTRY_NAMES_MAX - 1)
+    local entry = table.concat(names, NAME_SEPARATOR, first, last)
+    local further_text = string.format('%03d', last - first)
+    local added_count = redis.pcall('ZADD', list_name, 'NX', ms_text .. further_text, entry)
+    if added_count == 1 and last > first then
+      redis.pcall('ZADD', list_name, 'INCR', '-' .. further_text, LIST_TALLY)
     end
   end
   redis.pcall('PEXPIRE', list_name, LIST_TTL_TEXT)

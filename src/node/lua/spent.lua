@@ -1,5 +1,5 @@
 --[[
-  SPENT returns the oldest keys in the list of records, if they are due. The client passes them to FORGET
+  SPENT returns the oldest entries in the list of records, if they are due. The client passes them to FORGET
   (N11). They move to the end of the list, so other clients get other keys, and none is lost with its client.
 
   KEYS   1  the list (record-list.lua)
@@ -7,42 +7,60 @@
          2  the number of keys for which there is room
          3  the age in µs at which a key is due while there is room
          4  the age in µs at which the keys beyond that number are due
-  Reply  { 1 if room is short or else 0, the time of the last due key or 0, the due keys }
+  Reply  { 1 if room is short or else 0, the score of the last due entry or 0, the due entries }
 ]]
 
 -- include now.lua
 -- include integer-text.lua
--- include record-list.lua
 
 local list_name = KEYS[1]
 
--- Returns the number of keys listed before a time. The minimal ACL user has no ZCOUNT, so this takes the
--- rank of a name that no lock can have.
-local function count_before(time_us)
-  -- ZREM comes first, so that this works at maxmemory.
-  redis.call('ZREM', list_name, list_name)
-  redis.call('ZADD', list_name, integer_text(time_us), list_name)
-  local count = redis.call('ZRANK', list_name, list_name)
-  redis.call('ZREM', list_name, list_name)
-  return count
+-- The minimal ACL user can read the list only by popping. That also lets the ZADD below pass at maxmemory.
+local function pop()
+  local popped = redis.call('ZPOPMIN', list_name)
+  return popped[1], popped[2]
 end
 
 -- A node whose own clock is ahead would otherwise find every key due.
 local now_us = math.min(read_time_us(), ARGV[1] + 0)
 -- include effects.lua
 
-local excess = redis.call('ZCARD', list_name) - ARGV[2]
-local is_short = excess > 0
-local due_count = is_short and math.min(excess, count_before(now_us - ARGV[4]))
-  or count_before(now_us - ARGV[3])
-
-local names, last_time = {}, 0
-if due_count > 0 then
-  local entries = redis.call('ZPOPMIN', list_name, integer_text(math.min(due_count, DUE_KEYS_MAX)))
-  for index = 1, #entries, 2 do
-    names[#names + 1] = entries[index]
-  end
-  last_time = entries[#entries]
-  add_to_list(list_name, names, integer_text(now_us))
+-- The arguments of the ZADD that puts all popped members back.
+local returned = {}
+local function put_back(member, score_text)
+  returned[#returned + 1] = score_text
+  returned[#returned + 1] = member
 end
-return { is_short and 1 or 0, last_time, names }
+
+local key_count = redis.call('ZCARD', list_name)
+local entry, score = pop()
+if entry == LIST_TALLY then
+  key_count = key_count - 1 - score
+  put_back(entry, score)
+  entry, score = pop()
+end
+
+local excess = key_count - ARGV[2]
+local is_short = excess > 0
+local wanted_count = is_short and math.min(excess, DUE_KEYS_MAX) or DUE_KEYS_MAX
+local due_before_us = now_us - ARGV[is_short and 4 or 3]
+
+local due_entries, last_score = {}, 0
+local now_ms_text = string.sub(integer_text(now_us), 1, -4)
+while entry and wanted_count > 0 and score + 0 < due_before_us do
+  local further_count = score % 1000
+  wanted_count = wanted_count - 1 - further_count
+  due_entries[#due_entries + 1] = entry
+  last_score = score
+  put_back(entry, string.format('%s%03d', now_ms_text, further_count))
+  entry, score = pop()
+end
+if entry then
+  put_back(entry, score)
+end
+
+if returned[1] then
+  redis.call('ZADD', list_name, unpack(returned))
+  redis.call('PEXPIRE', list_name, LIST_TTL_TEXT)
+end
+return { is_short and 1 or 0, last_score, due_entries }

@@ -3,11 +3,11 @@
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which names the records that FORGET may delete (docs/audit.md).
  */
 import { argumentsOf } from "./commands.ts";
-import { fenceKey, LIST_SUFFIX, MARKER_KEY, readersKey } from "../key-names.ts";
+import { FENCE_SUFFIX, LIST_SUFFIX, MARKER_KEY, READERS_SUFFIX, taggedKey } from "../key-names.ts";
 import type { ForgetRequest } from "../memory/node-state.ts";
 import { listOf } from "./replies.ts";
 import { type EncodedRequest, encodeRequest } from "./script-codec.ts";
-import { type Wire, wireOf } from "./wire.ts";
+import { bulk, sized, type Wire, wireOf } from "./wire.ts";
 
 /** A harmless request on the same key, which shows whether the server accepts calls again. */
 export function noOpFor({ keys, keyCount }: EncodedRequest): EncodedRequest {
@@ -15,8 +15,27 @@ export function noOpFor({ keys, keyCount }: EncodedRequest): EncodedRequest {
   return encodeRequest({ op: "leave", keys: [lock], waiter: "probe" }, 0);
 }
 
-/** The keys of one reply of SPENT. More would block the server for several ms; fewer would let short processes outrun it. */
+/** SPENT takes no further entry once it has this many keys. More would block the server for several ms; fewer would let short processes outrun it. */
 export const DUE_KEYS_MAX = 1_000;
+
+/** The names in one entry of the list (record-list.lua). */
+export const ENTRY_NAMES_MAX = 64;
+/** A lock's name may have any character, so in an entry each `|` is followed by one that gives its meaning. */
+export const NAME_SEPARATOR = "|,";
+export const ESCAPED_BAR = "|.";
+
+export interface Entry {
+  readonly text: string;
+  readonly keys: readonly string[];
+}
+
+export function decodeEntry(text: string): Entry {
+  const keys = text.split(NAME_SEPARATOR);
+  return {
+    text,
+    keys: text.includes(ESCAPED_BAR) ? keys.map((key) => key.replaceAll(ESCAPED_BAR, "|")) : keys,
+  };
+}
 
 /** The arguments of spent.lua. */
 export interface SpentRequest {
@@ -26,25 +45,53 @@ export interface SpentRequest {
   readonly keptIfShortUs: number;
 }
 
-export interface DueKeys {
+export interface DueEntries {
   /** Whether the list has more than `keysMax` keys. */
   readonly isShort: boolean;
-  /** When the last of `keys` was listed. */
+  /** When the last of `entries` was listed. */
   readonly atUs: number;
-  readonly keys: readonly string[];
+  readonly entries: readonly Entry[];
 }
 
 export function spentCall({ tauUs, keysMax, keptUs, keptIfShortUs }: SpentRequest, markerKey: string): Wire {
   return wireOf([1, markerKey + LIST_SUFFIX, tauUs, keysMax, keptUs, keptIfShortUs]);
 }
 
-export function decodeSpent(reply: unknown): DueKeys {
-  const [isShort, at, keys] = listOf(reply);
-  return { isShort: isShort === 1, atUs: Number(at), keys: listOf(keys).map(String) };
+export function decodeSpent(reply: unknown): DueEntries {
+  const [isShort, at, entries] = listOf(reply);
+  return { isShort: isShort === 1, atUs: Number(at), entries: listOf(entries).map(String).map(decodeEntry) };
 }
 
-export function forgetCall({ keys, floor, isShort }: ForgetRequest, markerKey: string = MARKER_KEY): Wire {
-  const names = [markerKey, markerKey + LIST_SUFFIX];
-  for (const key of keys) names.push(key, fenceKey(key), readersKey(key));
-  return wireOf([names.length, ...names, floor, Number(isShort === true)]);
+/** The arguments of forget.lua. */
+export interface ForgetCall extends ForgetRequest {
+  /** The list's entries that hold `keys`. */
+  readonly entries?: readonly Entry[];
+}
+
+export function forgetCall(request: ForgetCall, markerKey: string = MARKER_KEY): Wire {
+  const { keys, floor, isShort, entries = [] } = request;
+  let [locks, records, readers] = ["", "", ""];
+  for (const key of keys) {
+    const tagged = taggedKey(key);
+    const bytes = Buffer.byteLength(key);
+    const taggedBytes = bytes + tagged.length - key.length;
+    locks += sized(key, bytes);
+    records += sized(tagged + FENCE_SUFFIX, taggedBytes + FENCE_SUFFIX.length);
+    readers += sized(tagged + READERS_SUFFIX, taggedBytes + READERS_SUFFIX.length);
+  }
+  const keyCount = 2 + 3 * keys.length;
+  const fields = wireOf([
+    floor,
+    Number(isShort === true),
+    ...entries.flatMap((entry) => [entry.text, entry.keys.length]),
+  ]);
+  const text =
+    bulk(keyCount) +
+    bulk(markerKey) +
+    bulk(markerKey + LIST_SUFFIX) +
+    locks +
+    records +
+    readers +
+    fields.text;
+  return { count: 1 + keyCount + fields.count, text };
 }

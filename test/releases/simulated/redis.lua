@@ -138,6 +138,10 @@ function commands.ZADD(key, ...)
   local given, added = {...}, 0
   local condition = #given % 2 == 1 and table.remove(given, 1)
   local scores = scores_of(key, condition ~= 'XX')
+  if condition == 'INCR' then
+    scores[given[2]] = (scores[given[2]] or 0) + given[1]
+    return score_text(scores[given[2]])
+  end
   for i = 1, #given, 2 do
     local is_new = scores[given[i + 1]] == nil
     if condition ~= (is_new and 'XX' or 'NX') then

@@ -34,5 +34,11 @@ test("one command gets at most as many values as Lua can unpack", () => {
 });
 
 test("N11: SPENT moves its due keys with one ZADD", () => {
-  expect(2 * lua.DUE_KEYS_MAX).toBeLessThanOrEqual(lua.UNPACK_MAX);
+  expect(2 * (lua.DUE_KEYS_MAX + 2)).toBeLessThanOrEqual(lua.UNPACK_MAX);
+});
+
+test("N11: an entry's count fits into its score, and no list of names reads as the tally", () => {
+  expect(lua.ENTRY_NAMES_MAX).toBeGreaterThan(1);
+  expect(lua.ENTRY_NAMES_MAX).toBeLessThanOrEqual(1_000);
+  expect(lua.LIST_TALLY).toMatch(/^\|[^,.]/);
 });

@@ -2,7 +2,14 @@ import { expect, test } from "vitest";
 
 import { argumentsOf } from "../../../../src/node/wire/commands.ts";
 import { encodeRequest } from "../../../../src/node/wire/script-codec.ts";
-import { decodeSpent, forgetCall, noOpFor, spentCall } from "../../../../src/node/wire/upkeep-codec.ts";
+import {
+  decodeEntry,
+  decodeSpent,
+  forgetCall,
+  noOpFor,
+  spentCall,
+} from "../../../../src/node/wire/upkeep-codec.ts";
+import { wireOf } from "../../../../src/node/wire/wire.ts";
 
 test("a probe only leaves the queue of the request's first key", () => {
   const release = { op: "release", keys: ["a", "b"], holder: "me", proposal: 1, wakes: true } as const;
@@ -16,15 +23,30 @@ test("SPENT gets the list of its marker, and the limits in order", () => {
   expect(argumentsOf(call)).toEqual(["1", "marker:{records}", "1", "2", "3", "4"]);
 });
 
-test("a reply of SPENT has the due keys, and any other reply has none", () => {
-  expect(decodeSpent([1, "7", ["a"]])).toEqual({ isShort: true, atUs: 7, keys: ["a"] });
+test("a reply of SPENT has the due entries, and any other reply has none", () => {
+  expect(decodeSpent([1, "7", ["a"]])).toEqual({
+    isShort: true,
+    atUs: 7,
+    entries: [{ text: "a", keys: ["a"] }],
+  });
   for (const reply of [[0, 0, []], "OK", ["7", 1]])
-    expect(decodeSpent(reply)).toMatchObject({ isShort: false, keys: [] });
+    expect(decodeSpent(reply)).toMatchObject({ isShort: false, entries: [] });
 });
 
-test("FORGET gets each lock right before its own record and readers (N11)", () => {
+test("FORGET gets the locks, their records and their readers in the same order (N11)", () => {
   const call = (isShort: boolean) =>
     argumentsOf(forgetCall({ keys: ["a", "b"], floor: 9, isShort }, "m")).join(" ");
-  expect(call(true)).toBe("8 m m:{records} a {a}:fence {a}:shared-by b {b}:fence {b}:shared-by 9 1");
+  expect(call(true)).toBe("8 m m:{records} a b {a}:fence {b}:fence {a}:shared-by {b}:shared-by 9 1");
   expect(call(false)).toMatch(/ 9 0$/);
+});
+
+test("FORGET gets names of any alphabet, and the entries last", () => {
+  const call = forgetCall({ keys: ["鍵", "{é}x"], floor: 9, entries: ["a|,b", "c"].map(decodeEntry) }, "m");
+  const names = ["鍵", "{é}x", "{鍵}:fence", "{é}x:fence", "{鍵}:shared-by", "{é}x:shared-by"];
+  expect(call).toEqual(wireOf([8, "m", "m:{records}", ...names, 9, 0, "a|,b", 2, "c", 1]));
+});
+
+test("an entry's names may contain what separates them", () => {
+  expect(decodeEntry("a|,b").keys).toEqual(["a", "b"]);
+  expect(decodeEntry("a|.,b|.|,|..").keys).toEqual(["a|,b|", "|."]);
 });
