@@ -35,15 +35,29 @@ const LOAD_TURNS = 16;
 const WARM_UP_MS = 1_000;
 /** One lock at a time takes paths of its own. If they first ran in the measurement, V8 would spend much of it compiling them again. */
 const WARM_UPS_AT_ONCE = [1, 50, 3, 1];
+const NEW_KEYS = [
+  { nodes: 1, atOnce: 1 },
+  { nodes: 1, atOnce: 50 },
+  { nodes: 3, atOnce: 50 },
+];
+/** More records than a server has room for (docs/keys.md). */
+const OVER_BUDGET_KEYS = 30_000;
+/** Even then a record stays for 11 s. So the load must run for longer, until each new key displaces an old one. */
+const DISPLACING_AFTER_MS = 13_000;
+/** Each turn must span several sweeps, or the median would miss their cost. */
+const NEW_KEYS_MS = 250;
 const WAITING = { library: oursFor(1), number: 10_000, watchMs: 4_000, patienceMs: 10_000 };
 
 /** Each round starts new workers, since two processes of one build differ by a few percent. */
 export async function compareBuilds(builds: Pair<string>, rounds: number): Promise<Comparison[]> {
   const rates: Turns = new Map();
-  for (let round = 0; round < rounds; round++)
-    for (const load of LOADS)
-      for (const [figure, turns] of await throughputs(builds, load))
-        rates.set(figure, [...(rates.get(figure) ?? []), ...turns]);
+  const add = (measured: Turns) => {
+    for (const [figure, turns] of measured) rates.set(figure, [...(rates.get(figure) ?? []), ...turns]);
+  };
+  for (let round = 0; round < rounds; round++) {
+    for (const load of LOADS) add(await throughputs(builds, load));
+    for (const load of NEW_KEYS) add(await newKeys(builds, load));
+  }
   return [
     ...compared(rates, ([ours, other]) => ours / other),
     ...compared(await costs(builds, rounds), ([ours, other]) => other / ours),
@@ -105,6 +119,34 @@ async function throughputs(
   for (const atOnce of concurrencies) await measure("load", atOnce);
   await measure("extensions", EXTENSIONS_AT_ONCE);
   return all;
+}
+
+/** Each build has servers of its own, so that neither sweeps for the other. */
+async function newKeys(builds: Pair<string>, { nodes, atOnce }: (typeof NEW_KEYS)[number]): Promise<Turns> {
+  await using ourCluster = await startCluster(nodes);
+  await using otherCluster = await startCluster(nodes);
+  const start = (urls: readonly string[]) => startWorkers<typeof methods>("speed", [oursFor(nodes)], urls);
+  await using ours = await withBuild(builds[0], () => start(ourCluster.urls));
+  await using other = await withBuild(builds[1], () => start(otherCluster.urls));
+  const workers = [ours[0]!, other[0]!] as const;
+  for (const worker of workers) {
+    await worker.call("prepare");
+    for (const each of WARM_UPS_AT_ONCE) await worker.call("load", each, NEW_KEYS_MS);
+  }
+  const rate = async (worker: (typeof workers)[number]): Promise<number> => {
+    const { pairs, tookMs } = await worker.call("newKeys", atOnce, NEW_KEYS_MS);
+    return (1_000 * pairs) / tookMs;
+  };
+  const early = await inTurns(workers, LOAD_TURNS, rate);
+  for (const worker of workers)
+    for (let keys = 0; keys < OVER_BUDGET_KEYS;)
+      keys += (await worker.call("newKeys", 50, NEW_KEYS_MS)).pairs;
+  await inTurns(workers, DISPLACING_AFTER_MS / (2 * NEW_KEYS_MS), rate);
+  const figure = `${counted(nodes, "node")}, ${atOnce} at once, new keys/s`;
+  return new Map([
+    [figure, early],
+    [`${figure} over the budget`, await inTurns(workers, LOAD_TURNS, rate)],
+  ]);
 }
 
 async function inTurns<T>(

@@ -44,7 +44,7 @@ npm run bench -- --round-trips [--quick] [--write] [--json FILE]
 
 npm run bench -- --beside FOLDER [--quick] [--json FILE]
     compares this build with the one in FOLDER, a built clone or an installed
-    package, in five to seven minutes
+    package, in about a quarter of an hour
 
 npm run bench -- --suite A,B|all [--nodes 1,3,5] [--quick] [--json FILE] [--html FILE]
     runs the named suites (all: half an hour), and compares with bare commands

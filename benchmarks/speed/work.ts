@@ -40,6 +40,13 @@ export async function load({ pair }: Pairs, atOnce: number, ms: number) {
   return { pairs: doneAt.length, tookMs, cpuUs: usedUs, bestPerSecond };
 }
 
+let newKeys = 0;
+
+/** As `load`, but each lock has a key that was never used. */
+export function loadOfNewKeys({ pair }: Pairs, atOnce: number, ms: number): ReturnType<typeof load> {
+  return load({ pair: () => pair(`order:${String(newKeys++).padStart(34, "0")}`) }, atOnce, ms);
+}
+
 /** Keeps `atOnce` extensions of separate locks in flight for `ms`. Each counts as a pair. */
 export async function extensions({ hold }: Contestant, atOnce: number, ms: number) {
   if (hold === undefined) throw new Error("this contestant can't hold a lock");
