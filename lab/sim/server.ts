@@ -471,6 +471,10 @@ export class SimServer {
             error: "ERR This instance has cluster support disabled",
           }
         );
+      case "ZADD":
+      case "ZREM":
+      case "PEXPIRE":
+        return this.#changeList(command, args.map(String));
       case "SCRIPT":
         return { value: this.#askForScript(String(args[0]), String(args[1])) };
       case "EVAL":
@@ -499,6 +503,15 @@ export class SimServer {
     if (record !== undefined) return { value: [mandateText(record)] };
     const { marker } = this.#data.of(key);
     return { value: [marker === undefined ? null : markerText(marker)] };
+  }
+
+  /** Outside of scripts, clients write only to the list of crowded slots (N11). */
+  #changeList(command: string, [key = "", first = "", second = ""]: readonly string[]): Reply {
+    const error = this.cluster?.refusalOf(key);
+    if (error !== undefined) return { error };
+    if (command === "ZADD") this.#list(key).scores.set(second, Number(first));
+    if (command === "ZREM") this.#list(key).scores.delete(first);
+    return { value: 1 };
   }
 
   get #refuses(): WriteRefusal | undefined {

@@ -18,9 +18,12 @@ import {
   type Reading,
   type Script,
 } from "../redis/connection.ts";
+import { CROWDED_SUFFIX } from "../node/key-names.ts";
+import { ownKeysOf } from "../node/reserved-names.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import type { Server } from "../redis/server.ts";
 import { otherTrouble, refusesEntry, refusesLogin, type Trouble, troubleOf } from "../redis/trouble.ts";
+import { tagOf } from "./slots.ts";
 import type { Member, SlotUser, Topology } from "./topology.ts";
 
 /** The pause before a server that refused is examined again. */
@@ -76,8 +79,11 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#link?.server;
   }
 
-  get shareOfServer(): number {
-    return 1 / Math.max(1, this.#link === undefined ? 0 : this.#topology.slotsOf(this.#link).length);
+  get slotsOfServer(): Connection["slotsOfServer"] {
+    const slots = this.#link === undefined ? [] : this.#topology.slotsOf(this.#link);
+    const [first] = slots;
+    if (first === undefined) return undefined;
+    return { count: slots.length, crowdedKey: ownKeysOf(tagOf(first)).marker + CROWDED_SUFFIX };
   }
 
   /** A login at the master's replica counts too, since a failover would put it to use (T1). */

@@ -12,6 +12,9 @@ export const WAITING_KEY = "holdfast:waiting";
 /** After the name of a marker, it names the list of that node's records (N11). */
 export const LIST_SUFFIX = ":{records}";
 
+/** After the name of the marker of a server's first hash slot, it names the list of that server's crowded slots (N11). */
+export const CROWDED_SUFFIX = ":{crowded}";
+
 /** Where releases up to 0.6.0 list their released keys. */
 export const SPENT_KEY = "holdfast:spent";
 

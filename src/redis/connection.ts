@@ -251,8 +251,8 @@ export interface Connection {
   readonly session: number;
   /** Whether it is a hash slot whose master or replica has accepted the credentials, if only for other slots. */
   readonly hasInheritedLogin?: boolean;
-  /** For a hash slot: one over the number of slots that its master serves. */
-  readonly shareOfServer?: number;
+  /** For a hash slot: how many slots its master serves, and the key that lists the crowded ones (N11). */
+  readonly slotsOfServer?: { readonly count: number; readonly crowdedKey: string } | undefined;
   /** Who names the primary (P1). */
   readonly authority: Authority;
   /** Why the authority confirmed nothing when it was last asked. */

@@ -95,7 +95,7 @@ test("the Lua scripts and the simulated server keep the same list of records", a
         if (step.isReleased) await vote({ op: "release", ...lock, wakes: true });
       } else if (step.kind === "spent") {
         const request = { tauUs: nowUs, keysMax: step.keysMax, keptUs: 8_000_000, keptIfShortUs: 1_000_000 };
-        const due = decodeSpent(await run(SPENT_SCRIPT, spentCall(request, MARKER_KEY)));
+        const due = decodeSpent(await run(SPENT_SCRIPT, spentCall(request, LIST)));
         expect(due).toEqual(decodeSpent(list.takeDue(request, nowUs)));
         taken.push(due);
       } else {

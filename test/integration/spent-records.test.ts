@@ -134,6 +134,24 @@ test("in a cluster, the hash slots of a server share its budget", async () => {
   await waitFor(isSwept, { what: "the slots are swept", timeoutMs: 120_000 });
 });
 
+test("in a cluster, a locker drops the records that another left in a slot that it doesn't use", async () => {
+  const cluster = await startRedisCluster({ masters: 1, replicas: 0, args: ["--maxmemory", MAXMEMORY] });
+  cleanUp(() => cluster.stop());
+  const options = { mode: "cluster", nodes: cluster.urls, ...PATIENT } as const;
+  const gone = createLocker(options);
+  await orders("{left}", (key) => gone.using(key, () => {}));
+  await gone.close();
+  const left = async () =>
+    Number(await cluster.nodes[0]?.cli("EVAL", "return #redis.call('KEYS', '{left}*')", "0"));
+  expect(await left()).toBeGreaterThan(0);
+  const isSwept = async () => {
+    await using job = createLocker(options);
+    for (let index = 0; index < 10; index++) await job.using(`{used}${index}`, () => {});
+    return (await left()) === 0;
+  };
+  await waitFor(isSwept, { what: "the slot is swept", timeoutMs: 120_000 });
+});
+
 test.each([
   [24, {}],
   [1, { fenceTtlMs: 3_600_000 }],

@@ -4,6 +4,7 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
+import { LIST_SUFFIX } from "../../node/key-names.ts";
 import type { AcquireRequest } from "../../node/lock-node.ts";
 import type { ForgetRequest } from "../../node/memory/node-state.ts";
 import {
@@ -19,6 +20,7 @@ import { troubleOf } from "../../redis/trouble.ts";
 import type { NodeTerms } from "../guard/node-guard.ts";
 import { FORGET, runScript, SPENT } from "../scripts/node-scripts.ts";
 import type { ServerMemory } from "../server-memory.ts";
+import { CrowdedSlots } from "./crowded-slots.ts";
 
 /** While there is room, a clock that steps back by less than this blocks only the keys used meanwhile. */
 export const FORGET_AFTER_MS = 3_600_000;
@@ -36,6 +38,8 @@ const KEYS_PER_CALL = 200;
 const CLOSE_MS_MAX = 250;
 /** What Redis 7 needs for a key with an expiry, or for an entry of the list, besides its name and the holder. */
 const ENTRY_BYTES = 150;
+/** What Redis 7 needs for a hash slot's marker, and for its list of records while that is empty. */
+const SLOT_BYTES = 700;
 /** Until the locker has asked for a key of its own. */
 const USUAL_KEY_BYTES = 700;
 
@@ -45,6 +49,7 @@ export class SpentRecords {
   readonly #terms: NodeTerms;
   readonly #clock: Clock;
   readonly #keptMs: number;
+  readonly #crowded: CrowdedSlots | undefined;
   /** What this locker has asked for since its last sweep. */
   #added = { keys: 0, bytes: 0 };
   #keyBytes = USUAL_KEY_BYTES;
@@ -62,6 +67,8 @@ export class SpentRecords {
     this.#terms = terms;
     this.#clock = clock;
     this.#keptMs = terms.safety.access === "writer" ? (terms.forgetAfterMs ?? Infinity) : Infinity;
+    const hasSlots = terms.safety.serverMode === "cluster" && this.#keptMs < Infinity;
+    this.#crowded = hasSlots ? new CrowdedSlots(connection, terms.ownKeys.marker) : undefined;
   }
 
   /** Whether the check-ups must go on without a call: the keys of a burst are not due before it has ended. */
@@ -78,6 +85,7 @@ export class SpentRecords {
     this.#added.keys += keys.length;
     const isFirst = this.#memory.mayExceedBudget && !this.#wasCrowded;
     if (isFirst || this.#added.bytes >= STEP * this.#memory.budget) this.#sweep();
+    if (this.#crowded?.add(keys.length) === true) this.#noteCrowded(this.#crowded).catch(() => {}); // It does so again later.
   }
 
   /** Called at each check-up. */
@@ -109,37 +117,59 @@ export class SpentRecords {
       this.#keyBytes = bytes / keys;
       this.#addedAt = this.#sweptAt;
     }
-    this.#sweeping = this.#forgetDue(keys > 0)
+    this.#sweeping = this.#forgetDue(this.#terms.ownKeys.marker, keys > 0)
+      .then((isShort) => void (this.#isShort = isShort))
       .catch(() => {}) // The keys stay listed for the next sweep.
       .finally(() => (this.#sweeping = undefined));
   }
 
-  async #forgetDue(hasAdded: boolean): Promise<void> {
+  /** A locker that crowds a slot also sweeps those that others have crowded and left. */
+  async #noteCrowded(crowded: CrowdedSlots): Promise<void> {
+    const list = this.#connection.slotsOfServer?.crowdedKey;
+    if (list === undefined) return;
+    const times = { tauUs: this.#tauUs(), ageUs: this.#limits().keptIfShortUs };
+    // While the server has room, no slot is short of it, however many keys it has.
+    const sweep = async (markerKey: string) =>
+      (await this.#forgetDue(markerKey, false)) || !this.#memory.mayExceedBudget;
+    await Promise.all([
+      crowded.note(list, times.tauUs),
+      this.#memory.mayExceedBudget && crowded.sweepLeft(list, times, sweep),
+    ]);
+  }
+
+  /** Sweeps the list of the node with this marker. Resolves with whether it was short of room. */
+  async #forgetDue(markerKey: string, hasAdded: boolean): Promise<boolean> {
     for (;;) {
-      const request = { tauUs: this.#terms.nodeTime.estimateUs(this.#clock.now()), ...this.#limits() };
-      const call = spentCall(request, this.#terms.ownKeys.marker);
-      const due = decodeSpent(await runScript(this.#connection, SPENT, call));
-      const { isShort } = due;
-      this.#isShort = isShort;
+      const request = { tauUs: this.#tauUs(), ...this.#limits() };
+      const due = decodeSpent(
+        await runScript(this.#connection, SPENT, spentCall(request, markerKey + LIST_SUFFIX)),
+      );
+      const { entries, isShort } = due;
       const floor = Math.min(overshoot(due, request.tauUs), request.tauUs - request.floorLagUs);
-      const parts = partsOf(due.entries);
-      const counts = await Promise.all(parts.map((part) => this.#forget(part, { floor, isShort })));
-      const isLast = due.entries.reduce((sum, { keys }) => sum + keys.length, 0) < DUE_KEYS_MAX;
+      const counts = await Promise.all(
+        partsOf(entries).map((part) => this.#forget(markerKey, part, { floor, isShort })),
+      );
+      const isLast = entries.reduce((sum, { keys }) => sum + keys.length, 0) < DUE_KEYS_MAX;
       // Held leases are listed too, and a locker that adds no key needn't walk through them all.
-      if (isLast || (!hasAdded && counts.every((count) => count === 0))) return;
+      if (isLast || (!hasAdded && counts.every((count) => count === 0))) return isShort;
     }
+  }
+
+  #tauUs(): number {
+    return this.#terms.nodeTime.estimateUs(this.#clock.now());
   }
 
   #limits() {
     const { budget, mayExceedBudget, isHalfFull, databases } = this.#memory;
-    const keysOfServer = budget / this.#keyBytes;
-    // No script sees the lists of other databases or hash slots, so each gets an equal part once they may be too much together.
-    const share = mayExceedBudget ? (this.#connection.shareOfServer ?? 1) / databases : 1;
-    // The time in which 1,000 keys a second take half of the budget.
+    // No script sees the lists of other databases or hash slots, so they are limited once they may be too much together.
+    const slots = mayExceedBudget ? (this.#connection.slotsOfServer?.count ?? 0) : 0;
+    const lists = mayExceedBudget ? Math.max(slots, databases) : 1;
+    const keysOfServer = Math.max(0, budget - slots * SLOT_BYTES) / this.#keyBytes;
+    // The time in which 1,000 keys a second take half of the room. They may all be in one list, so several lists share only the other half.
     const fittingMs = isHalfFull ? 0 : Math.min(keysOfServer / 2, KEPT_IF_SHORT_MS, this.#keptMs / 2);
     const keptIfShortMs = Math.max(fittingMs, KEPT_MS_MIN, 2 * this.#terms.safety.clockWindowMs);
     return {
-      keysMax: Math.floor(share * keysOfServer),
+      keysMax: Math.floor(lists === 1 ? keysOfServer : keysOfServer / 2 / lists),
       keptUs: 1_000 * Math.max(this.#keptMs, Math.ceil(keptIfShortMs)),
       keptIfShortUs: 1_000 * Math.ceil((1 + FLOOR_STEP) * keptIfShortMs),
       floorLagUs: 1_000 * Math.ceil(keptIfShortMs),
@@ -147,16 +177,21 @@ export class SpentRecords {
   }
 
   /** ACL users with different key patterns share the list, and one forbidden key fails a whole call. An entry has the keys of one user. */
-  async #forget(entries: readonly Entry[], terms: Omit<ForgetRequest, "keys">): Promise<unknown> {
+  async #forget(
+    markerKey: string,
+    entries: readonly Entry[],
+    terms: Omit<ForgetRequest, "keys">,
+  ): Promise<unknown> {
     const run = (some: readonly Entry[]) => {
       const request = { ...terms, entries: some, keys: some.flatMap(({ keys }) => keys) };
-      return runScript(this.#connection, FORGET, forgetCall(request, this.#terms.ownKeys.marker));
+      return runScript(this.#connection, FORGET, forgetCall(request, markerKey));
     };
     try {
       return await run(entries);
     } catch (error) {
-      if (troubleOf(error).cause !== "no-permission") throw error;
-      return Promise.any(entries.map((entry) => run([entry])));
+      // The entries stay listed.
+      if (troubleOf(error).cause !== "no-permission") return 0;
+      return Promise.any(entries.map((entry) => run([entry]))).catch(() => 0);
     }
   }
 }

@@ -7,6 +7,7 @@
 import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";
 import * as opcodes from "../wire/opcodes.ts";
+import { LIST_TTL_MS } from "../wire/upkeep-codec.ts";
 import { QUEUE_TTL_MS } from "../memory/wait-queue.ts";
 
 export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
@@ -44,8 +45,7 @@ export const RECORD_END_TO: number = FENCE_DIGITS + 1 + 13 + 1;
 /** The length of a server's run id, and of its replication id. */
 export const ID_LENGTH = 40;
 export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);
-/** An unused list expires after a day, like its records (N11). */
-export const LIST_TTL_TEXT = "86400000";
+export const LIST_TTL_TEXT: string = String(LIST_TTL_MS);
 /** No entry of the list has this form (record-list.lua). */
 export const LIST_TALLY = "|#";
 /** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */

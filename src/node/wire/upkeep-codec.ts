@@ -18,6 +18,8 @@ export function noOpFor({ keys, keyCount }: EncodedRequest): EncodedRequest {
 /** SPENT takes no further entry once it has this many keys. More would block the server for several ms; fewer would let short processes outrun it. */
 export const DUE_KEYS_MAX = 1_000;
 
+/** An unused list expires after a day, like its records. */
+export const LIST_TTL_MS = 86_400_000;
 /** The names in one entry of the list (record-list.lua). */
 export const ENTRY_NAMES_MAX = 64;
 /** A lock's name may have any character, so in an entry each `|` is followed by one that gives its meaning. */
@@ -53,8 +55,8 @@ export interface DueEntries {
   readonly entries: readonly Entry[];
 }
 
-export function spentCall({ tauUs, keysMax, keptUs, keptIfShortUs }: SpentRequest, markerKey: string): Wire {
-  return wireOf([1, markerKey + LIST_SUFFIX, tauUs, keysMax, keptUs, keptIfShortUs]);
+export function spentCall({ tauUs, keysMax, keptUs, keptIfShortUs }: SpentRequest, listKey: string): Wire {
+  return wireOf([1, listKey, tauUs, keysMax, keptUs, keptIfShortUs]);
 }
 
 export function decodeSpent(reply: unknown): DueEntries {

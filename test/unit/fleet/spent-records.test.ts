@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { QUIET_CHECK_MS } from "../../../src/fleet/schedule/activity.ts";
 import type { Locker } from "../../../src/index.ts";
 import type { SimLockerOptions } from "../../../lab/sim/index.ts";
+import { MARKER_KEY } from "../../../src/node/key-names.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
 import { inspectCall } from "../../../src/node/wire/script-codec.ts";
@@ -146,6 +147,19 @@ describe("on a server with room for about 40 records", () => {
     }
     expect(kept(here).length).toBeLessThan(50);
     expect(kept(here).slice(-25)).toEqual(KEYS.slice(-25));
+  });
+
+  test("the floor rises far less often than a busy locker sweeps", async () => {
+    const here = await small();
+    const server = here.simulation.server("n1");
+    const markers = new Set<string>();
+    for (let each = 0; each < 1_000; each++) {
+      await here.simulation.run(ENDS.released(client(here, 0).locker, `busy:${each}`));
+      await here.simulation.pass(5);
+      markers.add(JSON.stringify(server.execute("MGET", [MARKER_KEY])));
+    }
+    expect(markers.size).toBeGreaterThan(2);
+    expect(markers.size).toBeLessThan(60);
   });
 
   test("a name counts by its bytes", async () => {

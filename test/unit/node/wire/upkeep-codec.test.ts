@@ -18,9 +18,9 @@ test("a probe only leaves the queue of the request's first key", () => {
   );
 });
 
-test("SPENT gets the list of its marker, and the limits in order", () => {
-  const call = spentCall({ tauUs: 1, keysMax: 2, keptUs: 3, keptIfShortUs: 4 }, "marker");
-  expect(argumentsOf(call)).toEqual(["1", "marker:{records}", "1", "2", "3", "4"]);
+test("SPENT gets its list, and the limits in order", () => {
+  const call = spentCall({ tauUs: 1, keysMax: 2, keptUs: 3, keptIfShortUs: 4 }, "list");
+  expect(argumentsOf(call)).toEqual(["1", "list", "1", "2", "3", "4"]);
 });
 
 test("a reply of SPENT has the due entries, and any other reply has none", () => {
