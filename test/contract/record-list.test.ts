@@ -70,7 +70,7 @@ test("the Lua scripts and the simulated server keep the same list of records", a
     const [server, list] = [serverOf(`${"0".repeat(40)}:${"1".repeat(40)}`), new RecordList()];
     const state = new NodeState(server);
     const ids = `${server.runId}:${server.replicationId}`;
-    state.admit(admissionOf(ids, { tauUs: START_US }), { ...TERMS, incarnation: ids }, START_US);
+    state.admit(admissionOf(ids, { tauUs: START_US }), TERMS, START_US);
     const terms = { ...TERMS, incarnation: state.marker!.incarnation };
     await redis.multi().flushall().set(MARKER_KEY, markerText(state.marker!)).exec();
     let nowUs = START_US + 1_000_000;
