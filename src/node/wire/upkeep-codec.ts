@@ -2,7 +2,7 @@
  * Calls that grant nothing: no-ops, the list of records, and their deletion (N11).
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which names the records that FORGET may delete (docs/audit.md).
  */
-import { argumentsOf } from "./commands.ts";
+import { argumentsOf, LOCKS_PER_CALL_MAX } from "./commands.ts";
 import { FENCE_SUFFIX, LIST_SUFFIX, MARKER_KEY, READERS_SUFFIX, taggedKey } from "../key-names.ts";
 import type { ForgetRequest } from "../memory/node-state.ts";
 import { listOf } from "./replies.ts";
@@ -20,8 +20,8 @@ export const DUE_KEYS_MAX = 1_000;
 
 /** An unused list expires after a day, like its records. */
 export const LIST_TTL_MS = 86_400_000;
-/** The names in one entry of the list (record-list.lua). */
-export const ENTRY_NAMES_MAX = 64;
+/** The names in one entry of the list (record-list.lua). A call of locks with one key each needs only one entry. */
+export const ENTRY_NAMES_MAX: number = LOCKS_PER_CALL_MAX;
 /** A lock's name may have any character, so in an entry each `|` is followed by one that gives its meaning. */
 export const NAME_SEPARATOR = "|,";
 export const ESCAPED_BAR = "|.";

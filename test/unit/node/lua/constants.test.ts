@@ -34,7 +34,12 @@ test("one command gets at most as many values as Lua can unpack", () => {
 });
 
 test("N11: SPENT moves its due keys with one ZADD", () => {
+  expect(lua.DUE_KEYS_MAX).toBeGreaterThan(0);
   expect(2 * (lua.DUE_KEYS_MAX + 2)).toBeLessThanOrEqual(lua.UNPACK_MAX);
+});
+
+test("N11: an unused list stays for a day, like the records in it", () => {
+  expect(Number(lua.LIST_TTL_TEXT)).toBe(24 * 60 * 60 * 1_000);
 });
 
 test("N11: an entry's count fits into its score, and no list of names reads as the tally", () => {
