@@ -32,6 +32,8 @@ export class SystemClock extends ElapsedClock implements Clock {
   readonly #queue = new TimerQueue(() => this.#alarm?.hold(false));
   #alarm: Alarm | undefined;
   #wakeAt = Infinity;
+  /** Alarms that were due when they were set again. The first to ring serves for all. */
+  readonly #dueAlarms: Alarm[] = [];
 
   constructor(source: ClockSource, onJump?: (ms: number) => void, onBootDropped?: (detail: string) => void) {
     super(source, onJump, (why, error) => onBootDropped?.(error ? `${why}: ${messageOf(error)}` : why));
@@ -66,9 +68,13 @@ export class SystemClock extends ElapsedClock implements Clock {
   }
 
   protected arm(): void {
-    this.#cancelAlarm();
     const [now, next] = [this.coarseNow(), this.#queue.next()];
-    if (next === undefined) return;
+    if (next === undefined) return this.#cancelAlarm();
+    if (this.#alarm !== undefined && now >= this.#wakeAt) {
+      // A new alarm takes 1 ms, so it would never ring in a process that reads the clock after each long step (L12).
+      this.#alarm.hold(false);
+      this.#dueAlarms.push(this.#alarm);
+    } else this.#alarm?.cancel();
     this.#wakeAt = Math.min(next, now + RECHECK_MS);
     this.overdueAt = Math.max(now, this.#wakeAt) + OVERDUE_MS;
     const delayMs = Math.max(0, Math.ceil((this.#wakeAt - now) / this.pace));
@@ -78,6 +84,7 @@ export class SystemClock extends ElapsedClock implements Clock {
   }
 
   #cancelAlarm(): void {
+    while (this.#dueAlarms.length > 0) this.#dueAlarms.pop()?.cancel();
     this.#alarm?.cancel();
     this.#alarm = undefined;
     this.overdueAt = Infinity;

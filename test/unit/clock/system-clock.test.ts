@@ -242,7 +242,7 @@ test("re-arms a lost timer on the next use of the clock", () => {
   clocks.pass(400); // A fake timer took it.
   clock.now();
   expect(clocks.alarms.map(({ delayMs, isCancelled }) => [delayMs, isCancelled])).toEqual([
-    [100, true],
+    [100, false],
     [0, false],
   ]);
   clocks.pass(400); // The next one, too.
@@ -250,7 +250,20 @@ test("re-arms a lost timer on the next use of the clock", () => {
   expect(clocks.alarms).toHaveLength(3);
   clocks.alarms[2]?.ring();
   expect(rang).toEqual(["first"]);
-  expect(clocks.alarms).toHaveLength(4);
+  expect(clocks.alarms.map(({ isCancelled }) => isCancelled)).toEqual([true, true, true, false]);
+});
+
+test("L12: an alarm that is due rings although the clock is read after each long step", () => {
+  const { clocks, clock } = setUp();
+  const rang: string[] = [];
+  clock.at(clock.now() + 100, () => rang.push("due"));
+  clocks.pass(400);
+  clock.now();
+  // The event loop turns before a new alarm's millisecond has passed.
+  const [first] = clocks.alarms;
+  if (first?.isCancelled === false) first.ring();
+  expect(rang).toEqual(["due"]);
+  expect(clocks.alarms.filter(({ isCancelled }) => !isCancelled)).toEqual([]);
 });
 
 test("a timer lost while idle doesn't delay the next timer", () => {
