@@ -6,6 +6,7 @@
 import { warnOfSurplus } from "../../call-forms.ts";
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
+import { afterMicrotasks } from "../../clock/microtasks.ts";
 import { ConfigError } from "../../errors.ts";
 import type { ClientAdapter, Dialler, DialTerms, SentinelAccess, Session } from "../../redis/connection.ts";
 import { addressOf } from "../../redis/ioredis/client-options.ts";
@@ -279,12 +280,40 @@ async function connected(
   // A client destroyed while connecting would keep its socket.
   session.on("connect", () => signal.aborted && end(session));
   signal.addEventListener("abort", () => end(session), { once: true });
+  const send = promptSender(session);
   await session.connect();
   if (unref === true) session.unref?.();
   return {
-    send: sendLogin((args) => session.sendCommand(args), login, ended),
+    send: sendLogin(send, login, ended),
     subscribe: (channel, listener) => session.subscribe(channel, listener),
     unsubscribe: async (channel) => session.unsubscribe?.(channel),
+  };
+}
+
+/** What node-redis uses to move a client to another socket. Versions before 5.11 lack some of it. */
+interface Internals {
+  _getQueue?(): { commandsToWrite?(): Iterable<unknown> };
+  _ejectSocket?(): { write?(commands: Iterable<unknown>): void };
+  _insertSocket?(socket: object): void;
+}
+
+/**
+ * node-redis writes at the end of the event loop's turn. That is after a busy program's next step, so a quorum would refuse the request as
+ * late (N8). It has no public way to flush, so this makes its own write sooner. The commands still pass through its queue, in order.
+ */
+function promptSender(session: NodeRedisSession & Internals): Session["send"] {
+  const queue = session._insertSocket && session._getQueue?.();
+  const socket = queue && session._ejectSocket?.();
+  if (socket !== undefined) session._insertSocket?.(socket);
+  let isPlanned = false;
+  const write = (): void => {
+    isPlanned = false;
+    if (queue?.commandsToWrite !== undefined) socket?.write?.(queue.commandsToWrite());
+  };
+  return (args) => {
+    if (!isPlanned) afterMicrotasks(write);
+    isPlanned = true;
+    return session.sendCommand(args);
   };
 }
 

@@ -9,6 +9,7 @@ import type { Redis, RedisOptions } from "ioredis";
 
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
+import { afterMicrotasks } from "../../clock/microtasks.ts";
 import { patiently } from "../../clock/patiently.ts";
 import { ConfigError } from "../../errors.ts";
 import { argumentsOf, commandOf, evalshaOf } from "../../node/wire/commands.ts";
@@ -114,7 +115,7 @@ export class IoredisDialler implements Dialler {
     if (unref === true) socket?.unref();
     // One write for the first commands. A server that refuses the connection hangs up, and a second write would fail before its reason is read.
     socket?.cork();
-    this.#clock.whenRead(() => socket?.uncork());
+    afterMicrotasks(() => socket?.uncork());
     session.logIn(login);
     return session;
   }
