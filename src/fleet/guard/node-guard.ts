@@ -16,7 +16,7 @@
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
 import type { OpenSession } from "../../redis/mandate/address.ts";
-import type { MandateState } from "../../redis/mandate/authority.ts";
+import { mandateEnd, type MandateState } from "../../redis/mandate/authority.ts";
 import { Mandate, type NamedConnection, type WriteRecord } from "../../redis/mandate/mandate.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
@@ -217,6 +217,15 @@ export class NodeGuard {
   /** Whether the server needs a mandate, and the last request for one failed. An earlier mandate may still be valid (P1). */
   get isMandateRefused(): boolean {
     return this.status.kind === "admitted" && this.needsMandate && this.mandate.fault !== undefined;
+  }
+
+  /** This and `now` only decide when renewal.ts asks. */
+  get mandateMs(): number {
+    return mandateEnd(0, this.#terms.driftFactor);
+  }
+
+  get now(): Instant {
+    return this.#clock.coarseNow();
   }
 
   async askAuthority(): Promise<void> {

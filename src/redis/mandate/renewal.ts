@@ -1,8 +1,11 @@
-/** A node's questions for its mandate, one at a time, and whether it needs another. fleet/schedule/next-step.ts says when that is asked. */
+/** A node's open questions for its mandate, and whether it needs another. fleet/schedule/next-step.ts says when that is asked. */
+import type { Instant } from "../../clock/clock.ts";
 import type { Authority, MandateState } from "./authority.ts";
 
 /** How many questions follow the last request. They span the time between two extensions of a lease with the default ttl. */
 const RENEWALS_AFTER_USE = 6;
+/** A question takes a busy process about three of its pauses. More open ones would only pile up on a server that hangs. */
+const OPEN_QUESTIONS_MAX = 4;
 
 /**
  * `renewal`: the node is in use, so that no lock should have to wait for a mandate. `retry`: the last question was refused, which keeps even
@@ -14,7 +17,15 @@ export interface RenewedNode {
   mandateState(): MandateState;
   readonly needsMandate: boolean;
   readonly isMandateRefused: boolean;
+  /** How long a mandate lasts from its question. */
+  readonly mandateMs: number;
+  readonly now: Instant;
   askAuthority(): Promise<void>;
+}
+
+interface Question {
+  readonly askedAt: Instant;
+  readonly replied: Promise<void>;
 }
 
 export interface RenewalEvents {
@@ -30,7 +41,8 @@ export class MandateRenewal {
   readonly #events: RenewalEvents;
   #renewalsLeft = 0;
   #waitingVotes = 0;
-  #asking: Promise<void> | undefined;
+  /** Oldest first. */
+  #open: readonly Question[] = [];
 
   constructor(node: RenewedNode, source: Authority["kind"], events: RenewalEvents) {
     this.#node = node;
@@ -39,7 +51,7 @@ export class MandateRenewal {
   }
 
   get isAsking(): boolean {
-    return this.#asking !== undefined;
+    return this.#open.length > 0;
   }
 
   get hasWaitingVotes(): boolean {
@@ -71,19 +83,30 @@ export class MandateRenewal {
   /** For a vote that no mandate covers yet. */
   async askForVote(): Promise<void> {
     this.#waitingVotes++;
-    await this.ask();
+    await this.ask(this.#node.mandateMs);
     this.#waitingVotes--;
   }
 
-  /** Resolves when the question in flight, or else a new one, has its reply. */
-  ask(): Promise<void> {
-    return (this.#asking ??= this.#renew());
+  /**
+   * Resolves when a question of the last `withinMs` has its reply, or else a new one. A mandate counts from its question, so waiting for an
+   * older one would only cost a busy process more of its pauses (L12). The default leaves half of the mandate for a request's reply.
+   */
+  ask(withinMs: number = this.#node.mandateMs / 2): Promise<void> {
+    const { now } = this.#node;
+    const recent = this.#open.find(({ askedAt }) => now - askedAt <= withinMs);
+    return (recent ?? this.#open[OPEN_QUESTIONS_MAX - 1] ?? this.#begin(now)).replied;
   }
 
-  async #renew(): Promise<void> {
+  #begin(askedAt: Instant): Question {
     const wasHeld = this.#node.mandateState() === "held";
-    await this.#node.askAuthority();
-    this.#asking = undefined;
+    const replied = this.#node.askAuthority().then(() => this.#end(question, wasHeld));
+    const question: Question = { askedAt, replied };
+    this.#open = [...this.#open, question];
+    return question;
+  }
+
+  #end(question: Question, wasHeld: boolean): void {
+    this.#open = this.#open.filter((other) => other !== question);
     if (!this.#node.isMandateRefused && this.#renewalsLeft > 0) this.#renewalsLeft--;
     if (wasHeld && this.#node.mandateState() === "held") this.#events.needsChanged();
     else this.#events.changed();
