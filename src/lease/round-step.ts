@@ -193,7 +193,12 @@ function stepped<Result, Own extends Job<Result>>(
 ): RoundsState<Own> {
   if (inFlight !== undefined) return { inFlight, waiting, hasEnded, step: FOR_AN_EVENT };
   if (waiting.length === 0) return hasEnded ? { ...IDLE, hasEnded } : IDLE;
-  const plans = waiting.map((job) => (hasEnded ? "settle" : planOf(job, facts)));
+  // An automatic extension restores the lock too, and must not wait for a round that cannot win.
+  const isRenewing = waiting.some(({ goal }) => goal === "renew");
+  const plans = waiting.map((job) => {
+    if (hasEnded) return "settle";
+    return isRenewing && job.goal === "restore" ? Infinity : planOf(job, facts);
+  });
   if (plans.includes("settle")) {
     const [jobs, others] = partition(waiting, (_, index) => plans[index] === "settle");
     return { inFlight, waiting: others, hasEnded, step: { do: "settle", jobs } };

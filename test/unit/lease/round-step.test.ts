@@ -108,3 +108,14 @@ test("a pause of the process uses up no patience", () => {
   facts.now = 6_000;
   expect(on({ type: "woke" })).toEqual({ do: "wait", until: 6_250 });
 });
+
+test("L12: restoring waits for an automatic extension that is between two rounds", () => {
+  const { facts, on, ask, reply } = rounds();
+  ask("renew");
+  reply("pending");
+  expect(ask("restore")).toEqual({ do: "wait", until: 1_000 });
+  facts.now = 1_000;
+  expect(on({ type: "woke" })).toMatchObject({ do: "send", job: { goal: "renew" } });
+  expect(reply("decided")).toMatchObject({ do: "settle", jobs: [{ goal: "renew" }] });
+  expect(on({ type: "woke" })).toMatchObject({ do: "send", job: { goal: "restore" } });
+});
