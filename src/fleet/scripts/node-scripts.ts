@@ -49,11 +49,14 @@ export const HAS_VOTE: Query<boolean> = {
  * Loads VOTE once for each session, which saves the first request a round trip. Its text would block a slow link, so only a server that
  * lacks it gets it. If the user may not load scripts, the first call sends the text.
  *
+ * Such a server also gets the other scripts that check τ. An EVAL after NOSCRIPT keeps its τ, so a busy process's would be late (C2).
+ *
  * `hasVote`: the reply to `HAS_VOTE`, if the session's greeting has asked.
  */
 export function loadVote(connection: Connection, hasVote?: Promise<boolean>): void {
   const ask = async (server: Pick<Connection, "call">): Promise<void> => {
-    if (!(await (hasVote ?? HAS_VOTE.ask(server)))) await server.call("SCRIPT", "LOAD", VOTE.lua);
+    if (await (hasVote ?? HAS_VOTE.ask(server))) return;
+    await Promise.all([VOTE, ADMIT, MANDATE].map(({ lua }) => server.call("SCRIPT", "LOAD", lua)));
   };
   connection.read({ name: VOTE.sha, ask }, Infinity).catch(() => {});
 }
