@@ -50,15 +50,18 @@ export class Round<Patience extends NodePatience | undefined> {
   #timeOut(): void {
     const { clock, tally, poll } = this;
     const { nodes } = tally.context.voters;
-    const ends = tally.silentNodes().map((index) => silenceEnds(nodes[index]?.heardAt, poll, tally.t0));
-    this.#endsAt = Math.max(...ends);
-    if (this.#endsAt > clock.coarseNow()) this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
-    else this.giveUp(timedOut(poll.timeoutMs));
+    const heard = tally.silentNodes().map((index) => nodes[index]?.heardAt ?? -Infinity);
+    const now = clock.coarseNow();
+    this.#endsAt = Math.max(...heard.map((at) => silenceEnds(at, poll, tally.t0)));
+    if (this.#endsAt > now) this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
+    else this.giveUp(timedOut(poll.timeoutMs, Math.min(...heard) > now - poll.timeoutMs));
   }
 }
 
-/** The node may have executed the request, or may still do so. */
-function timedOut(timeoutMs: number): Faulted {
-  const detail = `no answer within ${Math.round(timeoutMs)} ms`;
+/** The node may have executed the request, or may still do so. `isReplying`: to other requests, or its vote waits for a mandate. */
+function timedOut(timeoutMs: number, isReplying: boolean): Faulted {
+  const detail = isReplying
+    ? "no vote in time, although it is replying: this process or the server is busy, or its mandate is slow"
+    : `no answer within ${Math.round(timeoutMs)} ms`;
   return { kind: "faulted", reason: "timeout", detail, sent: true };
 }

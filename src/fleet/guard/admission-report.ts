@@ -61,12 +61,12 @@ export function admissionReport(
       duplicates.note(node, first, detail);
       return detail;
     },
-    refused(reply, tauUs) {
+    refused(reply, tauUs, tookMs) {
       if (reply.kind === "faulted") return `not admitted: ${reply.detail}`;
       if (reply.kind === "other-version") return `not admitted: ${otherVersionDetail(reply.version)}`;
       if (reply.kind === "other-incarnation")
         return "not admitted: the server was restarted, promoted or replaced while it was asked";
-      return `not admitted: ${clockDetail((reply.nowUs - tauUs) / 1_000, terms.clockWindowMs)}`;
+      return `not admitted: ${clockDetail((reply.nowUs - tauUs) / 1_000, terms.clockWindowMs, tookMs)}`;
     },
     misconfigured: () => duplicates.error(),
   };

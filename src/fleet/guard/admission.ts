@@ -34,7 +34,7 @@ export interface AdmissionListener {
   settled(): void;
   duplicate(node: NodeGuard, first: NodeGuard, runId: string): string;
   clockDisagrees(node: NodeGuard): void;
-  refused(reply: Exclude<AdmitReply, { kind: "admitted" }> | Faulted, tauUs: number): string;
+  refused(reply: Exclude<AdmitReply, { kind: "admitted" }> | Faulted, tauUs: number, tookMs: number): string;
 }
 
 export interface AdmissionContext {
@@ -236,7 +236,7 @@ export class Admission {
       );
     } else if (node.status.kind === "unadmitted") {
       // Keeps a reading that came meanwhile. No immediate retry: behind a load balancer, every reply may come from another server.
-      node.become({ ...node.status, detail: this.#listener.refused(reply, tauUs) });
+      node.become({ ...node.status, detail: this.#listener.refused(reply, tauUs, clock.now() - askedAt) });
     }
   }
 

@@ -147,3 +147,15 @@ test("G2: a second tiebreak doesn't ask the same server under another name", asy
   await clock.advance(200);
   expect((await polled).won).toBe(false);
 });
+
+test.each([
+  [true, "no vote in time, although it is replying: this process or the server is busy"],
+  [false, "no answer within 100 ms"],
+])("L12: a timeout says whether the server was replying meanwhile (%s)", async (isReplying, detail) => {
+  const { list } = nodes("a");
+  const clock = new VirtualClock();
+  Object.defineProperty(list[0], "heardAt", { get: () => (isReplying ? clock.now() : 0) });
+  const polled = pollOf(new Quorum(list, clock, UNKNOWN), { patienceMs: 1_000 });
+  await clock.advance(1_100);
+  expect((await polled).timeout?.detail).toContain(detail);
+});
