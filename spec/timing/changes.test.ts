@@ -35,6 +35,7 @@ test.each<Change>([
   ["agreeing", "_ <= _ + it", "2 * it"],
   ["NodeTime.observe(index, nodeUs, askedAt, answeredAt)", "_.askedAt = it", "answeredAt"],
   ["confirmsTau", "it ? _ : _", "true"],
+  ["confirmsTau", "_age <= WITNESS_MS * _ + _", "true"],
   ["guessFrom", "Math.max", "Math.min"],
   ["IncarnationWatch.quarantineMs(wantedMs, provisionalMs)", "Math.max(_longest, provisionalMs)", "_longest"],
   ["quorumOf", "Math.floor(_half) + 1", "Math.ceil(_half)"],

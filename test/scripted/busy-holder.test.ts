@@ -2,12 +2,15 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { Simulation } from "../../lab/sim/index.ts";
+import { type SimLockerOptions, Simulation } from "../../lab/sim/index.ts";
+import type { Disk, SimServer } from "../../lab/sim/server.ts";
 
 /** Less than a round trip. */
 const YIELD_MS = 3;
 
-async function start(isDeclared = true) {
+const BLAME = /too far|clock is|from their median|no answer within/;
+
+async function start(isDeclared = true, options: SimLockerOptions = {}) {
   const simulation = new Simulation({ seed: "busy", nodes: 3 });
   if (isDeclared) {
     const { locker } = simulation.start("operator");
@@ -17,16 +20,29 @@ async function start(isDeclared = true) {
   const blames: HoldfastEvent[] = [];
   const observer = (event: HoldfastEvent) => {
     if (event.type === "node-clock" && Math.abs(event.skewMs) > 20) blames.push(event);
-    if (event.type === "node" && /too far|clock is|from their median/.test(event.detail)) blames.push(event);
+    if (event.type === "node" && BLAME.test(event.detail)) blames.push(event);
+    if (event.type === "extension-failed" && event.nodes.some(({ detail }) => BLAME.test(detail)))
+      blames.push(event);
   };
-  const { locker, process } = simulation.start("busy", { observer });
+  const { locker, process } = simulation.start("busy", { ...options, observer });
   const work = ([ms = 0, ...later]: readonly number[]): void => {
     process.stop(ms);
     simulation.clock.at(simulation.clock.now() + ms + YIELD_MS, () => work([...later, ms]));
   };
   const hold = (ms: number) => locker.using("k", () => process.sleep(ms).then(() => "held"));
-  return { simulation, locker, work, hold, blames };
+  return { simulation, locker, process, work, hold, blames };
 }
+
+type Started = Awaited<ReturnType<typeof start>>;
+
+function restart(server: SimServer, disk: Disk): void {
+  server.resetConnections();
+  server.kill();
+  server.start(disk);
+}
+
+/** Moments at which the work begins, which shift the steps against the extensions and the renewals of mandates. */
+const PHASES_MS = [1_000, 1_600, 2_200, 2_700, 3_300];
 
 test.each([[[150]], [[300]], [[1_000]], [[2_000]], [[40, 700, 260, 1_900]]])(
   "a process with steps of %j ms locks, and keeps its lease",
@@ -62,9 +78,107 @@ test("a busy process that is the only client keeps its lease through paced resta
   const holding = hold(60_000).catch(String);
   for (const server of simulation.servers) {
     await simulation.pass(15_000);
-    server.resetConnections();
-    server.kill();
-    server.start("nothing");
+    restart(server, "nothing");
   }
   expect([await simulation.run(holding), blames]).toEqual(["held", []]);
+});
+
+test.each(PHASES_MS)("steps of 1 s from %i ms on cost no lease in paced restarts", async (phaseMs) => {
+  const { simulation, work, hold, blames } = await start();
+  const holding = hold(90_000).catch(String);
+  await simulation.pass(phaseMs);
+  work([1_000]);
+  for (const server of simulation.servers) {
+    await simulation.pass(25_000);
+    restart(server, "nothing");
+  }
+  expect([await simulation.run(holding), blames]).toEqual(["held", []]);
+});
+
+test.each(PHASES_MS)("steps of 0.5 s from %i ms on cost no lease if all servers restart", async (phaseMs) => {
+  const { simulation, work, hold, blames } = await start();
+  const holding = hold(40_000).catch(String);
+  await simulation.pass(phaseMs);
+  work([500]);
+  await simulation.pass(14_000 + phaseMs);
+  for (const server of simulation.servers) restart(server, "everything");
+  expect([await simulation.run(holding), blames]).toEqual(["held", []]);
+});
+
+/** A holder whose servers need mandates (P1). */
+async function holdUnderMandates(stepMs: number, phaseMs: number) {
+  const { simulation, work, hold, blames } = await start();
+  for (const server of simulation.servers) server.hasBacklog = true;
+  const holding = hold(60_000).catch(String);
+  await simulation.pass(phaseMs);
+  work([stepMs]);
+  return [await simulation.run(holding), blames];
+}
+
+test.each([1_000, 1_700])("steps of %i ms cost no lease on servers that need mandates", async (stepMs) => {
+  for (const phaseMs of PHASES_MS) expect(await holdUnderMandates(stepMs, phaseMs)).toEqual(["held", []]);
+});
+
+test("steps that leave no time for a mandate cost the lease, and blame no server", async () => {
+  for (const phaseMs of PHASES_MS)
+    expect(await holdUnderMandates(2_500, phaseMs)).toEqual([expect.stringContaining("LeaseLostError"), []]);
+});
+
+/** Restarts n1 this many times, and returns all that `nodes()` has said of it. */
+async function detailsOfRestarts({ simulation, locker, process }: Started, times: number): Promise<string> {
+  const details = new Set<string | undefined>();
+  for (let time = 0; time < times; time++) {
+    restart(simulation.server("n1"), "nothing");
+    for (let ms = 0; ms < 10_000; ms += 50) {
+      await simulation.pass(50);
+      details.add(process.undisturbed(() => locker.nodes()[0]?.detail));
+    }
+  }
+  return [...details].join("\n");
+}
+
+test("a busy process's first ADMIT is in time, although the restarted server has no scripts", async () => {
+  const started = await start();
+  await started.simulation.run(started.locker.ready());
+  started.work([300]);
+  const details = await detailsOfRestarts(started, 1);
+  expect(details).toContain("may vote in");
+  expect(details).not.toContain("not admitted:");
+});
+
+test("a server that refuses a paused process's ADMIT as late isn't blamed for its clock", async () => {
+  const started = await start();
+  const prng = started.simulation.prng.fork("pauses");
+  await started.simulation.run(started.locker.ready());
+  // Some of these pauses fall between reading the clock and writing the request.
+  started.process.hesitate = () => (prng.chance(0.05) ? 300 : 0);
+  const details = await detailsOfRestarts(started, 10);
+  expect(details).toMatch(/not admitted: the request came \d+ ms late/);
+  expect(details).not.toMatch(BLAME);
+});
+
+/** G3 compares clocks by requests of the last 1 s + 4 W. Later, a reply may be from when another minority of clocks was wrong. */
+test.each([
+  [1_300, {}, "admitted"],
+  [1_500, {}, "unadmitted"],
+  [1_500, { clockWindowMs: 200 }, "admitted"],
+])("with steps of %i ms and %j, a lone process leaves a restarted server %s", async (ms, options, state) => {
+  const { simulation, locker, work, blames } = await start(true, options);
+  await simulation.run(locker.ready());
+  work([ms]);
+  restart(simulation.server("n1"), "nothing");
+  await simulation.pass(60_000);
+  expect([locker.nodes()[0]?.state, blames]).toEqual([state, []]);
+});
+
+test.each(["one shorter step", "another client"])("%s admits the server for it", async (help) => {
+  const { simulation, locker, work, blames } = await start();
+  await simulation.run(locker.ready());
+  work(help === "one shorter step" ? [...Array<number>(30).fill(2_000), 0, 0, 0] : [2_000]);
+  restart(simulation.server("n1"), "nothing");
+  await simulation.pass(30_000);
+  expect(locker.nodes()[0]?.detail).toContain("this process reads them too late");
+  if (help === "another client") simulation.start("other");
+  await simulation.pass(300_000);
+  expect([locker.nodes()[0]?.state, blames]).toEqual(["admitted", []]);
 });
