@@ -64,16 +64,16 @@ test.each(["url", "node-redis 5", "node-redis 6"])(
     const writes: string[] = [];
     // Tells which turn of the event loop the socket's system calls fall in.
     const watch = ({ socket }: { socket: Socket }) => {
-      const { _write: write, _writev: writev } = socket;
+      const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)];
       let turn = "the same turn";
       socket.prependOnceListener("connect", () => setImmediate(() => (turn = "a later turn")));
       socket._write = (chunk, ...rest) => {
         writes.push(`${turn}: ${String(chunk)}`);
-        write.call(socket, chunk, ...rest);
+        write(chunk, ...rest);
       };
       socket._writev = (chunks, done) => {
         writes.push(`${turn}: ${chunks.map(({ chunk }) => String(chunk)).join("")}`);
-        writev?.call(socket, chunks, done);
+        writev?.(chunks, done);
       };
     };
     subscribe("net.client.socket", watch as ChannelListener);

@@ -591,3 +591,9 @@ describe("P1: a grant from a server that needs a mandate", () => {
     expect(node.watch.notBeforeUs(3_000_000, 3_000)).toBe(1_000_000);
   });
 });
+
+test("P1: the guard tells its renewals the time, and how long a mandate lasts", () => {
+  const { clock, node } = nodeOf({ driftFactor: 0.25 });
+  clock.skip(7);
+  expect([node.now, node.mandateMs]).toEqual([7, 1_500]);
+});
