@@ -150,7 +150,7 @@ test("reports by how much an admission missed the clock window, and admits the n
   expect(node).toMatchObject({
     state: "unadmitted",
     detail: expect.stringContaining(
-      "not admitted: its clock is 150 ms ahead of the other nodes', or the request came so late (see clockWindowMs, 100 ms); it is too far",
+      "not admitted: the request came 150 ms late, as after a stall of this process, the network or the server (see clockWindowMs, 100 ms); it is too far",
     ) as string,
   });
   simulation.network.weather = CALM;
