@@ -3,7 +3,7 @@
  * gathers the facts and takes the step. No validity rests on this file, since each round is safe by itself.
  */
 import type { Instant } from "../clock/clock.ts";
-import { PATIENCE_MS } from "../node/hiccups.ts";
+import { PATIENCE_MS, patienceAfterWait } from "../node/hiccups.ts";
 
 /** `renew` is the automatic extension. `end` is a release or a detach: it needs no round, and none follows it. */
 export type Goal = "extend" | "renew" | "downgrade" | "restore" | "adopt" | "end";
@@ -147,17 +147,17 @@ function loneStep<Result, Own extends Job<Result>>(
   };
 }
 
-/** A wait that ends late shows a pause of this process, which uses up no call's patience. */
+/** A pause of this process uses up no call's patience. */
 function afterWait<Result, Own extends Job<Result>>(
   { waiting, step }: RoundsState<Own>,
   facts: RoundsFacts<Result>,
 ): readonly Own[] {
   if (step.do !== "wait" || step.until === Infinity) return waiting;
-  const pausedMs = Math.max(0, facts.now - step.until - PAUSE_MS_MIN);
   return waiting.map((job) => {
     const { goal, tried } = job;
     if (tried === undefined || startsOverMs(goal, facts.remainingMs) !== undefined) return job;
-    return { ...job, tried: { ...tried, patientUntil: tried.patientUntil + pausedMs } };
+    const patientUntil = patienceAfterWait(tried.patientUntil, step.until, facts.now);
+    return { ...job, tried: { ...tried, patientUntil } };
   });
 }
 
