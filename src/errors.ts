@@ -278,7 +278,9 @@ function describeShortage(quorum: number, nodes: readonly NodeReport[]): string 
     return quorum === 1 ? "no server answered in time" : `fewer than ${quorum} nodes answered in time`;
   const able = ableToVote(nodes);
   if (nodes.length === 1)
-    return able < quorum ? "the server cannot be used now:" : "the server must answer in time:";
+    return able < quorum
+      ? "the server cannot be used now:"
+      : "this process must read the server's vote in time:";
   const needed = `${quorum} of ${nodes.length} nodes must vote`;
   return able < quorum ? `${needed} and ${able} can:` : `${needed} for it in time:`;
 }
