@@ -9,6 +9,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -56,8 +57,12 @@ async function pack(released, folder) {
   const all = manifest.workspaces === undefined ? [] : ["--workspaces", "--include-workspace-root"];
   run("npm", ["ci", ...all, "--ignore-scripts", "--no-audit", "--no-fund"], tree);
   const dist = join(stage, "dist");
+  // From 0.7.0 on, the module of Lua scripts is built, and the laboratory stands beside src/.
+  const isBeside = existsSync(join(tree, "lab"));
+  if (isBeside) run(process.execPath, ["scripts/lua.mjs"], tree);
   const output = ["--outDir", dist, "--declarationDir", dist, "--removeComments", "--stripInternal"];
   run(process.execPath, ["node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json", ...output], tree);
+  if (isBeside) moveSourcesUp(dist);
   const { scripts: _scripts, devDependencies: _dev, ...rest } = manifest;
   writeFileSync(join(stage, "package.json"), JSON.stringify({ ...rest, files: ["dist"] }));
   await passOn(tree, dist);
@@ -65,6 +70,19 @@ async function pack(released, folder) {
   run("npm", ["pack", stage, "--pack-destination", folder], folder);
   const [file = ""] = readdirSync(folder).filter((name) => name.endsWith(".tgz"));
   return join(folder, file);
+}
+
+/**
+ * Gives all releases one layout, with the library's modules at the top of dist/ and the laboratory in dist/lab.
+ *
+ * @param {string} dist
+ */
+function moveSourcesUp(dist) {
+  for (const name of readdirSync(join(dist, "src"))) renameSync(join(dist, "src", name), join(dist, name));
+  for (const name of readdirSync(join(dist, "lab"), { recursive: true, encoding: "utf8" })) {
+    const file = join(dist, "lab", name);
+    if (name.endsWith(".d.ts")) writeFileSync(file, readFileSync(file, "utf8").replaceAll("../src/", "../"));
+  }
 }
 
 /**
@@ -78,7 +96,8 @@ async function passOn(tree, dist) {
   if (!existsSync(table)) return;
   /** @type {{ ENTRIES: Record<string, string> }} */
   const { ENTRIES } = await import(pathToFileURL(table).href);
-  for (const [entry, source] of Object.entries(ENTRIES).filter(([name, from]) => name !== from)) {
+  for (const [entry, path] of Object.entries(ENTRIES).filter(([name, from]) => name !== from)) {
+    const source = path.replace("../lab/", "lab/");
     const from = JSON.stringify(`../${source}.js`);
     const hasDefault = /export default | as default\b/.test(readFileSync(join(dist, `${source}.js`), "utf8"));
     const code = `export * from ${from};\n${hasDefault ? `export { default } from ${from};\n` : ""}`;
