@@ -31,11 +31,11 @@ function rounds(bearsSilenceMs = Infinity) {
   return { facts, on, ask, reply: (result: Kind) => on({ type: "replied", result }) };
 }
 
-/** When rounds are sent and the job settles, in 6 s, if each ends at once with this prospect. */
+/** When rounds are sent and the job settles, in 11 s, if each ends at once with this prospect. */
 function courseOf(goal: Goal, kind: Kind, bearsSilenceMs?: number) {
   const { facts, on, ask, reply } = rounds(bearsSilenceMs);
   const sent: number[] = [];
-  for (let step = ask(goal); facts.now < 6_000;) {
+  for (let step = ask(goal); facts.now < 11_000;) {
     if (step.do === "settle") return { sent, settled: facts.now };
     if (step.do === "send") sent.push(facts.now);
     else facts.now = step.until;
@@ -48,7 +48,7 @@ test.each<[Kind, number, number[], number]>([
   ["decided", Infinity, [0], 0],
   ["hopeless", Infinity, [0], 0],
   ["corrected", Infinity, [0, 0, 100, 200], 200],
-  ["pending", Infinity, [0], 5_000],
+  ["pending", Infinity, [0], 10_000],
   ["pending", 250, [0], 250],
   ["recovered", 250, [0, 0], 0],
 ])(
@@ -58,15 +58,17 @@ test.each<[Kind, number, number[], number]>([
   },
 );
 
-test("a call asks servers that keep being late ever more rarely, for 5 s", () => {
+test("a call asks servers that keep being late ever more rarely, for 10 s", () => {
   const { sent, settled } = courseOf("extend", "recovered");
-  expect([sent.slice(0, 9), settled]).toEqual([[0, 0, 10, 30, 70, 150, 310, 560, 810], 4_810]);
+  expect([sent.slice(0, 9), settled]).toEqual([[0, 0, 10, 30, 70, 150, 310, 560, 810], 9_810]);
 });
 
 test.each<Kind>(["hopeless", "pending"])(
   "an automatic extension that stays %s starts over, and never gives up",
   (kind) => {
-    expect(courseOf("renew", kind)).toEqual({ sent: [0, 1_000, 2_000, 3_000, 4_000, 5_000] });
+    expect(courseOf("renew", kind)).toEqual({
+      sent: Array.from({ length: 11 }, (_, second) => 1_000 * second),
+    });
   },
 );
 
