@@ -85,8 +85,10 @@ function longestRun(call: TimedCall, calls: readonly TimedCall[], turns: readonl
     );
   const roundTrips = IN_A_ROW.roundTrips + (call.permits > 0 ? SPARE.roundTrips : 0);
   let [longest, length, spans, spanEnd] = [0, 0, 0, 0];
-  for (const turn of turns) {
-    if (turn.ended <= queuedBy || turn.ended >= call.ended || !conflict(call, turn)) continue;
+  const meanwhile = turns.filter(
+    (turn) => turn.ended > queuedBy && turn.ended < call.ended && conflict(call, turn),
+  );
+  for (const turn of meanwhile) {
     if (turn.began > queuedBy && turn.isInOpenTime === true) continue;
     length = turn.began > queuedBy ? length + 1 : 0;
     if (length <= 1) [spans, spanEnd] = [0, -Infinity];
