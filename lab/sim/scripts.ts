@@ -10,8 +10,8 @@ import type {
   NodeSnapshot,
   Vote,
 } from "../../src/node/lock-node.ts";
-import type { Admission, AdmitRequest } from "../../src/node/memory/node-admission.ts";
-import type { NodeTerms } from "../../src/node/memory/node-state.ts";
+import type { AdmitReply, AdmitRequest } from "../../src/node/memory/node-admission.ts";
+import type { ScriptTerms } from "../../src/node/memory/node-state.ts";
 import {
   ADMIT,
   BID_FIELDS,
@@ -52,14 +52,14 @@ export type ScriptCall =
   | {
       readonly kind: "vote";
       readonly requests: readonly Request[];
-      readonly terms: NodeTerms;
+      readonly terms: ScriptTerms;
       /** The marker that the client knows, or the incarnation. */
       readonly known: string;
       /** τ, if the call lists its new records (N11). */
       readonly listsAtUs: number | undefined;
     }
   | { readonly kind: "lone release"; readonly request: ReleaseRequest }
-  | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: NodeTerms }
+  | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: ScriptTerms }
   | ({ readonly kind: "mandate"; readonly key: string; readonly readsMarker: boolean } & RecordRequest)
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
   | { readonly kind: "forget"; readonly request: ForgetCall }
@@ -129,7 +129,7 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
   }
 }
 
-function termsOf(call: ValuesOf<typeof CALL>): NodeTerms {
+function termsOf(call: ValuesOf<typeof CALL>): ScriptTerms {
   return {
     incarnation: parseMarker(call.marker)?.incarnation ?? call.marker,
     clockWindowMs: call.windowUs / 1_000,
@@ -238,7 +238,7 @@ function grantOf({ woke, owesTombstone }: Granted): string {
   return woke === true ? STATUS.notified : STATUS.granted;
 }
 
-export function admissionReply(admission: Admission): unknown {
+export function admissionReply(admission: AdmitReply): unknown {
   const { nowUs } = admission;
   switch (admission.kind) {
     case "admitted":

@@ -16,7 +16,7 @@ import {
 import { markerText } from "../../src/node/marker-text.ts";
 import { scoreOf } from "../../src/node/memory/claims.ts";
 import { type ServerFacts } from "../../src/node/memory/node-admission.ts";
-import type { NodeState, NodeTerms, WriteRefusal } from "../../src/node/memory/node-state.ts";
+import type { NodeState, ScriptTerms, WriteRefusal } from "../../src/node/memory/node-state.ts";
 import { OPEN_TIME_SCORE } from "../../src/node/memory/open-time.ts";
 import { isHeldBy } from "../../src/node/memory/readers.ts";
 import type { Notify } from "../../src/node/memory/wait-queue.ts";
@@ -43,7 +43,7 @@ export interface Execution {
   readonly server: string;
   readonly request: Extract<Request, { readonly holder: string }>;
   /** @internal What the client has asked the server to check. */
-  readonly terms?: NodeTerms;
+  readonly terms?: ScriptTerms;
   readonly vote: Vote;
   /** The holder of each key, before and after. */
   readonly before: readonly (string | undefined)[];
@@ -634,7 +634,7 @@ export class SimServer {
     return text === known ? undefined : text;
   }
 
-  #vote(request: Request, terms: NodeTerms, nowUs: number): Vote {
+  #vote(request: Request, terms: ScriptTerms, nowUs: number): Vote {
     const before = this.#holdersFor(request, nowUs);
     for (const key of request.keys) this.#locks.add(key);
     const data = this.#data.of(request.keys[0] ?? "");
@@ -715,7 +715,7 @@ export class SimServer {
 }
 
 /** For releases that write no tombstone. */
-const NO_TERMS: NodeTerms = {
+const NO_TERMS: ScriptTerms = {
   incarnation: "",
   clockWindowMs: 0,
   leadMs: 0,

@@ -1,5 +1,5 @@
 /** The faults of the servers' clocks. At most f are wrong at once, as S1 allows. */
-import { WITNESS_MS, WITNESS_WINDOWS } from "../../src/clock/node-time.ts";
+import { CONFIRMING_MS, CONFIRMING_WINDOWS } from "../../src/clock/node-time.ts";
 import { UNSLEWED } from "../../src/clock/validity.ts";
 import type { FaultContext } from "./extra-faults.ts";
 import type { ClockFault } from "./plan.ts";
@@ -45,7 +45,7 @@ export class WrongClocks {
       const now = simulation.clock.now();
       this.#countsUntil.set(server, now + attemptMs + 3 * plan.clockWindowMs);
       // The oldest reading that can confirm τ. A client measures that by its own clock, which may be slow.
-      const spanMs = WITNESS_MS + 2 * WITNESS_WINDOWS * plan.clockWindowMs;
+      const spanMs = CONFIRMING_MS + 2 * CONFIRMING_WINDOWS * plan.clockWindowMs;
       this.#witnesses.push({
         server,
         errors,

@@ -20,8 +20,8 @@ test.each([
   ["MARGIN_WINDOWS", "2.99"],
   ["EXPIRY_GRID_MS", "0"],
   ["UNSLEWED", "0.009"],
-  ["WITNESS_WINDOWS", "3"],
-  ["WITNESS_MS", "2_000"],
+  ["CONFIRMING_WINDOWS", "3"],
+  ["CONFIRMING_MS", "2_000"],
   ["FORGOTTEN_LEAD_US", "900_000"],
   ["MANDATE_MS", "3_000"],
 ])("a claim fails if %s becomes %s", async (constant, value) => {
@@ -35,7 +35,7 @@ test.each<Change>([
   ["agreeing", "_ <= _ + it", "2 * it"],
   ["NodeTime.observe(index, nodeUs, askedAt, answeredAt)", "_.askedAt = it", "answeredAt"],
   ["confirmsTau", "it ? _ : _", "true"],
-  ["confirmsTau", "_age <= WITNESS_MS * _ + _", "true"],
+  ["confirmsTau", "_age <= CONFIRMING_MS * _ + _", "true"],
   ["guessFrom", "Math.max", "Math.min"],
   ["IncarnationWatch.quarantineMs(wantedMs, provisionalMs)", "Math.max(_longest, provisionalMs)", "_longest"],
   ["quorumOf", "Math.floor(_half) + 1", "Math.ceil(_half)"],
@@ -86,7 +86,7 @@ test.each<Change>([
 });
 
 test("a stricter formula gives no counterexample", async () => {
-  expect(await isNoticed("WITNESS_WINDOWS", "it", "1")).toBe(false);
+  expect(await isNoticed("CONFIRMING_WINDOWS", "it", "1")).toBe(false);
 });
 
 test.each<readonly [...Change, RegExp]>([

@@ -11,12 +11,12 @@ import { UNSLEWED } from "./validity.ts";
 /** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
-export const WITNESS_MS = 1_000;
+export const CONFIRMING_MS = 1_000;
 /**
  * How far a clock may be from the estimated node time and still confirm it, in clock windows. A quarantine covers no more; less would
  * exclude distant nodes (G3).
  */
-export const WITNESS_WINDOWS = 2;
+export const CONFIRMING_WINDOWS = 2;
 /** A node's distance is the fastest of this many round trips. With fewer, a run of stalls would look like distance. */
 const TRIPS = 5;
 
@@ -101,7 +101,7 @@ export class NodeTime {
     ).length;
   }
 
-  /** How many nodes replied within `WITNESS_MS`. */
+  /** How many nodes replied within `CONFIRMING_MS`. */
   known(now: Instant): number {
     return this.#nodes.filter((node) => isRecent(node, now)).length;
   }
@@ -134,7 +134,7 @@ interface HeardNode {
 }
 
 function isRecent({ heardAt }: HeardNode, now: Instant): boolean {
-  return heardAt >= now - WITNESS_MS;
+  return heardAt >= now - CONFIRMING_MS;
 }
 
 /** A node's offset if the request took half the time until its reply was read, or at most half a usual round trip. */
@@ -173,12 +173,14 @@ function confirmsTau(
   now: Instant,
   mayBeAhead: boolean,
 ): boolean {
-  const reachUs = WITNESS_WINDOWS * windowUs;
+  const reachUs = CONFIRMING_WINDOWS * windowUs;
   const ageUs = (now - askedAt) * 1_000;
   const latestUs = nodeUs + ageUs / (1 - UNSLEWED);
   const earliestUs = nodeUs + (mayBeAhead ? ageUs : (now - heardAt) * 1_000);
   return (
-    ageUs <= WITNESS_MS * 1_000 + 2 * reachUs && latestUs - tauUs <= reachUs && tauUs - earliestUs <= reachUs
+    ageUs <= CONFIRMING_MS * 1_000 + 2 * reachUs &&
+    latestUs - tauUs <= reachUs &&
+    tauUs - earliestUs <= reachUs
   );
 }
 

@@ -17,7 +17,7 @@ import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
 import { type AdmitRequest, type ServerFacts } from "../../src/node/memory/node-admission.ts";
 import { isReservation, scoreOf } from "../../src/node/memory/claims.ts";
 import { isRun, OPEN_TIME } from "../../src/node/memory/open-time.ts";
-import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms, type WriteRefusal } from "../../src/node/memory/node-state.ts";
 import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import {
   admissionWire,
@@ -81,7 +81,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     redis.call("EVAL", `${ONLY_DECLARED_KEYS}${STRICT_MATH}${script}`, ...argumentsOf(call));
   /** The marker that the client read last: other clients may have changed it since. */
   let known: Marker | undefined;
-  const vote = (requests: readonly Request[], terms: NodeTerms) => {
+  const vote = (requests: readonly Request[], terms: ScriptTerms) => {
     const encoded = requests.map((request) => encodeRequest(request, USUAL_TTL_MS));
     const node =
       known?.incarnation === terms.incarnation
@@ -186,7 +186,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   async function both(
     state: NodeState,
     action: Exclude<Action, { kind: "disturbance" | "stranger" }>,
-    terms: NodeTerms,
+    terms: ScriptTerms,
     nowUs: number,
   ): Promise<{ redis: unknown; model: unknown; kinds: string[] }> {
     if (action.kind === "admit") {
@@ -272,7 +272,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   }
 
   /** A script error counts as a fault of the call's only request. */
-  async function votesOn(requests: readonly Request[], terms: NodeTerms): Promise<Vote[] | undefined> {
+  async function votesOn(requests: readonly Request[], terms: ScriptTerms): Promise<Vote[] | undefined> {
     try {
       const found = decodeVotes(
         await vote(requests, terms),
@@ -645,7 +645,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   });
 });
 
-const TERMS: NodeTerms = {
+const TERMS: ScriptTerms = {
   incarnation: "",
   clockWindowMs: WINDOW_MS,
   leadMs: 100,
@@ -803,7 +803,7 @@ const RARE_REPLIES = [
 type Action =
   | {
       readonly kind: "vote";
-      readonly traces: Pick<NodeTerms, "fenceTtlMs" | "lingerMs">;
+      readonly traces: Pick<ScriptTerms, "fenceTtlMs" | "lingerMs">;
       readonly isStranger: boolean;
       readonly quarantineMs: number;
       readonly refuses: WriteRefusal | undefined;

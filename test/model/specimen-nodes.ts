@@ -1,12 +1,12 @@
 /** The nodes to explore: the library's own, and variants with a part of the fence rule removed. */
-import { NodeState, type NodeTerms } from "../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms } from "../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 import type { MakeNode } from "./node-table.ts";
 
 export const KEY = "key";
 export const TTL_MS = 1_000;
 const SERVER = "model:1";
-export const TERMS: NodeTerms = {
+export const TERMS: ScriptTerms = {
   // The incarnation after an admission at time 0.
   incarnation: `${SERVER}:0`,
   clockWindowMs: 0,

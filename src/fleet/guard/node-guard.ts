@@ -30,7 +30,7 @@ import type {
   Vote,
 } from "../../node/lock-node.ts";
 import { knownNode, parseMarker } from "../../node/marker-text.ts";
-import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { AdmitReply, AdmitRequest } from "../../node/memory/node-admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
@@ -73,7 +73,7 @@ export interface GuardHost {
   replicasFellShort(): void;
   /** Turns an error into a failed vote. Without an error, the vote says that the connection has ended. */
   faultOf(error?: unknown): Faulted;
-  admit(request: AdmitRequest): Promise<Admission | Faulted>;
+  admit(request: AdmitRequest): Promise<AdmitReply | Faulted>;
   readonly writeMandate: WriteRecord;
 }
 

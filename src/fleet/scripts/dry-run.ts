@@ -4,7 +4,7 @@ import { type MandateRecord, recordMandate, type RecordRequest } from "../../red
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker } from "../../node/lock-node.ts";
 import { markerText } from "../../node/marker-text.ts";
-import { type Admission, admit, type AdmitRequest } from "../../node/memory/node-admission.ts";
+import { type AdmitReply, admit, type AdmitRequest } from "../../node/memory/node-admission.ts";
 import type { Connection } from "../../redis/connection.ts";
 import type { ServerInfo } from "../guard/node-status.ts";
 import { faultOf } from "../faults.ts";
@@ -38,7 +38,7 @@ export class DryRun {
     return { ...server, marker: this.#marker ?? server.marker };
   }
 
-  admit(request: AdmitRequest): Promise<Admission | Faulted> {
+  admit(request: AdmitRequest): Promise<AdmitReply | Faulted> {
     const server = this.#server;
     if (server === undefined) throw new Error("bug: an admission without a reading");
     const old = this.#marker ?? server.marker;

@@ -13,7 +13,7 @@ import {
 } from "../../redis/mandate/record.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
-import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { AdmitReply, AdmitRequest } from "../../node/memory/node-admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeAdmission, decodeSnapshot } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
@@ -114,7 +114,7 @@ export class ScriptCalls {
     );
   }
 
-  async admit(request: AdmitRequest): Promise<Admission | Faulted> {
+  async admit(request: AdmitRequest): Promise<AdmitReply | Faulted> {
     const { skipsInfo } = this.#guard;
     const { name, call } = this.#guard.admitCall(request);
     try {

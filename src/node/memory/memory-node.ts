@@ -6,7 +6,7 @@ import { nextMicrotask } from "../../clock/clock.ts";
 import { leadMs } from "../../clock/validity.ts";
 import type { Faulted, LockNode, NodeSnapshot, Request, Vote } from "../lock-node.ts";
 import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "./node-admission.ts";
-import { NodeState, type NodeTerms } from "./node-state.ts";
+import { NodeState, type ScriptTerms } from "./node-state.ts";
 
 /** The shortest interval between sweeps. It grows with the number of entries, so the cost per request is constant. */
 const SWEEP_EVERY_REQUESTS = 10_000;
@@ -33,7 +33,7 @@ export class MemoryNode {
   readonly #listeners = new Map<string, (key: string) => void>();
   readonly #state = new NodeState(SERVER, undefined, (waiter, key) => this.#notify(waiter, key));
   readonly #nowUs: () => number;
-  readonly #terms: NodeTerms;
+  readonly #terms: ScriptTerms;
   #requests = 0;
   #sweepAt = SWEEP_EVERY_REQUESTS;
 

@@ -52,7 +52,7 @@ export const NEUTRAL_ADMISSION: Omit<AdmitRequest, "incarnation"> = {
   forgot: undefined,
 };
 
-export type Admission =
+export type AdmitReply =
   | { readonly kind: "admitted"; readonly nowUs: number; readonly marker: Marker }
   /** The server's ids have changed, or `onlyFor` has ended: the client must read it again. */
   | { readonly kind: "other-incarnation"; readonly nowUs: number }
@@ -65,7 +65,7 @@ export function admit(
   request: AdmitRequest,
   terms: { readonly clockWindowMs: number; readonly leadMs: number },
   nowUs: number,
-): Admission {
+): AdmitReply {
   const { runId, replicationId, history, evictedKeys } = server;
   if (request.incarnation !== `${runId}:${replicationId}`) return { kind: "other-incarnation", nowUs };
   if (isOutside(request.tauUs, nowUs, terms.clockWindowMs)) return { kind: "clock", nowUs };

@@ -20,7 +20,7 @@ import type {
 } from "../lock-node.ts";
 import {
   admit,
-  type Admission,
+  type AdmitReply,
   type AdmitRequest,
   isOutside,
   isSameIncarnation,
@@ -34,7 +34,7 @@ import { type Notify, reservationAfterReaders } from "./wait-queue.ts";
 import { Waiters, type WriteRefusal } from "./waiters.ts";
 
 /** The client's settings, sent with every call. */
-export interface NodeTerms extends KeptTerms {
+export interface ScriptTerms extends KeptTerms {
   /** The incarnation that this client admitted. */
   readonly incarnation: string;
   readonly clockWindowMs: number;
@@ -163,7 +163,7 @@ export class NodeState {
     });
   }
 
-  apply(request: Request, terms: NodeTerms, nowUs: number): Vote {
+  apply(request: Request, terms: ScriptTerms, nowUs: number): Vote {
     const outcome = this.#decide(request, terms, nowUs);
     if (outcome === undefined) return { kind: "granted", nowUs };
     if ("kind" in outcome) return outcome;
@@ -172,7 +172,11 @@ export class NodeState {
       : { kind: "granted", nowUs, ...outcome };
   }
 
-  admit(request: AdmitRequest, terms: Pick<NodeTerms, "clockWindowMs" | "leadMs">, nowUs: number): Admission {
+  admit(
+    request: AdmitRequest,
+    terms: Pick<ScriptTerms, "clockWindowMs" | "leadMs">,
+    nowUs: number,
+  ): AdmitReply {
     const admission = admit(this.#marker, this.#server, request, terms, nowUs);
     if (admission.kind === "admitted") this.#marker = admission.marker;
     return admission;
@@ -208,7 +212,7 @@ export class NodeState {
     return { nowUs, keys: keys.map((key) => this.#at(key, nowUs).snapshot), marker: this.#marker };
   }
 
-  #decide(request: Request, terms: NodeTerms, nowUs: number): Outcome {
+  #decide(request: Request, terms: ScriptTerms, nowUs: number): Outcome {
     const keys = this.#load(request.keys, nowUs);
     const waiters = new Waiters(this.#notify, this.refuses, nowUs);
     if (request.op === "leave") {
@@ -229,7 +233,7 @@ export class NodeState {
   #acquire(
     request: AcquireOrExchange,
     { keys, waiters }: Loaded,
-    terms: NodeTerms,
+    terms: ScriptTerms,
     isInTime: boolean,
   ): Outcome {
     const { holder, proposal, ttlMs, waiter, shared, from } = request;
@@ -290,7 +294,7 @@ export class NodeState {
     return { ...refusal, ahead: waiters.join(keys, key, request.waiter, request.shared) };
   }
 
-  #extend(request: ExtendRequest, { keys, waiters }: Loaded, terms: NodeTerms, isInTime: boolean): Outcome {
+  #extend(request: ExtendRequest, { keys, waiters }: Loaded, terms: ScriptTerms, isInTime: boolean): Outcome {
     const { holder, shared, ttlMs } = request;
     const isReader = (key: StoredKey) => isShared(shared, key.name) && key.hasReader(holder);
     const missing = keys.find((key) => key.state.holder !== holder && !isReader(key));
@@ -310,7 +314,7 @@ export class NodeState {
     return waiting === 0 ? undefined : { waiting };
   }
 
-  #release(request: ReleaseRequest, { keys, waiters }: Loaded, terms: NodeTerms, nowUs: number): Outcome {
+  #release(request: ReleaseRequest, { keys, waiters }: Loaded, terms: ScriptTerms, nowUs: number): Outcome {
     const { holder, proposal, wakes, shared } = request;
     const ownKeys = keys.filter((key) => key.belongsTo(holder, isShared(shared, key.name)));
     if (ownKeys.length > 0 && this.refuses === "everything") return UNWRITTEN;
@@ -336,7 +340,7 @@ export class NodeState {
   }
 
   /** Refuses if the client doesn't know this incarnation, or if it is still in quarantine (N1, N2). */
-  #admission(terms: NodeTerms, nowUs: number): Refusal | undefined {
+  #admission(terms: ScriptTerms, nowUs: number): Refusal | undefined {
     const marker = this.#marker;
     const { provenUntilUs = 0 } = terms; // Until then, the script skips the costly check of the server's ids (G11).
     if (marker?.incarnation !== terms.incarnation) return { reason: "unadmitted" };

@@ -7,7 +7,7 @@ import { failed } from "../faults.ts";
 import type { Faulted, Granted, NodeSnapshot, Refusal, Vote } from "../lock-node.ts";
 import { keySnapshotOf } from "../memory/lock-record.ts";
 import { otherVersionDetail, otherVersionOf, parseMarker } from "../marker-text.ts";
-import type { Admission } from "../memory/node-admission.ts";
+import type { AdmitReply } from "../memory/node-admission.ts";
 import { STATUS } from "./opcodes.ts";
 import { READERS } from "../memory/readers.ts";
 import type { EncodedRequest } from "./script-codec.ts";
@@ -81,7 +81,7 @@ function missingOf(detail: unknown): Untimed | false {
   return isInteger(key) && { kind: "refused", reason: "missing", key, holder };
 }
 
-export function decodeAdmission(reply: unknown): Admission | undefined {
+export function decodeAdmission(reply: unknown): AdmitReply | undefined {
   const [nowUs, status, text] = listOf(reply);
   if (!isInteger(nowUs)) return undefined;
   if (status === STATUS.unadmitted) return { kind: "other-incarnation", nowUs };

@@ -18,7 +18,7 @@ import {
 import type { AcquireRequest, Extended, Request, SharedKeys } from "../lock-node.ts";
 import type { KnownNode } from "../marker-text.ts";
 import type { AdmitRequest } from "../memory/node-admission.ts";
-import type { NodeTerms } from "../memory/node-state.ts";
+import type { ScriptTerms } from "../memory/node-state.ts";
 import { ADMIT, BID_FIELDS, CALL_HEAD, type Fields, LETTER } from "./opcodes.ts";
 import { bulk, sized, type Wire, wireOf } from "./wire.ts";
 
@@ -147,7 +147,11 @@ function wireOfFields<F extends Fields>(fields: F, values: Record<keyof F, Value
   return wireOf(ordered.map((value) => (typeof value === "boolean" ? Number(value) : (value ?? ""))));
 }
 
-export function callHead(known: KnownNode, terms: Omit<NodeTerms, "incarnation">, usualTtlMs: number): Wire {
+export function callHead(
+  known: KnownNode,
+  terms: Omit<ScriptTerms, "incarnation">,
+  usualTtlMs: number,
+): Wire {
   return wireOfFields(CALL_HEAD, {
     ...known,
     windowUs: terms.clockWindowMs * 1_000,
@@ -211,7 +215,7 @@ export function admitCall(markerKey: string, { count, text }: Wire): Wire {
 /** The arguments of ADMIT, without its key. */
 export function admissionWire(
   request: AdmitRequest,
-  terms: Pick<NodeTerms, "clockWindowMs" | "leadMs"> & Configured,
+  terms: Pick<ScriptTerms, "clockWindowMs" | "leadMs"> & Configured,
   { history = "", isAll, evictedKeys = 0 }: ReportedFacts = { isAll: false },
 ): Wire {
   terms.configuration?.assertDeclaration(request);

@@ -7,7 +7,7 @@ import type {
   Vote,
   Waiter,
 } from "../../../src/node/lock-node.ts";
-import { NodeState, type NodeTerms } from "../../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms } from "../../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 export const START_US = 1_800_000_000_000_000;
@@ -28,9 +28,9 @@ export class SteppedNode {
     undefined,
     (id, key) => key === undefined || this.notices.push(`${id} ${key}`) > 0,
   );
-  readonly terms: NodeTerms;
+  readonly terms: ScriptTerms;
 
-  constructor(terms: Partial<NodeTerms> = {}) {
+  constructor(terms: Partial<ScriptTerms> = {}) {
     const times = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 100_000, lingerMs: 0, quarantineMs: 0 };
     this.terms = { incarnation: "run:id:0", ...times, ...terms };
     this.state.admit(admissionOf("run:id"), this.terms, 0);

@@ -13,13 +13,13 @@ import type {
   NodeSnapshot,
   Vote,
 } from "../../../src/node/lock-node.ts";
-import { NodeState, type NodeTerms } from "../../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms } from "../../../src/node/memory/node-state.ts";
 import { Quorum } from "../../../src/quorum/polling.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 const EPOCH_US = 1_800_000_000_000_000;
 const INCARNATION = "test:1";
-const TERMS: NodeTerms = {
+const TERMS: ScriptTerms = {
   // The incarnation of a node that is admitted at time 0.
   incarnation: `${INCARNATION}:0`,
   clockWindowMs: 0,

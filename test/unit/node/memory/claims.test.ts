@@ -6,14 +6,14 @@ import { holderOf } from "../../../../src/node/holder.ts";
 import type { Request, Waiter } from "../../../../src/node/lock-node.ts";
 import { claimantIn, isReservation, reservationFor, scoreOf } from "../../../../src/node/memory/claims.ts";
 import { keySnapshotOf } from "../../../../src/node/memory/lock-record.ts";
-import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms } from "../../../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 
 const SERVER = "run:replication";
 const START_US = 1_800_000_000_000_000;
 const TTL_MS = 1_000;
 const DAY_MS = 86_400_000;
-const TERMS: NodeTerms = {
+const TERMS: ScriptTerms = {
   incarnation: `${SERVER}:0`,
   clockWindowMs: 0,
   leadMs: 10_000,

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { outstandingTtlMs } from "../../../../src/fleet/guard/admission-rules.ts";
 import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
 import type { AdmitRequest, ServerFacts } from "../../../../src/node/memory/node-admission.ts";
-import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms } from "../../../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 import { START_US, SteppedNode, waiter } from "../../support/stepped-node.ts";
 
@@ -14,7 +14,7 @@ const WINDOW_MS = 100;
 const LEAD_US = 100_000;
 const TTL_MS = 1_000;
 
-const TERMS: NodeTerms = {
+const TERMS: ScriptTerms = {
   incarnation: "run:replication",
   clockWindowMs: WINDOW_MS,
   leadMs: WINDOW_MS,
@@ -25,7 +25,7 @@ const TERMS: NodeTerms = {
 
 /** Requests name the current incarnation by default. */
 class Node extends NodeState {
-  override apply(request: Request, terms: NodeTerms, nowUs: number): Vote {
+  override apply(request: Request, terms: ScriptTerms, nowUs: number): Vote {
     const met = terms.incarnation === TERMS.incarnation ? this.marker?.incarnation : undefined;
     return super.apply(request, { ...terms, incarnation: met ?? terms.incarnation }, nowUs);
   }
@@ -451,7 +451,7 @@ describe("N10: a lock expires by its record", () => {
   const ends = LATER_US + TTL_MS * 1_000;
   const HOUR_US = 3_600_000_000;
 
-  function held(terms: NodeTerms): Node {
+  function held(terms: ScriptTerms): Node {
     const node = admitted(NOW_US);
     expect(node.apply(bid("v", LATER_US), terms, LATER_US).kind).toBe("granted");
     return node;

@@ -3,14 +3,14 @@ import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../../src/node/client-name.ts";
 import type { Request, Vote } from "../../../../src/node/lock-node.ts";
-import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";
+import { NodeState, type ScriptTerms } from "../../../../src/node/memory/node-state.ts";
 import { isHeldBy, Readers, RELEASED_MAX } from "../../../../src/node/memory/readers.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 
 const SERVER = "run:replication";
 const TTL_MS = 1_000;
 const DAY_MS = 86_400_000;
-const TERMS: NodeTerms = {
+const TERMS: ScriptTerms = {
   incarnation: `${SERVER}:0`,
   clockWindowMs: 0,
   leadMs: 10_000,
