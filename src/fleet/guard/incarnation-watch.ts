@@ -78,7 +78,7 @@ export class IncarnationWatch {
    * probe shows the process. A mandate that `namesAddress`, whichever process has it, counts only until the server's last reply.
    */
   confirmed(usedUntil: Instant, namesAddress: boolean): void {
-    if (namesAddress) this.#namedAt = usedUntil;
+    if (namesAddress) this.#namedAt = Math.max(this.#namedAt, usedUntil);
     else this.#heardAt = Math.max(this.#heardAt, usedUntil);
   }
 

@@ -51,6 +51,9 @@ const SAMPLES_MAX = 32;
 export class RefusedProbes {
   /** `elsewhere`: this server did not count a refusal, so the address may lead to another. Only an accepted probe ends that. */
   #probes: "accepted" | "refused" | "elsewhere" = "accepted";
+  /** How many probes have begun, and how many of them have ended. */
+  #begun = 0;
+  #ended = 0;
   readonly #session: OpenSession;
   readonly #terms: Terms;
   readonly #clock: Clock;
@@ -94,15 +97,24 @@ export class RefusedProbes {
     isDeclared: boolean,
   ): Promise<Confirmation> {
     const askedAt = this.#clock.now();
+    const ended = this.#ended;
     const before = this.#probes === "refused" ? await this.#sample(isDeclared) : undefined;
+    this.#begun++;
     const reply = await probe(before !== undefined);
+    this.#ended++;
     if (!("fault" in reply)) this.#noteAccepted(askedAt);
     if (!("fault" in reply) || reply.refusal === undefined) return reply;
     if (this.#probes === "accepted") {
       this.#probes = "refused";
       return this.confirm(probe, isDeclared);
     }
-    const doubt = await this.#doubt(reply.refusal, before, askedAt, isDeclared);
+    const after = before && (await this.#sample(isDeclared));
+    if (before && after && after.refusals[reply.refusal] <= before.refusals[reply.refusal])
+      this.#probes = "elsewhere";
+    // The server doesn't say whose refusal it has counted. A probe of another question may have come before the address moved.
+    const wasAlone = this.#begun === ended + 1;
+    const isHere = after !== undefined && wasAlone && this.#probes === "refused";
+    const doubt = isHere ? await this.#doubt(askedAt, isDeclared) : "its address may lead to another server";
     return doubt === undefined ? { epoch: 0 } : { fault: `${doubt}, and ${reply.fault}` };
   }
 
@@ -119,16 +131,8 @@ export class RefusedProbes {
     while ((this.#counts[1]?.since ?? Infinity) <= instant) this.#counts.shift();
   }
 
-  /** Why the refused probe cannot count as a confirmation. */
-  async #doubt(
-    kind: Refusal,
-    before: Sample | undefined,
-    askedAt: Instant,
-    isDeclared: boolean,
-  ): Promise<string | undefined> {
-    const after = before && (await this.#sample(isDeclared));
-    if (before && after && after.refusals[kind] <= before.refusals[kind]) this.#probes = "elsewhere";
-    if (!after || this.#probes === "elsewhere") return "its address may lead to another server";
+  /** Why a probe that this server has refused cannot count as a confirmation. */
+  async #doubt(askedAt: Instant, isDeclared: boolean): Promise<string | undefined> {
     // A new primary waits `addressMoveMs` longer than a mandate lasts (P4), so the proof may be that old. This clock may be slow.
     const { addressMoveMs, driftFactor } = this.#terms;
     for (let polls = 0; this.#provenAt + addressMoveMs * (1 - driftFactor) < askedAt; polls++) {

@@ -50,7 +50,8 @@ describe("G6: another server under the same name", () => {
       const watch = Object.assign(new IncarnationWatch(), { needsMandate });
       watch.noteReading(met("A", "one", 0));
       watch.accept(marker(nodeUs(0), "one"), nodeUs(0), 0, 0);
-      if (needsMandate) watch.confirmed(900, true);
+      // The replies to two questions may come in either order.
+      if (needsMandate) for (const askedAt of [900, 500]) watch.confirmed(askedAt, true);
       watch.heard(800, 850);
       watch.noteReading(met("A", "one", 100));
       watch.noteReading(next);

@@ -104,6 +104,26 @@ test("probes knock from the first refusal until one is accepted", async () => {
   expect(server.knocks).toEqual([false, false, true, true, false]);
 });
 
+test.each(["an earlier", "a later"])(
+  "the knock of %s question that is still open confirms nothing",
+  async (other) => {
+    const { clock, server, probes, confirm } = primary(0);
+    await confirm();
+    // The slow probe reached this server. The quick one is refused elsewhere, and its question spans the slow one's knock.
+    const probeOf = (knockAtMs: number | undefined, endAtMs: number) => () => {
+      if (knockAtMs !== undefined) clock.at(knockAtMs, () => server.refusals++);
+      return new Promise<Confirmation>((resolve) => clock.at(endAtMs, () => resolve(REFUSED)));
+    };
+    const start = clock.now();
+    const [here, moved] = [probeOf(start + 20, start + 50), probeOf(undefined, start + 30)];
+    const first = probes.confirm(other === "an earlier" ? here : moved, false);
+    await clock.advance(10);
+    const second = probes.confirm(other === "an earlier" ? moved : here, false);
+    await clock.advance(100);
+    expect([await first, await second, await confirm()]).toEqual([ELSEWHERE, ELSEWHERE, CONFIRMED]);
+  },
+);
+
 test("a refusal confirms a server that never had a replica", async () => {
   expect(await primary(0).confirm()).toEqual(CONFIRMED);
 });
