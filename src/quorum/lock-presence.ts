@@ -24,6 +24,8 @@ export class LockPresence {
   lostRound: readonly (Vote | undefined)[] | undefined;
   /** By node, the largest proposal of a top-up that it was sent, whatever became of it (K4). */
   #topUps: number[] | undefined;
+  /** Nodes that were sent a top-up since their last silence. */
+  #toppedUp: Set<number> | undefined;
 
   constructor(size: number) {
     this.#nodes = Array<Presence>(size);
@@ -91,9 +93,9 @@ export class LockPresence {
   /** Records a vote on an acquire or extension, or the lack of one. Refusals that are not listed changed nothing on the node. */
   recordVote(index: number, vote: Vote | undefined, isOutvoted: boolean = false): void {
     if (vote === undefined) {
-      this.doubt(index);
+      this.#recordSilence(index);
     } else if (vote.kind === "faulted") {
-      if (vote.sent) this.doubt(index);
+      if (vote.sent) this.#recordSilence(index);
     } else if (vote.kind === "granted") {
       this.set(index, "holds");
     } else if (vote.reason === "missing") {
@@ -118,6 +120,7 @@ export class LockPresence {
   }
 
   noteTopUp(index: number, proposal: number): void {
+    (this.#toppedUp ??= new Set()).add(index);
     this.#topUps ??= [];
     this.#topUps[index] = Math.max(this.#topUps[index] ?? 0, proposal);
   }
@@ -131,6 +134,11 @@ export class LockPresence {
   set(index: number, onNode: Presence): void {
     assert(index in this.#nodes, "no node has this index");
     this.#nodes[index] = onNode;
+  }
+
+  /** An extension puts no lock back, so its silence leaves a MISSING in force. A node that lags one round behind would get no top-up otherwise. */
+  #recordSilence(index: number): void {
+    if (this.#toppedUp?.delete(index) === true || this.of(index) === "absent") this.doubt(index);
   }
 
   #isMinorityLacking(mayLack: (index: number) => boolean): boolean {

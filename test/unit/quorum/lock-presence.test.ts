@@ -58,13 +58,17 @@ test.each<[string, string, string]>([
   ["f", "??H?", "the node may be given the keys again by a request that was not answered (K4)"],
   ["n", ".?He", "an unsent request changes nothing"],
   ["u", ".??e", "a data loss doesn't affect a node that already lacked it"],
-])("with one node known to lack the lock, the vote '%s' changes the states .?He to %s: %s", (word, after) => {
-  const presence = presenceOf(".?He");
-  const vote = voteOf(word);
-  if (vote === undefined) throw new Error("no vote");
-  for (let index = 0; index < 4; index++) presence.recordVote(index, vote);
-  expect(pictureOf(presence, 4)).toBe(after);
-});
+])(
+  "with a top-up sent to a node that lacks the lock, the vote '%s' changes the states .?He to %s: %s",
+  (word, after) => {
+    const presence = presenceOf(".?He");
+    presence.noteTopUp(3, 1);
+    const vote = voteOf(word);
+    if (vote === undefined) throw new Error("no vote");
+    for (let index = 0; index < 4; index++) presence.recordVote(index, vote);
+    expect(pictureOf(presence, 4)).toBe(after);
+  },
+);
 
 test.each<["holds" | "absent" | "doubt", string, string]>([
   ["holds", "HHHH", "a node that was seen to hold it holds it"],
@@ -72,11 +76,19 @@ test.each<["holds" | "absent" | "doubt", string, string]>([
   ["doubt", "??H?", "silence neither confirms nor revokes a lock"],
 ])("the event '%s' changes the node states .?He to %s: %s", (event, after) => {
   const presence = presenceOf(".?He");
+  presence.noteTopUp(3, 1);
   for (let index = 0; index < 4; index++) {
     if (event === "doubt") presence.recordVote(index, undefined);
     else presence.set(index, event);
   }
   expect(pictureOf(presence, 4)).toBe(after);
+});
+
+test.each([undefined, voteOf("f")])("an unanswered extension leaves a MISSING in force: %j", (silence) => {
+  const presence = presenceOf("e");
+  presence.noteTopUp(0, 1);
+  for (const vote of [silence, MISSING, silence]) presence.recordVote(0, vote);
+  expect([pictureOf(presence, 1), presence.needsTopUp(0)]).toEqual(["e", true]);
 });
 
 test("a vote changes only its own node's state", () => {
