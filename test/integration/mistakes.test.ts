@@ -191,8 +191,8 @@ test("a command with one address refuses beside a quiet client that has reconnec
   await application.close();
   startCli(cleanUp, ["watch", "job", ...one]);
   startCli(cleanUp, ["serve", "--port", "0", ...one]);
-  await untilListed(/name=holdfast:cli-reader age=([2-9]|\d\d)/);
-  await untilListed(/name=holdfast:doctor age=([2-9]|\d\d)/);
+  await untilListed(/name=holdfast:holdfast-cli\/reader age=([2-9]|\d\d)/);
+  await untilListed(/name=holdfast:holdfast-cli\/doctor age=([2-9]|\d\d)/);
   expect(await runCli(run)).toMatchObject({ code: 0, out: "ran\n" });
 });
 
