@@ -136,9 +136,11 @@ end
 
 function commands.ZADD(key, ...)
   local given, added = {...}, 0
-  local condition = #given % 2 == 1 and table.remove(given, 1)
+  local condition = (given[1] == 'NX' or given[1] == 'XX') and table.remove(given, 1)
+  local increments = given[1] == 'INCR' and table.remove(given, 1)
   local scores = scores_of(key, condition ~= 'XX')
-  if condition == 'INCR' then
+  if increments then
+    if condition == 'XX' and not scores[given[2]] then return false end
     scores[given[2]] = (scores[given[2]] or 0) + given[1]
     return score_text(scores[given[2]])
   end
