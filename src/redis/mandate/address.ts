@@ -108,14 +108,18 @@ export class RefusedProbes {
       this.#probes = "refused";
       return this.confirm(probe, isDeclared);
     }
-    const after = before && (await this.#sample(isDeclared));
-    if (before && after && after.refusals[reply.refusal] <= before.refusals[reply.refusal])
-      this.#probes = "elsewhere";
+    const isCounted = await this.#hasCounted(reply.refusal, before, isDeclared);
     // The server doesn't say whose refusal it has counted. A probe of another question may have come before the address moved.
-    const wasAlone = this.#begun === ended + 1;
-    const isHere = after !== undefined && wasAlone && this.#probes === "refused";
+    const isHere = isCounted && this.#begun === ended + 1;
     const doubt = isHere ? await this.#doubt(askedAt, isDeclared) : "its address may lead to another server";
     return doubt === undefined ? { epoch: 0 } : { fault: `${doubt}, and ${reply.fault}` };
+  }
+
+  /** Whether this server has counted such a refusal since `before`, as it has for every refused probe so far. */
+  async #hasCounted(kind: Refusal, before: Sample | undefined, isDeclared: boolean): Promise<boolean> {
+    const after = before && (await this.#sample(isDeclared));
+    if (before && after && after.refusals[kind] <= before.refusals[kind]) this.#probes = "elsewhere";
+    return after !== undefined && this.#probes !== "elsewhere";
   }
 
   #noteAccepted(askedAt: Instant): void {
