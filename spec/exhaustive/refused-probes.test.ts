@@ -244,7 +244,7 @@ const UNSAFE: readonly Setup[] = [
 ];
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["a refusal that the server has counted", "RefusedProbes.#doubt", "_.refusals[_] <= _", "false"],
+  ["a refusal that the server has counted", "RefusedProbes.#hasCounted", "_.refusals[_] <= _", "false"],
   [
     "a count of knocks alone",
     "sampleIn",
