@@ -21,10 +21,8 @@ const REFRESH_INTERVAL_MS_MIN = 1_000;
 const BATCHED = { type: "batched" } as const;
 const BATCH_REPLIED = { type: "replied" } as const;
 
-interface Result {
-  readonly kind?: Renewal["kind"];
-  readonly tally?: Tally | undefined;
-}
+/** Only a round that extends has a `kind`. */
+type Result = Renewal | { readonly kind?: undefined; readonly tally?: Tally | undefined };
 
 export class Extender extends Rounds<Result> {
   readonly control: LeaseControl;
@@ -135,11 +133,20 @@ export class Extender extends Rounds<Result> {
   }
 
   protected send({ goal, ttlMs }: Job<Result>): Promise<Result> {
-    const now = this.home.clock.now();
-    if (!this.control.isOpenAt(now)) return Promise.resolve({});
-    if (goal === "restore") return this.control.lock.restore();
+    const { control } = this;
+    if (!control.isOpenAt(this.home.clock.now())) return Promise.resolve({});
+    if (goal === "restore") return control.lock.restore();
     if (goal === "downgrade") this.#share();
-    return this.#extend(goal === "extend" ? ttlMs : this.ttlMs, now);
+    const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
+    const askedTtlMs = goal === "extend" ? ttlMs : this.ttlMs;
+    return control.lock.extend(askedTtlMs + lockDelayMs, control.acquiredAt + maxHoldMs + reserveMs);
+  }
+
+  protected override onResult(result: Result, sentAt: Instant): void {
+    if (result.kind === undefined || !this.control.isOpen) return;
+    if (result.kind === "renewed") this.#noteExtended(sentAt);
+    else this.#emitFailure(result.kind);
+    if (result.kind === "lost") this.control.lose(result.cause);
   }
 
   protected override onReplies(): void {
@@ -148,19 +155,6 @@ export class Extender extends Rounds<Result> {
 
   isDecided({ kind, tally }: Result = {}): boolean {
     return kind === "renewed" || (tally !== undefined && tally === this.#wonLate);
-  }
-
-  async #extend(ttlMs: number, beganAt: Instant): Promise<Result> {
-    const { control } = this;
-    const { acquiredAt, grantedUntil, lock } = control;
-    const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
-    const renewal = await lock.extend(ttlMs + lockDelayMs, acquiredAt + maxHoldMs + reserveMs);
-    assert(control.grantedUntil >= grantedUntil, "an extension shortened a lease");
-    if (!control.isOpen) return renewal;
-    if (renewal.kind === "renewed") this.#noteExtended(beganAt);
-    else this.#emitFailure(renewal.kind);
-    if (renewal.kind === "lost") control.lose(renewal.cause);
-    return renewal;
   }
 
   #share(): void {

@@ -1,4 +1,5 @@
 /** Takes the steps of round-step.ts for one lease, and decides nothing itself. A subclass says what a round sends. */
+import { assert } from "../support/assert.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
 import type { Tally } from "../quorum/tally.ts";
@@ -77,6 +78,9 @@ export abstract class Rounds<
     this.on(ENDED);
   }
 
+  /** Called at the end of each round, before the next step. */
+  protected onResult(_result: Result, _sentAt: Instant): void {}
+
   /** Called after an undecided round and each of its late replies, before the next step. */
   protected onReplies(): void {}
 
@@ -88,7 +92,7 @@ export abstract class Rounds<
     this.#timer = undefined;
     if (step.do === "send") {
       this.send(step.job).then(
-        (result) => this.#onResult(result),
+        (result) => this.#onEnd(result),
         (error: unknown) => this.#onBug(error),
       );
     } else if (step.do === "settle") {
@@ -99,8 +103,11 @@ export abstract class Rounds<
     }
   }
 
-  #onResult(result: Result): void {
-    for (const { last } of this.#state.inFlight?.jobs ?? []) last.result = result;
+  #onEnd(result: Result): void {
+    const { inFlight } = this.#state;
+    assert(inFlight !== undefined, "a result would have no round");
+    this.onResult(result, inFlight.sentAt);
+    for (const { last } of inFlight.jobs) last.result = result;
     if (!this.isDecided(result)) {
       result.tally?.onLateVote(() => {
         this.onReplies();

@@ -1,5 +1,5 @@
 /** A lease on a virtual clock: validity, signal, extension, and that a loss is final (K1–K3). */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 
 import type { Instant } from "../../../src/clock/clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -315,13 +315,11 @@ describe("a lease whose locker closes", () => {
   });
 });
 
-describe("a lease whose lock breaks its contract", () => {
-  test("throws if an extension shortens the validity", async () => {
-    const { lease, lock, clock } = leased(false);
-    const extended = expect(lease.extend()).rejects.toThrow("bug:");
-    lock.extendedAt -= 1; // while the extension is under way
-    lock.answer = "unknown";
-    await clock.advance(10);
-    await extended;
-  });
+test("a failed assertion of the kernel rejects the extension, and the next one has its own round", async () => {
+  const { lease, lock, clock } = leased(false);
+  vi.spyOn(lock, "extend").mockRejectedValueOnce(new Error("bug: a promised validity would shrink"));
+  await expect(lease.extend()).rejects.toThrow("would shrink");
+  const next = expect(lease.extend()).resolves.toBeUndefined();
+  await clock.advance(10);
+  await next;
 });
