@@ -23,11 +23,9 @@ export interface Comparison {
 /** By figure, the values of each turn. */
 type Turns = Map<string, Pair<number>[]>;
 
-const LOADS = [
-  { nodes: 1, concurrencies: [1, 2, 3, 5, 10, 50, 200] },
-  { nodes: 3, concurrencies: [1, 3, 10, 200] },
-  { nodes: 5, concurrencies: [1, 10, 200] },
-];
+const NODES = [1, 3, 5];
+const AT_ONCE_ON_ONE_NODE = [1, 2, 3, 5, 10, 50, 200];
+const AT_ONCE_ON_A_QUORUM = [1, 3, 10, 200];
 const EXTENSIONS_AT_ONCE = 50;
 /** Short runs, so that both builds meet the same state of the machine. */
 const LOAD_MS = 50;
@@ -48,20 +46,34 @@ const DISPLACING_AFTER_MS = 13_000;
 const NEW_KEYS_MS = 250;
 const WAITING = { library: oursFor(1), number: 10_000, watchMs: 4_000, patienceMs: 10_000 };
 
-/** Each round starts new workers, since two processes of one build differ by a few percent. */
 export async function compareBuilds(builds: Pair<string>, rounds: number): Promise<Comparison[]> {
-  const rates: Turns = new Map();
-  const add = (measured: Turns) => {
-    for (const [figure, turns] of measured) rates.set(figure, [...(rates.get(figure) ?? []), ...turns]);
-  };
-  for (let round = 0; round < rounds; round++) {
-    for (const load of LOADS) add(await throughputs(builds, load));
-    for (const load of NEW_KEYS) add(await newKeys(builds, load));
-  }
   return [
-    ...compared(rates, ([ours, other]) => ours / other),
+    ...(await compareThroughput(builds, rounds, NODES)),
+    ...(await compareRates(rounds, NEW_KEYS, (load) => newKeys(builds, load))),
     ...compared(await costs(builds, rounds), ([ours, other]) => other / ours),
   ];
+}
+
+export function compareThroughput(
+  builds: Pair<string>,
+  rounds: number,
+  sizes: readonly number[],
+): Promise<Comparison[]> {
+  return compareRates(rounds, sizes, (nodes) => throughputs(builds, nodes));
+}
+
+/** Each round starts new workers, since two processes of one build differ by a few percent. */
+async function compareRates<Load>(
+  rounds: number,
+  loads: readonly Load[],
+  measure: (load: Load) => Promise<Turns>,
+): Promise<Comparison[]> {
+  const rates: Turns = new Map();
+  for (let round = 0; round < rounds; round++)
+    for (const load of loads)
+      for (const [figure, turns] of await measure(load))
+        rates.set(figure, [...(rates.get(figure) ?? []), ...turns]);
+  return compared(rates, ([ours, other]) => ours / other);
 }
 
 function compared(all: Turns, ratioOf: (turn: Pair<number>) => number): Comparison[] {
@@ -94,10 +106,7 @@ async function costs(builds: Pair<string>, rounds: number): Promise<Turns> {
   );
 }
 
-async function throughputs(
-  builds: Pair<string>,
-  { nodes, concurrencies }: (typeof LOADS)[number],
-): Promise<Turns> {
+async function throughputs(builds: Pair<string>, nodes: number): Promise<Turns> {
   await using cluster = await startCluster(nodes);
   const start = () => startWorkers<typeof methods>("speed", [oursFor(nodes)], cluster.urls);
   await using ours = await withBuild(builds[0], start);
@@ -116,7 +125,7 @@ async function throughputs(
     });
     all.set(`${counted(nodes, "node")}, ${atOnce} at once, ${work === "load" ? "pairs" : work}/s`, turns);
   };
-  for (const atOnce of concurrencies) await measure("load", atOnce);
+  for (const atOnce of nodes === 1 ? AT_ONCE_ON_ONE_NODE : AT_ONCE_ON_A_QUORUM) await measure("load", atOnce);
   await measure("extensions", EXTENSIONS_AT_ONCE);
   return all;
 }

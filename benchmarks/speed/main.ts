@@ -15,7 +15,7 @@ import { DATA_CENTERS, REGIONS, type ServiceCost, serviceCosts } from "../round-
 import { ROUND_TRIPS_LEGEND, roundTripsTable } from "../round-trips/table.ts";
 import { libraryPrograms, type ProcessCost, processCosts } from "../round-trips/whole-process.ts";
 import { chosen, flagsOf, usage, wholeNumbers } from "../usage.ts";
-import { compareBuilds, comparisonTable } from "./beside.ts";
+import { compareBuilds, compareThroughput, comparisonTable } from "./beside.ts";
 import {
   firstLockTable,
   oneServerTable,
@@ -42,9 +42,9 @@ npm run bench -- --service [--quick] [--write] [--json FILE]
 npm run bench -- --round-trips [--quick] [--write] [--json FILE]
     only the first lock, the round trips of using, and idle commands
 
-npm run bench -- --beside FOLDER [--quick] [--json FILE]
+npm run bench -- --beside FOLDER [--nodes 1,3,5] [--quick] [--json FILE]
     compares this build with the one in FOLDER, a built clone or an installed
-    package, in about a quarter of an hour
+    package, in about a quarter of an hour; with --nodes, only their throughput
 
 npm run bench -- --suite A,B|all [--nodes 1,3,5] [--quick] [--json FILE] [--html FILE]
     runs the named suites (all: half an hour), and compares with bare commands
@@ -94,7 +94,8 @@ const values = flagsOf(HELP, {
   json: { type: "string" },
   html: { type: "string", default: "reports/bench.html" },
 });
-if (values.suite === undefined && values.nodes !== undefined) usage("--nodes needs --suite");
+if ((values.suite ?? values.beside) === undefined && values.nodes !== undefined)
+  usage("--nodes needs --suite or --beside");
 if ([values.suite, values.beside, values.service, values["round-trips"]].filter(Boolean).length > 1)
   usage("give only one of --suite, --beside, --service and --round-trips");
 if (values.write && (values.suite ?? values.beside) !== undefined)
@@ -117,7 +118,10 @@ async function compareWith(folder: string): Promise<never> {
   const ours = thisBuild(); // First, since the folder may be this one.
   if (!existsSync(new URL(entryOf(folder))))
     usage(`--beside must be a folder with dist/index.js, got ${JSON.stringify(folder)}`);
-  const comparisons = await compareBuilds([ours, folder], rounds);
+  const comparisons =
+    values.nodes === undefined
+      ? await compareBuilds([ours, folder], rounds)
+      : await compareThroughput([ours, folder], rounds, wholeNumbers("nodes", values.nodes, 15));
   console.log(comparisonTable(comparisons));
   save(values.json, { environment, comparisons });
   process.exit();
