@@ -117,8 +117,8 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
 }
 
 /**
- * The same steps for the usual case, a lone round that succeeds. Without the lists of plans, a server extends about 10% more leases
- * (`npm run bench -- --beside`).
+ * The same steps for the usual case, a lone round that succeeds. Without the lists of plans, a client makes 1.4 times the
+ * extensions per second (benchmarks/costs.md).
  */
 function loneStep<Result, Own extends Job<Result>>(
   { inFlight }: RoundsState<Own>,

@@ -6,7 +6,7 @@
   acquire.lua, which has the general rules. vote.lua has checked the incarnation, its quarantine and the clock
   window (N1, N2, N8), and a marker that the client knows covers the usual ttl (N3).
 
-  End to end, on one node, it gives 1.1 times the locks per second with one lock in flight, and 1.3 times
+  End to end, on one node, it gives 1.1 times the locks per second with one lock in flight, and 1.2 times
   with 50 (benchmarks/costs.md).
 
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).

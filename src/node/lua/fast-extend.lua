@@ -6,7 +6,7 @@
   extend.lua, which has the general rules. vote.lua has checked the incarnation, its quarantine and the clock
   window (N1, N2, E1), and a marker that the client knows covers the usual ttl (N3).
 
-  End to end, with 50 extensions in flight, it gives 1.06 times the extensions per second
+  End to end, with 50 extensions in flight, it gives 1.3 times the extensions per second
   (benchmarks/costs.md).
 
   Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).

@@ -5,7 +5,7 @@
   It stops at the first other request, and leaves that one and the rest to release.lua, which has the
   general rules. vote.lua has checked that no key has waiters (Q3).
 
-  End to end, with 50 locks in flight, it gives 1.06 times the locks per second
+  End to end, with 10 locks in flight, it gives 1.1 times the locks per second
   (benchmarks/costs.md).
 
   Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).

@@ -2,7 +2,7 @@
   A fast path of VOTE: a call with a single release of one exclusive key, whose fence is its tombstone
   already. It needs no marker, and the time only if there are waiters. release.lua has the general rules.
 
-  End to end, on one node, it gives 1.08 times the locks per second with one lock in flight
+  End to end, on one node, it gives 1.07 times the locks per second with one lock in flight
   (benchmarks/costs.md).
 
   Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
