@@ -34,6 +34,7 @@ jobs:
       fail-fast: false
       matrix:
         command:
+          - npm run proofs
           - npm test -- --project integration
           - npm test -- --project chaos
           - npm test -- --project tools

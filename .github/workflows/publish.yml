@@ -17,7 +17,7 @@ jobs:
           node-version: 24
       - run: .ci/run
       - run: .ci/tools
-      - run: npm test -- --project integration --project chaos
+      - run: npm test -- --project integration --project chaos --project proofs
       - name: the tag is the version
         run: test "v$(node -p "require('./package.json').version")" = "${{ github.event.release.tag_name }}"
       - name: package.json as it is published, with the repository that provenance is for
