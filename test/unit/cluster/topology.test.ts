@@ -37,14 +37,16 @@ class FakeCluster {
       name: `${host}:1`,
       connectionName: "test",
       at: (other) => this.adapter(other),
-      open: ({ signal }: SessionTerms) =>
-        Promise.resolve({
+      open: ({ signal }: SessionTerms) => {
+        const ended = new Promise((resolve) => signal.addEventListener("abort", resolve));
+        return Promise.resolve({
           send: (args) =>
             this.silent.has(host)
-              ? new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("ended"))))
+              ? ended.then(() => Promise.reject(new Error("ended")))
               : Promise.resolve(args[0] === "CLUSTER" ? this.answer(host, args) : ""),
           subscribe: () => Promise.resolve(),
-        }),
+        });
+      },
     };
   }
 
