@@ -13,7 +13,7 @@ import { killMarginMs } from "./grace.ts";
 import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import { type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
-import { SignalWitness } from "./signal-witness.ts";
+import { SignalCanary } from "./signal-canary.ts";
 import { isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
 import { Watchdog } from "./watchdog.ts";
 
@@ -38,7 +38,7 @@ interface Guards {
   readonly watchdog: Watchdog;
   readonly pauses: Pauses;
   /** Only without a terminal, where holdfast may run as a service. */
-  readonly witness: SignalWitness | undefined;
+  readonly canary: SignalCanary | undefined;
 }
 
 const LOST: JobEnd = { code: EXIT.lost, isLost: true };
@@ -68,20 +68,20 @@ export class Job {
     const { graceMs, ttlMs } = this.#options;
     const watchdog = new Watchdog({ graceMs, delayMs: killMarginMs(ttlMs) / 4 });
     const pauses = new Pauses();
-    const witness = this.#hasOwnGroup ? new SignalWitness() : undefined;
+    const canary = this.#hasOwnGroup ? new SignalCanary() : undefined;
     try {
       if (!(await watchdog.ready()) && !this.#options.interrupted.aborted) this.#options.remark(NO_WATCHDOG);
       const isLongEnough = await lastsLongEnough(this.#lease, this.#options);
       // Checked after the last await: once the command runs, signals are forwarded to it.
       this.#options.interrupted.throwIfAborted();
-      if (isLongEnough) return await this.#spawn(program, args, extraEnv, { watchdog, pauses, witness });
+      if (isLongEnough) return await this.#spawn(program, args, extraEnv, { watchdog, pauses, canary });
       const { keys } = this.#lease;
       this.#options.remark(
         `the lock on ${keys.map(printableKey).join(", ")} expires too soon to start ${programName(program)}: try again, or raise --ttl`,
       );
       return LOST;
     } finally {
-      witness?.close();
+      canary?.close();
       pauses.close();
       watchdog.close();
     }
@@ -117,7 +117,7 @@ export class Job {
     processes: JobProcesses,
     program: string,
     ended: Promise<number>,
-    { watchdog, pauses, witness }: Guards,
+    { watchdog, pauses, canary }: Guards,
   ): Promise<JobEnd> {
     const { graceMs, remark } = this.#options;
     const termination = new Termination(processes, graceMs);
@@ -138,7 +138,7 @@ export class Job {
       },
       allow: (leftMs) => watchdog.allow(leftMs),
     });
-    const wasStopped = this.#forwardSignals(processes, termination, witness);
+    const wasStopped = this.#forwardSignals(processes, termination, canary);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
     pauses.pause = () => processes.sendToAll(this.#hasOwnGroup ? "SIGSTOP" : "SIGTSTP");
     pauses.resume = () =>
@@ -164,7 +164,7 @@ export class Job {
   #forwardSignals(
     processes: JobProcesses,
     termination: Termination,
-    witness: Guards["witness"],
+    canary: Guards["canary"],
   ): () => boolean {
     let wasStopped = false;
     const { signals, onSignal } = this.#options;
@@ -179,7 +179,7 @@ export class Job {
     signals.handler = (sent) => {
       onSignal?.(sent, termination.hasBegun);
       if (isStop(sent)) wasStopped = true;
-      if (isStop(sent) && witness !== undefined) witness.ask(sent, (wentToAll) => forward(sent, wentToAll));
+      if (isStop(sent) && canary !== undefined) canary.ask(sent, (wentToAll) => forward(sent, wentToAll));
       else forward(sent, false);
     };
     return () => wasStopped;

@@ -1,6 +1,6 @@
 /**
  * Detects whether a stop signal went to all processes of the service, as systemd sends it by default. The command has then received
- * it already, and many programs skip their clean-up on a second one. The witness is an idle shell in its own session, so that
+ * it already, and many programs skip their clean-up on a second one. The canary is an idle shell in its own session, so that
  * neither a signal to holdfast's group nor `pkill node` reaches it.
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -18,7 +18,7 @@ const SCRIPT = [...STOP_SIGNALS]
   .concat("read line")
   .join("; ");
 
-export class SignalWitness {
+export class SignalCanary {
   #process: ChildProcess | undefined;
   #last: { readonly code: number; readonly atMs: number } | undefined;
   readonly #timers = new Set<NodeJS.Timeout>();
@@ -27,7 +27,7 @@ export class SignalWitness {
     if (process.platform === "linux") this.#start();
   }
 
-  /** Call when holdfast gets a stop signal. Calls `decided` unless the witness is closed first. */
+  /** Call when holdfast gets a stop signal. Calls `decided` unless the canary is closed first. */
   ask(signal: NodeJS.Signals, decided: (wentToAll: boolean) => void): void {
     if (this.#process === undefined) return decided(false);
     const sinceMs = performance.now() - TOGETHER_MS;
@@ -36,7 +36,7 @@ export class SignalWitness {
       this.#timers.delete(timer);
       decided(this.#last?.code === codeOfSignal(signal) && this.#last.atMs >= sinceMs);
     };
-    // On a busy machine, `setImmediate` lets a pending exit of the witness arrive first.
+    // On a busy machine, `setImmediate` lets a pending exit of the canary arrive first.
     const timer = setTimeout(() => setImmediate(decide), TOGETHER_MS);
     this.#timers.add(timer);
   }

@@ -18,7 +18,7 @@ export class WrongClocks {
   /** By server: until when its fault counts; Infinity while its clock is wrong. */
   readonly #countsUntil = new Map<SimServer, number>();
   /** The errors of the clocks that were repaired, and until when a client may count a reading of them in an admission (G3). */
-  readonly #witnesses: { readonly server: SimServer; readonly errors: number[]; readonly until: number }[] =
+  readonly #repaired: { readonly server: SimServer; readonly errors: number[]; readonly until: number }[] =
     [];
 
   constructor(context: Context) {
@@ -46,7 +46,7 @@ export class WrongClocks {
       this.#countsUntil.set(server, now + attemptMs + 3 * plan.clockWindowMs);
       // The oldest reading that can confirm τ. A client measures that by its own clock, which may be slow.
       const spanMs = CONFIRMING_MS + 2 * CONFIRMING_WINDOWS * plan.clockWindowMs;
-      this.#witnesses.push({
+      this.#repaired.push({
         server,
         errors,
         until: now + spanMs / (1 - UNSLEWED),
@@ -101,8 +101,8 @@ export class WrongClocks {
   /** Not the error of a repaired clock that could still confirm it: the admission would see more than f wrong clocks agree. */
   #drawError(server: SimServer): number {
     const { prng, simulation } = this.#context;
-    const taken = this.#witnesses
-      .filter((witness) => witness.server !== server && witness.until > simulation.clock.now())
+    const taken = this.#repaired
+      .filter((each) => each.server !== server && each.until > simulation.clock.now())
       .flatMap(({ errors }) => errors);
     let error = prng.pick(ERRORS);
     while (taken.includes(error)) error *= 3;

@@ -44,14 +44,14 @@ test("tryUsing runs with one of three servers killed, and rejects instead of ski
 
 test("a server that restarts empty doesn't vote, for a locker that saw the restart or for a new one (G3)", async () => {
   const { servers, client } = await start("quorum", 3);
-  const [mine, witness] = [await client(), await client()];
+  const [mine, bystander] = [await client(), await client()];
   const lease = await mine.acquire("job");
   await untilOnAllNodes(servers, "job");
   await servers.nodes[0]!.restartEmpty();
   const newcomer = await client();
   // Now every quorum needs the restarted server.
   await servers.nodes[1]!.kill();
-  for (const rival of [witness, newcomer]) {
+  for (const rival of [bystander, newcomer]) {
     const isQuarantined = async () => {
       const error = await failure(rival.tryAcquire("free"));
       expect(error).toBeInstanceOf(QuorumUnreachableError);

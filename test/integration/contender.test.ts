@@ -4,7 +4,7 @@ import { afterEach, expect, test } from "vitest";
 import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
 import { AdapterProcess } from "../../lab/chaos/adapters/adapter-process.ts";
 import { Contender } from "../../lab/chaos/adapters/contender.ts";
-import { Witness } from "../../lab/chaos/client/witness.ts";
+import { ClientHistory } from "../../lab/chaos/client/client-history.ts";
 import { type HistoryEvent, leasesOf } from "../../lab/history/history.ts";
 
 /** Grants every lock at once, but never replies to a request with a TTL of 1 ms. */
@@ -22,13 +22,13 @@ afterEach(() => contender.kill());
 
 async function started(): Promise<HistoryEvent[]> {
   const history: HistoryEvent[] = [];
-  const witness = new Witness({
+  const own = new ClientHistory({
     client: "c1",
     life: 1,
     now: monotonicMs,
     record: (event) => history.push(event),
   });
-  contender = new Contender(new AdapterProcess([process.execPath, "-e", ADAPTER]), witness, "key");
+  contender = new Contender(new AdapterProcess([process.execPath, "-e", ADAPTER]), own, "key");
   await contender.start({ servers: [] });
   return history;
 }

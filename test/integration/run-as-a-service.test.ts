@@ -48,11 +48,11 @@ test.skipIf(withoutLinux).each([
     // holdfast is suspended meanwhile, so that the time between the signals decides nothing.
     cli.child.kill("SIGSTOP");
     for (const each of [pid, ...children]) process.kill(each, signal);
-    await waitFor(() => !children.some(isShell), { what: "the witness has exited", timeoutMs: 120_000 });
+    await waitFor(() => !children.some(isShell), { what: "the canary has exited", timeoutMs: 120_000 });
     cli.child.kill("SIGCONT");
     await waitFor(() => cli.out.includes(signal), { what: "the command has its signal", timeoutMs: 120_000 });
-    const hasWitness = () => childrenOf(pid).some(isShell);
-    await waitFor(hasWitness, { what: "holdfast has resumed", timeoutMs: 120_000 });
+    const hasCanary = () => childrenOf(pid).some(isShell);
+    await waitFor(hasCanary, { what: "holdfast has resumed", timeoutMs: 120_000 });
 
     // Signals are forwarded in order, so a duplicate would arrive before this one.
     cli.child.kill("SIGHUP");

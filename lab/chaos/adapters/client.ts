@@ -16,9 +16,9 @@ export function adapterClient(
   terms: ClientTerms,
   { fresh, refused, defective }: Terms,
 ): Omit<ClientProcess, "on"> {
-  const { adapter, witness } = contender;
+  const { adapter, history } = contender;
   const { name, resource, locker, servers, sentinel } = terms;
-  const work = inTurns(turnOf(contender, terms), witness, {
+  const work = inTurns(turnOf(contender, terms), history, {
     name,
     now: monotonicMs,
     sleep,

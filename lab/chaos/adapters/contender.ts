@@ -1,6 +1,6 @@
 /** A process that contends for a lock through its adapter. What it reports goes into the history as claims. */
 import { messageOf } from "../../../src/support/text.ts";
-import type { Claim, Witness } from "../client/witness.ts";
+import type { Claim, ClientHistory } from "../client/client-history.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { within } from "../machine/wait-for.ts";
 import { Defect } from "../client/worker.ts";
@@ -35,7 +35,7 @@ export const REPLY_MS = 10_000;
 
 export class Contender {
   readonly adapter: AdapterProcess;
-  readonly witness: Witness;
+  readonly history: ClientHistory;
   /** When the library reported losses. */
   readonly signals: number[] = [];
   hello: Hello | undefined;
@@ -49,9 +49,9 @@ export class Contender {
   #pending: Promise<Answer | undefined> | undefined;
   #isWaiting = false;
 
-  constructor(adapter: AdapterProcess, witness: Witness, key: string) {
+  constructor(adapter: AdapterProcess, history: ClientHistory, key: string) {
     this.adapter = adapter;
-    this.witness = witness;
+    this.history = history;
     this.#key = this.#defaultKey = key;
     adapter.onNotice((notice) => this.#noticed(notice));
   }
@@ -118,7 +118,7 @@ export class Contender {
     const reply = await this.ask({ do: "acquire", key: this.#key, ttlMs, waitMs: Math.ceil(waitMs), keep });
     if (reply === undefined) return undefined;
     const answer = { ...reply, askedAt, at: Math.max(askedAt, this.adapter.toOurs(reply.at)) };
-    if (reply.ok !== true) this.witness.refused(askedAt, [this.#key], reply.why ?? "refused");
+    if (reply.ok !== true) this.history.refused(askedAt, [this.#key], reply.why ?? "refused");
     else if (this.#isWaiting) this.#begin(keep ? { ...reply, until: Infinity } : reply, ttlMs);
     else
       return this.release().then(() => ({ ...answer, ok: false, why: "granted after the caller gave up" }));
@@ -132,7 +132,7 @@ export class Contender {
     const at = Math.min(adapter.toOurs(reply.at) + adapter.offsetErrorMs, monotonicMs());
     const until = adapter.toOurs(reply.until ?? reply.at + ttlMs) - adapter.offsetErrorMs;
     this.#end(undefined, at);
-    this.claim = this.witness.claim({
+    this.claim = this.history.claim({
       key: this.#key,
       fence,
       askedAt: Math.min(at, this.#askedAt),

@@ -10,13 +10,13 @@ import type { Worker } from "./worker.ts";
 import type { UserCodeWatch } from "./user-code.ts";
 import { WorkWatch } from "./work-watch.ts";
 
-export interface WitnessTerms {
+export interface HistoryTerms {
   readonly client: string;
   /** Starts at 1 and increases with each restart of the client. */
   readonly life: number;
   readonly now: () => number;
   readonly record: (event: HistoryEvent) => void;
-  /** Distinguishes its operations from those of the client's ledger and of other witnesses; default "w". */
+  /** Distinguishes its operations from those of the client's ledger and of its other histories; default "w". */
   readonly prefix?: string;
   /** Defined for a user's code in a real process. No fault touches its locks on other servers, so they are not recorded. */
   readonly watch?: UserCodeWatch | undefined;
@@ -57,8 +57,8 @@ interface ClaimTerms extends Pick<Claim, "at" | "until" | "fence"> {
   readonly isShared?: boolean | undefined;
 }
 
-export class Witness {
-  readonly #terms: WitnessTerms;
+export class ClientHistory {
+  readonly #terms: HistoryTerms;
   /** By key and fence: events name no operation. Readers, and leases of lockers with different prefixes, can share both. */
   readonly #held = new Map<string, readonly Held[]>();
   readonly #operationsByFence = new Map<number, Operation>();
@@ -68,7 +68,7 @@ export class Witness {
   /** Calls of `sleep` since the last grant, and the time of the last one. */
   #steps = { count: 0, at: 0 };
 
-  constructor(terms: WitnessTerms) {
+  constructor(terms: HistoryTerms) {
     this.#terms = terms;
   }
 

@@ -4,12 +4,12 @@ import type { NodeReport } from "../../../src/errors.ts";
 import type { HoldfastEvent } from "../../../src/events.ts";
 import type { Operation, SemaphoreFact } from "../../history/history.ts";
 import type { Lease } from "../../../src/lease/lease.ts";
-import type { WitnessTerms } from "./witness.ts";
+import type { HistoryTerms } from "./client-history.ts";
 
 /** Clock readings this close together count as simultaneous. */
 const SIMULTANEOUS_MS = 1;
 
-export interface LedgerTerms extends WitnessTerms {
+export interface LedgerTerms extends HistoryTerms {
   /** How many grants a lease needs. */
   readonly quorum: number;
   readonly ttlMs: number;

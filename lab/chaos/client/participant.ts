@@ -3,7 +3,7 @@ import type { HoldfastEvent } from "../../../src/events.ts";
 import type { Work } from "../definition/scenario.ts";
 import { inTurns, type TurnsTerms, type Worker, type WorkerWorld, type Workload } from "./worker.ts";
 import { Ledger, type LedgerTerms } from "./ledger.ts";
-import { Witness } from "./witness.ts";
+import { ClientHistory } from "./client-history.ts";
 import { type Actor, doWork, giveBack, take } from "./work.ts";
 
 interface ParticipantTerms
@@ -52,10 +52,10 @@ function builtInParticipant(terms: ParticipantTerms): Participant {
 
 function userParticipant(terms: ParticipantTerms, worker: Worker): Participant {
   const { name, key, servers, locker, sleep, resource, now } = terms;
-  const witness = new Witness({ ...terms.ledger, now });
-  const holds: WorkerWorld["holds"] = (hold = {}) => witness.holds(hold, hold.key ?? key);
-  const write = (fence: number) => resource.write({ op: witness.operationOf(fence), key, fence });
-  const timed = witness.timed(worker);
+  const history = new ClientHistory({ ...terms.ledger, now });
+  const holds: WorkerWorld["holds"] = (hold = {}) => history.holds(hold, hold.key ?? key);
+  const write = (fence: number) => resource.write({ op: history.operationOf(fence), key, fence });
+  const timed = history.timed(worker);
   const turn = (signal: AbortSignal) => timed({ name, key, servers, locker, sleep, holds, write, signal });
-  return { ...inTurns(turn, witness, terms), heard: (event) => witness.heard(event) };
+  return { ...inTurns(turn, history, terms), heard: (event) => history.heard(event) };
 }

@@ -2,9 +2,9 @@
 
 import type { Locker } from "../../../src/locker/locker.ts";
 import { messageOf } from "../../../src/support/text.ts";
-import type { HoldTerms } from "./witness.ts";
+import type { HoldTerms } from "./client-history.ts";
 
-export type { HoldTerms } from "./witness.ts";
+export type { HoldTerms } from "./client-history.ts";
 import { defaultExportOf } from "../subject/user-module.ts";
 
 /**
@@ -93,8 +93,8 @@ export interface TurnsTerms {
 
 type Turn = (signal: AbortSignal) => Promise<unknown>;
 
-/** Repeats a turn. `witness` counts the locks that the client has held. */
-export function inTurns(turn: Turn, witness: { readonly locks: number }, terms: TurnsTerms): Workload {
+/** Repeats a turn. `history` counts the locks that the client has held. */
+export function inTurns(turn: Turn, history: { readonly locks: number }, terms: TurnsTerms): Workload {
   const { name, now, sleep, defective } = terms;
   const ending = new AbortController();
   let working: Promise<void> | undefined;
@@ -109,13 +109,13 @@ export function inTurns(turn: Turn, witness: { readonly locks: number }, terms: 
       await working;
     },
     async confirm(waitMs) {
-      const [before, end, done] = [witness.locks, now() + waitMs, new AbortController()];
+      const [before, end, done] = [history.locks, now() + waitMs, new AbortController()];
       let [lastError, hasFailed] = ["", false];
       const turns = repeat(turn, done.signal, { ...terms, refused: (words) => (lastError = words) });
       turns.catch(() => (hasFailed = true));
-      while (witness.locks === before && !hasFailed && now() < end) await sleep(REST_MS);
+      while (history.locks === before && !hasFailed && now() < end) await sleep(REST_MS);
       done.abort();
-      if (hasFailed || witness.locks > before) return turns;
+      if (hasFailed || history.locks > before) return turns;
       throw new Error(
         `${name} got no lock within ${Math.round(waitMs)} ms after everything was repaired${lastError}`,
       );

@@ -1,5 +1,5 @@
 /** The damage of an overlap: each holder reads a counter, works, and writes one more, once without fences and once with them. */
-import type { Claim } from "../client/witness.ts";
+import type { Claim } from "../client/client-history.ts";
 import { ResourceState } from "../client/resource.ts";
 import type { Measurements } from "../results/result.ts";
 import type { Site } from "./site.ts";

@@ -11,7 +11,7 @@ import { threadId } from "node:worker_threads";
 import { CHANNEL_NAME, type HoldfastEvent } from "../../../src/events.ts";
 import type { HistoryEvent } from "../../history/history.ts";
 import { UserCodeWatch } from "../client/user-code.ts";
-import { Witness } from "../client/witness.ts";
+import { ClientHistory } from "../client/client-history.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
 import { ForeignLocks } from "../wire/foreign-locks.ts";
@@ -38,7 +38,7 @@ function observe(terms: ProbeTerms): void {
     now: monotonicMs,
     record: (event: HistoryEvent) => tell("history", event),
   };
-  const witness = new Witness({ ...recording, watch });
+  const history = new ClientHistory({ ...recording, watch });
   const voters = () => (terms.isQuorum ? watch.dialled.size : 1);
   const [{ folder }, dials] = [terms, () => watch.dials];
   const foreign = new ForeignLocks({ ...recording, folder, trap, noted, wanted, failed, voters, dials });
@@ -46,12 +46,12 @@ function observe(terms: ProbeTerms): void {
   watch.onCommand = (command, port) => foreign.sent(command, port);
   subscribe(CHANNEL_NAME, (message) => {
     const event = message as HoldfastEvent;
-    if (event.type !== "node") witness.heard(event);
+    if (event.type !== "node") history.heard(event);
     else if (watch.isScenarioNode(event.node)) {
       noted({ type: "locker" });
       tell("node", { node: terms.nodeNames[event.node] ?? event.node, state: event.state });
     }
-    if (witness.locks > 0) foreign.stop();
+    if (history.locks > 0) foreign.stop();
   });
   watchListening((port) => noted({ type: "listens", port }));
   watchOwnStalls((stall) => tell("stall", stall));

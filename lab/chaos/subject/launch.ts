@@ -6,7 +6,7 @@ import { AdapterProcess } from "../adapters/adapter-process.ts";
 import { adapterClient } from "../adapters/client.ts";
 import { Contender } from "../adapters/contender.ts";
 import type { ClientTerms, NodeSighting } from "../client/terms.ts";
-import { Witness } from "../client/witness.ts";
+import { ClientHistory } from "../client/client-history.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../machine/processes.ts";
 import type { Stall } from "../machine/stalls.ts";
@@ -65,7 +65,12 @@ export function launchProgram(launch: Launch): Client {
 
 export function launchAdapter(launch: Launch): Client {
   const { terms, env, heard } = launch;
-  const witness = new Witness({ client: terms.name, life: terms.life, now: monotonicMs, record: heard });
-  const contender = new Contender(new AdapterProcess(terms.work.command ?? [], { env }), witness, terms.key);
+  const history = new ClientHistory({
+    client: terms.name,
+    life: terms.life,
+    now: monotonicMs,
+    record: heard,
+  });
+  const contender = new Contender(new AdapterProcess(terms.work.command ?? [], { env }), history, terms.key);
   return { ...adapterClient(contender, terms, launch), contender };
 }

@@ -6,7 +6,7 @@ import { threadId } from "node:worker_threads";
 
 import { quorumOf } from "../../../src/node/majority.ts";
 import type { Hold } from "../client/trap.ts";
-import { type Claim, Witness, type WitnessTerms } from "../client/witness.ts";
+import { type Claim, ClientHistory, type HistoryTerms } from "../client/client-history.ts";
 import type { Note } from "../run/notes.ts";
 import { type CallTerms, ForeignCalls } from "./foreign-calls.ts";
 import { isGrant, type LockCommand, lockCommandIn, suspectedKeysIn } from "./lock-commands.ts";
@@ -23,7 +23,7 @@ export function isForeign(op: string): boolean {
   return op.includes(`#${OPERATION_PREFIX}`);
 }
 
-interface Terms extends Pick<WitnessTerms, "client" | "life" | "record">, CallTerms {
+interface Terms extends Pick<HistoryTerms, "client" | "life" | "record">, CallTerms {
   /** Shared by all copies. */
   readonly folder: string;
   readonly noted: (note: Note) => void;
@@ -54,7 +54,7 @@ interface Held extends Hold {
 
 export class ForeignLocks {
   readonly #terms: Terms;
-  readonly #witness: Witness;
+  readonly #history: ClientHistory;
   /** By SHA-1. */
   readonly #sources = new Map<string, string>();
   readonly #rounds = new Map<string, Round>();
@@ -69,7 +69,7 @@ export class ForeignLocks {
     const { client, life, now, record } = terms;
     this.#terms = terms;
     this.calls = new ForeignCalls(terms);
-    this.#witness = new Witness({ client, life, now, record, prefix: OPERATION_PREFIX });
+    this.#history = new ClientHistory({ client, life, now, record, prefix: OPERATION_PREFIX });
   }
 
   /** The program has used holdfast. */
@@ -134,7 +134,7 @@ export class ForeignLocks {
   }
 
   #refused(command: LockCommand, askedAt: number): void {
-    this.#witness.refused(askedAt, command.keys, "CONTENDED");
+    this.#history.refused(askedAt, command.keys, "CONTENDED");
     this.calls.refused(nameOf(command), "refusal");
   }
 
@@ -152,7 +152,7 @@ export class ForeignLocks {
     const { now, trap, noted } = this.#terms;
     const [key = ""] = keys;
     const until = askedAt + ttlMs;
-    const claim = this.#witness.claim({
+    const claim = this.#history.claim({
       key,
       fence: undefined,
       askedAt,

@@ -233,16 +233,16 @@ testStories({
   async "a node restarts with a clock that is behind, as another was before"(stage) {
     await stage.init();
     stage.setClocks({ n1: -2 * LONG_MS });
-    const witness = await stage.start(LONG);
-    for (const node of ["n1", "n3"]) stage.delay(witness, node);
+    const bystander = await stage.start(LONG);
+    for (const node of ["n1", "n3"]) stage.delay(bystander, node);
     stage.setClocks({ n1: 0 });
     await stage.pass(1_100);
     const lease = await longLock(stage);
     stage.restart("n2");
     stage.setClocks({ n2: -2 * LONG_MS });
-    witness.disconnect("n2");
+    bystander.disconnect("n2");
     await stage.pass(300);
-    witness.crash();
+    bystander.crash();
     stage.setClocks({ n2: 0 });
     await stage.besiege(await stage.start(LONG), lease, 1_000);
   },
@@ -252,10 +252,10 @@ testStories({
     const lease = await longLock(stage);
     stage.restart("n2");
     await stage.visit(LONG);
-    const witness = await stage.start({ ...LONG, cut: ["n1", "n3"] });
+    const bystander = await stage.start({ ...LONG, cut: ["n1", "n3"] });
     stage.setClocks({ n2: -2 * LONG_MS });
     await stage.pass(1_100);
-    witness.crash();
+    bystander.crash();
     stage.setClocks({ n2: 0 });
     await stage.besiege(await stage.start(LONG), lease, 1_000);
   },

@@ -1,5 +1,5 @@
 /** Runs with hand-written claims and faults, judged by the real referee. */
-import { Witness } from "../../../../lab/chaos/client/witness.ts";
+import { ClientHistory } from "../../../../lab/chaos/client/client-history.ts";
 import { Journal } from "../../../../lab/chaos/run/journal.ts";
 import type { Stall } from "../../../../lab/chaos/machine/stalls.ts";
 import type { PlayedScenario } from "../../../../lab/chaos/results/result.ts";
@@ -30,8 +30,8 @@ export function forgedRun({
   const [journal, now] = [new Journal(), () => 21_110];
   for (const event of events) journal.add(event);
   claims.forEach(([client, at, to, more], life) => {
-    const witness = new Witness({ client, life: life + 1, now, record: (event) => journal.add(event) });
-    witness
+    const history = new ClientHistory({ client, life: life + 1, now, record: (event) => journal.add(event) });
+    history
       .claim({ key: "k", at, askedAt: at, until: Infinity, fence: undefined, ...more })
       .end(undefined, to);
   });

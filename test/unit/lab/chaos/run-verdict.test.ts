@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 import { argumentsIn } from "../../../../lab/chaos/command/command-arguments.ts";
 import { explainingStall, type Findings } from "../../../../lab/chaos/judge/interference.ts";
 import { figuresOf } from "../../../../lab/chaos/results/figures.ts";
-import { Witness } from "../../../../lab/chaos/client/witness.ts";
+import { ClientHistory } from "../../../../lab/chaos/client/client-history.ts";
 import { overlapsOf } from "../../../../lab/history/overlaps.ts";
 import { limitIn, spanIn } from "../../../../lab/chaos/judge/limits.ts";
 import type { ScenarioRecord } from "../../../../lab/chaos/results/record.ts";
@@ -162,16 +162,21 @@ test("a lease that had already expired when it was granted causes no overlap", (
 test("a claimed lease is timed from its request, backdated by no more than an undetectable stall", () => {
   const told: HistoryEvent[] = [];
   let now = 0;
-  const witness = new Witness({ client: "c1", life: 1, now: () => now, record: (event) => told.push(event) });
-  void witness.timed(async () => {})({} as WorkerWorld);
+  const history = new ClientHistory({
+    client: "c1",
+    life: 1,
+    now: () => now,
+    record: (event) => told.push(event),
+  });
+  void history.timed(async () => {})({} as WorkerWorld);
   now = 15;
-  witness.holds({ forMs: 1_000 }, "a");
+  history.holds({ forMs: 1_000 }, "a");
   expect(told).toMatchObject([
     { type: "acquiring", at: 0 },
     { type: "acquired", at: 15, until: 1_000 },
   ]);
   now = 5_000;
-  witness.holds({ forMs: 1_000 }, "a");
+  history.holds({ forMs: 1_000 }, "a");
   expect(told[3]).toMatchObject({ at: 5_000, until: 5_850 });
 });
 
