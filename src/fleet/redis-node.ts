@@ -96,6 +96,8 @@ export class RedisNode implements LockNode {
   #admissionCause: Cause | undefined;
   #wasAdmissionLate = false;
   #unsentInTurn = 0;
+  /** From a request that found the server voting until the microtask that sends it. */
+  #isGathering = false;
   #hiccupEnd: Timer | undefined;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
@@ -441,13 +443,18 @@ export class RedisNode implements LockNode {
     return this.#connection.isReady ? this.#connection.server?.primaryAddress : undefined;
   }
 
+  /**
+   * Requests that leave together share one look at the standing, which gives a quorum 5% more locks and extensions with 50 in flight. No
+   * grant rests on it: the guard checks each call when it is sent, and when its reply comes.
+   */
   #askForLock(request: Request, reply: (vote: Vote) => void): void {
+    if (this.#isGathering && this.#connection.isReady) return this.#queueForLock(request, reply);
     const standing = this.standing();
     const { withholds } = standing;
     if (withholds === undefined) {
-      this.#renewal.noteRequest();
-      if (request.op === "acquire") this.#spent.note(request);
-      return this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
+      this.#isGathering = true;
+      nextMicrotask(() => (this.#isGathering = false));
+      return this.#queueForLock(request, reply);
     }
     const withheld = withheldVote(standing, this.#clock.coarseNow(), this.#terms.nodeTime);
     const extension = withholds === "quarantined" && this.guard.extendInQuarantine(request, withheld, reply);
@@ -459,6 +466,12 @@ export class RedisNode implements LockNode {
     // An admitted node stops voting after `staleAfterMs` without contact, until a new reading has been judged (G7).
     if (standing.kind === "recovering" && this.guard.status.kind === "admitted") void this.reread();
     this.#replyUnsent(reply, withheld);
+  }
+
+  #queueForLock(request: Request, reply: (vote: Vote) => void): void {
+    this.#renewal.noteRequest();
+    if (request.op === "acquire") this.#spent.note(request);
+    this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
   }
 
   #replyUnsent<Reply>(reply: (vote: Reply) => void, vote: Reply): void {

@@ -1,7 +1,7 @@
 /** What a node makes of answers that say no: an error is not proof that nothing was executed. */
 import { setImmediate } from "node:timers/promises";
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
@@ -234,4 +234,43 @@ test.each([
   node.guard.become({ kind: "unadmitted", server: {} as ServerInfo, detail: "its id has changed" });
   node.checkMarker();
   expect(asked.includes("INFO")).toBe(readsInfo);
+});
+
+describe("after a request has found the server voting", () => {
+  const request = { op: "acquire", keys: ["a"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000 } as const;
+
+  function askedOnce() {
+    const connection = { isReady: true };
+    const node = nodeOver({
+      get isReady() {
+        return connection.isReady;
+      },
+      get phase() {
+        return connection.isReady ? "open" : "closed";
+      },
+    });
+    admit(node);
+    node.ask(request, () => {});
+    const votes: Vote[] = [];
+    return { node, connection, votes, ask: () => node.ask(request, (vote) => votes.push(vote)) };
+  }
+
+  test("the next one is withheld if the server was excluded after the first had left", async () => {
+    const { node, votes, ask } = askedOnce();
+    await setImmediate();
+    node.guard.become({ kind: "excluded", detail: "it is a replica", server: undefined });
+    ask();
+    await setImmediate();
+    expect(votes).toMatchObject([{ kind: "faulted", reason: "excluded", sent: false }]);
+  });
+
+  test("the next one is withheld if the connection has closed, even in the same turn", async () => {
+    const { connection, votes, ask } = askedOnce();
+    connection.isReady = false;
+    ask();
+    // A request in the queue would now be sent.
+    connection.isReady = true;
+    await setImmediate();
+    expect(votes).toMatchObject([{ kind: "faulted", reason: "unreachable", sent: false }]);
+  });
 });
