@@ -34,6 +34,8 @@ export class Extender extends Rounds<Result> {
   protected readonly home: LeaseTerms["home"];
   /** The last round that late replies have won. */
   #wonLate: Tally | undefined;
+  /** Of the last round. */
+  #beganAt: Instant = -Infinity;
 
   constructor(control: LeaseControl) {
     super();
@@ -134,7 +136,8 @@ export class Extender extends Rounds<Result> {
 
   protected send({ goal, ttlMs }: Job<Result>): Promise<Result> {
     const { control } = this;
-    if (!control.isOpenAt(this.home.clock.now())) return Promise.resolve({});
+    this.#beganAt = this.home.clock.now();
+    if (!control.isOpenAt(this.#beganAt)) return Promise.resolve({});
     if (goal === "restore") return control.lock.restore();
     if (goal === "downgrade") this.#share();
     const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
@@ -142,9 +145,9 @@ export class Extender extends Rounds<Result> {
     return control.lock.extend(askedTtlMs + lockDelayMs, control.acquiredAt + maxHoldMs + reserveMs);
   }
 
-  protected override onResult(result: Result, sentAt: Instant): void {
+  protected override onResult(result: Result): void {
     if (result.kind === undefined || !this.control.isOpen) return;
-    if (result.kind === "renewed") this.#noteExtended(sentAt);
+    if (result.kind === "renewed") this.#noteExtended(this.#beganAt);
     else this.#emitFailure(result.kind);
     if (result.kind === "lost") this.control.lose(result.cause);
   }

@@ -1,5 +1,4 @@
 /** Takes the steps of round-step.ts for one lease, and decides nothing itself. A subclass says what a round sends. */
-import { assert } from "../support/assert.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
 import type { Tally } from "../quorum/tally.ts";
@@ -79,7 +78,7 @@ export abstract class Rounds<
   }
 
   /** Called at the end of each round, before the next step. */
-  protected onResult(_result: Result, _sentAt: Instant): void {}
+  protected onResult(_result: Result): void {}
 
   /** Called after an undecided round and each of its late replies, before the next step. */
   protected onReplies(): void {}
@@ -104,10 +103,12 @@ export abstract class Rounds<
   }
 
   #onEnd(result: Result): void {
-    const { inFlight } = this.#state;
-    assert(inFlight !== undefined, "a result would have no round");
-    this.onResult(result, inFlight.sentAt);
-    for (const { last } of inFlight.jobs) last.result = result;
+    try {
+      this.onResult(result);
+    } catch (error) {
+      return this.#onBug(error);
+    }
+    for (const { last } of this.#state.inFlight?.jobs ?? []) last.result = result;
     if (!this.isDecided(result)) {
       result.tally?.onLateVote(() => {
         this.onReplies();
@@ -118,7 +119,7 @@ export abstract class Rounds<
     this.on({ type: "replied", result });
   }
 
-  /** A round rejects only if one of the kernel's assertions fails. */
+  /** A round rejects only if an assertion fails. */
   #onBug(error: unknown): void {
     for (const { reject } of this.#state.inFlight?.jobs ?? []) reject(error);
     this.on({ type: "replied" });

@@ -1,0 +1,33 @@
+/** What a lease does with the result of an extension. */
+import { expect, test } from "vitest";
+
+import type { HoldfastEvent } from "../../src/index.ts";
+import { Site } from "./support/site.ts";
+
+async function holding() {
+  const site = new Site(3, { ttlMs: 10_000 });
+  const events: HoldfastEvent[] = [];
+  const holder = await site.open("holder", { observer: (event: HoldfastEvent) => void events.push(event) });
+  const lease = await site.take(holder, { autoExtend: false });
+  return { simulation: site.simulation, process: holder.process, lease, events };
+}
+
+test("an extension's duration leaves out a suspend that came before the call", async () => {
+  const { simulation, process, lease, events } = await holding();
+  await simulation.pass(50);
+  process.suspend(3_000);
+  await simulation.run(new Promise((resolve) => process.deliver(() => resolve(lease.extend()))));
+  expect(events.find((event) => event.type === "extended")?.durationMs).toBeLessThan(500);
+});
+
+test("a bug in noting the result rejects the extension, and the lease can still be released", async () => {
+  const { simulation, lease } = await holding();
+  // A lease with an observer reads this after each extension.
+  Object.defineProperty(lease, "waiters", {
+    get() {
+      throw new Error("bug: planted");
+    },
+  });
+  await expect(simulation.run(lease.extend(), 30_000)).rejects.toThrow("bug: planted");
+  expect(await simulation.run(lease.release(), 30_000)).toMatchObject({ outcome: "released" });
+});
