@@ -448,7 +448,8 @@ export class RedisNode implements LockNode {
    * grant rests on it: the guard checks each call when it is sent, and when its reply comes.
    */
   #askForLock(request: Request, reply: (vote: Vote) => void): void {
-    if (this.#isGathering && this.#connection.isReady) return this.#queueForLock(request, reply);
+    if (this.#isGathering && this.#connection.isReady && this.guard.mayVote())
+      return this.#queueForLock(request, reply);
     const standing = this.standing();
     const { withholds } = standing;
     if (withholds === undefined) {

@@ -241,7 +241,13 @@ describe("after a request has found the server voting", () => {
 
   function askedOnce() {
     const connection = { isReady: true };
+    const server = {
+      queue: new RequestQueue(),
+      replicas: { shortage: undefined as unknown },
+      connection: {},
+    };
     const node = nodeOver({
+      server: server as Connection["server"],
       get isReady() {
         return connection.isReady;
       },
@@ -252,12 +258,20 @@ describe("after a request has found the server voting", () => {
     admit(node);
     node.ask(request, () => {});
     const votes: Vote[] = [];
-    return { node, connection, votes, ask: () => node.ask(request, (vote) => votes.push(vote)) };
+    return { node, connection, server, votes, ask: () => node.ask(request, (vote) => votes.push(vote)) };
   }
 
-  test("the next one is withheld if the server was excluded after the first had left", async () => {
-    const { node, votes, ask } = askedOnce();
+  test("the next one is withheld if a replica has gone missing since the first left", async () => {
+    const { server, votes, ask } = askedOnce();
     await setImmediate();
+    server.replicas.shortage = { acknowledged: 0 };
+    ask();
+    await setImmediate();
+    expect(votes).toMatchObject([{ kind: "faulted", reason: "replicas", sent: false }]);
+  });
+
+  test("the next one is withheld if the guard has stopped its votes, even in the same turn", async () => {
+    const { node, votes, ask } = askedOnce();
     node.guard.become({ kind: "excluded", detail: "it is a replica", server: undefined });
     ask();
     await setImmediate();
