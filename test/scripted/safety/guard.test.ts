@@ -153,8 +153,10 @@ testStories({
 
   async "the node that knows a long lock has a clock ahead"(stage) {
     await stage.init();
-    // G3: with `forgot` set, the marker of n1 counts whatever its clock says.
+    // With `forgot` set, the marker of n1 counts whatever its clock says (G3). The first client's check-ups set it on two nodes, and
+    // the second client's on the third.
     await stage.visit({}, 10_100);
+    await stage.visit({}, 5_100);
     const lease = await longLock(stage);
     await stage.visit();
     stage.restart("n2");

@@ -267,6 +267,7 @@ describe("the open time (Q10)", () => {
     acquire("y", young);
     expect(extend()).toMatchObject({ waiting: 1 });
     leave(young);
+    expect(node.openTimeOf("k", now)).toBeDefined();
     pass(200);
     release("next");
     expect([node.openTimeOf("k", now), notified]).toEqual([undefined, [old.id]]);
