@@ -10,7 +10,7 @@
 const SIM_SEEDS = 1_000;
 
 const BUILD = ["package*.json", "tsconfig*.json", ".npmrc", "scripts/*.mjs", ":!scripts/release-check*"];
-const LIBRARY = [...BUILD, "src", "lab", "cli"];
+const LIBRARY = [...BUILD, "src", "lab", "cli", ":!src/*.md"];
 const TESTS = [...LIBRARY, "vitest.config.ts", "test/package.json", "test/harness"];
 /** Many tests follow the manual, and run its examples. */
 const MANUAL = [
