@@ -28,7 +28,8 @@ a majority would remain, and no server is still in quarantine. Run it before
 each restart, with the nodes and the user of your application.
 
 SERVER asks about certain servers instead, which stop together: host:port, a
-URL, or a host for all servers on it. A server that is down may always stop.
+URL, or a host for all servers on it. A server that refuses connections may
+stop, and so may a silent one while a majority replies.
 
 Clients record on the servers how long they quarantine a restarted one, and the
 longest time counts. If no client runs, this command begins the quarantine. It
