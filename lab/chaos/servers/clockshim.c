@@ -9,7 +9,9 @@
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -77,3 +79,14 @@ time_t time(time_t *now) {
   if (now != NULL) *now = seconds;
   return seconds;
 }
+
+#if defined(__GLIBC__) && defined(__x86_64__)
+/*
+ * If /proc/cpuinfo shows a steady cycle counter, Valkey 9.1 reads the wall clock only once a millisecond, and counts cycles in between.
+ * Its clock could then be neither frozen nor set exactly, so a server finds that file empty. On this platform fopen equals fopen64.
+ */
+FILE *fopen64(const char *restrict path, const char *restrict mode) {
+  int is_hidden = getenv("HOLDFAST_CLOCK_OF_SERVER") != NULL && strcmp(path, "/proc/cpuinfo") == 0;
+  return fopen(is_hidden ? "/dev/null" : path, mode);
+}
+#endif

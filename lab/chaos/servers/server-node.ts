@@ -117,7 +117,10 @@ export class ServerNode {
   async start(): Promise<void> {
     if (this.state !== "dead") throw new Error(`the server on port ${this.port} is already running`);
     const [command, args] = diesWithUs(...this.#place.enter(findRedisServer(), this.#arguments()));
-    const env = this.clock === undefined ? {} : clockShimEnv(this.clock.controlFile);
+    const env =
+      this.clock === undefined
+        ? {}
+        : { ...clockShimEnv(this.clock.controlFile), HOLDFAST_CLOCK_OF_SERVER: "1" };
     const child = spawn(command, args, {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...env },
