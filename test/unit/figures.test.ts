@@ -128,7 +128,7 @@ describe("README.md cites the measured figures", () => {
       0,
     );
     expectFigures(compared, [
-      `With 50 or more locks in flight**, holdfast is about ${least(ratios((inFlight) => inFlight >= 50).flat())} times as fast`,
+      `With 50 or more locks in flight**, holdfast is at least ${least(ratios((inFlight) => inFlight >= 50).flat())} times as fast`,
       `up to five locks in flight, holdfast reaches between ${least(few)} and ${most(few)} times`,
     ]);
   });
@@ -146,9 +146,9 @@ describe("README.md cites the measured figures", () => {
   test("of a first lock", () => {
     const whole = (label: RegExp) => ratiosOf(measured("From start to exit", label));
     const loaded = mean(ratiosOf(measured("On one server", /^First lock, 1 ms away/)));
-    expect(Math.max(...whole(/^CPU time/))).toBeLessThanOrEqual(1);
     expectFigures(compared, [
       `needs about ${mean(whole(/^Time/)).toFixed(1)} times as long`,
+      `up to ${Math.round(100 * (Math.max(...whole(/^CPU time/)) - 1))}% more CPU`,
       `takes about ${["zero", "one", "two", "three", "four", "five"][Math.round(loaded)]} times as long`,
     ]);
   });
