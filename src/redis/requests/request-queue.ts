@@ -33,6 +33,11 @@ export class RequestQueue {
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
   #written = 0;
+  /**
+   * Half of what was under way after the last call. Callers that are answered together ask again together, and two calls for them give 1.1
+   * to 1.2 times the locks per second of one, one, two and so on, with 3 to 10 locks at once.
+   */
+  #earlyMin = 0;
   #isFlushPlanned = false;
 
   put(sender: Sender, request: EncodedRequest, reply: (vote: Vote) => void): void {
@@ -50,7 +55,7 @@ export class RequestQueue {
     this.#senders.add(sender);
     sender.unwritten++;
     // With a single node, a call leaves once it is as large as what is under way, so that client and server work at the same time.
-    const isEarly = sender.isOnly && sender.unwritten >= this.#written;
+    const isEarly = sender.isOnly && sender.unwritten >= Math.max(this.#written, this.#earlyMin);
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
     this.#planFlush();
   }
@@ -81,6 +86,7 @@ export class RequestQueue {
     const { size } = batch;
     sender.unwritten -= size;
     this.#written += size;
+    this.#earlyMin = Math.min(this.#written / 2, LOCKS_PER_CALL_MAX);
     this.sending = { mayWait: this.#senders.size > 0, isOnly: sender.isOnly };
     if (sender.unwritten > 0) this.#senders.add(sender);
     batch.send(sender.send, () => {
