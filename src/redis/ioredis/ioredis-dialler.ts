@@ -28,7 +28,6 @@ import {
   type RedisClient,
   type RedisNodeOptions,
   type SentinelAccess,
-  type Sending,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -167,7 +166,7 @@ class IoredisSession implements Session {
     const direct = this.#directSocket();
     if (direct !== undefined)
       return new Promise((resolve, reject) =>
-        direct.send(commandOf([command, ...args]), resolve, reject, { mayWait: true, isOnly: false }),
+        direct.send(commandOf([command, ...args]), resolve, reject, true),
       );
     this.#openCommands++;
     try {
@@ -191,10 +190,10 @@ class IoredisSession implements Session {
     return hasEnded ? new ConnectionEndedError() : error;
   }
 
-  sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, sending: Sending): void {
+  sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void {
     const direct = this.#directSocket();
     if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
-    else direct.send(evalshaOf(sha, call), answered, failed, sending);
+    else direct.send(evalshaOf(sha, call), answered, failed, mayWait);
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {

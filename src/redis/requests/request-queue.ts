@@ -8,7 +8,6 @@ import { LOCKS_PER_CALL_MAX } from "../../node/wire/commands.ts";
 import { notAsked } from "../../node/faults.ts";
 import type { Vote } from "../../node/lock-node.ts";
 import type { EncodedRequest } from "../../node/wire/script-codec.ts";
-import { PLAINLY, type Sending } from "../connection.ts";
 import { UNWRITTEN_MAX, WRITTEN_MAX } from "./limit.ts";
 
 /** Keeps a call within the 8,000 values that Lua passes to one command. A larger request gets a call of its own. */
@@ -28,8 +27,8 @@ export interface Sender {
 }
 
 export class RequestQueue {
-  /** Describes the present call. */
-  sending: Sending = PLAINLY;
+  /** Whether another node's call follows the present one in this turn, so that both can share a write. */
+  hasMoreToSend = false;
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
   #written = 0;
@@ -87,7 +86,7 @@ export class RequestQueue {
     sender.unwritten -= size;
     this.#written += size;
     this.#earlyMin = Math.min(this.#written / 2, LOCKS_PER_CALL_MAX);
-    this.sending = { mayWait: this.#senders.size > 0, isOnly: sender.isOnly };
+    this.hasMoreToSend = this.#senders.size > 0;
     if (sender.unwritten > 0) this.#senders.add(sender);
     batch.send(sender.send, () => {
       this.#written -= size;

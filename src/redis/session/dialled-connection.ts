@@ -22,9 +22,7 @@ import {
   type DialTerms,
   type Endpoint,
   type Failed,
-  PLAINLY,
   type Script,
-  type Sending,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -156,7 +154,7 @@ export class DialledConnection {
   }
 
   /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
-  run(script: Script, call: Wire, answered: Answered, failed: Failed, sending: Sending = PLAINLY): void {
+  run(script: Script, call: Wire, answered: Answered, failed: Failed, mayWait: boolean = false): void {
     const dial = this.#current;
     const byArguments = (...head: string[]) =>
       ask(dial, (session) => session.send([...head, ...argumentsOf(call)]));
@@ -175,8 +173,7 @@ export class DialledConnection {
       dial.health.replied();
       refused(errorOf(dial, error));
     };
-    const how = this.#times.isBusy === true ? { ...sending, mayWait: true } : sending;
-    dial.session.sendScript(script.sha, call, heard, missed, how);
+    dial.session.sendScript(script.sha, call, heard, missed, mayWait || this.#times.isBusy === true);
   }
 
   /** Lasts until the session ends. */
