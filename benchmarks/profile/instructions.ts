@@ -14,7 +14,7 @@ import { Redis } from "ioredis";
 import { findRedisServer } from "../../lab/chaos/servers/redis-binary.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { holderOf } from "../../src/node/holder.ts";
-import { MARKER_KEY, OWN_KEYS, WAITING_KEY } from "../../src/node/key-names.ts";
+import { LIST_SUFFIX, MARKER_KEY, OWN_KEYS, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { knownNode, parseMarker } from "../../src/node/marker-text.ts";
 import { NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
@@ -24,12 +24,14 @@ import {
   admitCall,
   callHead,
   callKeysOf,
+  type EncodedRequest,
   encodeRequest,
   LONE_RELEASE,
   loneReleaseCall,
   voteCall,
 } from "../../src/node/wire/script-codec.ts";
-import { ADMIT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
+import { ADMIT_SCRIPT, FORGET_SCRIPT, SPENT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
+import { decodeSpent, forgetCall, spentCall } from "../../src/node/wire/upkeep-codec.ts";
 import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
 
 const ttlMs = 600_000;
@@ -91,16 +93,13 @@ async function admit(redis: Redis): Promise<void> {
   await redis.call("EVAL", ADMIT_SCRIPT, ...argumentsOf(admitCall(MARKER_KEY, admission)));
 }
 
+type Counted = Awaited<ReturnType<typeof startCounted>>;
+type Step = [Request, "granted" | "refused"];
+type Run = (call: Wire) => Promise<unknown>;
+
 /** The requests in the life of one lock, each with the vote that it must get. */
-function stepsOf(index: number, tauUs: number): Record<string, [Request, "granted" | "refused"]> {
-  const proposal = tauUs + index;
-  const lock = {
-    keys: [`cost:${index}`],
-    holder: holderOf("host:1", proposal, "0".repeat(36)),
-    proposal,
-    tauUs,
-    ttlMs,
-  };
+function stepsOf(key: string, proposal: number, tauUs: number) {
+  const lock = { keys: [key], holder: holderOf("host:1", proposal, "0".repeat(36)), proposal, tauUs, ttlMs };
   return {
     acquire: [{ op: "acquire", ...lock }, "granted"],
     extend: [{ op: "extend", keys: lock.keys, holder: lock.holder, tauUs, ttlMs }, "granted"],
@@ -109,56 +108,116 @@ function stepsOf(index: number, tauUs: number): Record<string, [Request, "grante
     stay: [{ op: "stay", keys: lock.keys, waiter: "other#1+", sinceUs: tauUs }, "granted"],
     leave: [{ op: "leave", keys: lock.keys, waiter: "other#1+" }, "granted"],
     release: [{ op: "release", ...lock, wakes: true }, "granted"],
-  };
+  } satisfies Record<string, Step>;
 }
 
-/** Instructions per request, with `size` requests in each call. */
-async function countsOf(server: Awaited<ReturnType<typeof startCounted>>, size: number, hasFastPaths = true) {
+async function loaded(redis: Redis, script: string): Promise<Run> {
+  const sha = String(await redis.script("LOAD", script));
+  return (call) => redis.call("EVALSHA", sha, ...argumentsOf(call));
+}
+
+/** The instructions of `work` for each lock. Collecting keeps it from paying for earlier garbage, and from leaving its own. */
+async function perLock(server: Counted, work: () => Promise<void>): Promise<number> {
+  const { redis } = server;
+  await redis.eval("collectgarbage()", 0);
+  await server.count();
+  await work();
+  await redis.eval("collectgarbage()", 0);
+  return Math.round((await server.count()) / LOCKS);
+}
+
+interface Voting {
+  /** The requests in each call. */
+  readonly size: number;
+  readonly hasFastPaths?: boolean;
+  readonly listsRecords?: boolean;
+}
+
+/** Gives a function that takes one step of every lock, and returns its instructions per request. */
+async function locksOn(server: Counted, prefix: string, voting: Voting) {
+  const { size, hasFastPaths = true, listsRecords = true } = voting;
   const { redis } = server;
   const script = hasFastPaths
     ? VOTE_SCRIPT
     : VOTE_SCRIPT.replace("first_letter = string.byte(opcodes)", "first_letter = nil");
   if (!hasFastPaths && script === VOTE_SCRIPT) throw new Error("the fast path was not found in the script");
-  const sha = String(await redis.script("LOAD", script));
+  const vote = await loaded(redis, script);
   const marker = parseMarker(await redis.get(MARKER_KEY));
   if (marker === undefined) throw new Error("the server was not admitted");
   const head = callHead(knownNode(marker, TERMS), TERMS, ttlMs);
   const tauUs = (Date.now() + 1) * 1_000;
-  const locks = Array.from({ length: LOCKS }, (_, index) => stepsOf(index, tauUs));
-  const counts: Record<string, number> = {};
-  for (const [step, [, expected]] of Object.entries(stepsOf(0, tauUs))) {
-    const requests = locks.flatMap(({ [step]: own }) => (own ? [encodeRequest(own[0], ttlMs)] : []));
+  const locks = Array.from({ length: LOCKS }, (_, index) => stepsOf(prefix + index, tauUs + index, tauUs));
+  const callOf = (batch: EncodedRequest[]): Wire =>
+    hasFastPaths && size === 1 && batch[0]?.opcodes === LONE_RELEASE
+      ? loneReleaseCall(batch[0], wireOf([WAITING_KEY]))
+      : voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs, callKeysOf(OWN_KEYS, listsRecords));
+  return async (step: keyof ReturnType<typeof stepsOf>): Promise<number> => {
+    const expected = locks[0]![step][1];
+    const requests = locks.map((lock) => encodeRequest(lock[step][0], ttlMs));
     await redis.del(WAITING_KEY);
-    // Otherwise a step would pay for the garbage of the one before.
-    const collect = () => redis.eval("collectgarbage()", 0);
-    await collect();
-    await server.count();
-    while (requests.length > 0) {
-      const batch = requests.splice(0, size);
-      const only = hasFastPaths && size === 1 ? batch[0] : undefined;
-      const call: Wire =
-        only?.opcodes === LONE_RELEASE
-          ? loneReleaseCall(only, wireOf([WAITING_KEY]))
-          : voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs, callKeysOf(OWN_KEYS, true));
-      const reply = await redis.call("EVALSHA", sha, ...argumentsOf(call));
-      if (reply === 0 || decodeVotes(reply, batch)?.votes.every(({ kind }) => kind === expected) !== true)
-        throw new Error(`${step} was not ${expected}: ${JSON.stringify(reply)}`);
-    }
-    await collect();
-    counts[step] = Math.round((await server.count()) / LOCKS);
-  }
+    return perLock(server, async () => {
+      while (requests.length > 0) {
+        const batch = requests.splice(0, size);
+        const reply = await vote(callOf(batch));
+        if (reply === 0 || decodeVotes(reply, batch)?.votes.every(({ kind }) => kind === expected) !== true)
+          throw new Error(`${step} was not ${expected}: ${JSON.stringify(reply)}`);
+      }
+    });
+  };
+}
+
+async function countsOf(server: Counted, voting: Voting): Promise<Record<string, number>> {
+  const take = await locksOn(server, "cost:", voting);
+  const counts: Record<string, number> = {};
+  for (const step of Object.keys(stepsOf("", 0, 0)) as Parameters<typeof take>[0][])
+    counts[step] = await take(step);
   return counts;
+}
+
+/** Instructions for an acquire of a new key and its release, by what becomes of its record (N11). */
+async function newKeyCountsOf(server: Counted, size: number): Promise<Record<string, number>> {
+  const { redis } = server;
+  const list = MARKER_KEY + LIST_SUFFIX;
+  const [spent, forget] = [await loaded(redis, SPENT_SCRIPT), await loaded(redis, FORGET_SCRIPT)];
+  const pair = async (listsRecords: boolean): Promise<number> => {
+    const take = await locksOn(server, `order:${String(Date.now()).padStart(31, "0")}`, {
+      size,
+      listsRecords,
+    });
+    return (await take("acquire")) + (await take("release"));
+  };
+  await redis.del(list);
+  const [unlisted, listed] = [await pair(false), await pair(true)];
+  const sweep = await perLock(server, async () => {
+    const tauUs = 1_000 * Date.now();
+    const { entries } = decodeSpent(
+      await spent(spentCall({ tauUs, keysMax: 0, keptUs: 0, keptIfShortUs: 0 }, list)),
+    );
+    const keys = entries.flatMap((entry) => entry.keys);
+    const count = await forget(forgetCall({ keys, entries, floor: tauUs, isShort: true }));
+    if (count !== LOCKS) throw new Error(`${String(count)} of ${LOCKS} keys were forgotten`);
+  });
+  return {
+    "without the list": unlisted,
+    "while there is room": listed,
+    "displacing a record": listed + sweep,
+  };
 }
 
 export async function printInstructions(): Promise<void> {
   await using server = await startCounted();
   await admit(server.redis);
-  await countsOf(server, 64); // Leaves a record for each key, and the ttl in the marker.
+  await countsOf(server, { size: 64 }); // Leaves a record for each key, and the ttl in the marker.
   console.table({
-    "1 per call": await countsOf(server, 1),
-    "1, no fast path": await countsOf(server, 1, false),
-    "5 per call": await countsOf(server, 5),
-    "64 per call": await countsOf(server, 64),
-    "64, no fast path": await countsOf(server, 64, false),
+    "1 per call": await countsOf(server, { size: 1 }),
+    "1, no fast path": await countsOf(server, { size: 1, hasFastPaths: false }),
+    "5 per call": await countsOf(server, { size: 5 }),
+    "64 per call": await countsOf(server, { size: 64 }),
+    "64, no fast path": await countsOf(server, { size: 64, hasFastPaths: false }),
+  });
+  console.table({
+    "new keys, 1 per call": await newKeyCountsOf(server, 1),
+    "new keys, 8 per call": await newKeyCountsOf(server, 8),
+    "new keys, 64 per call": await newKeyCountsOf(server, 64),
   });
 }
