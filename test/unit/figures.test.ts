@@ -127,8 +127,9 @@ describe("README.md cites the measured figures", () => {
       ratios((inFlight) => inFlight <= 5),
       0,
     );
+    const many = ratios((inFlight) => inFlight === 200);
     expectFigures(compared, [
-      `With 50 or more locks in flight**, holdfast is at least ${least(ratios((inFlight) => inFlight >= 50).flat())} times as fast`,
+      `With 200 locks in flight**, holdfast is at least ${least(column(many, 0))} times as fast, or ${least(column(many, 1))} times if`,
       `up to five locks in flight, holdfast reaches between ${least(few)} and ${most(few)} times`,
     ]);
   });
