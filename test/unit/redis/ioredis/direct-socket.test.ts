@@ -111,10 +111,11 @@ test("tolerates a leftover newline from the Redis client after taking over its s
 test("a surplus reply closes the socket, and never answers the caller's next command", async () => {
   const socket = new Duplex({ read() {}, write: (_piece, _encoding, done) => done() }).on("error", () => {});
   const line = new DirectSocket(socket as Socket);
-  const first = asked(line);
+  const both = new Promise((resolve, reject) =>
+    line.send("PING\r\n", (first) => resolve(Promise.all([first, asked(line)])), reject),
+  );
   socket.emit("data", Buffer.from("+1\r\n+2\r\n"));
-  expect(await first).toBe("1");
-  expect(await asked(line)).toBeInstanceOf(ConnectionEndedError);
+  expect(await both).toEqual(["1", expect.any(ConnectionEndedError)]);
 });
 
 test("a deferrable command shares one write with the commands after it", async () => {
