@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { validityMs } from "../../src/clock/validity.ts";
 import type { LockerOptions, NodeReport } from "../../src/index.ts";
 import { machine } from "../../src/locker/environment.ts";
+import { TEST_LOCK_OWNER } from "../../src/node/client-name.ts";
 import { fenceKey } from "../../src/node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../src/node/lock-node.ts";
 import { NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
@@ -22,7 +23,6 @@ import type {
   ReleaseReport,
 } from "../../src/quorum/contract.ts";
 import { DryLocker, type Member, type Voter } from "./dry-locker.ts";
-import { DOCTOR } from "./onlookers.ts";
 import type { NoticeTrial } from "./notice-trial.ts";
 import { TIMEOUT_MS } from "./server-link.ts";
 import { groupByShard, lockVerdict, type NodeHealth } from "./verdict.ts";
@@ -41,7 +41,7 @@ const SILENT: Fault = { detail: `no answer within ${TIMEOUT_MS} ms` };
 /** A locker for trials. Its options differ only in how long the server keeps what an interrupted trial leaves. */
 export function trialLocker(options: LockerOptions): DryLocker {
   const fenceTtlMs = leastFenceTtlMs(resolveOptions(options).namedTtlMs);
-  return new DryLocker({ ...options, fenceTtlMs, redlockClients: true } as LockerOptions, DOCTOR);
+  return new DryLocker({ ...options, fenceTtlMs, redlockClients: true } as LockerOptions, TEST_LOCK_OWNER);
 }
 
 export interface TrialTerms {

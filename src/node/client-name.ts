@@ -1,6 +1,9 @@
 /** Names that identify a client in CLIENT LIST, queues and channels. */
 import { CLAIMING } from "./memory/claims.ts";
 
+/** The owner of the test locks of `doctor`, `ok-to-stop`, `serve` and `top`, which guard nothing. */
+export const TEST_LOCK_OWNER = "holdfast-cli/doctor";
+
 /** Keeps CLIENT LIST readable; Redis itself has no limit. */
 const CLIENT_NAME_LENGTH_MAX = 100;
 /** Truncated, since the name is sent with every waiting attempt and stored in queues. */

@@ -29,8 +29,7 @@ test("init, init --dry-run and doctor warn if given only one node of a three-nod
   expect(whole.out).not.toContain("was used in a fleet");
   expect(await marker()).not.toContain("|init|");
 
-  // For a second, the test lock of doctor is a sign of use.
-  const init = await runCli(["init", "--yes", "--force", ...alone]);
+  const init = await runCli(["init", "--yes", ...alone]);
   expect([init.code, init.err]).toEqual([0, expect.stringContaining("was used in a fleet of 3 nodes")]);
   expect(await marker()).toContain("|init|");
 });

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { TEST_LOCK_OWNER } from "../../src/node/client-name.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
@@ -116,6 +117,28 @@ test.each(["quorum", "cluster"] as const)(
     });
     await keeper?.cli("SET", "{job}:fence", `${fence} 1 expired`);
     await initialize(operator);
+  },
+);
+
+test.each([
+  [[TEST_LOCK_OWNER], true],
+  [[TEST_LOCK_OWNER, "doctor"], false],
+  [[`${TEST_LOCK_OWNER}2`, TEST_LOCK_OWNER], false],
+])(
+  "a test lock is no sign of use, and hides none: after locks of %j, init declares: %s (G16)",
+  async (owners, declares) => {
+    const { servers, nodes, open, flags } = await fleetOf("quorum", 3);
+    const operator = open();
+    await initialize(operator);
+    await operator.close();
+    for (const [index, owner] of owners.entries()) {
+      const terms = { mode: "quorum", nodes: servers.urls, ttlMs: 600_000, nodeTimeoutMs: 300_000 } as const;
+      await using locker = createLocker({ ...terms, owner });
+      await locker.using(`job${index}`, () => untilOnAllNodes(servers, `job${index}`));
+    }
+    await nodes[0].restartEmpty();
+    expect((await runCli(["init", "--yes", ...flags])).code).toBe(0);
+    expect(await isDeclared(nodes[0])).toBe(declares);
   },
 );
 

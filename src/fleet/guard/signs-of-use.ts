@@ -1,7 +1,9 @@
 /** Reads whether one server shows that locks are in use (G16). It can only keep `init` from declaring, so no grant rests on this file. */
 import type { Clock } from "../../clock/clock.ts";
 import type { OpenSession } from "../../redis/mandate/address.ts";
+import { TEST_LOCK_OWNER } from "../../node/client-name.ts";
 import type { FleetNodeState } from "../../node/fleet.ts";
+import { ownerIn } from "../../node/holder-parts.ts";
 import { FENCE_KEY_PATTERN, isFenceKey } from "../../node/key-scan.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
@@ -76,8 +78,9 @@ async function signInRecords(
   for (let scanned = 0; scanned < keysMax; scanned += KEYS_AT_ONCE) {
     const page = await server.call("SCAN", cursor, "MATCH", FENCE_KEY_PATTERN, "COUNT", KEYS_AT_ONCE);
     const [next, keys] = page as [unknown, string[]];
-    const records = (await valuesOf(server, keys.filter(isFenceKey))).map(parseRecord);
-    if (records.some((record) => (record?.lock?.untilMs ?? 0) * 1_000 > nowUs))
+    const records = await valuesOf(server, keys.filter(isFenceKey));
+    const locks = records.flatMap((text) => parseRecord(text)?.lock ?? []);
+    if (locks.some(({ holder, untilMs }) => untilMs * 1_000 > nowUs && ownerIn(holder) !== TEST_LOCK_OWNER))
       return "has granted a lock whose ttl has not passed yet";
     cursor = String(next);
     if (cursor === "0") return undefined;
