@@ -47,8 +47,9 @@ export class LockPresence {
   }
 
   /**
-   * A node that is topped up has lacked the lock, and a quorum of those ends the lease (E2). A quarantine protects the lease without a
-   * top-up. So such a node gets none while the nodes that did not confirm the last round could complete that quorum.
+   * A top-up marks its node as having lacked the lock, and a quorum of such nodes ends the lease (E2). An emptied node needs none to keep
+   * rivals out, since it is in quarantine. So it gets one only if the emptied nodes, those that have lacked the lock, and those that did
+   * not confirm the last round are together fewer than a quorum.
    */
   needsTopUp(index: number): boolean {
     if (this.of(index) !== "emptied") return !this.mayHold(index);

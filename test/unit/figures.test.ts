@@ -148,7 +148,7 @@ describe("README.md cites the measured figures", () => {
     const whole = (label: RegExp) => ratiosOf(measured("From start to exit", label));
     const loaded = mean(ratiosOf(measured("On one server", /^First lock, 1 ms away/)));
     expectFigures(compared, [
-      `needs about ${mean(whole(/^Time/)).toFixed(1)} times as long`,
+      `needs ${Math.min(...whole(/^Time/)).toFixed(1)} to ${Math.max(...whole(/^Time/)).toFixed(1)} times as long`,
       `up to ${Math.round(100 * (Math.max(...whole(/^CPU time/)) - 1))}% more CPU`,
       `takes about ${["zero", "one", "two", "three", "four", "five"][Math.round(loaded)]} times as long`,
     ]);

@@ -1,7 +1,9 @@
 /**
- * How long a `first-use` client leaves new servers alone (G4). Once it has admitted one, the fleet no longer looks new to any client, and
- * all servers are quarantined. admission.ts reads them all again after a wait, so its length decides no grant. Both waits count from a
- * time that a server stores, so a process need not live through them.
+ * A `first-use` client delays admitting new servers (G4) in two cases: while some have not replied, and while another client may be
+ * declaring them all. Once it has admitted one, the fleet no longer looks new to any client, and all servers are quarantined.
+ *
+ * admission.ts reads all servers again after a wait, so its length decides no grant. Both waits count from a time that a server stores, so
+ * a process need not live through them.
  */
 import { quarantineMs } from "../../clock/validity.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";

@@ -74,8 +74,9 @@ export class IncarnationWatch {
   }
 
   /**
-   * Call with every mandate. `usedUntil`: its beginning if the next server will wait for it to end (P4), and otherwise its end. Only a
-   * probe shows the process. A mandate that `namesAddress`, whichever process has it, counts only until the server's last reply.
+   * Call with every mandate. `usedUntil` is its beginning if the next primary will wait for it to end (P4), and otherwise its end. A probe
+   * confirms this very process. Sentinels and a cluster confirm only the address (`namesAddress`), so their mandate counts only until the
+   * server's last reply.
    */
   confirmed(usedUntil: Instant, namesAddress: boolean): void {
     if (namesAddress) this.#namedAt = Math.max(this.#namedAt, usedUntil);

@@ -31,7 +31,7 @@ function ttlIn(words: string, { declared }: Marker): number {
   const has = (guard: string) => words.startsWith(`restartGuard=${guard}`);
   if (has("trust") || (has("first-use") && declared !== undefined)) return 0;
   const valueOf = (name: string) => Number(new RegExp(`${name}=(\\d+)`).exec(words)?.[1] ?? 0);
-  // A larger limit says nothing about the locks: holdfast/redlock accepts any ttl.
+  // A `maxTtlMs` above a day is ignored: holdfast/redlock accepts any ttl, so its limit says nothing about the locks in use.
   const isLimited = valueOf("maxTtlMs") <= QUARANTINE_TTL_MS_MAX;
   // A strict client of a quorum waits out its `maxTtlMs` while it doesn't know what a node forgot (G3).
   const assumesLimit = isLimited && has("strict") && valueOf("nodes") > 1;

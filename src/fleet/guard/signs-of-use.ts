@@ -59,7 +59,7 @@ export async function readUse(
     const isNoted = markers.some((each) => each.ttlMs > 0 || (each.earlierTtlMs > 0 && nodeUs < each.turnUs));
     return isNoted ? signInRecords(server, nodeUs, keysMax).catch(() => UNSCANNED) : undefined;
   };
-  // Redis subtracts whole seconds.
+  // Redis subtracts two times in whole seconds, so it can overstate its uptime by 1 s.
   const upMs =
     Math.max(0, Number(/^uptime_in_seconds:(\d+)/m.exec(textOf(info))?.[1] ?? Infinity) - 1) * 1_000;
   const reconnectMs = marker?.declared === "init" && !isQuarantined ? 0 : RECONNECT_MS - upMs;
