@@ -150,9 +150,19 @@ export interface SentinelAccess {
   open(role: "sentinel" | "primary", address: Address, terms: DialTerms): Promise<Session>;
 }
 
+/** What a script call's sender knows that makes the call cheaper: see direct-socket.ts. */
+export interface Sending {
+  /** More commands follow in this turn. */
+  readonly mayWait: boolean;
+  /** The reply decides a lock without other servers. */
+  readonly isOnly: boolean;
+}
+
+export const PLAINLY: Sending = { mayWait: false, isOnly: false };
+
 export interface Session extends ClientSession {
-  /** EVALSHA without a promise and an array of arguments: see direct-socket.ts. `mayWait`: more commands follow in this turn. */
-  sendScript?(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void;
+  /** EVALSHA without a promise and an array of arguments: see direct-socket.ts. */
+  sendScript?(sha: string, call: Wire, answered: Answered, failed: Failed, sending: Sending): void;
   unsubscribe?(channel: string): Promise<unknown>;
 }
 

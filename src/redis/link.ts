@@ -125,7 +125,7 @@ export class Link implements Connection, ServerUser {
 
   run(script: Script, call: Wire, answered: Answered, failed: Failed): void {
     if (this.server === undefined) nextMicrotask(() => failed(new ConnectionEndedError()));
-    else this.server.connection.run(script, call, answered, failed, this.server.queue.hasMoreToSend);
+    else this.server.connection.run(script, call, answered, failed, this.server.queue.sending);
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {

@@ -140,6 +140,28 @@ test("reports a dropped connection as unreachable even if a minifier renamed ior
   ]);
 });
 
+test.each([1, 3, 10])(
+  "a lone release in an exit handler reaches an idle single server, also after a burst of %i",
+  async (count) => {
+    const { urls, nodes } = await servers(1);
+    await runProgram(`
+      import { createLocker } from "holdfast";
+      const locker = createLocker({ mode: "single", nodes: ["${urls[0]}"], ...${JSON.stringify(PATIENT)} });
+      await locker.init();
+      // The server must know the script of a lone release.
+      await locker.using("first", () => {});
+      const last = await locker.acquire("last");
+      const leases = await Promise.all(Array.from({ length: ${count} }, (_, index) => locker.acquire("k" + index)));
+      await Promise.all(leases.map((lease) => lease.release()));
+      process.on("exit", () => void last.release());
+      process.exit();
+    `);
+    const isOpen = async () => String(await nodes[0]?.cli("CLIENT", "LIST")).includes("name=holdfast:");
+    await waitFor(async () => !(await isOpen()), { what: "the server has read all that the program sent" });
+    expect(await nodes[0]?.cli("EXISTS", "last")).toBe(0);
+  },
+);
+
 describe("process exit with dead or hung nodes", () => {
   const ends = (nodes: string) => `
     import { createLocker } from "holdfast";

@@ -8,14 +8,26 @@ import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../../clock/clock.ts";
 import { Fifo } from "../../clock/fifo.ts";
-import { type Answered, ConnectionEndedError, type Failed } from "../connection.ts";
+import { type Answered, ConnectionEndedError, type Failed, PLAINLY, type Sending } from "../connection.ts";
+
+/**
+ * With up to this many open commands, a reply's caller may send its next command before the following reply is delivered, so that
+ * client and server work at the same time: 1.2 to 1.5 times the throughput with two to five locks at once (`npm run bench`).
+ * With more, replies are delivered together, so that small script calls merge again. So are those of a quorum's server: its late reply
+ * often arrives with the next one, which a caller is waiting for.
+ */
+const STAGGERED_COMMANDS_MAX = 3;
+/** Enough for the promises between a reply and the next request. `process.nextTick` would be exact, but fake timers replace it. */
+const MICROTASKS_PER_REPLY = 32;
 
 export class DirectSocket {
   readonly #socket: Socket;
   /** The callbacks of the open commands, two for each. */
   readonly #open = new Fifo<Answered | Failed>();
-  /** The calls of callbacks whose replies have been read. They wait for the whole piece, so that a surplus reply answers no new command. */
+  /** The calls of callbacks whose replies have been read. All are made before the next timer or socket event. */
   readonly #due: (() => void)[] = [];
+  #microtasksLeft = 0;
+  #staggeredMax = 0;
   #unwritten = "";
   /** Set on a socket that subscribes. */
   notified: ((channel: string, message: string) => void) | undefined;
@@ -34,18 +46,19 @@ export class DirectSocket {
       } catch (error) {
         socket.destroy(error as Error);
       }
-      this.#deliver();
+      if (this.#microtasksLeft === 0) this.#deliver();
     });
     for (const listener of clients) socket.removeListener("data", listener as () => void);
     socket.once("close", () => {
       while (this.#open.size > 0) this.#due.push(this.#deliveryOf(new ConnectionEndedError()));
-      this.#deliver();
+      this.#deliver(Infinity);
     });
   }
 
   /** `mayWait`: shares one write with the later commands of this turn, which costs more than a small command. */
-  send(command: string, answered: Answered, failed: Failed, mayWait: boolean = false): void {
+  send(command: string, answered: Answered, failed: Failed, { mayWait, isOnly }: Sending = PLAINLY): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
+    this.#staggeredMax = isOnly ? STAGGERED_COMMANDS_MAX : 0;
     this.#open.push(answered);
     this.#open.push(failed);
     if (this.#unwritten === "") {
@@ -71,15 +84,23 @@ export class DirectSocket {
     return () => (reply instanceof Error ? failed : answered)?.(reply);
   }
 
-  #deliver(): void {
-    for (const delivery of this.#due.splice(0)) {
+  #deliver(count = this.#due.length + this.#open.size / 2 > this.#staggeredMax ? Infinity : 1): void {
+    for (const delivery of this.#due.splice(0, count)) {
       try {
         delivery();
       } catch (error) {
         void Promise.reject(error); // A bug in a callback must not look like a broken connection.
       }
     }
+    if (this.#due.length === 0) return;
+    this.#microtasksLeft = MICROTASKS_PER_REPLY;
+    nextMicrotask(this.#countDown);
   }
+
+  readonly #countDown = (): void => {
+    if (--this.#microtasksLeft > 0) nextMicrotask(this.#countDown);
+    else this.#deliver();
+  };
 }
 
 /** An error that the server answered with. */

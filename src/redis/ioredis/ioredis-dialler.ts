@@ -28,6 +28,7 @@ import {
   type RedisClient,
   type RedisNodeOptions,
   type SentinelAccess,
+  type Sending,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -166,7 +167,7 @@ class IoredisSession implements Session {
     const direct = this.#directSocket();
     if (direct !== undefined)
       return new Promise((resolve, reject) =>
-        direct.send(commandOf([command, ...args]), resolve, reject, true),
+        direct.send(commandOf([command, ...args]), resolve, reject, { mayWait: true, isOnly: false }),
       );
     this.#openCommands++;
     try {
@@ -190,10 +191,10 @@ class IoredisSession implements Session {
     return hasEnded ? new ConnectionEndedError() : error;
   }
 
-  sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void {
+  sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, sending: Sending): void {
     const direct = this.#directSocket();
     if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
-    else direct.send(evalshaOf(sha, call), answered, failed, mayWait);
+    else direct.send(evalshaOf(sha, call), answered, failed, sending);
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {

@@ -8,6 +8,7 @@ import { LOCKS_PER_CALL_MAX } from "../../node/wire/commands.ts";
 import { notAsked } from "../../node/faults.ts";
 import type { Vote } from "../../node/lock-node.ts";
 import type { EncodedRequest } from "../../node/wire/script-codec.ts";
+import { PLAINLY, type Sending } from "../connection.ts";
 import { UNWRITTEN_MAX, WRITTEN_MAX } from "./limit.ts";
 
 /** Keeps a call within the 8,000 values that Lua passes to one command. A larger request gets a call of its own. */
@@ -27,16 +28,11 @@ export interface Sender {
 }
 
 export class RequestQueue {
-  /** Whether another node's call follows the present one in this turn, so that both can share a write. */
-  hasMoreToSend = false;
+  /** Describes the present call. */
+  sending: Sending = PLAINLY;
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
   #written = 0;
-  /**
-   * Half of what was under way after the last call. Callers that are answered together ask again together, and two calls for them give 1.1
-   * to 1.2 times the locks per second of one, one, two and so on, with 3 to 10 locks at once.
-   */
-  #earlyMin = 0;
   #isFlushPlanned = false;
 
   put(sender: Sender, request: EncodedRequest, reply: (vote: Vote) => void): void {
@@ -54,7 +50,7 @@ export class RequestQueue {
     this.#senders.add(sender);
     sender.unwritten++;
     // With a single node, a call leaves once it is as large as what is under way, so that client and server work at the same time.
-    const isEarly = sender.isOnly && sender.unwritten >= Math.max(this.#written, this.#earlyMin);
+    const isEarly = sender.isOnly && sender.unwritten >= this.#written;
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
     this.#planFlush();
   }
@@ -85,8 +81,7 @@ export class RequestQueue {
     const { size } = batch;
     sender.unwritten -= size;
     this.#written += size;
-    this.#earlyMin = Math.min(this.#written / 2, LOCKS_PER_CALL_MAX);
-    this.hasMoreToSend = this.#senders.size > 0;
+    this.sending = { mayWait: this.#senders.size > 0, isOnly: sender.isOnly };
     if (sender.unwritten > 0) this.#senders.add(sender);
     batch.send(sender.send, () => {
       this.#written -= size;

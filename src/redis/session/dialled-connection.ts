@@ -22,7 +22,9 @@ import {
   type DialTerms,
   type Endpoint,
   type Failed,
+  PLAINLY,
   type Script,
+  type Sending,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -154,7 +156,7 @@ export class DialledConnection {
   }
 
   /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
-  run(script: Script, call: Wire, answered: Answered, failed: Failed, mayWait: boolean = false): void {
+  run(script: Script, call: Wire, answered: Answered, failed: Failed, sending: Sending = PLAINLY): void {
     const dial = this.#current;
     const byArguments = (...head: string[]) =>
       ask(dial, (session) => session.send([...head, ...argumentsOf(call)]));
@@ -173,7 +175,8 @@ export class DialledConnection {
       dial.health.replied();
       refused(errorOf(dial, error));
     };
-    dial.session.sendScript(script.sha, call, heard, missed, mayWait || this.#times.isBusy === true);
+    const how = this.#times.isBusy === true ? { ...sending, mayWait: true } : sending;
+    dial.session.sendScript(script.sha, call, heard, missed, how);
   }
 
   /** Lasts until the session ends. */

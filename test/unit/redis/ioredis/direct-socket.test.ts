@@ -1,7 +1,6 @@
 /** Each command gets its own reply, however the bytes are split into chunks. */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
-import { Duplex } from "node:stream";
 
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
@@ -108,16 +107,6 @@ test("tolerates a leftover newline from the Redis client after taking over its s
   expect(await asked(line)).toBe("PONG");
 });
 
-test("a surplus reply closes the socket, and never answers the caller's next command", async () => {
-  const socket = new Duplex({ read() {}, write: (_piece, _encoding, done) => done() }).on("error", () => {});
-  const line = new DirectSocket(socket as Socket);
-  const both = new Promise((resolve, reject) =>
-    line.send("PING\r\n", (first) => resolve(Promise.all([first, asked(line)])), reject),
-  );
-  socket.emit("data", Buffer.from("+1\r\n+2\r\n"));
-  expect(await both).toEqual(["1", expect.any(ConnectionEndedError)]);
-});
-
 test("a deferrable command shares one write with the commands after it", async () => {
   const { line, socket } = await lineTo((server) =>
     server.on("data", (piece) => server.write(String(piece).replaceAll(/./g, "+$&\r\n"))),
@@ -126,7 +115,10 @@ test("a deferrable command shares one write with the commands after it", async (
   const write = socket.write.bind(socket);
   socket.write = (text: string) => writes.push(text) > 0 && write(text);
   const replies = ["a", "b", "c"].map(
-    (command) => new Promise((resolve, reject) => line.send(command, resolve, reject, command === "b")),
+    (command) =>
+      new Promise((resolve, reject) =>
+        line.send(command, resolve, reject, { mayWait: command === "b", isOnly: false }),
+      ),
   );
   expect(await Promise.all(replies)).toEqual(["a", "b", "c"]);
   expect(writes).toEqual(["a", "bc"]);

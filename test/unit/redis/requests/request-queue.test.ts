@@ -162,40 +162,6 @@ describe("batching for a single node", () => {
     expect(await sizesFor(count)).toEqual(sizes);
   });
 
-  test.each([
-    [3, [2, 1]],
-    [30, [15, 15]],
-  ])("%i callers that were answered together ask again in two halves", async (count, sizes) => {
-    const calls: { size: number; answer: (votes: readonly Vote[]) => void }[] = [];
-    const node = nodeWith(({ length }, answer) => calls.push({ size: length, answer }), true);
-    const ask = async () => {
-      for (let index = 0; index < count; index++) node.put(request(`r${index}`, 1), () => {});
-      await nextTurn();
-      return calls.splice(0);
-    };
-    for (const { size, answer } of await ask()) answer(Array(size).fill({ kind: "granted", nowUs: 1 }));
-    expect((await ask()).map(({ size }) => size)).toEqual(sizes);
-  });
-
-  test("a full call doesn't wait for half of the callers", async () => {
-    const answers: (() => void)[] = [];
-    const granted: Vote = { kind: "granted", nowUs: 1 };
-    const node = nodeWith(
-      (requests, answer) => answers.push(() => answer(requests.map(() => granted))),
-      true,
-    );
-    const put = (count: number) => {
-      for (let index = 0; index < count; index++) node.put(request(`r${index}`, 1), () => {});
-    };
-    put(1_000);
-    await nextTurn();
-    for (const answer of answers.splice(0)) answer();
-    put(63);
-    expect(answers).toHaveLength(0);
-    put(1);
-    expect(answers).toHaveLength(1);
-  });
-
   test("batches to a single node grow with the requests in flight, up to 64", async () => {
     const sizes = await sizesFor(3_000);
     expect(sizes.reduce((sum, size) => sum + size)).toBe(UNDER_WAY_MAX);
