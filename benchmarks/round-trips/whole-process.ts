@@ -30,11 +30,12 @@ await locker.using("job", () => {});
 await locker.close();`;
 }
 
+/** A majority suffices, so one client may still be connecting. Its QUIT would overtake its queued commands, and fail the program. */
 const withClients = (program: string): string => `
 import { Redis } from "ioredis5";
 const clients = urls.map((url) => new Redis(url));
 ${program}
-await Promise.all(clients.map((client) => client.quit()));`;
+await Promise.all(clients.map((client) => (client.status === "ready" ? client.quit() : client.disconnect())));`;
 
 export function libraryPrograms(): Programs {
   return {
