@@ -128,8 +128,9 @@ describe("README.md cites the measured figures", () => {
       0,
     );
     const many = ratios((inFlight) => inFlight === 200);
+    const range = (index: number) => `${least(column(many, index))} to ${most(column(many, index))}`;
     expectFigures(compared, [
-      `With 200 locks in flight**, holdfast is at least ${least(column(many, 0))} times as fast, or ${least(column(many, 1))} times if`,
+      `With 200 locks in flight**, holdfast is ${range(0)} times as fast, or ${range(1)} times if`,
       `up to five locks in flight, holdfast reaches between ${least(few)} and ${most(few)} times`,
     ]);
   });
