@@ -58,19 +58,20 @@ test.each(PAGES)("every relative link in %s resolves", (page) => {
 const { files: FILES } = JSON.parse(textOf("package.json")) as { files: string[] };
 const LEFT_OUT = FILES.filter((file) => file.startsWith("!")).map((file) => file.slice(1));
 
-/** These pages come with the package, so their readers may have nothing but the package. */
-test.each(PAGES.filter(isPacked))("every relative link in %s points to a file in the npm package", (page) => {
+/** The manual is also read in the npm package and on the site, which has no source files. */
+test.each(PAGES.filter(isInManual))("every relative link in %s stays in the manual", (page) => {
   const targets = [...textOf(page).matchAll(/\]\(([^)\s#]+)/g)].map(([, target = ""]) => target);
   const files = targets.filter((target) => !/^[a-z]+:/.test(target)).map((path) => join(dirname(page), path));
-  expect(files.filter((file) => !isPacked(file))).toEqual([]);
+  expect(files.filter((file) => !isInManual(file))).toEqual([]);
 });
 
 function isIn(places: readonly string[], file: string): boolean {
   return places.some((place) => file === place || file.startsWith(`${place}/`));
 }
 
-function isPacked(file: string): boolean {
-  return isIn([...FILES, "README.md", "LICENSE"], file) && !isIn(LEFT_OUT, file);
+function isInManual(file: string): boolean {
+  const isPacked = isIn([...FILES, "README.md", "LICENSE"], file) && !isIn(LEFT_OUT, file);
+  return isPacked && (dirname(file) === "." || isIn(["docs"], file));
 }
 
 test.each(PAGES.filter((page) => page.startsWith("docs/")))("the site's navigation links to %s", (page) => {
