@@ -71,7 +71,7 @@ export interface LockView {
   readonly ageMs: number | undefined;
   /** How long a quorum keeps the lock. Without a quorum: the longest ttl on any node. */
   readonly remainingMs: number;
-  /** Undefined if another library or an older version wrote the holder value. */
+  /** Undefined if another library wrote the holder value. */
   readonly fence: number | undefined;
   /** The largest fence on any node, including those of failed attempts. */
   readonly largestFence: number;

@@ -60,7 +60,7 @@ export type ScriptCall =
     }
   | { readonly kind: "lone release"; readonly request: ReleaseRequest }
   | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: ScriptTerms }
-  | ({ readonly kind: "mandate"; readonly key: string; readonly readsMarker: boolean } & RecordRequest)
+  | ({ readonly kind: "mandate"; readonly key: string } & RecordRequest)
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
   | { readonly kind: "forget"; readonly request: ForgetCall }
   | { readonly kind: "spent"; readonly request: SpentRequest };
@@ -108,11 +108,10 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
       return {
         kind: "mandate",
         key: keys[0] ?? "",
-        readsMarker: keys.length > 1, // Not before release 0.6.0.
         incarnation: String(fields[0]),
         epoch: Number(fields[1]),
-        tauUs: Number(fields[3]),
-        clockWindowMs: Number(fields[4]) / 1_000,
+        tauUs: Number(fields[2]),
+        clockWindowMs: Number(fields[3]) / 1_000,
       };
     case "admit":
       return admitCall(read(ADMIT, fields));

@@ -168,7 +168,7 @@ export class SimServer {
   maxMemory = 0;
   /** How long each script request blocks the server, in ms. Default 0. */
   requestMs = 0;
-  /** @internal The keys for which the server ignores all claims (Q9), as release 0.5.0 does. */
+  /** @internal The keys for which the server ignores all claims (Q9), so that a run can compare keys with and without them. */
   ignoresClaimsOn: (key: string) => boolean = () => false;
   readonly #channels: Channels;
   readonly #clock: VirtualClock;
@@ -567,10 +567,7 @@ export class SimServer {
     const old = this.#mandates.get(call.key);
     const record = recordMandate(old, call, nowUs);
     if ("detail" in record) return STATUS.clock;
-    this.#mandates.set(
-      call.key,
-      keptRecord(old, record, call.readsMarker ? data.marker?.incarnation : undefined),
-    );
+    this.#mandates.set(call.key, keptRecord(old, record, data.marker?.incarnation));
     return mandateText(record);
   }
 

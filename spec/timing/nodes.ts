@@ -339,7 +339,6 @@ function reservation() {
     is_quiet: "false",
     "call.has_waiters": "true",
     "load_module('queue').hand_on()": "[true, true, true, true]",
-    "string.sub(_writer, -1) == KEEPABLE": "true",
   };
 }
 
@@ -356,15 +355,13 @@ function fastExtension() {
   };
 }
 
-/** A strict client, which sends no start of its own. */
 function record() {
   return {
     "read_time_us()": "1000 * now",
     "ARGV[1]": "incarnation",
     "ARGV[2]": "epoch",
-    "tonumber(ARGV[3])": "undefined",
+    "ARGV[3]": "mandateCall[5]",
     "ARGV[4]": "mandateCall[6]",
-    "ARGV[5]": "mandateCall[7]",
     "string.match(_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')":
       "hasRecord ? [oldIncarnation, oldEpoch, 1000 * oldSince] : undefined",
     "string.match(_marker or '', '^[^|]*|[^|]*|([^|]*)')": "presentIncarnation",

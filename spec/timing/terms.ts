@@ -50,7 +50,7 @@ export const TERMS: Definitions = {
   "respects(end, hasLock, now, proposal)": "proposal > end && implies(hasLock, now > end)",
   /** nodes.ts: a node accepts no proposal far ahead of its clock. */
   "isAcceptable(proposal, now)": "proposal <= now + B",
-  /** failover.ts: a mandate lasts 2 s. Released clients rely on that number too. */
+  /** failover.ts: a mandate lasts 2 s. Clients of the last release rely on that number too. */
   "isCovered(repliedAt)": "repliedAt <= askedAt + 2000",
   /** failover.ts: P4's addition to a quarantine reaches from the marker's start to 2 s and `move` after this time. */
   "outwaits(extra, from)": "since + extra >= from + 2000 + move",

@@ -63,7 +63,7 @@ const RACES = { oneKey: { from: 2, until: Infinity }, severalKeys: { from: 6, un
 const RESERVED = { roundTrips: 2.5, extraMs: 25 };
 /** A call that the nodes can't serve would idle the key at each turn. After such a denial, it makes no claim for this many reservations. */
 const SUSPENDED_RESERVATIONS = 10;
-/** The same after more than this many STALE denials in a row despite its claim: the failed attempts of earlier releases can outbid every proposal. */
+/** The same after more than this many STALE denials in a row despite its claim: the attempts of nearer clients can outbid every proposal. */
 const STALE_IN_A_ROW_MAX = 3;
 /** How much longer a call for several keys keeps the free ones reserved, for the holder of another to finish. */
 const GATHERING_MS = 200;

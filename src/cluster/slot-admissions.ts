@@ -153,7 +153,7 @@ async function admitInBatches(
   return refused;
 }
 
-/** Markers of earlier releases lack the history, and are renewed if the server reports one (G1). */
+/** A stored marker may lack the history, and is renewed if the server reports one (G1). */
 function isPresent({ server }: AdmittedMaster, marker: Marker | undefined): boolean {
   return namesIncarnationOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
 }

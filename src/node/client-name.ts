@@ -14,7 +14,7 @@ export function clientName(owner: string): string {
   return `holdfast:${owner}`.replaceAll(/[^!-~]/gu, "_").slice(0, CLIENT_NAME_LENGTH_MAX);
 }
 
-/** The suffix ends in `KEEPABLE`, so the scripts of earlier releases still reserve a key for this waiter after readers (J7). */
+/** A key is reserved under this name (J7, Q9), and the suffix tells such a reservation from a lock. */
 export function waiterName(owner: string, unique: string): string {
   return `${WAITER_OWNER.exec(owner)?.[0] ?? ""}#${unique}${CLAIMING}`;
 }

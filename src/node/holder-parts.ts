@@ -10,7 +10,7 @@ export function withoutNote(holder: string): string {
   return holder.replace(/(#\d{1,16}\.[^# ]+) [^#]+$/, "$1");
 }
 
-/** Undefined for the value of another library or an older version. */
+/** Undefined for the value of another library. */
 export function fenceIn(holder: string): number | undefined {
   const [, digits] = /#(\d{1,16})\.[^#]*$/.exec(holder) ?? [];
   const fence = Number(digits);

@@ -15,9 +15,6 @@ export const LIST_SUFFIX = ":{records}";
 /** After the name of the marker of a server's first hash slot, it names the list of that server's crowded slots (N11). */
 export const CROWDED_SUFFIX = ":{crowded}";
 
-/** Where releases up to 0.6.0 list their released keys. */
-export const SPENT_KEY = "holdfast:spent";
-
 /** The library's own keys on a server, or in one cluster slot. */
 export interface OwnKeys {
   readonly marker: string;

@@ -10,7 +10,7 @@ export function ownKeysOf(tag: string): names.OwnKeys {
   return { marker: `${names.MARKER_KEY}:{${tag}}`, waiting: `${names.WAITING_KEY}:{${tag}}` };
 }
 
-const OWN_NAMES = [names.MARKER_KEY, names.WAITING_KEY, names.SPENT_KEY];
+const OWN_NAMES = [names.MARKER_KEY, names.WAITING_KEY];
 
 /** A stray `}` would cut the hash tag of the fence and queue short, and put them in another slot. */
 export function canShareSlot(key: string): boolean {
@@ -18,7 +18,7 @@ export function canShareSlot(key: string): boolean {
 }
 
 /** `isReserved` in words, for error messages. */
-export const LOCK_NAME_RULE: string = `not be ${names.MARKER_KEY} nor end in ${names.FENCE_SUFFIX}, ${names.QUEUE_SUFFIX} or ${names.READERS_SUFFIX}, nor be ${names.WAITING_KEY} or ${names.SPENT_KEY} or begin with ${names.BRACED_PREFIX}, which hold this library's own data`;
+export const LOCK_NAME_RULE: string = `not be ${names.MARKER_KEY} nor end in ${names.FENCE_SUFFIX}, ${names.QUEUE_SUFFIX} or ${names.READERS_SUFFIX}, nor be ${names.WAITING_KEY} or begin with ${names.BRACED_PREFIX}, which hold this library's own data`;
 
 export function isReserved(nodeKey: string): boolean {
   const suffixes = [names.FENCE_SUFFIX, names.QUEUE_SUFFIX, names.READERS_SUFFIX];

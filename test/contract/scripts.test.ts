@@ -447,7 +447,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
 
   test("removes a waiter from the queue once it gets the lock (Q2)", async () => {
     const { terms, nowUs } = await startAnew();
-    const waiter = { id: "w1+", sinceUs: START_US, leavesOthers: false };
+    const waiter = { id: "w#1++", sinceUs: START_US, leavesOthers: false };
     const acquire = async (holder: string, proposal: number) => {
       const bid = { keys: ["lone"], holder, proposal, tauUs: nowUs, ttlMs: USUAL_TTL_MS, waiter };
       return (await votesOn([{ op: "acquire", ...bid }], terms))?.map(wordFor);
@@ -611,7 +611,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
       proposal: ++nowUs,
       tauUs: nowUs,
       ttlMs: 1_000,
-      waiter: { id: "w1+", sinceUs: START_US, leavesOthers: true },
+      waiter: { id: "w#1++", sinceUs: START_US, leavesOthers: true },
     });
     await redis.call(command, "{a}:line", ...args);
     await redis.set(WAITING_KEY, "1");
@@ -628,7 +628,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
       release("x#1", ["b"]),
       bid("x#3", ["a", "b"]), // granted: leaves both
       bid("x#4", ["a"]), // held: joins a
-      { op: "leave", keys: ["a", "b"], waiter: "w1+" },
+      { op: "leave", keys: ["a", "b"], waiter: "w#1++" },
       release("x#3", ["a", "b"]),
     ];
     const votes = decodeVotes(
@@ -699,9 +699,9 @@ end
 local math = {abs = math.abs, floor = math.floor, min = strict(math.min), max = strict(math.max)}
 `;
 
-/** Subscribed waiters, and two that are gone. Those that end in `++` may have claims (Q9). */
-const PRESENT = ["w1+", "w2", "w#5++", "w#6++", "w#7++"];
-const GONE = ["w3", "w#4++"];
+/** Subscribed waiters, and two that are gone. */
+const PRESENT = ["w#1++", "w#2++", "w#5++", "w#6++", "w#7++"];
+const GONE = ["w#3++", "w#4++"];
 const waiterOf = new Map(PRESENT.map((waiter) => [noticeChannel(waiter), waiter]));
 const LISTENING = "test:listening";
 
@@ -875,7 +875,7 @@ function opening(): fc.Arbitrary<readonly Step[]> {
       })
       .map(({ how, aheadUs, refuses, isAlone, released, lateUs }): Step => {
         const lock = { keys: ["a"], holder: "x#1", shared };
-        const leave = (): Request => ({ op: "leave", keys: ["a"], waiter: "w2" });
+        const leave = (): Request => ({ op: "leave", keys: ["a"], waiter: "w#2++" });
         const request = (nowUs: number): Request => {
           if (how === "release")
             return { op: how, ...lock, keys: released, proposal: nowUs + aheadUs, wakes: true };
@@ -909,7 +909,7 @@ function opening(): fc.Arbitrary<readonly Step[]> {
     { waitUs: FIRST_US, action: vote([(nowUs) => ({ ...bid("x#1")(nowUs), shared })]) },
   ];
   const waiting = fc
-    .tuple(fc.constantFrom("w1+", "w#5++"), fc.boolean())
+    .tuple(fc.constantFrom("w#1++", "w#5++"), fc.boolean())
     .map(([id, isReader]) => ({ waitUs: 1_000, action: vote([waits(id, isReader)]) }));
   const story = (shared?: string[]) =>
     fc.tuple(waiting, end(shared)).map((last) => [...first(shared), ...last]);

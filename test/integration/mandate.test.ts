@@ -70,12 +70,10 @@ test("the MANDATE Lua script gives the same results as its TypeScript model (P5)
   const future = { ...past, sinceUs: Number.MAX_SAFE_INTEGER, isFirst: false };
   const olds: (MandateRecord | undefined)[] = [undefined, past, future];
   for (const old of olds)
-    for (const [incarnation, epoch, usedSinceUs] of [
-      ["a", 1, undefined],
-      ["a", 2, undefined],
-      ["b", 1, undefined],
-      ["b", 1, 1],
-      ["a", 2, Number.MAX_SAFE_INTEGER],
+    for (const [incarnation, epoch] of [
+      ["a", 1],
+      ["a", 2],
+      ["b", 1],
     ] as const)
       for (const [clockWindowMs, errorMs, present] of [
         [0, 0, "a"],
@@ -94,7 +92,6 @@ test("the MANDATE Lua script gives the same results as its TypeScript model (P5)
         const request = {
           incarnation,
           epoch,
-          usedSinceUs,
           tauUs: (Date.now() + errorMs) * 1_000,
           clockWindowMs,
         };

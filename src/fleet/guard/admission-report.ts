@@ -48,7 +48,7 @@ export function admissionReport(
     admitted(node, { options }) {
       const { name } = node;
       endWait(node);
-      // Release 0.2.0 appends its lists of nodes.
+      // A stored marker may have lists of nodes after its options.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;
       reportedOptions.set(name, others);

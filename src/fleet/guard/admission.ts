@@ -398,7 +398,7 @@ function isCandidate({ status }: NodeGuard, runId: string): boolean {
   return (status.kind === "admitted" || status.kind === "unadmitted") && status.server.runId === runId;
 }
 
-/** Older releases stored no history in a cluster, so the next backup would look like a data loss (G1). */
+/** A cluster's stored marker may lack the history, and the next backup would then look like a data loss (G1). */
 function lacksHistory({ history }: Marker, { serverMode, restartGuard }: SafetyTerms): boolean {
   return history === "" && serverMode === "cluster" && restartGuard !== "trust";
 }

@@ -6,7 +6,7 @@ import { MARKER_KEY } from "../../node/key-names.ts";
 import { textOf } from "../../node/marker-text.ts";
 import type { NodeGuard } from "./node-guard.ts";
 
-/** Every release refuses locks whose names begin like this. */
+/** No lock may have a name that begins like this (reserved-names.ts). */
 const WAIT_KEY = `${MARKER_KEY}:{first-use}`;
 
 export class StoredWait {

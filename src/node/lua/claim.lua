@@ -15,7 +15,7 @@
 ]]
 local function reservation_for(waiter, score)
   local steps = math.floor(score % CLAIM_MODULUS / 2)
-  if steps > 0 and string.sub(waiter, -2) == CLAIMING then
+  if steps > 0 then
     return waiter .. string.format('%.0f', score + 0), string.format('%.0f', steps * CLAIM_STEP_MS)
   end
 end

@@ -13,7 +13,7 @@ import { QUEUE_TTL_MS } from "../memory/wait-queue.ts";
 export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
-export { CLAIM_MODULUS, CLAIM_STEP_MS, CLAIMING } from "../memory/claims.ts";
+export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../memory/claims.ts";
 export { LIST_SUFFIX } from "../key-names.ts";
 export { DUE_KEYS_MAX, ENTRY_NAMES_MAX, ESCAPED_BAR, NAME_SEPARATOR } from "../wire/upkeep-codec.ts";
 export { FORGOTTEN_LEAD_US } from "../memory/stored-keys.ts";

@@ -9,9 +9,8 @@
          2  the marker
   ARGV   1  the incarnation
          2  the Sentinels' epoch, or 0
-         3  the start in µs if the name has no record at all, or '' for now
-         4  τ in µs: the client's estimate of the node's time
-         5  W in µs: how far τ may be from the node's time, or 0 for no limit
+         3  τ in µs: the client's estimate of the node's time
+         4  W in µs: how far τ may be from the node's time, or 0 for no limit
   Reply  the record, `<incarnation>|<epoch>|<start in µs>|<is first>`. The last field is 1 if the name has
          had no other epoch with this incarnation, or else 0.
          STATUS.clock if a new record is needed, and τ is outside the window.
@@ -31,11 +30,7 @@ local old_record, marker = stored[1], stored[2]
 local old_incarnation, old_epoch, since_us, is_first =
   string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
 
-local start_us = now_us
-if not old_incarnation then
-  is_first = '1'
-  start_us = math.min(tonumber(ARGV[3]) or now_us, now_us)
-elseif old_incarnation ~= incarnation then
+if old_incarnation ~= incarnation then
   is_first = '1'
 elseif old_epoch ~= epoch then
   -- Another primary may have been in use in between.
@@ -46,12 +41,12 @@ elseif tonumber(since_us) <= now_us then
 end
 
 -- The record gets the node's time, so that time must agree with the client's (G3).
-local window_us = ARGV[5] + 0
-if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
+local window_us = ARGV[4] + 0
+if window_us > 0 and math.abs(ARGV[3] - now_us) > window_us then
   return STATUS.clock
 end
 
-local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')
+local record = table.concat({ incarnation, epoch, integer_text(now_us), is_first }, '|')
 -- A late request for an earlier incarnation leaves the record of the present one, the marker's third field.
 local present = string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')
 if not old_incarnation or old_incarnation ~= present or incarnation == present then

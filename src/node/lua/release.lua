@@ -70,7 +70,7 @@ local function release_key(call, key, holder, proposal, is_quiet)
   local is_notified, reservation, reserved_ms, writer =
     load_module('queue').hand_on(key.name, key.queue_name, KEYS[2], call.now_us, proposal)
   -- After readers, a writer needs no claim, or new readers could keep overtaking it (J7).
-  if writer and not reservation and not was_writer and string.sub(writer, -1) == KEEPABLE then
+  if writer and not reservation and not was_writer then
     reservation, reserved_ms = writer, KEPT_FOR_WRITER_MS
   end
   if reservation then

@@ -6,7 +6,7 @@
  * Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock (docs/audit.md).
  */
 
-/** The suffix of waiters whose scores have claims. Up to release 0.5.0, those bits were part of the time. */
+/** The suffix of every waiter's name, by which a reservation is recognized. */
 export const CLAIMING = "++";
 export const CLAIM_MODULUS = 64;
 export const CLAIM_STEP_MS = 32;
@@ -31,7 +31,7 @@ export function scoreOf(sinceUs: number, claimMs = 0): number {
 /** Undefined if the waiter has no claim. */
 export function reservationFor(waiter: string, score: number): Reservation | undefined {
   const steps = Math.floor((score % CLAIM_MODULUS) / 2);
-  if (steps === 0 || !waiter.endsWith(CLAIMING)) return undefined;
+  if (steps === 0) return undefined;
   return { value: waiter + score, ttlMs: steps * CLAIM_STEP_MS };
 }
 

@@ -4,7 +4,7 @@
  * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
  */
 
-/** The member of a queue whose score stores a key's run or open time. A waiter's name has a `#`, so earlier releases skip this as gone. */
+/** The member of a queue whose score stores a key's run or open time. A waiter's name has a `#`, so none has this name. */
 export const OPEN_TIME = "open-time";
 /**
  * That score is this plus twice the end of the open time, or minus twice the length of the run, both in ms. So it sorts after all waiters,

@@ -16,8 +16,6 @@ export const QUEUE_LENGTH_MAX = 10_000;
 export const DEAD_WAITERS_MAX = 8;
 /** How long a key is reserved for the notified writer after its last reader left (J7). */
 export const KEPT_FOR_WRITER_MS = 100;
-/** Suffix of waiters for which a key may be reserved (J7). Release 0.1.0 lacks it, and would see that key as held. */
-export const KEEPABLE = "+";
 
 /** Returns whether the waiter is subscribed. Without a key, it only checks. */
 export type Notify = (waiter: string, key?: string) => boolean;
@@ -82,7 +80,7 @@ function longer(first: Reservation | undefined, second: Reservation | undefined)
 
 /** After readers, a notified writer needs no claim (J7). */
 export function reservationAfterReaders(writer: string | undefined): Reservation | undefined {
-  return writer?.endsWith(KEEPABLE) === true ? { value: writer, ttlMs: KEPT_FOR_WRITER_MS } : undefined;
+  return writer === undefined ? undefined : { value: writer, ttlMs: KEPT_FOR_WRITER_MS };
 }
 
 export function scoreIn(sinceUs: number, isReader: boolean): number {

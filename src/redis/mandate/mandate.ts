@@ -9,7 +9,7 @@ import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import { type Authority, type Confirmation, MANDATE_MS, mandateEnd } from "./authority.ts";
 import { type Replication, ServerHistory } from "./history.ts";
-import { LISTS_KEY, type MandateRecord, type RecordRequest } from "./record.ts";
+import type { MandateRecord, RecordRequest } from "./record.ts";
 import { type OpenSession, RefusedProbes } from "./address.ts";
 
 export interface NamedConnection extends OpenSession {
@@ -153,15 +153,11 @@ export class Mandate {
     confirmedTauUs: () => number,
   ): Promise<string | undefined> {
     const { session } = this.#connection;
-    const [isConfirmed, usedSinceUs] = await Promise.all([
-      this.renew(server.runId, marker),
-      this.#usedSinceUs(server, marker),
-    ]);
+    const isConfirmed = await this.renew(server.runId, marker);
     if (!isConfirmed || this.#held === undefined) return this.fault ?? SESSION_ENDED;
     const reply = await write({
       incarnation: marker.incarnation,
       epoch: this.#held.epoch,
-      usedSinceUs,
       tauUs: confirmedTauUs(),
       clockWindowMs: this.#terms.clockWindowMs,
     });
@@ -184,21 +180,6 @@ export class Mandate {
     if (this.#isDeclared(marker) && (record.isFirst || marker.sinceUs >= record.sinceUs)) return 0;
     const namedAfterMs = Math.ceil(Math.max(0, record.sinceUs - marker.sinceUs) / 1_000);
     return namedAfterMs + handOverMs(this.#source, this.#terms);
-  }
-
-  /**
-   * The incarnation's start, if only guarded clients from before the mandate have used it, and for longer than a quarantine (P5). No
-   * client has a mandate for its predecessor then. The evidence is a key that expires, so `strict` does without.
-   */
-  async #usedSinceUs({ nodeUs, wasReplica }: Replication, marker: Marker): Promise<number | undefined> {
-    const { restartGuard, isAddressMovable } = this.#terms;
-    if (restartGuard !== "first-use" || this.#source !== "address" || isAddressMovable || wasReplica !== true)
-      return undefined;
-    const isOld = nodeUs - marker.sinceUs >= quarantineMs(this.#terms.quarantineTtlMs, this.#terms) * 1_000;
-    const hasGranted = marker.ttlMs > 0 || marker.turnUs > 0;
-    if (!isOld || !hasGranted || !/^restartGuard=(strict|first-use) /.test(marker.options)) return undefined;
-    const reply = await this.#connection.call("MGET", LISTS_KEY).catch(() => undefined);
-    return Array.isArray(reply) && reply[0] === null ? marker.sinceUs : undefined;
   }
 
   #ask(runId: string, marker: Marker | undefined): Promise<Confirmation> {

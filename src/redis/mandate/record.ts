@@ -19,19 +19,17 @@ export interface MandateRecord {
   readonly isFirst: boolean;
 }
 
-/** Every release refuses locks whose names begin like this. */
+/** No lock may have a name that begins like this (reserved-names.ts). */
 export function mandateKey(name: string): string {
   return `${MARKER_KEY}:{mandate}:${name}`;
 }
 
-/** Clients write it from release 0.4.0 on, which brought the mandate, and replicas inherit it. fleet/lists/list-record.ts has its content. */
+/** The lists of nodes that clients use with a server. fleet/lists/list-record.ts has its content. */
 export const LISTS_KEY: string = `${MARKER_KEY}:{lists}`;
 
 export interface RecordRequest {
   readonly incarnation: string;
   readonly epoch: number;
-  /** The start of a name's very first record, if that is before now. */
-  readonly usedSinceUs?: number | undefined;
   /** The estimated node time if a quorum of clocks confirms it, and otherwise 0 (G3). */
   readonly tauUs: number;
   readonly clockWindowMs: number;
@@ -44,13 +42,12 @@ const WRONG_CLOCK = failed(
 /** A start in the future means that the clock was set back, and is corrected. */
 export function recordMandate(
   old: MandateRecord | undefined,
-  { incarnation, epoch, usedSinceUs = Infinity, tauUs, clockWindowMs }: RecordRequest,
+  { incarnation, epoch, tauUs, clockWindowMs }: RecordRequest,
   nowUs: number,
 ): MandateRecord | Faulted {
   if (old?.incarnation === incarnation && old.epoch === epoch && old.sinceUs <= nowUs) return old;
   if (isOutside(tauUs, nowUs, clockWindowMs)) return WRONG_CLOCK;
-  if (old === undefined) return { incarnation, epoch, sinceUs: Math.min(usedSinceUs, nowUs), isFirst: true };
-  if (old.incarnation !== incarnation) return { incarnation, epoch, sinceUs: nowUs, isFirst: true };
+  if (old?.incarnation !== incarnation) return { incarnation, epoch, sinceUs: nowUs, isFirst: true };
   return { incarnation, epoch, sinceUs: nowUs, isFirst: old.isFirst && old.epoch === epoch };
 }
 
@@ -64,17 +61,8 @@ export function keptRecord(
 }
 
 export function mandateCall(name: string, request: RecordRequest): Wire {
-  const { incarnation, epoch, usedSinceUs = "", tauUs, clockWindowMs } = request;
-  return wireOf([
-    2,
-    mandateKey(name),
-    MARKER_KEY,
-    incarnation,
-    epoch,
-    usedSinceUs,
-    tauUs,
-    clockWindowMs * 1_000,
-  ]);
+  const { incarnation, epoch, tauUs, clockWindowMs } = request;
+  return wireOf([2, mandateKey(name), MARKER_KEY, incarnation, epoch, tauUs, clockWindowMs * 1_000]);
 }
 
 /** The script's reply; undefined if it is malformed. */

@@ -154,7 +154,7 @@ test.each([[""], [undefined], [{}], ["x".repeat(1_025)], ["lone \ud800"]])("reje
 });
 
 const RULE =
-  "not be holdfast:node nor end in :fence, :line or :shared-by, nor be holdfast:waiting or holdfast:spent or begin with holdfast:key:, which hold this library's own data";
+  "not be holdfast:node nor end in :fence, :line or :shared-by, nor be holdfast:waiting or begin with holdfast:key:, which hold this library's own data";
 
 test.each([
   ["", "holdfast:node"],

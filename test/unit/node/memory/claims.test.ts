@@ -85,9 +85,8 @@ describe("the formats", () => {
     expect(reservationFor(old.id, score + 1)?.ttlMs).toBe(ttlMs);
   });
 
-  test("a waiter without a claim, or of an earlier release, gets no reservation", () => {
+  test("a waiter without a claim gets no reservation", () => {
     expect(reservationFor(old.id, scoreOf(START_US + 63) + 1)).toBeUndefined();
-    expect(reservationFor("old#u+", old.sinceUs)).toBeUndefined();
   });
 
   test.each([holderOf("a++1", 1, "u++1"), holderOf("a", 1, "u", "b#u++1"), "a#b#u++1", "a#u++1x", "u++1"])(

@@ -284,13 +284,6 @@ describe("J7: a notified writer's reservation", () => {
     ask({ op: "leave", keys: ["k"], waiter: writer });
     expect(read("r3", 5)).toBe("granted");
   });
-
-  test("reserves no key for a 0.1.0 client, which would see it as held", () => {
-    read("r1", 1);
-    write("w", 2, waiterOf("web-1#w"));
-    end("r1", 1);
-    expect(read("r2", 3)).toBe("granted");
-  });
 });
 
 describe("J6: downgrading a writer to a reader", () => {

@@ -1,12 +1,15 @@
 /** The order and the limits of a queue (Q1, Q3, J5). */
 import { expect, test } from "vitest";
 
+import { scoreOf } from "../../../../src/node/memory/claims.ts";
 import { WaitQueue } from "../../../../src/node/memory/wait-queue.ts";
 import { waiter } from "../../support/stepped-node.ts";
 
 /** Waiters `w0`, `w1` and so on, in this order. */
 function queueOf(length: number, areReaders = false): WaitQueue {
-  return new WaitQueue(Array.from({ length }, (_, index) => [`w${index}`, 2 * index + Number(areReaders)]));
+  return new WaitQueue(
+    Array.from({ length }, (_, index) => [`w${index}`, scoreOf(64 * index) + Number(areReaders)]),
+  );
 }
 
 test("Q1: waiters rank by arrival, then by name", () => {
@@ -18,7 +21,7 @@ test("Q1: waiters rank by arrival, then by name", () => {
 
 test("Q1: a queue holds at most 10,000 waiters", () => {
   const queue = queueOf(9_999);
-  expect(["last", "more"].map((id) => queue.join(waiter(id, 100_000), false))).toEqual([9_999, undefined]);
+  expect(["last", "more"].map((id) => queue.join(waiter(id, 1_000_000), false))).toEqual([9_999, undefined]);
 });
 
 test.each([
@@ -33,7 +36,7 @@ test.each([
 
 test("J5: all readers at the front of the queue are notified together", () => {
   const queue = queueOf(3, true);
-  queue.join(waiter("writer", 100), false);
+  queue.join(waiter("writer", 640), false);
   expect(queue.wakeFirst(() => true, false)).toEqual({});
   expect([...queue.keys()]).toEqual(["writer"]);
 });
@@ -43,6 +46,6 @@ test.each([
   [100, false],
 ])("J5: a writer queued behind %d readers blocks new readers: %s", (readers, isSeen) => {
   const queue = queueOf(readers, true);
-  queue.join(waiter("writer", 1_000), false);
-  expect(queue.hasWriterBefore(2_000, undefined, () => true)).toBe(isSeen);
+  queue.join(waiter("writer", 100_000), false);
+  expect(queue.hasWriterBefore(200_000, undefined, () => true)).toBe(isSeen);
 });

@@ -3,10 +3,10 @@ import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
 import type { SafetyTerms } from "../../../../src/node/configuration.ts";
-import { Mandate } from "../../../../src/redis/mandate/mandate.ts";
+import { Mandate, type WriteRecord } from "../../../../src/redis/mandate/mandate.ts";
 import type { ServerInfo } from "../../../../src/fleet/guard/node-status.ts";
 import type { Marker } from "../../../../src/node/lock-node.ts";
-import type { MandateRecord } from "../../../../src/redis/mandate/record.ts";
+import { type MandateRecord, recordMandate } from "../../../../src/redis/mandate/record.ts";
 import type { Authority, Confirmation } from "../../../../src/redis/mandate/authority.ts";
 import { infoOf, safetyOf } from "../../support/guarded-nodes.ts";
 import { markerOf } from "../../support/markers.ts";
@@ -283,60 +283,16 @@ describe("P5: the record of the first mandate", () => {
     expect([await record(), mandate.lacksRecord(MARKER)]).toEqual(["no majority", true]);
   });
 
-  test.each<[string, Partial<Marker>, number, unknown, number | undefined]>([
-    ["strict clients of an earlier release have used it", {}, 1_000, [null], SINCE_US],
-    [
-      "first-use clients have",
-      { options: "restartGuard=first-use ", ttlMs: 0, turnUs: 1 },
-      1_000,
-      [null],
-      SINCE_US,
-    ],
-    ["it is younger than a quarantine", {}, 999, [null], undefined],
-    ["it has granted nothing", { ttlMs: 0 }, 1_000, [null], undefined],
-    ["a client without a guard admitted it", { options: "restartGuard=trust " }, 1_000, [null], undefined],
-    ["a client with a mandate may have used it or its primary", {}, 1_000, ["a list"], undefined],
-    ["the server doesn't say", {}, 1_000, undefined, undefined],
-  ])("if %s (%j, %i ms old, lists %j), it may start at %s", async (_, more, ageMs, lists, sinceUs) => {
+  test("under first-use too, a long-used promoted server's quarantine counts from its first mandate", async () => {
     const { connection, mandate } = setUp("address", { restartGuard: "first-use" });
-    connection.call = () =>
-      lists === undefined ? Promise.reject(new Error("NOPERM")) : Promise.resolve(lists);
-    const marker = { ...MARKER, options: "restartGuard=strict ", ttlMs: 1, turnUs: 0, ...more };
-    const asked: unknown[] = [];
-    await mandate.record(
-      infoOf({ nodeUs: SINCE_US + ageMs * 1_000, wasReplica: true }),
-      marker,
-      ({ usedSinceUs }) => {
-        asked.push(usedSinceUs);
-        return Promise.resolve({ detail: "unused" });
-      },
-      () => 0,
-    );
-    expect(asked).toEqual([sinceUs]);
+    connection.call = () => Promise.resolve([null]);
+    const marker = { ...MARKER, options: "restartGuard=strict ", ttlMs: 1 };
+    const server = infoOf({ nodeUs: SINCE_US + 60_000_000, wasReplica: true });
+    mandate.noteReading(server);
+    const write: WriteRecord = (request) => Promise.resolve(recordMandate(undefined, request, server.nodeUs));
+    await mandate.record(server, marker, write, () => server.nodeUs);
+    expect(mandate.extraQuarantineMs(marker)).toBeGreaterThan(60_000);
   });
-
-  test.each<[Authority["kind"], MandateTerms, boolean]>([
-    ["address", { restartGuard: "strict" }, true],
-    ["sentinel", { restartGuard: "first-use" }, true],
-    ["address", { restartGuard: "first-use", isAddressMovable: true }, true],
-    ["address", { restartGuard: "first-use" }, false],
-  ])(
-    "by %s with %j, promoted: %s, it starts now whoever has used the server",
-    async (kind, terms, wasReplica) => {
-      const marker = { ...MARKER, options: "restartGuard=strict ", ttlMs: 1 };
-      const asked: unknown[] = [];
-      await setUp(kind, terms).mandate.record(
-        infoOf({ nodeUs: 9 * SINCE_US, wasReplica }),
-        marker,
-        ({ usedSinceUs }) => {
-          asked.push(usedSinceUs);
-          return Promise.resolve({ detail: "unused" });
-        },
-        () => 0,
-      );
-      expect(asked).toEqual([undefined]);
-    },
-  );
 
   test("it doesn't count if the script fails", async () => {
     const { mandate } = setUp("sentinel");

@@ -54,14 +54,6 @@ test.each([null, "", "i|3|500", "i|3|500|2", "i|-3|500|1", "i|3|500|1|"])("%j is
   expect(parseMandate(text)).toBeUndefined();
 });
 
-test.each([
-  [undefined, 100, 100],
-  [undefined, 901, 900],
-  [{ ...RECORD, incarnation: "other" }, 100, 900],
-])("after the record %j, a use since %i starts a record at %i", (old, usedSinceUs, sinceUs) => {
-  expect(recordMandate(old, { ...REQUEST, usedSinceUs }, 900)).toEqual({ ...RECORD, sinceUs });
-});
-
 test("G3: a node writes its time only within W of τ, but returns a record that stands", () => {
   const request = { ...REQUEST, tauUs: 5_000, clockWindowMs: 1 };
   const refusal = decodeMandate(STATUS.clock);
@@ -99,7 +91,6 @@ test("the call carries τ and W in µs, and its reply is a record", () => {
     "holdfast:node",
     "run:id:1",
     "3",
-    "",
     "7",
     "100000",
   ]);
