@@ -4,8 +4,16 @@
  */
 import { AsyncResource } from "node:async_hooks";
 
+/** The async context in which it was created, for `runInAsyncScope`. */
+export class SavedContext extends AsyncResource {
+  /** Jest and Vitest report every resource as an open handle unless it says here that it keeps no process alive. */
+  hasRef(): boolean {
+    return false;
+  }
+}
+
 /** Stripped of its context, because this module may be imported during a request. */
-const EMPTY_CONTEXT = withoutContext(new AsyncResource("HOLDFAST"));
+const EMPTY_CONTEXT = withoutContext(new SavedContext("HOLDFAST"));
 
 /** Runs `run`, and the timers, sockets and promises it creates, without an async context. */
 export function outside<T>(run: () => T): T {
@@ -13,7 +21,7 @@ export function outside<T>(run: () => T): T {
 }
 
 /** An `AbortController` whose listeners run in its creator's async context. */
-export class OwnAbort extends AsyncResource {
+export class OwnAbort extends SavedContext {
   readonly #controller = new AbortController();
 
   constructor() {

@@ -2,8 +2,6 @@
  * An Observable works only while it has a subscriber, so its lock must outlast the method that returned it. The first subscription runs under
  * the method's lease. Any other one repeats the work, as `retry` does, and takes the lock again.
  */
-import { AsyncResource } from "node:async_hooks";
-
 import {
   fromEvent,
   interval,
@@ -21,6 +19,7 @@ import { map, switchMap, take, takeUntil } from "rxjs/operators";
 
 import { ConfigError, type LeaseLostError } from "../../errors.ts";
 import type { Lease } from "../../lease/lease.ts";
+import { SavedContext } from "../../support/callbacks.ts";
 import { warnOnce } from "../../support/warn-once.ts";
 
 /** How long a lease waits for the first subscriber. Longer blocks the key for a result that is never used; shorter locks twice more often. */
@@ -142,7 +141,7 @@ class FirstSubscription {
   readonly hasCompleted: Promise<boolean>;
   readonly #lease: GivenLease;
   /** That of the method, for `currentLease` and `reentrant`. */
-  readonly #context = new AsyncResource("HOLDFAST_METHOD");
+  readonly #context = new SavedContext("HOLDFAST_METHOD");
   readonly #wait;
   #end: (subscription: Promise<boolean> | false) => void = () => {};
 
@@ -182,7 +181,7 @@ function withSubscriptions(
   // oxlint-disable-next-line typescript/no-deprecated -- Unlike `new Observable`, it keeps a Subject a Subject.
   return source.lift({
     call(subscriber: Subscriber<unknown>) {
-      const context = new AsyncResource("HOLDFAST_SUBSCRIBER");
+      const context = new SavedContext("HOLDFAST_SUBSCRIBER");
       const next = (value: unknown) => context.runInAsyncScope(() => subscriber.next(value));
       const relay: Relay = (lease) =>
         new Promise((resolve, error) => {

@@ -2,12 +2,10 @@
  * Local calls waiting for a permit. While any call waits, the process queues for each slot with an ordinary acquire (a bid). Whichever slot
  * is granted first goes to the oldest call.
  */
-import { AsyncResource } from "node:async_hooks";
-
 import type { AcquireCall } from "../../acquire/call.ts";
 import { latchUntil } from "../../acquire/deadline.ts";
 import type { AcquireFailure } from "../../acquire/failures.ts";
-import { outside } from "../../support/callbacks.ts";
+import { outside, SavedContext } from "../../support/callbacks.ts";
 import type { Instant } from "../../clock/clock.ts";
 import { type Latch, sleep } from "../../clock/latch.ts";
 import { OpenCalls } from "../../clock/open-calls.ts";
@@ -33,7 +31,7 @@ interface WaitingCallsContext extends LockerParts {
 
 interface Waiter {
   readonly call: AcquireCall;
-  readonly context: AsyncResource;
+  readonly context: SavedContext;
   /** A granted slot is on its way to this call. */
   isServed: boolean;
   readonly latch: Latch;
@@ -78,7 +76,7 @@ export class WaitingCalls {
     if (this.#waiters.size >= settings.queueLengthMax)
       return { kind: "given-up", error: new QueueFullError(settings.queueLengthMax) };
     const latch = latchUntil(clock, () => deadlineOf(call), [call.signal, closing]);
-    const context = new AsyncResource("HOLDFAST_PERMIT");
+    const context = new SavedContext("HOLDFAST_PERMIT");
     const waiter: Waiter = { call, context, latch, isServed: false, outcome: undefined };
     this.#waiters.add(waiter);
     this.#updateBids();
