@@ -5,6 +5,7 @@
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
 import { Latch, sleep } from "../clock/latch.ts";
+import { labelText } from "../node/client-name.ts";
 import type { NoticeSource } from "../node/fleet.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
 import type { Denial, QueuePlace } from "../quorum/contract.ts";
@@ -26,6 +27,8 @@ interface NoticeTerms extends Pick<AcquirerContext, Shared> {
 
 /** How many notified calls are woken at a time (C8). More would only wait for the limit, which doubled the garbage collector's work. */
 const AWAKE_MAX = 256;
+/** Each label is a subscription on every node. Further calls are listed under the locker's owner. */
+const LABELS_MAX = 500;
 const NO_KEYS: readonly string[] = [];
 
 export class ReleaseNotices {
@@ -35,6 +38,9 @@ export class ReleaseNotices {
   readonly #open = new Set<NoticeSubscription>();
   readonly #awake = new Set<NoticeSubscription>();
   readonly #toWake = new Fifo<NoticeSubscription>();
+  /** With the functions that remove the label from the nodes. */
+  readonly #labeled = new Map<NoticeSubscription, readonly (() => void)[]>();
+  #labelsMade = 0;
   #idle: Timer | undefined;
 
   constructor(terms: NoticeTerms) {
@@ -54,8 +60,8 @@ export class ReleaseNotices {
   }
 
   /** The subscription gets no notices before `open`. */
-  subscribe(keys: readonly string[], sharedKeys?: SharedKeys): NoticeSubscription {
-    return new NoticeSubscription(keys, this, sharedKeys !== undefined);
+  subscribe(keys: readonly string[], sharedKeys?: SharedKeys, owner?: string): NoticeSubscription {
+    return new NoticeSubscription(keys, this, sharedKeys !== undefined, owner);
   }
 
   close(): void {
@@ -72,12 +78,25 @@ export class ReleaseNotices {
     };
     for (const source of this.terms.noticeSources)
       source.listen(this.terms.waiter, (key) => this.#onNotice(source, key), onListening);
+    this.#label(subscription);
+  }
+
+  #label(subscription: NoticeSubscription): void {
+    const [{ owner, keys: nodeKeys }, { waiter, noticeSources }] = [subscription, this.terms];
+    if (owner === undefined || waiter.startsWith(`${owner}#`) || this.#labeled.size >= LABELS_MAX) return;
+    const text = labelText({ waiter, owner, nodeKeys }, this.#labelsMade++);
+    this.#labeled.set(
+      subscription,
+      noticeSources.flatMap((source) => source.label?.(text) ?? []),
+    );
   }
 
   remove(subscription: NoticeSubscription): void {
     const { clock, background, idleMs } = this.terms;
     this.#open.delete(subscription);
     this.watch.delete(subscription);
+    this.#labeled.get(subscription)?.forEach((remove) => remove());
+    this.#labeled.delete(subscription);
     for (const key of subscription.keys) removeFrom(this.#byKey, key, subscription);
     if (this.#open.size === 0) this.#idle = background.at(clock.coarseNow() + idleMs, () => this.close());
   }
@@ -127,6 +146,7 @@ export class ReleaseNotices {
 export class NoticeSubscription {
   readonly keys: readonly string[];
   readonly isReader: boolean;
+  readonly owner: string | undefined;
   /** Undefined unless the subscription is open. */
   since: Instant | undefined;
   /** Undefined during an attempt. */
@@ -138,9 +158,10 @@ export class NoticeSubscription {
   #lastAttemptJoined = false;
   readonly #notices: ReleaseNotices;
 
-  constructor(keys: readonly string[], notices: ReleaseNotices, isReader: boolean) {
+  constructor(keys: readonly string[], notices: ReleaseNotices, isReader: boolean, owner?: string) {
     this.keys = keys;
     this.isReader = isReader;
+    this.owner = owner;
     this.#notices = notices;
   }
 

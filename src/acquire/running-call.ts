@@ -59,7 +59,8 @@ export class RunningCall implements AttemptOptions {
     this.#acquisition = acquisition;
     this.#parts = home;
     this.#resolve = resolve;
-    if (!isSingleTry(call)) this.#subscription = home.notices?.subscribe(call.nodeKeys, call.sharedKeys);
+    if (!isSingleTry(call))
+      this.#subscription = home.notices?.subscribe(call.nodeKeys, call.sharedKeys, call.owner);
   }
 
   on(event: CallEvent, grant?: Grant): void {

@@ -128,6 +128,11 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     this.#topology.masters.forEach(this.#listenAt);
   }
 
+  label(text: string): () => void {
+    const labels = this.#topology.masters.map((link) => link.label(text));
+    return () => labels.forEach((remove) => remove());
+  }
+
   stopListening(): void {
     this.#listenAt = undefined;
     for (const link of this.#topology.servers) link.stopListening();

@@ -144,6 +144,7 @@ function createFleet(
     },
     listen: (waiter, heard, ready) => link.listen(waiter, heard, ready),
     stopListening: () => link.stopListening(),
+    label: (text) => link.label(text),
     ask: (request, reply) => fleet.nodes[index]?.ask(request, reply),
   }));
   return { fleet, links, noticeSources };

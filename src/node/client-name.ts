@@ -18,3 +18,28 @@ export function clientName(owner: string): string {
 export function waiterName(owner: string, unique: string): string {
   return `${WAITER_OWNER.exec(owner)?.[0] ?? ""}#${unique}${CLAIMING}`;
 }
+
+/** A waiting call whose owner is not the one in its locker's waiter name. */
+export interface WaiterLabel {
+  readonly waiter: string;
+  readonly owner: string;
+  readonly nodeKeys: readonly string[];
+}
+
+/**
+ * A queue stores only the locker's name. So such a call subscribes to one more notice channel, on which nothing is sent: its name tells
+ * `list` who waits, and ends with the process. `serial` keeps equal calls apart.
+ */
+export function labelText({ waiter, owner, nodeKeys }: WaiterLabel, serial: number): string {
+  return JSON.stringify([serial, waiter, owner, ...nodeKeys]);
+}
+
+/** Undefined for a waiter's name, and for any other text that a client may subscribe to. */
+export function parseLabel(text: string): WaiterLabel | undefined {
+  try {
+    const [, waiter, owner, ...nodeKeys] = (JSON.parse(text) as unknown[]).map(String);
+    return waiter === undefined || owner === undefined ? undefined : { waiter, owner, nodeKeys };
+  } catch {
+    return undefined;
+  }
+}

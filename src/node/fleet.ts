@@ -9,6 +9,8 @@ export interface NoticeSource {
   /** `heard` gets each released key; `ready` is called on every (re)subscription. */
   listen(waiter: string, heard: (key: string) => void, ready: () => void): void;
   stopListening(waiter: string): void;
+  /** Shows a `labelText` to the tools that list waiters. Returns the function that removes it. */
+  label?(text: string): () => void;
   readonly supportsStay?: boolean;
   ask(request: LeaveRequest | StayRequest, reply: (vote: Vote) => void): void;
 }

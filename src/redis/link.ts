@@ -160,6 +160,14 @@ export class Link implements Connection, ServerUser {
     this.server?.notices.add(this.#channel);
   }
 
+  /** Does nothing if the subscription would need a connection of its own. */
+  label(text: string): () => void {
+    const notices = this.dialler.sharesChannels === true ? this.server?.notices : undefined;
+    const channel = { name: noticeChannel(text), heard: () => {}, ready: () => {} };
+    notices?.add(channel);
+    return () => notices?.remove(channel);
+  }
+
   stopListening(): void {
     this.server?.notices.remove(this.#channel);
     this.#channel = undefined;

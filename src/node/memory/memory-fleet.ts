@@ -30,6 +30,11 @@ export function memoryFleet(
     isListening: true,
     listen: (waiter, heard, ready) => memory.listen(waiter, heard, ready),
     stopListening: (waiter) => memory.deafen(waiter),
+    label: (text) => {
+      const ignore = (): void => {};
+      memory.listen(text, ignore, ignore);
+      return () => memory.deafen(text);
+    },
   };
   const states: readonly FleetNodeState[] = [
     { node: "memory", state: "admitted", detail: "in this thread of this process" },
