@@ -112,24 +112,7 @@ export class AcquireTimeoutError extends HoldfastError {
   /** Whether an enclosing `using` holds the lock. That is a deadlock, unless the two only happen to share an async context. */
   readonly isHeldAround: boolean;
 
-  /** For tests that create the error themselves. */
-  constructor(
-    keys: readonly string[],
-    nodes: readonly NodeReport[],
-    attempts: number,
-    waitedMs: number,
-    ahead?: number,
-  );
-  /** The same, with named arguments. */
-  constructor(failed: FailedAcquire);
-  constructor(
-    failed: FailedAcquire | readonly string[],
-    nodes: readonly NodeReport[] = [],
-    attempts = 0,
-    waitedMs = 0,
-    ahead = 0,
-  ) {
-    const details = "attempts" in failed ? failed : { keys: failed, nodes, attempts, waitedMs, ahead };
+  constructor(details: FailedAcquire) {
     super(withCode("ACQUIRE_TIMEOUT", describeTimeout(details)));
     this.keys = details.keys;
     this.nodes = details.nodes;

@@ -7,7 +7,7 @@ export type { Attempt } from "./acquire/failures.ts";
 export type { Lease } from "./lease/lease.ts";
 export type { LeaseToken, ReleaseOptions } from "./lease/terms.ts";
 export type { NamedLock } from "./locker/named-lock.ts";
-export type { Locks, Workspace, WorkspaceLocks } from "./locker/workspace.ts";
+export type { Locks, Workspace } from "./locker/workspace.ts";
 export type { RunResult } from "./locker/try-using.ts";
 export type { OncePer, OncePerOptions } from "./locker/once-per.ts";
 export type { Term } from "./locker/leader/lead.ts";

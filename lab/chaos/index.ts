@@ -2,26 +2,26 @@
 
 // Running
 export { runScenarios, type RunOptions } from "./run/run-scenarios.ts";
-export { SCENARIOS } from "./scenarios/index.ts";
-export { drawScenario } from "./definition/random.ts";
+export { renderTable } from "./report/table.ts";
 
 // Servers for your own tests
 export { startNodes, type TestNode, type TestNodes, type TestNodesOptions } from "./test-nodes.ts";
 
-// Reports
-export { renderReport, type ReportAbout } from "./report/report.ts";
-export { renderTable } from "./report/table.ts";
-export { chaosCommand } from "./command/command.ts";
-export type { CommandOutput } from "../usage.ts";
-
 // Scenarios and results
 export type * from "./definition/scenario.ts";
 export type { HoldTerms, Worker, WorkerWorld } from "./client/worker.ts";
-export type { ScenarioRecord } from "./results/record.ts";
-export type * from "./results/result.ts";
 export type {
-  Condition,
-  ScenarioEvent as HistoryEvent,
-  ScenarioHistory as History,
-} from "../history/history.ts";
+  Evidence,
+  Figures,
+  FinishedScenario,
+  LockFailure,
+  Measurements,
+  Moment,
+  OutputLine,
+  ScenarioResult,
+  UnjudgedScenario,
+  UnrunScenario,
+  UsedSettings,
+} from "./results/result.ts";
+export type { Condition, History, HistoryEvent } from "../history/history.ts";
 export type { Property, Violation } from "../history/checkers.ts";

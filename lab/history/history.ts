@@ -4,29 +4,8 @@ import { common, joined, lengthOf, type Span, without } from "./spans.ts";
 /** The name of one call of acquire and of its lease, if it got one; unique in a history. */
 export type Operation = string;
 
-export type HistoryEvent = ScenarioEvent | ProgressFact;
-
-/** The facts from which progress and truth are judged (progress.ts). */
-type ProgressFact =
-  | SteadyFact
-  | ProbeFact
-  /** The text of an error that a call or `ready()` gave the client. `since`: when the first failed, if several calls fail as one. */
-  | {
-      readonly at: number;
-      readonly type: "told";
-      readonly client: string;
-      readonly message: string;
-      readonly since?: number;
-    }
-  /** A `node` event, and so the gauge, says that a node which could vote for the client no longer can. */
-  | { readonly at: number; readonly type: "alarmed"; readonly client: string; readonly detail: string }
-  /** An operator did something that waiting would not have brought about, such as correcting a password. */
-  | { readonly at: number; readonly type: "repaired"; readonly action: string }
-  /** What follows fits into the validity of this lease, which extends itself. It must not be lost before its release (L7). */
-  | (ClientFact & { readonly type: "must-survive" });
-
-/** A fact of a scenario's history. */
-export type ScenarioEvent =
+/** A fact of a run's history. A release may add kinds. */
+export type HistoryEvent =
   | (ClientFact & {
       readonly type: "acquiring";
       readonly keys: readonly string[];
@@ -139,7 +118,23 @@ export type ScenarioEvent =
   /** From here on no fault is injected, and every earlier fault was healed. */
   | { readonly at: number; readonly type: "healed" }
   /** The properties whose assumptions this run respects. Without this fact, all are checked. */
-  | { readonly at: number; readonly type: "promised"; readonly promises: readonly string[] };
+  | { readonly at: number; readonly type: "promised"; readonly promises: readonly string[] }
+  | SteadyFact
+  | ProbeFact
+  /** The text of an error that a call or `ready()` gave the client. `since`: when the first failed, if several calls fail as one. */
+  | {
+      readonly at: number;
+      readonly type: "told";
+      readonly client: string;
+      readonly message: string;
+      readonly since?: number;
+    }
+  /** A `node` event, and so the gauge, says that a node which could vote for the client no longer can. */
+  | { readonly at: number; readonly type: "alarmed"; readonly client: string; readonly detail: string }
+  /** An operator did something that waiting would not have brought about, such as correcting a password. */
+  | { readonly at: number; readonly type: "repaired"; readonly action: string }
+  /** What follows fits into the validity of this lease, which extends itself. It must not be lost before its release (L7). */
+  | (ClientFact & { readonly type: "must-survive" });
 
 /**
  * Conditions of nodes: a node that is `down` has no process, `hung` answers nothing, `empty` has lost its data and is not admitted yet,
@@ -234,23 +229,6 @@ export interface ProbeFact {
 }
 
 export type History = readonly HistoryEvent[];
-
-/** The history of a scenario. */
-export type ScenarioHistory = readonly ScenarioEvent[];
-
-const PROGRESS_FACTS: Readonly<Record<ProgressFact["type"], true>> = {
-  steady: true,
-  probed: true,
-  told: true,
-  alarmed: true,
-  repaired: true,
-  "must-survive": true,
-};
-
-/** holdfast/chaos exports `ScenarioEvent`, which therefore gets no new variants: a program may switch over all of them. */
-export function isScenarioEvent(event: HistoryEvent): event is ScenarioEvent {
-  return !(event.type in PROGRESS_FACTS);
-}
 
 /** The history as a file: a line of JSON for each fact. */
 export function linesOf(history: History): string {

@@ -45,7 +45,7 @@ import { type RunResult, skipIfHeld, tryUsingArguments } from "./try-using.ts";
 import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithin } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";
-import { type Keys, type Workspace, type WorkspaceLocks, workspaceOf } from "./workspace.ts";
+import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
 
 /**
  * Creates a locker, which connects in the background (see `ready`). Throws `ConfigError` or `OptionRangeError`.
@@ -384,10 +384,6 @@ export class Locker implements AsyncDisposable {
    * const tenant = locker.workspace("tenant-7");
    * await tenant.using("invoice:42", ({ key }) => console.log(key)); // tenant-7:invoice:42
    */
-  // TypeScript ignores an overload's type parameter when it checks a fake of this method, which therefore needs no newer calls.
-  workspace<Calls extends Workspace = Workspace>(name: string): Calls;
-  /** What a fake of this method must return. */
-  workspace(name: string): WorkspaceLocks;
   workspace(name: string): Workspace {
     return workspaceOf(this, "", name);
   }

@@ -26,28 +26,11 @@ const KEYED_CALLS = [
   "whenFree",
 ] as const;
 
-/** All calls that lockers and workspaces share. It gains every new call, so a fake or a wrapper should implement `Locks` instead. */
-export type Workspace = Pick<
-  Locker,
-  (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace"
->;
+/** The calls that lockers and workspaces share. For a fake or a wrapper, `Pick` the calls that your code makes. */
+export type Locks = Pick<Locker, (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace">;
 
-/** The calls of `Workspace` without `tryUsing`, so that a fake or a wrapper need not have it. */
-export type WorkspaceLocks = Omit<Workspace, "tryUsing" | "workspace"> & {
-  /** The same calls for one tenant. */
-  workspace(name: string): WorkspaceLocks;
-};
-
-/** Typed in `WorkspaceLocks`. Only `any` lets older fakes omit these while their callers still compile. */
-// oxlint-disable-next-line typescript/no-explicit-any
-type LaterCalls = Partial<Record<"oncePer" | "computeOnce" | "whenFree", any>>;
-
-/** The calls for a fake or a wrapper to implement. New calls are added only to `Workspace`. */
-export type Locks = Omit<WorkspaceLocks, keyof LaterCalls | "workspace"> &
-  LaterCalls & {
-    /** The same calls for one tenant. */
-    workspace(name: string): Locks;
-  };
+/** The `Locks` of one tenant. */
+export type Workspace = Locks;
 
 export function workspaceOf(locker: Locker, parent: string, name: string): Workspace {
   checkKey(name, []);

@@ -54,8 +54,6 @@ export interface NodeInspection extends FleetNodeState {
   readonly remainingMs: number;
   /** The largest fence that this node has for the key, or 0. */
   readonly largestFence: number;
-  /** The former name of `largestFence`. Always a number; `any` lets older fakes omit it. */
-  readonly fence?: any; // oxlint-disable-line typescript/no-explicit-any
 }
 
 export async function inspectAll(
@@ -108,7 +106,7 @@ function nodeInspection(
   const isSilent = snapshot === undefined && fleetState.state === "admitted";
   const described = isSilent ? { ...fleetState, detail: fault } : fleetState;
   const { holder, remainingMs, fence } = snapshot?.keys[0] ?? { holder: undefined, remainingMs: 0, fence: 0 };
-  return { ...described, answered: snapshot !== undefined, holder, remainingMs, largestFence: fence, fence };
+  return { ...described, answered: snapshot !== undefined, holder, remainingMs, largestFence: fence };
 }
 
 function readersOf(replies: readonly (NodeSnapshot | Faulted | undefined)[], quorum: number): Reader[] {

@@ -97,7 +97,7 @@ interface Reply {
   /** @internal The vote on each lock of a batched extension, unless all are plain grants. */
   readonly each?: readonly Vote[];
   /** The round trip; undefined in memory mode. */
-  readonly tookMs?: number;
+  readonly tookMs?: number | undefined;
 }
 
 export interface Granted extends Reply {

@@ -1,4 +1,4 @@
-/** Events as log lines. Their wording is stable across releases, because alerts match it. */
+/** Events as log lines. They are for people: a program reads the events. */
 import { writeSync } from "node:fs";
 
 import { warnOfUnknownOptions } from "../call-forms.ts";
@@ -83,13 +83,13 @@ const SENTENCES: {
     `did not acquire ${keyList(keys)} after ${duration(waitedMs)} (${counted(attempts, "attempt")}): ${code}${nodeReplies(nodes)}`,
   extended: ({ keys, durationMs, remainingMs, fence }) =>
     `extended ${keyList(keys)} in ${duration(durationMs)}: valid for ${duration(remainingMs)}, fence ${fence}`,
-  wanted: ({ waiters, keys, fence }) => `${waiters} wait for ${keyList(keys)}, fence ${fence}`,
+  wanted: ({ waiters, keys, fence }) => `${waiters} waiting for ${keyList(keys)}, fence ${fence}`,
   "extension-failed": ({ keys, outcome, remainingMs, fence, nodes }) =>
     `could not extend ${keyList(keys)} (${outcome}): ${duration(remainingMs)} of its validity left, fence ${fence}${nodeReplies(nodes)}`,
   lost: ({ keys, cause, marginMs, fence }) =>
-    `LOST ${keyList(keys)} (${LOSSES[cause]}): told ${margin(marginMs)}, fence ${fence}`,
+    `LOST ${keyList(keys)} (${LOSSES[cause]}): signaled ${margin(marginMs)}, fence ${fence}`,
   released: ({ keys, outcome, heldMs, durationMs, fence }) =>
-    `gave ${keyList(keys)} back (${outcome}): held for ${duration(heldMs)}, the release took ${duration(durationMs)}, fence ${fence}`,
+    `release of ${keyList(keys)} (${outcome}): held for ${duration(heldMs)}, the release took ${duration(durationMs)}, fence ${fence}`,
   node: ({ node, state, detail }) => `node ${node} is ${state}: ${detail}`,
   "node-clock": ({ node, skewMs }) =>
     `clock of node ${node} is ${duration(Math.abs(skewMs))} ${skewMs < 0 ? "behind" : "ahead of"} the median of the nodes`,
@@ -101,7 +101,7 @@ const SENTENCES: {
     rate === 1
       ? "the nodes' clocks run as fast as this machine's again"
       : `the nodes' clocks run ${rate.toFixed(3)} times as fast as this machine's: leases end that much earlier`,
-  "clock-dropped": ({ clock, detail }) => `the ${clock} clock is not asked any more: ${detail}`,
+  "clock-dropped": ({ clock, detail }) => `the ${clock} clock is no longer used: ${detail}`,
 };
 
 const LOSSES: Readonly<Record<LossCause, string>> = {

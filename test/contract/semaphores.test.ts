@@ -39,7 +39,7 @@ inEachMode(MODES, (test) => {
     const calls = [1, 2, 5, 3, 1, 4].flatMap((permits) =>
       clients.map((locker) =>
         locker.semaphore(key, { permits: 5 }).using({ permits }, async (lease) => {
-          const { slots = [] } = lease;
+          const { slots } = lease;
           expect(slots.filter((slot) => slot < 5 && !inUse.has(slot))).toHaveLength(permits);
           for (const slot of slots) inUse.add(slot);
           await lease.verify();
@@ -68,7 +68,7 @@ inEachMode(MODES, (test) => {
       await small.release();
       const large = await waiting;
       await large.extend();
-      expect([large.slots?.length, await mine.verify(large)]).toEqual([1_000, "held"]);
+      expect([large.slots.length, await mine.verify(large)]).toEqual([1_000, "held"]);
       const adopted = await mine.adopt(await large.detach());
       expect(adopted.keys).toHaveLength(1_000);
       await adopted.release();

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import cron, { type ScheduledTask } from "node-cron";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { createLocker, type Locker, type WorkspaceLocks } from "../../src/index.ts";
+import { createLocker, type Locker, type Locks } from "../../src/index.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { type RunCoordinator, runCoordinator } from "../../src/integrations/plugins/node-cron.ts";
 import { startFleet } from "../harness/fleet.ts";
@@ -94,7 +94,7 @@ test.concurrent.each(["task", "occurrence"])(
     const name = `slow-${slow}`;
     const claims: Promise<unknown>[] = [];
     // The grant reaches the coordinator only after the child has given up.
-    const oncePer: WorkspaceLocks["oncePer"] = (period, key, job) => {
+    const oncePer: Locks["oncePer"] = (period, key, job) => {
       if (key.endsWith(":running") !== (slow === "task")) return mine.oncePer(period, key, job);
       const claim = mine.oncePer(period, key, (lease) => stopped.then(() => job(lease)));
       claims.push(claim);
@@ -133,7 +133,7 @@ test("if a wrapper drops onComplete, an in-process cron task stays locked only f
 
 test("without a wrapper, distributedLease doesn't limit how long the first cron run holds its lock", async () => {
   const limits: unknown[] = [];
-  const oncePer: WorkspaceLocks["oncePer"] = (period, key, job, options) => {
+  const oncePer: Locks["oncePer"] = (period, key, job, options) => {
     limits.push(options?.maxHoldMs);
     return mine.oncePer(period, key, job, options);
   };

@@ -94,7 +94,7 @@ test.each(["1", "true", "all"])(
     expect(seen).toBe(2);
     expect(said).toEqual([
       expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z holdfast: acquired "report" after .*: fence \d+, .*$/),
-      expect.stringMatching(/ holdfast: gave "report" back \(released\): held for .*$/),
+      expect.stringMatching(/ holdfast: release of "report" \(released\): held for .*$/),
     ]);
   },
 );

@@ -247,9 +247,9 @@ describe("at run time", () => {
   test("chaos scenarios find their helper programs when loaded through CommonJS", async () => {
     writeFileSync(
       join(project, "chaos.cjs"),
-      `const { runScenarios, SCENARIOS } = require("holdfast/chaos");
-      const killed = SCENARIOS.filter(({ name }) => name === "holder-killed");
-      runScenarios(killed).then(([{ figures, reason }]) => console.log(reason ?? figures.leases > 0));`,
+      `const { runScenarios } = require("holdfast/chaos");
+      const steps = [{ once: { client: 1, has: "acquired" }, fault: { do: "kill a client", clients: [1] } }];
+      runScenarios([{ name: "holder-killed", title: "A holder is killed.", work: { kind: "mutex" }, steps }]).then(([{ figures, reason }]) => console.log(reason ?? figures.leases > 0));`,
     );
     const { stdout } = await run(process.execPath, ["chaos.cjs"], { cwd: project });
     expect(stdout).toBe("true\n");

@@ -160,7 +160,7 @@ describe("error compatibility", () => {
       const busy = await said(() => redlock.lock(["a", "c"], MINUTE));
       await lock.unlock();
       const [expired, twice] = [await said(() => lock.extend(MINUTE)), await said(() => lock.unlock())];
-      return { isSame, attempts: Number(attempts), busy, expired, twice };
+      return { isSame, attempts, lockAttempts: lock.attempts, busy, expired, twice };
     };
     expect(await story(ours)).toEqual(await story(theirs4));
   });

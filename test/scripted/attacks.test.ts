@@ -3,7 +3,8 @@ import { describe, expect, it, vi } from "vitest";
 
 import { ADMIT } from "../../src/fleet/scripts/node-scripts.ts";
 import type { Lease } from "../../src/index.ts";
-import { CALM, type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
+import { CALM } from "../../lab/sim/network.ts";
 import { extent } from "../harness/extent.ts";
 
 const TTL_MS = 2_000;

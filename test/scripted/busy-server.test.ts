@@ -1,7 +1,7 @@
 /** An overloaded server replies late, but must not be treated as dead. */
 import { expect, test } from "vitest";
 
-import { CALM } from "../../lab/sim/index.ts";
+import { CALM } from "../../lab/sim/network.ts";
 
 import { client, NODE_TIMEOUT_MS, TTL_MS, world } from "../unit/support/sim-world.ts";
 

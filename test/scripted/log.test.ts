@@ -16,7 +16,7 @@ test("logObserver says how long before its end a lease without a quorum was repo
   for (const server of simulation.servers.slice(1)) server.kill();
   await simulation.pass(TTL_MS);
   expect(lines.join("\n")).toMatch(
-    /^holdfast: LOST "k\\nholdfast: forged" \(not extended in time\): told \d+ ms before/m,
+    /^holdfast: LOST "k\\nholdfast: forged" \(not extended in time\): signaled \d+ ms before/m,
   );
   expect(lines.filter((line) => line.includes("\n"))).toEqual([]);
 });

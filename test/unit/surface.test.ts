@@ -32,15 +32,7 @@ const SURFACE: Readonly<Record<string, { readonly file: string; readonly names: 
   },
   "./chaos": {
     file: "chaos/index",
-    names: [
-      "SCENARIOS",
-      "chaosCommand",
-      "drawScenario",
-      "renderReport",
-      "renderTable",
-      "runScenarios",
-      "startNodes",
-    ],
+    names: ["renderTable", "runScenarios", "startNodes"],
   },
   "./fastify": { file: "fastify/index", names: ["holdfast"] },
   "./iovalkey": { file: "iovalkey/index", names: ["iovalkey"] },
@@ -56,7 +48,7 @@ const SURFACE: Readonly<Record<string, { readonly file: string; readonly names: 
     file: "redlock/index",
     names: ["ExecutionError", "Lock", "LockError", "Redlock", "ResourceLockedError", "default"],
   },
-  "./sim": { file: "sim/index", names: ["CALM", "Simulation"] },
+  "./sim": { file: "sim/index", names: ["Simulation"] },
   "./testing": { file: "testing/index", names: ["createTestLocker"] },
   "./valkey-glide": { file: "valkey-glide/index", names: ["valkeyGlide"] },
 };

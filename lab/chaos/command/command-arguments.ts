@@ -1,4 +1,4 @@
-/** Parses the arguments of `chaos`. Conflicting options are rejected or warned of, so that a CI job does not pass for the wrong reason. */
+/** Parses the arguments of `chaos`. Conflicting options are rejected, so that a CI job does not pass for the wrong reason. */
 import { didYouMean } from "../../../src/options/suggestion.ts";
 import { addressesIn } from "../../../src/redis/address/redis-url.ts";
 import { folded, orUsage, parsedFlags, repeatedFlag, UsageError } from "../../usage.ts";
@@ -83,7 +83,7 @@ scenarios
 
 for CI
   --time-limit 10m    end the run after this time (90s, 10m, 1h): the rest is
-                      "not run", and the exit code 1 (default: none; 6m for the
+                      "not run", and the exit code 1 (default: none; 5m for the
                       built-in scenarios of an application, whose faults last
                       longer with a higher limit)
   --fail-if LIMIT     fail if this condition holds, such as "overlap > 0 ms" or
@@ -180,8 +180,6 @@ const CONFLICTS: readonly (readonly [Option, Option])[] = [
 ];
 
 export interface Arguments extends ApplicationFlags {
-  /** About options without effect that 0.3.0 accepted. */
-  readonly warnings: readonly string[];
   readonly only: string | undefined;
   /** The selected built-in scenarios. Empty with --scenarios, --modes, --compare or an application. */
   readonly scenarios: readonly (Scenario | OwnScenario)[];
@@ -228,6 +226,11 @@ export function argumentsIn(args: readonly string[]): Arguments {
   const judgesLocks = values.compare && positionals.length === 0;
   const names = only?.split(",");
   refuseIdleAdapters(values.adapter, judgesLocks);
+  const [objection] = [
+    ...ineffectiveOptions(given, values.compare && !judgesLocks),
+    ...repetitions(flags, names),
+  ];
+  if (objection !== undefined) throw new UsageError(objection);
   const seed = values.seed ?? drawnSeed();
   const builtIn = () =>
     values.modes
@@ -237,7 +240,6 @@ export function argumentsIn(args: readonly string[]): Arguments {
         : namedIn(SCENARIOS, names);
   return {
     ...values,
-    warnings: [...ineffectiveOptions(given, positionals.length > 0), ...repetitions(flags, names)],
     ...(judgesLocks ? parseComparison(names, values.adapter) : { locks: [], scripts: [] }),
     baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
@@ -256,7 +258,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
     seed,
     timeLimitMs: ifGiven(values["time-limit"], (text) => orUsage(() => spanIn(text), "time-limit")),
     limits: values["fail-if"].map((text) => orUsage(() => limitIn(text), "fail-if")),
-    compare: parseRunFolders(values.compare, positionals, values),
+    compare: parseRunFolders(values.compare, positionals),
   };
 }
 
@@ -303,7 +305,7 @@ function* repetitions(flags: readonly string[], only: readonly string[] = []): G
   const repeated = repeatedFlag(flags, REPEATABLE);
   if (repeated !== undefined) yield repeated;
   const twice = only.find((name, index) => only.indexOf(name) < index);
-  if (twice !== undefined) yield `--only names ${JSON.stringify(twice)} twice, and it runs once`;
+  if (twice !== undefined) yield `--only names ${JSON.stringify(twice)} twice`;
 }
 
 function* ineffectiveOptions(
@@ -311,7 +313,10 @@ function* ineffectiveOptions(
   comparesRuns: boolean,
 ): Generator<string> {
   const [ignored, reason] = comparesRuns
-    ? [["list", "seed", "concurrency", "nodes", "time-limit"] as const, "the folders of two runs"]
+    ? [
+        ["only", "baseline", "list", "seed", "concurrency", "nodes", "time-limit"] as const,
+        "the folders of two runs",
+      ]
     : [given.list === true ? ONLY_FOR_RUNS : [], "--list"];
   for (const option of ignored) if (isGiven(given[option])) yield `--${option} has no effect with ${reason}`;
   const lock = given.only?.split(",").find((name) => !SCRIPTS.some((script) => script.name === name));
@@ -393,11 +398,7 @@ function isGiven(value: unknown): boolean {
   return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false;
 }
 
-function parseRunFolders(
-  isWanted: boolean,
-  positionals: readonly string[],
-  others: Given,
-): Arguments["compare"] {
+function parseRunFolders(isWanted: boolean, positionals: readonly string[]): Arguments["compare"] {
   const [before, after, ...more] = positionals;
   if (!isWanted && before !== undefined)
     throw new UsageError(
@@ -406,8 +407,6 @@ function parseRunFolders(
   if (!isWanted || before === undefined) return undefined;
   if (after === undefined || more.length > 0)
     throw new UsageError("--compare needs the folders of two runs, such as those in reports/chaos/runs");
-  for (const flag of ["only", "baseline"] as const)
-    if (isGiven(others[flag])) throw new UsageError(`--${flag} has no effect with the folders of two runs`);
   return [before, after];
 }
 

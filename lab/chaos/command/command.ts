@@ -41,7 +41,6 @@ async function run(given: Arguments, output: CommandOutput): Promise<number> {
     output.line(HELP);
     return 0;
   }
-  for (const warning of given.warnings) output.error(`warning: ${printable(warning)}`);
   if (given.compare !== undefined) return compareRuns(given.compare, given, output);
   if (given.plan !== undefined)
     return given.list ? list(given.plan.faults, given, output) : compareModes(given.plan, given, output);

@@ -16,7 +16,7 @@ import { comparisonReportOf, reportOf, type ReportAbout } from "../report/report
 import { outputAsText } from "../report/story.ts";
 import { describeEvidence, describeUsed, listFailures, roughly } from "../report/words.ts";
 import { DOUBT_NOTE, isDoubtful, MARKS, renderTable } from "../report/table.ts";
-import type { ReportedScenario } from "../results/result.ts";
+import type { ScenarioResult } from "../results/result.ts";
 import { RunFolder } from "./run-folder.ts";
 import { runEach, type RunOptions } from "../run/run-scenarios.ts";
 import { summaryLines, summaryOf } from "../results/run-summary.ts";
@@ -66,7 +66,7 @@ export class ReportedRun implements Disposable {
   readonly #timer: NodeJS.Timeout | undefined;
   readonly #stopListening: () => void;
   /** In the planned order, with gaps. */
-  readonly #drawnResults: ReportedScenario[] = [];
+  readonly #drawnResults: ScenarioResult[] = [];
   #timelineCount = 0;
   /** What the user's code has locked with, as last printed. */
   #used: string | undefined;
@@ -116,7 +116,7 @@ export class ReportedRun implements Disposable {
     timelinesMax: number = TIMELINES_MAX,
   ): Promise<void> {
     const offset = this.records.length;
-    const finished = (result: ReportedScenario, index: number): void => {
+    const finished = (result: ScenarioResult, index: number): void => {
       const repeat = result.verdict === "failed" ? this.#terms.commandFor?.(result.scenario.name) : undefined;
       const record = { ...recordOf(result), ...(repeat !== undefined && { repeat }) };
       this.records.push(record);
@@ -176,7 +176,7 @@ export class ReportedRun implements Disposable {
     );
   }
 
-  #textOf(results: readonly ReportedScenario[]): string {
+  #textOf(results: readonly ScenarioResult[]): string {
     const doubt = this.records.some(isDoubtful) ? [DOUBT_NOTE] : [];
     const lines = [...doubt, ...(this.#terms.cautions ?? []), ...summaryLines(summaryOf(this.records))];
     return [
@@ -192,7 +192,7 @@ export class ReportedRun implements Disposable {
   }
 
   /** Returns the exit code. */
-  finish(present?: (results: readonly ReportedScenario[]) => Presentation): number {
+  finish(present?: (results: readonly ScenarioResult[]) => Presentation): number {
     const [folder, pictured] = [this.#folder, this.#drawnResults.filter(Boolean)];
     const shown = present?.(pictured);
     const { locks, versions, files = {}, text = this.#textOf(pictured), isComplete } = { ...shown };
@@ -229,7 +229,7 @@ export class ReportedRun implements Disposable {
 }
 
 /** Later scenarios would find the same damage in the data, or time out again waiting for a first lock. */
-function isLast(result: ReportedScenario): string | undefined {
+function isLast(result: ScenarioResult): string | undefined {
   if (result.verdict === "not run") return undefined;
   if (result.hasFailedCheck) return `the check has failed after ${result.scenario.name}`;
   return result.figures.leases === 0 ? `no lock was taken in ${result.scenario.name}` : undefined;

@@ -6,7 +6,7 @@ import { tag } from "../report/markup.ts";
 import type { Presentation } from "../report/presentation.ts";
 import { DOUBT_NOTE, isDoubtful } from "../report/table.ts";
 import { recordOf } from "../results/record.ts";
-import type { ReportedScenario } from "../results/result.ts";
+import type { ScenarioResult } from "../results/result.ts";
 import { describeVerdict, type Entry, type LockVerdict, type Played, verdictsOn } from "./comparison.ts";
 import { tablesOf } from "./table.ts";
 
@@ -15,11 +15,11 @@ const DRAWN_MAX = 4;
 /** The heading counts more locks than this, instead of naming them. */
 const NAMED_MAX = 3;
 
-type Run = Played & { readonly result: ReportedScenario };
+type Run = Played & { readonly result: ScenarioResult };
 
 export function presentComparison(
   entries: readonly Entry[],
-  results: readonly ReportedScenario[],
+  results: readonly ScenarioResult[],
 ): Presentation {
   const runs = entries.flatMap((entry) =>
     results

@@ -1,6 +1,6 @@
 /** The referee: turns what was observed in a world into a verdict. Every scenario, worker and compared lock is judged here. */
 import { check, type Property } from "../../history/checkers.ts";
-import { type History, isScenarioEvent } from "../../history/history.ts";
+import type { History } from "../../history/history.ts";
 import { overlapsOf } from "../../history/overlaps.ts";
 import { joined, lengthOf } from "../../history/spans.ts";
 import { figuresOf } from "../results/figures.ts";
@@ -59,7 +59,7 @@ export type Judged = PlayedScenario & {
 
 export function judge(world: Observations, observed: Observed): Judged {
   const { scenario, seed, startedAt, promises, unmet = [], mistake, untested, doubt = untested } = observed;
-  const [history, endedAt] = [world.journal.history().filter(isScenarioEvent), world.now()];
+  const [history, endedAt] = [world.journal.history(), world.now()];
   const run = { history, startedAt, endedAt, violations: check(history, promises) };
   const stalls = unplannedStalls({ ...run, stalls: world.stalls });
   const { late, overruns, certain, ...remarks } = lateWorkIn(history, world, scenario, stalls);

@@ -9,7 +9,7 @@ import type { Presentation } from "../report/presentation.ts";
 import { DOUBT_NOTE, isDoubtful, marked } from "../report/table.ts";
 import { duration } from "../report/words.ts";
 import { recordOf, type ScenarioRecord } from "../results/record.ts";
-import type { ReportedScenario } from "../results/result.ts";
+import type { ScenarioResult } from "../results/result.ts";
 import { conclusionOf, harmsOf, type Row, rowsOf, totalsOf } from "./answer.ts";
 import { CALM } from "./faults.ts";
 import type { ModesPlan } from "./plan.ts";
@@ -28,7 +28,7 @@ const LIMIT =
 const LOAD =
   "One process holds a key throughout, and a second keeps asking for it: they show two holders and lost leases. A third acquires and releases a new key every 25 ms, one call at a time: it shows latency, waits and failed calls. A call waits through most faults, so an outage shows as a long wait rather than as many failures.";
 
-export function presentModes(plan: ModesPlan, results: readonly ReportedScenario[]): Presentation {
+export function presentModes(plan: ModesPlan, results: readonly ScenarioResult[]): Presentation {
   const rows = rowsOf(plan, results.map(recordOf));
   const { heading, sentence } = conclusionOf(rows);
   const grid: Grid = {

@@ -3,7 +3,7 @@ import { conditionsOf, eventsOf } from "../../history/history.ts";
 import { overlapsOf } from "../../history/overlaps.ts";
 import { joined, lengthOf, type Span } from "../../history/spans.ts";
 import { REPAIRS } from "../definition/faults.ts";
-import type { Call, PlayedScenario, ReportedScenario } from "../results/result.ts";
+import type { Call, PlayedScenario, ScenarioResult } from "../results/result.ts";
 import { markAt, share } from "./fluid.ts";
 import { type Content, Markup, tag, tooltip } from "./markup.ts";
 import { measuredSpanOf, waitsOf } from "./spans.ts";
@@ -18,7 +18,7 @@ export interface Grid {
     readonly name: string;
     readonly remark?: string;
     /** By column. */
-    readonly results: readonly (ReportedScenario | undefined)[];
+    readonly results: readonly (ScenarioResult | undefined)[];
   }[];
 }
 
@@ -69,7 +69,7 @@ function heightOf(grid: Grid): number {
   return topOf(grid, grid.lanes.length) + LINE + 4;
 }
 
-function isPlayed(result: ReportedScenario | undefined): result is PlayedScenario {
+function isPlayed(result: ScenarioResult | undefined): result is PlayedScenario {
   return result !== undefined && result.verdict !== "not run";
 }
 

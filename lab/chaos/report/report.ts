@@ -1,6 +1,6 @@
 /** The HTML report of a run, as one self-contained page. */
 import { recordOf } from "../results/record.ts";
-import type { PlayedScenario, ReportedScenario } from "../results/result.ts";
+import type { PlayedScenario, ScenarioResult } from "../results/result.ts";
 import { legendOf, patterns } from "./legend.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
 import { anchorOf, facts, figureCell, pageOf, wideTable } from "./page.ts";
@@ -33,12 +33,12 @@ const LISTED_MAX = 60;
 /** Further failures are folded away, so that the timeline stays in view. */
 const REASONS_SHOWN = 3;
 
-export function renderReport(results: readonly ReportedScenario[], about: ReportAbout): string {
+export function renderReport(results: readonly ScenarioResult[], about: ReportAbout): string {
   return reportOf(results, about, runVerdictOf(results.map(recordOf), {}));
 }
 
 export function reportOf(
-  results: readonly ReportedScenario[],
+  results: readonly ScenarioResult[],
   about: ReportAbout,
   { verdict, headline }: RunVerdict,
 ): string {
@@ -85,7 +85,7 @@ export function reportOf(
 
 /** Opens with the answer. A timeline appears when a link leads to it, since a comparison may have hundreds. */
 export function comparisonReportOf(
-  results: readonly ReportedScenario[],
+  results: readonly ScenarioResult[],
   about: ReportAbout,
   { headline }: RunVerdict,
   { heading, opening, details }: Presentation,
@@ -154,7 +154,7 @@ function renderWorstMoment(finished: readonly PlayedScenario[]): Content {
   return tag("figure", { class: "chart" }, caption, timelineOf(result));
 }
 
-function renderFailedList(results: readonly ReportedScenario[]): Content {
+function renderFailedList(results: readonly ScenarioResult[]): Content {
   const failed = results.filter(({ verdict }) => verdict === "failed").slice(0, LISTED_MAX);
   if (failed.length === 0) return undefined;
   const links = failed.map(({ scenario: { name } }, index) => [index > 0 ? ", " : "", linkTo(name)]);
@@ -171,7 +171,7 @@ function linkTo(name: string): Markup {
   return tag("a", { href: `#${anchorOf(name)}` }, name);
 }
 
-function renderSummaryRow(result: ReportedScenario, columns: readonly Column[]): Markup {
+function renderSummaryRow(result: ScenarioResult, columns: readonly Column[]): Markup {
   const { verdict, scenario } = result;
   const link = verdict === "not run" ? scenario.name : linkTo(scenario.name);
   return tag(

@@ -1,7 +1,7 @@
 /** The figures of a run as a table, for the page and, as plain text, for the terminal. */
 import { printable } from "../../../src/support/text.ts";
 import { folded } from "../../usage.ts";
-import type { Figures, PlayedScenario, ReportedScenario } from "../results/result.ts";
+import type { Figures, PlayedScenario, ScenarioResult } from "../results/result.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { ms, seconds } from "./words.ts";
 
@@ -63,13 +63,13 @@ const NARROW: readonly (readonly [column: Column, width: number, above: string, 
 const NAME_WIDTH = 36;
 
 /** In 80 columns; the report has more figures. */
-export function renderTable(results: readonly ReportedScenario[]): string {
+export function renderTable(results: readonly ScenarioResult[]): string {
   const above = NARROW.map(([, width, text]) => text.padStart(width));
   const below = NARROW.map(([, width, , text]) => text.padStart(width));
   return [row("", "", above), row("", "scenario", below), ...results.map(lineOf)].join("\n");
 }
 
-export const MARKS: Readonly<Record<ReportedScenario["verdict"], string>> = {
+export const MARKS: Readonly<Record<ScenarioResult["verdict"], string>> = {
   passed: "✓",
   failed: "✗",
   "not judged": "?",
@@ -89,7 +89,7 @@ export function marked(figure: string, ...sources: readonly Measured[]): string 
   return figure !== "–" && sources.some(isDoubtful) ? figure + MARKS["not judged"] : figure;
 }
 
-function lineOf(result: ReportedScenario): string {
+function lineOf(result: ScenarioResult): string {
   const name = printable(result.scenario.name);
   if (result.verdict === "not run") return folded(`– ${name}: not run: ${printable(result.reason)}`);
   const figures = NARROW.map(([[, cellOf], width]) => marked(cellOf(result), result).padStart(width));

@@ -5,14 +5,14 @@ import type {
   Measurements,
   UsedSettings,
   PlayedScenario,
-  ReportedScenario,
+  ScenarioResult,
 } from "./result.ts";
 import { worstMomentOf } from "../judge/worst.ts";
 
 export interface ScenarioRecord {
   readonly name: string;
   readonly title: string;
-  readonly verdict: ReportedScenario["verdict"];
+  readonly verdict: ScenarioResult["verdict"];
   /** The failures, worst first, or why there is no verdict. Empty if the scenario passed. */
   readonly reasons: readonly string[];
   /** The scenario's own seed. Use the run's seed to repeat it. */
@@ -40,7 +40,7 @@ export interface ScenarioRecord {
   readonly measured?: Measurements;
 }
 
-export function recordOf(result: ReportedScenario): ScenarioRecord {
+export function recordOf(result: ScenarioResult): ScenarioRecord {
   const { verdict, scenario } = result;
   const { name, title, expect } = scenario;
   const about = { name, title, verdict, ...(expect.breaks !== undefined && { breaks: expect.breaks }) };

@@ -1,9 +1,9 @@
 /** The result of a scenario: history, failures and figures. Plain data, to be stored and drawn. */
 import type { Violation } from "../../history/checkers.ts";
-import type { ScenarioHistory } from "../../history/history.ts";
+import type { History } from "../../history/history.ts";
 import type { Scenario } from "../definition/scenario.ts";
 
-export type ScenarioResult = FinishedScenario | UnrunScenario;
+export type ScenarioResult = FinishedScenario | UnjudgedScenario | UnrunScenario;
 
 /** A scenario that the machine cannot run is neither passed nor failed. */
 export interface UnrunScenario {
@@ -24,7 +24,7 @@ export interface FinishedScenario {
   /** In ms on the history's clock. */
   readonly startedAt: number;
   readonly endedAt: number;
-  readonly history: ScenarioHistory;
+  readonly history: History;
   readonly violations: readonly Violation[];
   /** Unmet expectations and other failures. */
   readonly failures: readonly string[];
@@ -98,7 +98,7 @@ export interface Moment {
 /** Milliseconds, counts or words, by name. */
 export type Measurements = Readonly<Record<string, number | string | undefined>>;
 
-/** A failure that a stall or an unlucky client may explain. `runScenarios` reports it as "not run", with the reason. */
+/** A failure that a stall or an unlucky client may explain. */
 export type UnjudgedScenario = Omit<FinishedScenario, "verdict"> & {
   readonly verdict: "not judged";
   /** The scenario's danger could not occur to the user's code, which fails the run. */
@@ -110,9 +110,6 @@ export type Call = NonNullable<FinishedScenario["calls"]>[number];
 
 /** A scenario with a history. */
 export type PlayedScenario = FinishedScenario | UnjudgedScenario;
-
-/** What a report can show. */
-export type ReportedScenario = PlayedScenario | UnrunScenario;
 
 /** Times in ms; NaN if there was nothing to measure, null in JSON. */
 export interface Figures {
@@ -136,3 +133,5 @@ export interface Figures {
   /** From the healing to the last client's first lease. */
   readonly recoveryMs: number;
 }
+
+export type ReportedScenario = ScenarioResult;

@@ -6,7 +6,7 @@ import { fields, flag, listOf, type Rule, text, whole } from "../definition/rule
 import { checkScenario } from "../definition/scenario-form.ts";
 import { obstacleTo } from "../real/abilities.ts";
 import { RealWorld } from "../real/real-world.ts";
-import type { ReportedScenario, ScenarioResult } from "../results/result.ts";
+import type { ScenarioResult } from "../results/result.ts";
 import type { OwnScenario, Scenario } from "../definition/scenario.ts";
 import { serversUnavailable } from "../servers/redis-binary.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../simulated/simulated-world.ts";
@@ -47,8 +47,7 @@ export async function runScenarios(
   const results: ScenarioResult[] = [];
   await runEach(scenarios, {
     ...options,
-    finished: (played, index) => {
-      const result = toPublicResult(played);
+    finished: (result, index) => {
       results[index] = result;
       options.finished?.(result, index);
     },
@@ -56,17 +55,10 @@ export async function runScenarios(
   return results;
 }
 
-/** The public API has only three verdicts. */
-function toPublicResult(result: ReportedScenario): ScenarioResult {
-  if (result.verdict !== "not judged") return result;
-  return { verdict: "not run", scenario: result.scenario, reason: `not judged: ${result.reason}` };
-}
-
-interface EachOptions extends Omit<RunOptions, "finished">, CheckOptions {
+interface EachOptions extends RunOptions, CheckOptions {
   readonly started?: ((scenario: Scenario, index: number) => void) | undefined;
   /** Why the scenarios after this one are not worth running. */
-  readonly isLast?: ((result: ReportedScenario) => string | undefined) | undefined;
-  readonly finished?: ((result: ReportedScenario, index: number) => void) | undefined;
+  readonly isLast?: ((result: ScenarioResult) => string | undefined) | undefined;
   /** Aborts when the time of the run is over. */
   readonly over?: AbortSignal | undefined;
   /** When that will be, on the monotonic clock. */
@@ -90,7 +82,7 @@ export async function runEach(
       const index = started++;
       const scenario = next.value as Scenario;
       if (reason === undefined && options.over?.aborted !== true) options.started?.(scenario, index);
-      const result: ReportedScenario =
+      const result: ScenarioResult =
         reason === undefined
           ? await runWithRepeats(scenario, seed, options)
           : { verdict: "not run", scenario, reason };
@@ -112,16 +104,16 @@ async function runWithRepeats(
   scenario: Scenario,
   seed: string,
   options: EachOptions,
-): Promise<ReportedScenario> {
+): Promise<ScenarioResult> {
   const play = () => runOnce(scenario, `${seed}/${scenario.name}`, options);
   let result = await play();
-  const shouldRepeat = (last: ReportedScenario) =>
+  const shouldRepeat = (last: ScenarioResult) =>
     last.verdict === "not judged" && subjectOf(scenario).standard.isWorthRepeating(last);
   for (let left = REPEATS; left > 0 && shouldRepeat(result); left--) result = await play();
   return result;
 }
 
-async function runOnce(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
+async function runOnce(scenario: Scenario, seed: string, options: EachOptions): Promise<ScenarioResult> {
   const { over = new AbortController().signal } = options;
   const world = await worldFor(scenario, seed, options);
   if (typeof world === "string") return { verdict: "not run", scenario, reason: world };
@@ -142,7 +134,7 @@ async function runOnce(scenario: Scenario, seed: string, options: EachOptions): 
   }
 }
 
-function isUnsafe(result: ReportedScenario): boolean {
+function isUnsafe(result: ScenarioResult): boolean {
   if (result.verdict !== "failed") return false;
   return (
     result.hasFailedCheck === true || result.violations.some(({ property }) => /^S[1-4]$/.test(property))

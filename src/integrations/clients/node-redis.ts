@@ -43,7 +43,7 @@ interface NodeRedisSession {
   sendCommand(args: readonly string[]): Promise<unknown>;
   subscribe(channel: string, listener: (message: string) => void): Promise<void>;
   unsubscribe?(channel: string): Promise<void>;
-  unref?(): void;
+  unref(): void;
   destroy(): void;
 }
 
@@ -282,7 +282,7 @@ async function connected(
   signal.addEventListener("abort", () => end(session), { once: true });
   const send = promptSender(session);
   await session.connect();
-  if (unref === true) session.unref?.();
+  if (unref === true) session.unref();
   return {
     send: sendLogin(send, login, ended),
     subscribe: (channel, listener) => session.subscribe(channel, listener),

@@ -1,7 +1,7 @@
 /** Elects one process for each occurrence of a node-cron task, with one lock for the occurrence and one for the task. */
 import type { Lease } from "../../lease/lease.ts";
 import type { OncePerOptions } from "../../locker/once-per.ts";
-import type { WorkspaceLocks } from "../../locker/workspace.ts";
+import type { Locks } from "../../locker/workspace.ts";
 import { type ChildRun, claimChildRun } from "./cron-children.ts";
 
 /** node-cron names an occurrence after its task and its time. */
@@ -12,7 +12,7 @@ const LEASE_MS_MAX = 1_800_000;
 const PERIODS_IN_LEASE = 0.9;
 export const PERIOD_MS_MIN = 1_000;
 
-export type CronLocks = Pick<WorkspaceLocks, "oncePer"> & Partial<Pick<WorkspaceLocks, "whenFree">>;
+export type CronLocks = Pick<Locks, "oncePer" | "whenFree">;
 
 /** One call of `shouldRun`. */
 interface RunRequest {
@@ -44,8 +44,6 @@ export class Elections {
     const child = claimChildRun(key);
     const options = this.#taskOptions(periodMs, isWrapped && child === undefined);
     const request = { key, occurrence: lockOf(key, ttlMs), periodMs, child, options };
-    // A user's wrapper of the locker may implement only `oncePer`.
-    if (this.#locker.whenFree === undefined) return this.#isElected(request);
     const task = await this.#taskLock(request);
     if (task === undefined || !(await task.during(() => this.#isElected(request), child?.ended)))
       return false;
@@ -95,8 +93,8 @@ export class Elections {
     if (shared !== undefined) return shared;
     await last?.released;
     // Outages are left to `oncePer`, which retries.
-    const isFree = await this.#locker.whenFree?.(occurrence, { waitMs: 0 }).catch(() => true);
-    if (isFree === false || child?.isOver === true) return undefined;
+    const isFree = await this.#locker.whenFree(occurrence, { waitMs: 0 }).catch(() => true);
+    if (!isFree || child?.isOver === true) return undefined;
     const other = this.#tasks.get(name)?.join();
     if (other !== undefined) return other;
     const own = new TaskLock((job, signal) =>

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { warnOfSurplus } from "../../call-forms.ts";
 import { warn } from "../../support/callbacks.ts";
 import { maxHoldMsOf, type OncePerOptions } from "../../locker/once-per.ts";
-import type { WorkspaceLocks } from "../../locker/workspace.ts";
 import { checkFunction } from "../../options/checks.ts";
 import { watchChildren } from "./cron-children.ts";
 import { type CronLocks, Elections, PERIOD_MS_MIN } from "./cron-elections.ts";
@@ -29,7 +28,7 @@ export interface RunCoordinator {
  * A second lock, `<name>:running`, keeps other processes out until the run ends, exceeds `maxHoldMs`, or its process has been dead for
  * `ttlMs`. To prevent overlap within one process, set `noOverlap: true`. A wrapper around the coordinator should forward `onComplete`.
  *
- * Throws `OptionRangeError` if the locker has no `oncePer`. Warns if the installed node-cron is older than 4.4, which ignores coordinators.
+ * Throws `OptionRangeError` if the locker lacks `oncePer` or `whenFree`. Warns if the installed node-cron is older than 4.4, which ignores coordinators.
  *
  * @example
  * import { runCoordinator } from "holdfast/node-cron";
@@ -40,15 +39,16 @@ export interface RunCoordinator {
  * await task.destroy();
  */
 export function runCoordinator(
-  locker: Partial<Pick<WorkspaceLocks, "oncePer" | "whenFree">>,
+  locker: CronLocks,
   options?: Pick<OncePerOptions, "maxHoldMs">,
 ): Required<RunCoordinator> {
   warnOfSurplus("runCoordinator", ["locker", "options"], arguments);
   checkFunction("locker.oncePer", locker?.oncePer);
+  checkFunction("locker.whenFree", locker.whenFree);
   maxHoldMsOf(options ?? {}, PERIOD_MS_MIN); // Fails at startup instead of at the first run.
   warnIfTooOld();
   watchChildren();
-  const elections = new Elections(locker as CronLocks, options);
+  const elections = new Elections(locker, options);
   const shouldRun = (key: string, ttlMs: number): Promise<boolean> =>
     elections.shouldRun(key, ttlMs, isCalledByWrapper(shouldRun));
   return { shouldRun, onComplete: (key) => elections.onComplete(key) };

@@ -39,7 +39,7 @@ export class ExecutionError extends HoldfastError {
   override readonly name = "ExecutionError";
   readonly code = "EXECUTION_FAILED" as const;
   readonly help: string = helpOn(this.code);
-  /** One entry for each attempt; empty if none was made. */
+  /** One entry for each attempt; empty if none was made. After a call of redlock 4's API, it is their number, as there. */
   readonly attempts: readonly Promise<ExecutionStats>[];
 
   constructor(
@@ -90,26 +90,15 @@ export interface Failure {
 export function executionErrorOf(failure: Failure): ExecutionError {
   const { version, step, attempts, cause } = failure;
   if (version === 4)
-    return Object.assign(new ExecutionError(messageOf4(failure), asCount(attempts), { cause }), {
+    return Object.assign(new ExecutionError(messageOf4(failure), [], { cause }), {
       name: "LockError",
+      attempts: attempts.length,
     });
   const message =
     step === "expired"
       ? "Cannot extend an already-expired lock."
       : "The operation was unable to achieve a quorum during its retry window.";
   return new ExecutionError(message, attempts, { cause });
-}
-
-/** In redlock 4, `attempts` is a number. Earlier releases gave the list, so it stays one, but compares and prints as that number. */
-export function asCount<List extends readonly unknown[]>(
-  attempts: List,
-  count: number = attempts.length,
-): List {
-  return Object.defineProperties(attempts, {
-    [Symbol.toPrimitive]: { value: () => count },
-    // Assertion libraries check the tag before they compare numbers.
-    [Symbol.toStringTag]: { value: "Number" },
-  });
 }
 
 function messageOf4({ step, resources, retryCount }: Failure): string {

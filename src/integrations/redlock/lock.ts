@@ -25,7 +25,7 @@ export class Lock {
   readonly resources: string[];
   /** The value of the lock keys on the nodes. */
   readonly value: string;
-  /** The statistics of each attempt. */
+  /** The statistics of each attempt. After a call of redlock 4's API, it is their number, as there. */
   readonly attempts: readonly Promise<ExecutionStats>[];
   /** The expiry, in ms since the epoch; 0 after release or extension. The lease itself ignores the wall clock. */
   expiration: number;

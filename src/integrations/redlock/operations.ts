@@ -11,7 +11,6 @@ import { emitTo } from "./callbacks.ts";
 import { type Client, isMock } from "./clients.ts";
 import { cancelEnd, endAfter } from "./early-ends.ts";
 import {
-  asCount,
   type ExecutionError,
   executionErrorOf,
   type ExecutionResult,
@@ -248,7 +247,7 @@ export class Operations {
     const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);
     if (version === 4) {
       const { attempts: count = 1 } = controlOf(lease).terms as { readonly attempts?: number };
-      Object.assign(lock, { attempts: asCount(attempts, count), attemptsRemaining: call.retryCount - count });
+      Object.assign(lock, { attempts: count, attemptsRemaining: call.retryCount - count });
     }
     origins.set(lock, { lease, version });
     return lock;

@@ -47,8 +47,8 @@ export interface TryPermitOptions extends PermitOptions {
 export type Permit = Lease & {
   /** 0 … `permits` − 1, unique among current holders. The lowest one if the lease has several permits. */
   readonly slot: number;
-  /** The slot of each permit of this lease, in ascending order. Always set; optional so that your own fakes need not have it. */
-  readonly slots?: readonly number[];
+  /** The slot of each permit of this lease, in ascending order. */
+  readonly slots: readonly number[];
 };
 
 /** The outcome of one attempt. `held`: too few permits are free, and `owner` is one of their holders. */

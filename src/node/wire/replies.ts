@@ -24,7 +24,7 @@ type Letters = readonly Pick<EncodedRequest, "letter">[];
 /** One vote for each request. */
 export function decodeVotes(reply: unknown, requests: Letters, tookMs?: number): Votes | undefined {
   if (typeof reply !== "number") return votesIn(listOf(reply), requests, tookMs);
-  const granted = { kind: "granted", nowUs: reply, tookMs } as Vote;
+  const granted: Vote = { kind: "granted", nowUs: reply, tookMs };
   return { nowUs: reply, votes: requests.map(() => granted), marker: undefined };
 }
 
@@ -36,7 +36,7 @@ function votesIn(reply: unknown[], requests: Letters, tookMs?: number): Votes | 
     const detail = status in WITH_DETAIL ? details.shift() : undefined;
     const vote = PLAIN[status]?.() ?? WITH_DETAIL[status]?.(detail);
     if (!vote) return failed(`unexpected reply ${JSON.stringify([status, detail]).slice(0, 80)}`);
-    return vote.kind === "faulted" ? vote : (Object.assign(vote, { nowUs, tookMs }) as Vote);
+    return vote.kind === "faulted" ? vote : Object.assign(vote, { nowUs, tookMs });
   });
   // A batched extension (K3) has one vote per lock.
   const grouped = requests.map(({ letter }) => {

@@ -151,7 +151,7 @@ test("the Nest filter maps lock errors to 409, 503 or 500 without leaking keys o
   } as const;
   const host = { getType: () => "http", getArgByIndex: () => ({}) };
   for (const error of [
-    new AcquireTimeoutError(["invoice:42"], [server], 1, 1),
+    new AcquireTimeoutError({ keys: ["invoice:42"], nodes: [server], attempts: 1, waitedMs: 1 }),
     new QuorumUnreachableError("no lock", 1, [server]),
     new LeaseLostError({ keys: ["invoice:42"], fence: 1 }, "expired", [server]),
   ])

@@ -54,9 +54,10 @@ test("a hung run blocks other machines until maxHoldMs", async () => {
 test("occurrence keys repeat every hour, unless the lease lasts that long", async () => {
   const keys: string[] = [];
   const locker = {
-    oncePer: async (_: unknown, key: string) => {
+    oncePer: () => expect.unreachable(),
+    whenFree: async (key: string) => {
       keys.push(key);
-      return { ran: false } as const;
+      return false;
     },
   };
   const coordinator = runCoordinator(locker);
@@ -70,15 +71,16 @@ test("occurrence keys repeat every hour, unless the lease lasts that long", asyn
 });
 
 test("runCoordinator() rejects invalid options at startup", () => {
-  const locker = { oncePer: async () => ({ ran: false }) as const };
+  const locker = { oncePer: async () => ({ ran: false }) as const, whenFree: async () => true };
   expect(() => runCoordinator(locker, { maxHoldMs: 0 })).toThrow("maxHoldMs must be");
 });
 
-test("runCoordinator() accepts `Locks`, and rejects an object without oncePer", async () => {
+test("runCoordinator() accepts `Locks`, and rejects an object without oncePer or whenFree", async () => {
   await using locker = createTestLocker();
   const locks: Locks = locker;
   const coordinator = runCoordinator(locks);
   expect(await coordinator.shouldRun("report:2026-01-01T03:00:00.000Z", LEASE_MS)).toBe(true);
   coordinator.onComplete("report:2026-01-01T03:00:00.000Z");
-  expect(() => runCoordinator({})).toThrow("locker.oncePer must be a function");
+  expect(() => runCoordinator({} as never)).toThrow("locker.oncePer must be a function");
+  expect(() => runCoordinator({ oncePer() {} } as never)).toThrow("locker.whenFree must be a function");
 });

@@ -8,12 +8,11 @@ import { planOfModes } from "../../../../lab/chaos/modes/plan.ts";
 import { presentModes } from "../../../../lab/chaos/modes/presentation.ts";
 import { callsPicture } from "../../../../lab/chaos/report/calls.ts";
 import { renderReport } from "../../../../lab/chaos/report/report.ts";
-import type { ReportedScenario } from "../../../../lab/chaos/results/result.ts";
+import type { ScenarioResult } from "../../../../lab/chaos/results/result.ts";
 import { forgedModes, PLAN, USUAL } from "./forged-modes.ts";
 import { forgedRun } from "./forged-run.ts";
 
-const said = (results: readonly ReportedScenario[]) =>
-  presentModes(PLAN, results).text.replaceAll(/\s+/g, " ");
+const said = (results: readonly ScenarioResult[]) => presentModes(PLAN, results).text.replaceAll(/\s+/g, " ");
 const changed = (name: string, change: object) =>
   forgedModes().map((each) => (each.scenario.name === name ? { ...each, ...change } : each));
 
@@ -98,7 +97,8 @@ test("a mistyped mode is refused, since its guard would go to the wrong row", ()
 
 test("the help begins with three examples that are accepted", () => {
   const examples = [...(HELP.split("\n\n")[1] ?? "").matchAll(/holdfast chaos (.*)/g)];
-  expect(examples.map(([, line = ""]) => argumentsIn(line.split(" ")).warnings)).toEqual([[], [], []]);
+  expect(examples).toHaveLength(3);
+  for (const [, line = ""] of examples) expect(() => argumentsIn(line.split(" "))).not.toThrow();
 });
 
 test("the picture marks a failure, an overlap and a fault, and does not grow with the calls", () => {

@@ -7,7 +7,7 @@ import { renderReport, type ReportAbout } from "../../../../lab/chaos/report/rep
 import { renderTable } from "../../../../lab/chaos/report/table.ts";
 import type { FinishedScenario, ScenarioResult } from "../../../../lab/chaos/results/result.ts";
 import type { Outcome, Scenario } from "../../../../lab/chaos/definition/scenario.ts";
-import type { History, ScenarioEvent } from "../../../../lab/history/history.ts";
+import type { History, HistoryEvent } from "../../../../lab/history/history.ts";
 
 const ABOUT: ReportAbout = {
   title: "Chaos",
@@ -33,7 +33,7 @@ interface LeaseTimes {
   readonly fence: number;
 }
 
-function lease(op: string, { asked, from, until, released, fence }: LeaseTimes): ScenarioEvent[] {
+function lease(op: string, { asked, from, until, released, fence }: LeaseTimes): HistoryEvent[] {
   const fact = { client: op.slice(0, 2), op };
   const terms = { keys: ["k"], holder: op, fence, quorum: 2, remainingMs: until - from, minValidityMs: 0 };
   return [
@@ -44,15 +44,15 @@ function lease(op: string, { asked, from, until, released, fence }: LeaseTimes):
 }
 
 /** c1 holds from 100 to 500 and c2 from 400 to 700: an overlap of 100 ms. */
-const OVERLAPPING: ScenarioEvent[] = [
+const OVERLAPPING: HistoryEvent[] = [
   ...lease("c1#1", { asked: 90, from: 100, until: 500, fence: 1 }),
   ...lease("c2#1", { asked: 150, from: 400, until: 900, released: 700, fence: 2 }),
   { at: 450, type: "write", client: "c1", op: "c1#1", key: "k", fence: 1, isStored: true },
   { at: 460, type: "lost", client: "c1", op: "c1#1", cause: "expired", until: 500 },
   { at: 600, type: "write", client: "c1", op: "c1#1", key: "k", fence: 1, isStored: false },
-].toSorted((a, b) => a.at - b.at) as ScenarioEvent[];
+].toSorted((a, b) => a.at - b.at) as HistoryEvent[];
 
-function finished(history: ScenarioEvent[], more: Partial<FinishedScenario> = {}): FinishedScenario {
+function finished(history: HistoryEvent[], more: Partial<FinishedScenario> = {}): FinishedScenario {
   return {
     verdict: "passed",
     scenario: SCENARIO,
@@ -111,7 +111,7 @@ describe("figures", () => {
   });
 
   test("counts a lost update when two increments read the same value", () => {
-    const counted = (at: number, read: number): ScenarioEvent => ({
+    const counted = (at: number, read: number): HistoryEvent => ({
       at,
       type: "counted",
       client: "c1",
@@ -124,7 +124,7 @@ describe("figures", () => {
 });
 
 describe("expected outcomes", () => {
-  const unmetBy = (outcome: Outcome, history: ScenarioEvent[], stepsAt: number[] = []) =>
+  const unmetBy = (outcome: Outcome, history: HistoryEvent[], stepsAt: number[] = []) =>
     unmet({ scenario: { ...SCENARIO, expect: { outcomes: [outcome] } }, history, stepsAt });
   const cases: [Outcome, string][] = [
     [{ is: "kept", client: 1 }, "should have kept"],
@@ -226,7 +226,7 @@ describe("the HTML report", () => {
           fence: index,
           isStored: true,
         },
-      ] as ScenarioEvent[];
+      ] as HistoryEvent[];
     }).flat();
     expect(renderReport([finished(many, { endedAt: 60_000 })], ABOUT).length).toBeLessThan(400_000);
   });

@@ -86,19 +86,14 @@ test.each([
   [["--scenario", "a.mjs"], "Unknown option '--scenario'; did you mean --scenarios?"],
   [["--compare", "--only", "holdfats"], "did you mean holdfast?"],
   [["--compare", "a", "b", "--only", "counter"], "--only has no effect with the folders"],
-])("the chaos argument parser rejects %j", (args, words) => {
-  expect(() => argumentsIn(args)).toThrow(words);
-});
-
-test.each([
   [["--out", "a", "--out=b"], "--out is given twice"],
   [["--out", "a", "--list"], "--out has no effect with --list"],
   [["--only", "counter,counter"], '--only names "counter" twice'],
   [["--compare", "--list", "--only", "holdfast"], "--only holdfast has no effect with --list"],
   [["--round", "3", "--concurrency", "2"], "--concurrency has no effect with --round"],
   [["--compare", "a", "b", "--seed", "1"], "--seed has no effect with the folders"],
-])("the chaos argument parser accepts %j, as 0.3.0 did, with a warning", (args, words) => {
-  expect(argumentsIn(args).warnings).toEqual([expect.stringContaining(words)]);
+])("the chaos argument parser rejects %j", (args, words) => {
+  expect(() => argumentsIn(args)).toThrow(words);
 });
 
 test("the JUnit report has each verdict with its escaped reason and seed", () => {

@@ -15,14 +15,14 @@ test("acquiring several permits takes one round trip, and a failed try takes no 
   const [mine, theirs] = [poolOf(client(here, 0)), poolOf(client(here, 1))];
   const { value, tookMs } = await timed(here, mine.acquire({ permits: 3 }));
   expect(tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);
-  expect([new Set(value.slots).size, value.slot]).toEqual([3, Math.min(...(value.slots ?? []))]);
+  expect([new Set(value.slots).size, value.slot]).toEqual([3, Math.min(...value.slots)]);
   for (const each of [mine, theirs])
     expect(await here.simulation.run(each.attempt({ permits: 3 }))).toMatchObject({
       outcome: "held",
       owner: value.owner,
     });
   const rest = await here.simulation.run(theirs.tryAcquire({ permits: 2 }));
-  expect(new Set([...(value.slots ?? []), ...(rest?.slots ?? [])])).toEqual(new Set([0, 1, 2, 3, 4]));
+  expect(new Set([...value.slots, ...(rest?.slots ?? [])])).toEqual(new Set([0, 1, 2, 3, 4]));
 });
 
 test.each([
@@ -51,7 +51,7 @@ test.each([
       const each = client(here, isSpread ? index : 0);
       let turns = 0;
       for (; here.now() < until; turns++)
-        await poolOf(each, permits).using({ ...options, waitMs: 1_000 }, async ({ slots = [], fence }) => {
+        await poolOf(each, permits).using({ ...options, waitMs: 1_000 }, async ({ slots, fence }) => {
           const own = slots.filter((slot) => !inUse.has(slot) && fence > (fences.get(slot) ?? 0));
           expect(own).toHaveLength(options.all ? permits : (options.permits ?? 1));
           for (const slot of slots) fences.set(slot, fence);
@@ -108,7 +108,7 @@ test("a reserved slot that is lost and reserved again counts once", async () => 
   const pool = locker.semaphore("pool", { permits: 3 });
   const holder = await pool.acquire({ ...KEPT, permits: 2 });
   const waiting = pool.acquire({ ...KEPT, permits: 2 });
-  const free = `{pool}:permit:${[0, 1, 2].find((slot) => holder.slots?.includes(slot) === false)}`;
+  const free = `{pool}:permit:${[0, 1, 2].find((slot) => !holder.slots.includes(slot))}`;
   const fenceOfFree = () => locker.leases().find(({ key }) => key === free)?.fence ?? 0;
   await waitFor(() => fenceOfFree() > 0, { what: "the reserved slot" });
   const first = fenceOfFree();
