@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
 import type * as Holdfast from "../src/index.ts";
+import { createLocker } from "../src/locker/locker.ts";
 import { holdfast } from "../lab/chaos/compare/bindings.ts";
 import {
   DESCRIPTIONS,
@@ -13,6 +14,7 @@ import {
   type OpenOptions,
 } from "../lab/chaos/compare/libraries.ts";
 import { ROOT } from "./chaos/places.ts";
+import { holdfastOf } from "./speed/using.ts";
 
 /** Workers inherit it. */
 const VARIABLE = "BENCH_BUILD";
@@ -35,16 +37,22 @@ export async function withBuild<T>(build: string, work: () => T | Promise<T>): P
   }
 }
 
-/** In a worker: `openLibrary`, with the build that `withBuild` chose. */
+/** The build that `withBuild` chose, or else the sources. */
+export async function holdfastInWorker(): Promise<Pick<typeof Holdfast, "createLocker">> {
+  const build = process.env[VARIABLE];
+  return build === undefined ? { createLocker } : ((await import(entryOf(build))) as typeof Holdfast);
+}
+
+/** In a worker: `openLibrary`, with `holdfastInWorker`. */
 export async function openInWorker(
   name: LibraryName,
   urls: readonly string[],
   options: OpenOptions = {},
 ): Promise<Library> {
-  const build = process.env[VARIABLE];
-  const { binding: mode } = DESCRIPTIONS[name];
-  if (build === undefined || typeof mode !== "string") return openLibrary(name, urls, options);
-  const { createLocker } = (await import(entryOf(build))) as typeof Holdfast;
-  const locker = createLocker({ mode, nodes: [...urls], queueLengthMax: options.queueLengthMax });
+  if (typeof DESCRIPTIONS[name].binding !== "string") return openLibrary(name, urls, options);
+  const open = holdfastOf(await holdfastInWorker());
+  const { locker } = open(name === "holdfast single" ? urls.slice(0, 1) : urls, {
+    queueLengthMax: options.queueLengthMax,
+  });
   return { prepare: () => locker.init(), acquire: holdfast(locker), close: () => void locker.close() };
 }

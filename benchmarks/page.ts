@@ -3,7 +3,7 @@ import { type Content, tag } from "../lab/chaos/report/markup.ts";
 import { facts, pageOf } from "../lab/chaos/report/page.ts";
 import { STYLE } from "../lab/chaos/report/style.ts";
 
-export const paragraph = (text: Content) => tag("p", { class: "title" }, text);
+const paragraph = (text: Content) => tag("p", { class: "title" }, text);
 
 export function section(title: string, about: string, ...content: Content[]): Content {
   return tag("section", { class: "scenario" }, tag("h2", {}, title), paragraph(about), content);

@@ -29,7 +29,7 @@ export async function handOvers(library: LibraryName, nodes: number, times: numb
   await using cluster = await startCluster(nodes);
   await prepare(library, cluster.urls);
   await using workers = startWorkers<typeof methods>("hand-over", [library, library], cluster.urls);
-  await warmUp(workers, WARM_MS);
+  await warmUp(workers);
   let [holding, waiting] = [workers[0]!, workers[1]!];
   await holding.call("take", "passed");
   const latenciesMs: number[] = [];
@@ -60,13 +60,12 @@ export async function contention(
   nodes: number,
   { processes, instances, sectionMs }: Crowd,
   ms: number,
-  warmMs = WARM_MS,
 ) {
   await using cluster = await startCluster(nodes);
   await prepare(library, cluster.urls);
   const names = Array<string>(processes).fill(library);
   await using workers = startWorkers<typeof methods>("hand-over", names, cluster.urls, instances);
-  await warmUp(workers, warmMs);
+  await warmUp(workers);
   const before = await requestsTo(cluster);
   const began = monotonicMs();
   const byProcess = await Promise.all(
@@ -94,7 +93,7 @@ async function prepare(library: LibraryName, urls: readonly string[]): Promise<v
 }
 
 /** Opens connections, loads scripts and lets the JIT compile. */
-async function warmUp(workers: readonly Worker<typeof methods>[], ms: number): Promise<void> {
+async function warmUp(workers: readonly Worker<typeof methods>[]): Promise<void> {
   for (const worker of workers) await worker.call("contend", "warm", 1, 0);
-  await Promise.all(workers.map((worker) => worker.call("contend", "warm", ms, 0)));
+  await Promise.all(workers.map((worker) => worker.call("contend", "warm", WARM_MS, 0)));
 }

@@ -1,16 +1,15 @@
 #!/usr/bin/env node
 /**
- * `npm run bench:profile`: profiles acquire and release, serially and concurrently. Prints the client's time by module and the
+ * `npm run bench:profile`: profiles `using` on new keys, serially and concurrently. Prints the client's time by module and the
  * servers' CPU time, and draws a flame graph of every run.
  */
 import { Session } from "node:inspector/promises";
 
-import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { counted } from "../../src/support/text.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";
-import { open, oursFor } from "../speed/contestants.ts";
-import { loadWith } from "../speed/measure.ts";
-import { load } from "../speed/work.ts";
+import { loadContestant, oursFor, startServers } from "../speed/contestants.ts";
+import { costsOf } from "../speed/measure.ts";
+import { load, perSecond } from "../speed/work.ts";
 import { flagsOf, wholeNumbers } from "../usage.ts";
 import { printInstructions } from "./instructions.ts";
 import { flamePage, type Run } from "./page.ts";
@@ -42,13 +41,13 @@ async function profileAll(): Promise<void> {
   for (const nodes of wholeNumbers("nodes", values.nodes, 15))
     for (const at of wholeNumbers("at", values.at, 10_000)) runs.push(await profiled(nodes, at));
   const parts = [...new Set(runs.flatMap(({ shares }) => [...shares.keys()]))].sort();
-  console.log("Client µs per acquire-release pair; servers: their total CPU time\n");
+  console.log("Client µs per lock; servers: their total CPU time\n");
   console.log(
     columns([
       ["", ...runs.map(({ title }) => title)],
       ...parts.map((part) => [part, ...runs.map(({ shares }) => rounded(shares.get(part)))]),
       ["servers", ...runs.map(({ serverUs }) => rounded(serverUs))],
-      ["pairs/s", ...runs.map(({ pairsPerSecond }) => pairsPerSecond.toFixed(0))],
+      ["locks/s", ...runs.map(({ locksPerSecond }) => locksPerSecond.toFixed(0))],
     ]),
   );
   save(values.html, flamePage(runs, environmentWith()));
@@ -57,24 +56,23 @@ async function profileAll(): Promise<void> {
 
 async function profiled(nodes: number, at: number): Promise<Run> {
   const ms = 1_000 * (wholeNumbers("seconds", values.seconds, 600)[0] ?? 4);
-  await using cluster = await startCluster(nodes);
-  const ours = await open(oursFor(nodes), cluster.urls);
-  await ours.prepare();
-  await load(ours, at, ms / 2); // Warms up the JIT compiler.
+  await using cluster = await startServers(nodes);
+  const { using, close } = (await loadContestant(oursFor(nodes)))(cluster.urls);
+  await load(using, at, ms / 2); // Warms up the JIT compiler.
   const session = new Session();
   session.connect();
   await session.post("Profiler.enable");
   await session.post("Profiler.setSamplingInterval", { interval: SAMPLING_US });
   await session.post("Profiler.start");
-  const { figures } = await loadWith(cluster, () => load(ours, at, ms));
+  const costs = await costsOf(cluster, () => load(using, at, ms));
   const { profile } = await session.post("Profiler.stop");
   session.disconnect();
-  ours.close();
+  await close();
   return {
     title: `${counted(nodes, "node")}, ${at} at once`,
-    shares: sharesOf(profile, (figures["pairs/s"] * ms) / 1_000),
+    shares: sharesOf(profile, costs.done),
     flames: flamesOf(profile),
-    pairsPerSecond: figures["pairs/s"],
-    serverUs: figures["server CPU µs"],
+    locksPerSecond: perSecond(costs),
+    serverUs: costs.serverCpuUs / costs.done,
   };
 }

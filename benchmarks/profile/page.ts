@@ -9,7 +9,7 @@ export interface Run {
   readonly title: string;
   readonly shares: ReadonlyMap<string, number>;
   readonly flames: Flame;
-  readonly pairsPerSecond: number;
+  readonly locksPerSecond: number;
   readonly serverUs: number;
 }
 
@@ -33,7 +33,7 @@ const PARTS = 12;
 
 export function flamePage(runs: readonly Run[], environment: Readonly<Record<string, string>>): string {
   const sections = runs.map((run) => {
-    const rate = `${Math.round(run.pairsPerSecond).toLocaleString("en")} pairs a second`;
+    const rate = `${Math.round(run.locksPerSecond).toLocaleString("en")} locks a second`;
     return section(run.title, rate, sharesChart(run), sideways(flameGraph(run.flames)));
   });
   return page(TITLE, OWN_STYLE, INTRODUCTION, environment, sections);

@@ -11,13 +11,13 @@ export interface Flame {
   readonly callees: readonly Flame[];
 }
 
-/** µs of each part for one pair. */
-export function sharesOf(profile: Profiler.Profile, pairs: number): Map<string, number> {
+/** µs of each part for one lock. */
+export function sharesOf(profile: Profiler.Profile, locks: number): Map<string, number> {
   const own = ownTimes(profile);
   const shares = new Map<string, number>();
   for (const node of profile.nodes) {
     const part = partOf(node.callFrame);
-    shares.set(part, (shares.get(part) ?? 0) + (own.get(node.id) ?? 0) / pairs);
+    shares.set(part, (shares.get(part) ?? 0) + (own.get(node.id) ?? 0) / locks);
   }
   return shares;
 }

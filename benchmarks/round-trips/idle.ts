@@ -4,46 +4,32 @@
  */
 import { Redis } from "ioredis";
 
-import type { LibraryName } from "../../lab/chaos/compare/libraries.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { Simulation } from "../../lab/sim/index.ts";
-import { isOurs, librariesFor } from "../speed/contestants.ts";
+import { SHOWN } from "../speed/contestants.ts";
 import { startWorkers } from "../workers.ts";
 import type { methods } from "./worker.ts";
-
-export interface IdleCommands {
-  readonly name: LibraryName;
-  /** What a real server received in `watchedMs`. */
-  readonly counted: number;
-  readonly watchedMs: number;
-  readonly perMonth: number;
-}
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const MONTH_MS = 30 * DAY_MS;
 
-/** Keeps one idle process per library, each on a server of its own, for as long as `work` takes. */
-export async function whileIdle<T>(work: () => Promise<T>): Promise<{ result: T; idle: IdleCommands[] }> {
-  const names = librariesFor(1);
-  const oursPerMonth = await simulatedMonth();
-  await using cluster = await startCluster(names.length);
-  const workers = names.map((name, index) =>
+/** Watches an idle process of each other library for as long as `work` takes. `perMonth` is in the order of `SHOWN`. */
+export async function whileIdle<T>(work: () => Promise<T>): Promise<{ result: T; perMonth: number[] }> {
+  const [, ...peers] = SHOWN;
+  const ours = await simulatedMonth();
+  await using cluster = await startCluster(peers.length);
+  const workers = peers.map((name, index) =>
     startWorkers<typeof methods>("round-trips", [name], cluster.urls.slice(index, index + 1)),
   );
   const counters: CommandCounter[] = [];
   try {
-    for (const [worker] of workers) await worker?.call("firstLock", false);
+    for (const [worker] of workers) await worker?.call("firstLock");
     for (const url of cluster.urls) counters.push(await countCommands(url));
     const began = performance.now();
     const result = await work();
-    const watchedMs = performance.now() - began;
-    const idle = names.map((name, index) => {
-      const counted = counters[index]?.count ?? NaN;
-      const perMonth = isOurs(name) ? oursPerMonth : (counted * MONTH_MS) / watchedMs;
-      return { name, counted, watchedMs, perMonth };
-    });
-    return { result, idle };
+    const months = (performance.now() - began) / MONTH_MS;
+    return { result, perMonth: [ours, ...counters.map(({ count }) => count / months)] };
   } finally {
     for (const counter of counters) counter.stop();
     await Promise.all(workers.map((each) => each[Symbol.asyncDispose]()));
@@ -65,7 +51,7 @@ async function countCommands(url: string): Promise<CommandCounter> {
   return counter;
 }
 
-/** The real locker with its defaults, in virtual time against a simulated server: 30 times the day after its first idle hour. */
+/** The real locker in virtual time against a simulated server: 30 times the day after its first idle hour. */
 async function simulatedMonth(): Promise<number> {
   const simulation = new Simulation({ seed: "idle", nodes: 1 });
   let commands = 0;
@@ -76,7 +62,8 @@ async function simulatedMonth(): Promise<number> {
       return execute(command, args);
     };
   }
-  const { locker } = simulation.start("idle", { mode: "single" });
+  const { locker } = simulation.start("idle", { mode: "single", restartGuard: "strict" });
+  await simulation.run(locker.init());
   await simulation.run(locker.using("first", () => {}));
   await simulation.pass(HOUR_MS);
   const before = commands;

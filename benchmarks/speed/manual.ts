@@ -1,150 +1,63 @@
-/** The tables of docs/performance.md and docs/regions.md, which `npm run bench -- --write` renews. */
-import type { IdleCommands } from "../round-trips/idle.ts";
-import { DISTANCES, type Latencies, type Step } from "../round-trips/latency.ts";
-import type { Place, ServiceCost } from "../round-trips/service.ts";
-import type { ProcessCost } from "../round-trips/whole-process.ts";
-import { counted } from "../../src/support/text.ts";
-import { isOurs, type Name, oursFor, PEERS, PIPELINED } from "./contestants.ts";
-import { bestOf, valuesOf } from "./ratios.ts";
-import type { Row } from "./suites.ts";
+/** Puts figures into the manual, and derives the README's sentences about speed from the manual's tables. */
+import type { Table } from "./tables.ts";
 
-/** The first row has the headings. */
-export type Table = readonly (readonly string[])[];
+const TABLE = /(?:^\|.*\n)+/m;
 
-const SHOWN = ["holdfast", "redlock 5", "redis-semaphore"] as const;
-
-function figure(value: number, unit = "", digits = 0): string {
-  if (!Number.isFinite(value)) return "–";
-  return (
-    value.toLocaleString("en-US", { minimumFractionDigits: digits, maximumFractionDigits: digits }) + unit
-  );
+function sectionOf(page: string, heading: string): string {
+  const section = page.split(/^(?=## )/m).find((each) => each.startsWith(`## ${heading}\n`));
+  if (section === undefined || !TABLE.test(section))
+    throw new Error(`the page has no table under "${heading}"`);
+  return section;
 }
 
-const ms = (value: number): string => figure(value, " ms", value < 10 ? 1 : 0);
-
-/** A row for each place, with holdfast's time as a multiple of the fastest other library's. */
-function costRows(
-  costs: readonly ServiceCost[],
-  of: "usingMs" | "firstLockMs",
-  label: (place: Place) => string,
-) {
-  return [...new Set(costs.map(({ place }) => place))].map((place) => {
-    const [ours = NaN, ...others] = SHOWN.map(
-      (name) => costs.find((cost) => cost.place === place && cost.name === name)?.[of] ?? NaN,
-    );
-    const cell = (value: number) => figure(value, " ms", value < 10 ? 2 : 0);
-    return [label(place), ...[ours, ...others].map(cell), figure(ours / Math.min(...others), "", 2)];
-  });
-}
-
-export function serviceTable(costs: readonly ServiceCost[]): Table {
-  const where = ({ tripsMs }: Place) =>
-    `${tripsMs.length} servers, ${tripsMs[0] ? `${tripsMs[0]} ms away` : "near"}`;
-  return [
-    ["Median", ...SHOWN, "Times the fastest"],
-    ...costRows(costs, "usingMs", (place) => `\`using\`, ${where(place)}`),
-    ...costRows(costs, "firstLockMs", (place) => `First lock, ${where(place)}`),
-  ];
-}
-
-export function regionsTable(costs: readonly ServiceCost[]): Table {
-  return [
-    ["Round trips", ...SHOWN, "Times the fastest"],
-    ...costRows(costs, "usingMs", ({ tripsMs }) => `${tripsMs.join(", ")} ms`),
-  ];
-}
-
-export function firstLockTable(costs: readonly ProcessCost[]): Table {
-  const rows = [...new Set(costs.map(({ nodes }) => nodes))].flatMap((nodes) => {
-    const shown = SHOWN.map((name) => costs.find((cost) => cost.name === name && cost.nodes === nodes));
-    return [
-      [`Time, ${counted(nodes, "server")}`, ...shown.map((cost) => ms(cost?.ms ?? NaN))],
-      [`CPU time, ${counted(nodes, "server")}`, ...shown.map((cost) => ms(cost?.cpuMs ?? NaN))],
-    ];
-  });
-  return [["From start to exit", ...SHOWN], ...rows];
-}
-
-export function oneServerTable({ counts, timings }: Latencies, idle: readonly IdleCommands[]): Table {
-  const row = (label: string, cell: (name: Name) => string) => [
-    label,
-    ...SHOWN.map((name) => cell(isOurs(name) ? oursFor(1) : name)),
-  ];
-  const of = <T extends { name: Name; step: Step; nodes: number }>(
-    all: readonly T[],
-    name: Name,
-    step: Step,
-  ) => all.filter((each) => each.name === name && each.step === step && each.nodes === 1);
-  const count = (name: Name, step: Step) => figure(of(counts, name, step)[0]?.roundTrips ?? NaN);
-  const timed = DISTANCES.flatMap(({ roundTripMs }) => {
-    const here = timings.filter((timing) => timing.roundTripMs === roundTripMs);
-    const best = (step: Step) => (name: Name) => ms(Math.min(...of(here, name, step).map((each) => each.ms)));
-    return [
-      row(`First lock, ${roundTripMs} ms away`, best("first lock")),
-      row(`\`using\`, ${roundTripMs} ms away`, best("using")),
-      row(`\`using\`, ${roundTripMs} ms away, release not awaited`, best("using, release unawaited")),
-    ];
-  });
-  return [
-    ["On one server", ...SHOWN],
-    row("Round trips to the first lock", (name) => count(name, "first lock")),
-    row("The same without ioredis's handshake", (name) =>
-      count(name, isOurs(name) ? "first lock" : "first lock, no handshake"),
-    ),
-    ...timed,
-    row("Commands of an idle process in a month", (name) =>
-      figure(idle.find((each) => each.name === name)?.perMonth ?? NaN),
-    ),
-  ];
-}
-
-export function throughputTable(rows: readonly Row[]): Table {
-  const ours = rows.filter(({ suite, name }) => suite === "throughput" && isOurs(name));
-  const lines = ours.map((row) => {
-    const values = valuesOf(rows, row, "pairs/s");
-    const own = values.get(row.name) ?? NaN;
-    const ratioTo = (names: readonly Name[]) =>
-      figure(
-        own /
-          bestOf(
-            names.flatMap((name) => values.get(name) ?? []),
-            "pairs/s",
-          ),
-        "",
-        2,
-      );
-    return [
-      String(row.nodes),
-      row.at,
-      figure(100 * Math.round(own / 100)),
-      ratioTo(PEERS),
-      ratioTo(PIPELINED),
-    ];
-  });
-  lines.sort((a, b) => Number(a[0]) - Number(b[0]) || Number(a[1]) - Number(b[1]));
-  return [
-    [
-      "Servers",
-      "Locks in flight",
-      "Locks per second",
-      "Against the fastest",
-      "Against the fastest with pipelining",
-    ],
-    ...lines,
-  ];
-}
-
-/** Replaces the table of a section, or adds one at its end. The layout is Prettier's. */
+/** Replaces the table of a section. The layout is Prettier's. */
 export function withTable(page: string, heading: string, [head = [], ...rows]: Table): string {
   const widths = head.map((_, column) => Math.max(...[head, ...rows].map((row) => row[column]?.length ?? 0)));
   const table = [head, widths.map((width) => "-".repeat(width)), ...rows]
     .map((row) => `| ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join(" | ")} |\n`)
     .join("");
-  const sections = page.split(/^(?=## )/m);
-  const index = sections.findIndex((section) => section.startsWith(`## ${heading}\n`));
-  const section = sections[index];
-  if (section === undefined) throw new Error(`the page has no section "${heading}"`);
-  const old = /(?:^\|.*\n)+/m;
-  sections[index] = old.test(section) ? section.replace(old, () => table) : `${section}${table}\n`;
-  return sections.join("");
+  const section = sectionOf(page, heading);
+  return page.replace(section, () => section.replace(TABLE, () => table));
+}
+
+/** Replaces the line that has the same bold beginning. */
+export function withLine(page: string, line: string): string {
+  const [lead = line] = /^.*?\*\*.+?\*\*/.exec(line) ?? [];
+  const old = page.split("\n").find((each) => each.startsWith(lead));
+  if (old === undefined) throw new Error(`the page has no line that begins with "${lead}"`);
+  return page.replace(old, () => line);
+}
+
+/** The last cell of each row whose cells, joined by bars, match. */
+function lastCells(page: string, heading: string, wanted: RegExp): number[] {
+  const [table = ""] = TABLE.exec(sectionOf(page, heading)) ?? [];
+  const rows = table
+    .trim()
+    .split("\n")
+    .slice(2)
+    .map((row) =>
+      row
+        .slice(1, -1)
+        .trim()
+        .split(/ *\| */),
+    );
+  const values = rows.filter((cells) => wanted.test(cells.join("|"))).map((cells) => Number(cells.at(-1)));
+  if (values.length === 0) throw new Error(`no row under "${heading}" matches ${wanted}`);
+  return values;
+}
+
+/** The README's list under "Speed", from the text of docs/performance.md. */
+export function speedClaims(page: string): string[] {
+  const range = (heading: string, wanted: RegExp): string => {
+    const values = lastCells(page, heading, wanted);
+    return [...new Set([Math.min(...values), Math.max(...values)].map((value) => value.toFixed(1)))].join(
+      " to ",
+    );
+  };
+  const inFlight = (count: number) => range("Throughput", new RegExp(`^\\d+\\|${count}\\|`));
+  return [
+    `- **Under a sustained load**, holdfast takes ${range("Throughput", /./)} times as many locks a second: ${inFlight(1)} with one in flight, ${inFlight(10)} with ten, and ${inFlight(200)} with 200.`,
+    `- **At 50 locks a second**, a \`using\` takes ${range("A service", /^`using`.*near/)} times as long on loopback, and ${range("A service", /^`using`.*1 ms away/)} times at a round trip of 1 ms.`,
+    `- **A process that takes one lock and exits** needs ${range("First lock", /^Time/)} times as long.`,
+  ];
 }

@@ -1,86 +1,66 @@
-/** The measured loops. */
+/** The measured loops. The work under each lock is empty. */
+import type { Locker } from "../../src/index.ts";
 import { cpuUs } from "../counters.ts";
-import { type Contestant, TTL_MS } from "./contestants.ts";
+import { TTL_MS, type Using } from "./using.ts";
 
-type Pairs = Pick<Contestant, "pair">;
+const work = async (): Promise<void> => {};
 
-const loadKey = (index: number): string => `load:${index}`;
+let keys = 0;
+/** About as long as a key with a UUID, and never used before. */
+export const newKey = (): string => `order:${process.pid}:${String(keys++).padStart(28, "0")}`;
 
-/** The duration in ms of each of `pairs` sequential pairs. */
-export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): Promise<number[]> {
+/** The duration in ms of each of `count` consecutive locks. */
+export async function lockTimes(using: Using, count: number): Promise<number[]> {
   const times: number[] = [];
-  for (let i = 0; i < pairs; i++) {
+  while (times.length < count) {
     const began = performance.now();
-    // On a busy machine a library may give up; the time that it took still counts.
-    await pair(`${keys}:${i}`).catch(() => {});
+    await using(newKey(), work);
     times.push(performance.now() - began);
   }
   return times;
 }
 
-/** Keeps `atOnce` locks on separate keys in flight for `ms`. */
-export async function load({ pair }: Pairs, atOnce: number, ms: number) {
-  const doneAt: number[] = [];
+export type Counted = Readonly<Record<"done" | "failed" | "tookMs" | "cpuUs", number>>;
+
+/** Keeps `atOnce` calls in flight for `ms`. A failed call costs its time, and is not counted as done. */
+async function loop(call: (lane: number) => Promise<unknown>, atOnce: number, ms: number): Promise<Counted> {
+  let [done, failed] = [0, 0];
   const [cpu, began] = [cpuUs(), performance.now()];
-  const end = began + ms;
-  const work = async (index: number): Promise<void> => {
-    while (performance.now() < end) {
-      // A failed pair costs the library time but does not end the run.
-      await pair(loadKey(index)).then(
-        () => doneAt.push(performance.now()),
-        () => {},
-      );
-    }
+  const run = async (_: unknown, lane: number): Promise<void> => {
+    while (performance.now() < began + ms)
+      try {
+        await call(lane);
+        done++;
+      } catch {
+        failed++;
+      }
   };
-  await Promise.all(Array.from({ length: atOnce }, (_, index) => work(index)));
-  const usedUs = cpuUs() - cpu;
-  const tookMs = performance.now() - began;
-  const bestPerSecond =
-    bestWindow(doneAt, Math.max(WINDOW_PAIRS, 2 * atOnce)) ?? (1_000 * doneAt.length) / tookMs;
-  return { pairs: doneAt.length, tookMs, cpuUs: usedUs, bestPerSecond };
+  await Promise.all(Array.from({ length: atOnce }, run));
+  return { done, failed, tookMs: performance.now() - began, cpuUs: cpuUs() - cpu };
 }
 
-let newKeys = 0;
+/** The main load: `using`, each time on a new key. */
+export const load = (using: Using, atOnce: number, ms: number) =>
+  loop(() => using(newKey(), work), atOnce, ms);
 
-/** As `load`, but each lock has a key that was never used. */
-export function loadOfNewKeys({ pair }: Pairs, atOnce: number, ms: number): ReturnType<typeof load> {
-  return load({ pair: () => pair(`order:${String(newKeys++).padStart(34, "0")}`) }, atOnce, ms);
+export async function extensions(locker: Locker, atOnce: number, ms: number): Promise<Counted> {
+  const take = () => locker.acquire(newKey(), { autoExtend: false });
+  const leases = await Promise.all(Array.from({ length: atOnce }, take));
+  const counted = await loop((lane) => leases[lane]!.extend(TTL_MS), atOnce, ms);
+  await Promise.all(leases.map((lease) => lease.release()));
+  return counted;
 }
 
-/** Keeps `atOnce` extensions of separate locks in flight for `ms`. Each counts as a pair. */
-export async function extensions({ hold }: Contestant, atOnce: number, ms: number) {
-  if (hold === undefined) throw new Error("this contestant can't hold a lock");
-  const keys = Array.from({ length: atOnce }, (_, index) => loadKey(index));
-  const locks = new Map(await Promise.all(keys.map(async (key) => [key, await hold(key)] as const)));
-  const done = await load({ pair: async (key) => void (await locks.get(key)!.extend!(TTL_MS)) }, atOnce, ms);
-  await Promise.all([...locks.values()].map((lock) => lock.release()));
-  return done;
-}
-
-/** The size of a window. Pairs end in bursts, so it also covers two for each lock in flight. */
-const WINDOW_PAIRS = 50;
-
-/** The rate of the fastest window of `pairs` pairs; undefined if the run had fewer. */
-function bestWindow(doneAt: readonly number[], pairs: number): number | undefined {
-  const times = doneAt.slice(pairs).map((at, index) => at - (doneAt[index] ?? 0));
-  return times.length === 0 ? undefined : (1_000 * pairs) / times.reduce((least, ms) => Math.min(least, ms));
-}
-
-/** Contenders take and release one key in a loop, and retry when the library gives up. */
-export async function contend({ pair }: Pairs, contenders: number, ms: number) {
+/** All calls want one key. */
+export async function contend(using: Using, atOnce: number, ms: number) {
   const waits: number[] = [];
-  let failed = 0;
-  const began = performance.now();
-  const end = began + ms;
-  const work = async (): Promise<void> => {
-    while (performance.now() < end) {
-      const asked = performance.now();
-      await pair("contended").then(
-        () => waits.push(performance.now() - asked),
-        () => failed++,
-      );
-    }
+  const turn = async (): Promise<void> => {
+    const asked = performance.now();
+    await using("contended", work);
+    waits.push(performance.now() - asked);
   };
-  await Promise.all(Array.from({ length: contenders }, work));
-  return { pairs: waits.length, failed, tookMs: performance.now() - began, waits };
+  return { ...(await loop(turn, atOnce, ms)), waits };
 }
+
+export const perSecond = ({ done, tookMs }: Pick<Counted, "done" | "tookMs">): number =>
+  (1_000 * done) / tookMs;

@@ -8,9 +8,6 @@ import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { CONTESTANTS } from "../../benchmarks/chaos/contestants.ts";
-import { namesFor, PIPELINED } from "../../benchmarks/speed/contestants.ts";
-import { benchPage } from "../../benchmarks/speed/page.ts";
-import { type Row, SUITES } from "../../benchmarks/speed/suites.ts";
 import { onPath } from "../../lab/chaos/machine/on-path.ts";
 import { renderReport, type ReportAbout, comparisonReportOf } from "../../lab/chaos/report/report.ts";
 import type { ReportedScenario } from "../../lab/chaos/results/result.ts";
@@ -48,8 +45,6 @@ interface Looks {
   readonly touching: readonly string[];
   /** By picture: how many labels each of its axes has. */
   readonly labels: readonly number[];
-  /** By picture with lines: how each line looks. */
-  readonly lines: readonly (readonly string[])[];
 }
 
 /** Runs in the page, which has other globals than the tests. */
@@ -61,23 +56,20 @@ const LOOKS = `(() => {
     .map((each) => ({ text: each.textContent, box: each.getBoundingClientRect() }))
     .filter(({ box }) => box.width > 0);
   const touch = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
-  const pictures = [...document.querySelectorAll("svg.timeline, svg.curves, svg.calls")].filter((each) => !each.closest(".on-demand > :not(:target)"));
-  const curves = [...document.querySelectorAll("svg.curves")];
+  const pictures = [...document.querySelectorAll("svg.timeline, svg.calls")].filter((each) => !each.closest(".on-demand > :not(:target)"));
   return {
     color, backgroundColor, overflow: scrollWidth - clientWidth,
     cut: shown(document, "svg text, th, td, li, p, dd, .value")
       .filter(({ box }) => box.right > clientWidth || box.left < 0).map(({ text }) => text),
     touching: pictures.flatMap((picture) => {
-      const all = shown(picture, ".tick, .y, .over, .end, .lane");
+      const all = shown(picture, ".tick, .lane");
       return all.flatMap((a, index) => all.slice(index + 1).filter((b) => touch(a.box, b.box)).map((b) => a.text + " | " + b.text));
     }),
-    labels: [...pictures.map((picture) => shown(picture, ".tick").length), ...curves.map((each) => shown(each, ".y").length)],
-    lines: curves.map((each) => [...each.querySelectorAll(".line")].map((line) =>
-      getComputedStyle(line).stroke + line.closest("g").querySelector(".marker").getAttribute("d"))),
+    labels: pictures.map((picture) => shown(picture, ".tick").length),
   };
 })()`;
 
-const PAGES = ["report", "comparison", "modes", "bench"] as const;
+const PAGES = ["report", "comparison", "modes"] as const;
 const SCREENS = [
   ["light", 1_400],
   ["dark", 1_400],
@@ -107,7 +99,6 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
       join(folder, "modes.html"),
       comparisonReportOf(modes, about, runVerdictOf([], {}), presentModes(PLAN, modes)),
     );
-    writeFileSync(join(folder, "bench.html"), benchPage(BENCH_ROWS, {}));
     browser = await chromium.launch({ executablePath: executable ?? "", args: ARGS });
   });
   afterAll(async () => {
@@ -133,8 +124,6 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
       expect([looks.cut, looks.touching]).toEqual([[], []]);
       expect(looks.labels.length).toBeGreaterThan(0);
       expect(Math.min(...looks.labels)).toBeGreaterThanOrEqual(3);
-      for (const lines of looks.lines) expect(new Set(lines).size).toBe(lines.length);
-      expect(looks.lines.length > 0).toBe(page === "bench");
       expect(complaints).toEqual([]);
       expect(requests).toEqual([addressOf(page)]);
       await tab.close();
@@ -197,27 +186,6 @@ function comparisonPage(about: ReportAbout): string {
   const shown = presentComparison(played, results);
   return comparisonReportOf(results, about, runVerdictOf(results.map(recordOf), shown), shown);
 }
-
-const AT: Readonly<Record<string, readonly string[]>> = {
-  throughput: ["1", "10", "50", "200", "1000"],
-  contended: ["50", "100", "200"],
-  faults: ["healthy", "1 dead"],
-  shards: ["1", "2", "4", "8"],
-};
-
-/** Every suite, with all figures, and curves that end near each other. */
-const BENCH_ROWS: readonly Row[] = Object.keys(SUITES).flatMap((suite) =>
-  [1, 5].flatMap((nodes) =>
-    (AT[suite] ?? ["1"]).flatMap((at, place) =>
-      [...namesFor(nodes), ...PIPELINED].map((name, index): Row => {
-        const value = 900 * nodes + 40 * index + 7_000 * place;
-        const figures = { "pairs/s": value, "p50 µs": value, "p99 µs": 9 * value, "client CPU µs": value };
-        const more = { "server CPU µs": value, "p99 ms": value, "given up %": index };
-        return { suite, nodes, name, at, figures: { ...figures, ...more, "heap bytes per lease": value } };
-      }),
-    ),
-  ),
-);
 
 function simulatedResults(): Promise<ReportedScenario[]> {
   const some = SCENARIOS.filter((_, index) => index % 5 === 0);

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, test } from "vitest";
 
+import { speedClaims } from "../../benchmarks/speed/manual.ts";
 import { HAND_OVERS_MAX, HELD_MS_MAX } from "../../src/acquire/hand-over.ts";
 import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
 import { TTL_MS as RUN_TTL_MS } from "../../cli/commands/run.ts";
@@ -81,12 +82,7 @@ function figuresOf(table: readonly string[][], label: RegExp): number[][] {
 }
 
 const column = (rows: readonly number[][], index: number): number[] => rows.map((row) => row[index] ?? NaN);
-const mean = (values: readonly number[]): number => values.reduce((a, b) => a + b) / values.length;
-const least = (values: readonly number[]): string => Math.min(...values).toFixed(1);
 const most = (values: readonly number[]): string => Math.max(...values).toFixed(1);
-/** Each row has holdfast's figure, then those of the others. */
-const ratiosOf = (rows: readonly number[][]): number[] =>
-  rows.flatMap(([own = NaN, ...others]) => others.map((other) => own / other));
 
 describe("README.md cites the measured figures", () => {
   const [, compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
@@ -119,40 +115,9 @@ describe("README.md cites the measured figures", () => {
     ]);
   });
 
-  test("of throughput", () => {
-    const rows = measured("Locks in flight", /./);
-    const ratios = (isWanted: (inFlight: number) => boolean) =>
-      rows.filter(([inFlight = NaN]) => isWanted(inFlight)).map((row) => row.slice(2));
-    const few = column(
-      ratios((inFlight) => inFlight <= 5),
-      0,
-    );
-    const many = ratios((inFlight) => inFlight === 200);
-    const range = (index: number) => `${least(column(many, index))} to ${most(column(many, index))}`;
-    expectFigures(compared, [
-      `With 200 locks in flight**, holdfast is ${range(0)} times as fast, or ${range(1)} times if`,
-      `up to five locks in flight, holdfast reaches between ${least(few)} and ${most(few)} times`,
-    ]);
-  });
-
-  test("of a service", () => {
-    const times = (label: RegExp) => most(column(measured("Times the fastest", label), 3));
-    const [, rate] = /and then (\d+) a second/.exec(read("docs/performance.md")) ?? [];
-    expectFigures(compared, [
-      `At ${rate} locks a second`,
-      `up to ${times(/^`using`.*near$/)} times as long`,
-      `${times(/^`using`.*1 ms away$/)} times at a round trip of 1 ms`,
-    ]);
-  });
-
-  test("of a first lock", () => {
-    const whole = (label: RegExp) => ratiosOf(measured("From start to exit", label));
-    const loaded = mean(ratiosOf(measured("On one server", /^First lock, 1 ms away/)));
-    expectFigures(compared, [
-      `needs ${Math.min(...whole(/^Time/)).toFixed(1)} to ${Math.max(...whole(/^Time/)).toFixed(1)} times as long`,
-      `up to ${Math.round(100 * (Math.max(...whole(/^CPU time/)) - 1))}% more CPU`,
-      `takes about ${["zero", "one", "two", "three", "four", "five"][Math.round(loaded)]} times as long`,
-    ]);
+  test("of speed, in the sentences that `npm run bench -- --write` derives from the tables", () => {
+    const lines = read("README.md").split("\n");
+    for (const claim of speedClaims(read("docs/performance.md"))) expect(lines).toContain(claim);
   });
 
   test("of a contended key", () => {

@@ -38,7 +38,7 @@ export function barChart({ title, about, bars, full, shown = Infinity }: BarChar
   );
 }
 
-export function caption(title: string, about: string): Markup {
+function caption(title: string, about: string): Markup {
   return tag("figcaption", {}, tag("strong", {}, title), " ", tag("span", {}, about));
 }
 

@@ -1,4 +1,4 @@
-/** Benchmark tables put holdfast first, show better results as ratios above 1, and fit in 80 columns. */
+/** The benchmark's tables have the figures that its runs imply, and so do the manual and the README once it renews them. */
 import { readFileSync } from "node:fs";
 
 import { format } from "prettier";
@@ -6,47 +6,108 @@ import { expect, test } from "vitest";
 
 import { type Case } from "../../../benchmarks/growth/measure.ts";
 import { growthTable } from "../../../benchmarks/growth/table.ts";
-import type { Timing } from "../../../benchmarks/round-trips/latency.ts";
-import { ROUND_TRIPS_LEGEND, roundTripsTable } from "../../../benchmarks/round-trips/table.ts";
-import { librariesFor, PEERS, PIPELINED } from "../../../benchmarks/speed/contestants.ts";
+import { type Name, PEERS, PIPELINED } from "../../../benchmarks/speed/contestants.ts";
+import { speedClaims, withLine, withTable } from "../../../benchmarks/speed/manual.ts";
+import { DATA_CENTERS, type ServiceCosts } from "../../../benchmarks/speed/service.ts";
 import {
-  firstLockTable,
-  oneServerTable,
+  cpuTable,
+  doubtsAbout,
+  heatsTable,
+  roundTripsTable,
+  serviceTable,
   throughputTable,
-  withTable,
-} from "../../../benchmarks/speed/manual.ts";
-import type { Row } from "../../../benchmarks/speed/suites.ts";
-import { LEGEND, smallCurve, summaryOf } from "../../../benchmarks/speed/summary.ts";
+  wholeProcessTable,
+} from "../../../benchmarks/speed/tables.ts";
+import type { Run, Throughput } from "../../../benchmarks/speed/throughput.ts";
 
-const names = [...librariesFor(1), ...PIPELINED];
+const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8");
 
-/** The figures start at `first` and grow by 10 % of it per library. */
-function rowsOf(suite: string, nodes: number, at: string, first: Row["figures"]): Row[] {
-  return names.map((name, index) => {
-    const figures = Object.entries(first).map(([figure, value]) => [figure, value * (1 + index / 10)]);
-    return { suite, nodes, name, at, figures: Object.fromEntries(figures) as Row["figures"] };
-  });
+function run(name: Name, perSecond: number, failed = 0): Run {
+  const done = 2 * perSecond;
+  return { name, done, failed, tookMs: 2_000, cpuUs: 30 * done, serverCpuUs: 20 * done };
 }
 
-const LOAD = { "pairs/s": 123_456, "client CPU µs": 100, "server CPU µs": 1_234 };
-const rows = [
-  ...[1, 2, 3, 5, 10, 50, 200].flatMap((at) => rowsOf("throughput", 1, String(at), LOAD)),
-  ...[3, 5].flatMap((nodes) => [1, 10, 200].flatMap((at) => rowsOf("throughput", nodes, String(at), LOAD))),
-  ...rowsOf("first", 1, "1", { "p99 µs": 12_345 }),
-  ...rowsOf("processes", 1, "5", { "turns/s": 150, "slowest process": 0.5 }),
-];
+/** redlock 5 has the fastest single run, but redis-semaphore is faster over both: 10,000 a second. */
+function load(atOnce: number, ours: number): Throughput {
+  const semaphore = "redis-semaphore, pipelined";
+  return {
+    nodes: 1,
+    atOnce,
+    ours: run("holdfast", ours),
+    heats: [...PEERS, ...PIPELINED].map((name) => run(name, name === semaphore ? 8_000 : 4_000)),
+    finals: [
+      run("redlock 5", 12_000),
+      run(semaphore, 9_000),
+      run("redlock 5", 6_000),
+      run(semaphore, 11_000),
+    ],
+  };
+}
 
-test("ratios compare with the best other library, and above 1 always means better", () => {
-  const table = summaryOf(rows);
-  expect(table).toMatch(/\n1 node, 1 at once +123 456\/s +0\.67 +0\.73 +0\.80 +0\.87 +0\.93 +1\.00\n/);
-  expect(table).toMatch(/\nclient CPU, 200 +100 µs +1\.10 +1\.00 +0\.92 +0\.85 +0\.79 +0\.73\n/);
-  expect(table).toMatch(/\n {2}others pipelined +123 456\/s +0\.50 +0\.80 +0\.85 +0\.90 +0\.95 +1\.00\n/);
-  expect(table).not.toMatch(/–|NaN/);
-  expect(widest(`${table}\n${LEGEND}\n${smallCurve(rows)}`)).toBeLessThanOrEqual(80);
+test("the ratio is to the library that is fastest over both of its runs, not at its best moment", () => {
+  const loads = [load(10, 16_000)];
+  expect(throughputTable(loads)[1]).toEqual([
+    "1",
+    "10",
+    "16,000",
+    "10,000",
+    "redis-semaphore, pipelined",
+    "1.60",
+  ]);
+  expect(cpuTable(loads)[1]).toEqual(["1", "10", "30 µs", "20 µs", "30 µs", "20 µs"]);
+  expect(heatsTable(loads)).toContainEqual(["redis-semaphore", "2.00*"]);
+  expect(heatsTable(loads)).toContainEqual(["redlock 4", "4.00 "]);
 });
 
-test("shows a dash for missing measurements", () => {
-  expect(summaryOf([])).toMatch(/\n1 node, 1 at once +–(?: +–){6}\n/);
+test("a failed call, or a machine whose speed changed, puts a load in doubt", () => {
+  expect(doubtsAbout(load(1, 5_000))).toEqual([]);
+  const finals = [run("redlock 4", 1_000), run("redlock 4", 2_000)];
+  expect(doubtsAbout({ ...load(1, 0), ours: run("holdfast", 5_000, 3), finals })).toEqual([
+    "1 server, 1 in flight: 3 calls of holdfast failed",
+    "1 server, 1 in flight: the two runs of redlock 4 differ by a factor of 2.00",
+  ]);
+});
+
+test("renewing the manual keeps its prose and Prettier's layout, and the README follows the tables", async () => {
+  const page = read("docs/performance.md");
+  const services = DATA_CENTERS.map((place, index): ServiceCosts => ({
+    place,
+    libraries: [3 + index, 4, 2].map((ms) => ({
+      usingMs: ms,
+      firstLockMs: 50,
+      wholeMs: 100 + 10 * ms,
+      cpuMs: 9 * ms,
+    })),
+  }));
+  const first = { roundTrips: [2, 3, 3], withoutHandshake: [2, 1, 1], timed: [] };
+  const tables = {
+    Throughput: throughputTable([load(1, 9_000), load(10, 16_000), load(200, 31_000), load(200, 22_000)]),
+    "A service": serviceTable(services),
+    "First lock": wholeProcessTable(services),
+    "Round trips": roundTripsTable(first, [9_090, 0, 0]),
+  };
+
+  const renewed = Object.entries(tables).reduce(
+    (text, [heading, table]) => withTable(text, heading, table),
+    page,
+  );
+  const readme = speedClaims(renewed).reduce(withLine, read("README.md"));
+
+  const proseOf = (text: string) => text.split("\n").filter((line) => /^[^|]/.test(line));
+  expect(proseOf(renewed)).toEqual(proseOf(page));
+  expect(await format(renewed, { parser: "markdown" })).toBe(renewed);
+  expect(readme.split("\n")).toHaveLength(read("README.md").split("\n").length);
+  expect(readme).toMatch(
+    / 0\.9 to 3\.1 times .*: 0\.9 with one in flight, 1\.6 with ten, and 2\.2 to 3\.1 with 200/,
+  );
+  expect(readme).toContain("1.5 to 2.0 times as long on loopback, and 2.5 times at");
+  expect(readme).toContain("needs 1.1 to 1.2 times as long");
+  expect(withLine(page, "**Measured** today.")).toContain("\n**Measured** today.\n");
+});
+
+test("a page that has lost its table or its sentence is not renewed in silence", () => {
+  expect(() => withTable("## Throughput\n", "Throughput", [["a"]])).toThrow('no table under "Throughput"');
+  expect(() => withLine("Text.\n", "- **Speed** is high.")).toThrow('no line that begins with "- **Speed**"');
 });
 
 test("the growth table fits two libraries in 80 columns", () => {
@@ -71,53 +132,3 @@ test("the growth table fits two libraries in 80 columns", () => {
 function widest(text: string): number {
   return Math.max(...text.split("\n").map(({ length }) => length));
 }
-
-test("the table of round trips shows each library's best round, divided by the round trip", () => {
-  const timingsOf = (step: Timing["step"], libraries: Timing["name"][], ms: number): Timing[] =>
-    libraries.flatMap((name, index) =>
-      [3, 1].map((noise) => ({ step, nodes: 1, roundTripMs: 50, name, ms: noise * (ms + 50 * index) })),
-    );
-  const timings = [
-    ...timingsOf("first lock", librariesFor(1), 100),
-    ...timingsOf("first lock, no handshake", [...PEERS], 50),
-  ];
-  const counts = librariesFor(3).map(
-    (name, index) => ({ step: "first lock", nodes: 3, name, roundTrips: 2 + index }) as const,
-  );
-  const idle = librariesFor(1).map((name, index) => {
-    const counted = index === 0 ? 12 : 0;
-    return { name, counted, watchedMs: 240_000, perMonth: 100_000 * counted };
-  });
-
-  const table = roundTripsTable({ counts, timings }, idle);
-
-  expect(table).toMatch(/\nfirst lock, 3 nodes +2 +1\.50 +3 +4 +5 +6 +7\n/);
-  expect(table).toMatch(/50 ms\nfirst lock, 1 node +2\.0 +1\.50 +3\.0 +4\.0 +5\.0 +6\.0 +7\.0\n/);
-  expect(table).toMatch(/\n others no handshake +2\.0 +0\.50 +1\.0 +2\.0 +3\.0 +4\.0 +5\.0\n/);
-  expect(table).toMatch(/ 1 ms\nfirst lock, 1 node(?: +–){7}\n/);
-  expect(table).toMatch(/\nits first 240 s +12 +0\.00(?: +0){5}\na month +1 200 000 +0\.00(?: +0){5}$/);
-  expect(widest(`${table}\n${ROUND_TRIPS_LEGEND}`)).toBeLessThanOrEqual(80);
-});
-
-test("renewing the manual's tables keeps its prose and Prettier's layout", async () => {
-  const page = readFileSync(new URL("../../../docs/performance.md", import.meta.url), "utf8");
-  const timing = { step: "using", nodes: 1, roundTripMs: 1, name: "holdfast single" } as const;
-  const tables = {
-    "First lock": firstLockTable([{ name: "redlock 5", nodes: 3, ms: 120.4, cpuMs: 99 }]),
-    "Round trips": oneServerTable({ counts: [], timings: [7, 2.54].map((ms) => ({ ...timing, ms })) }, []),
-    Throughput: throughputTable(rows),
-  };
-
-  const renewed = Object.entries(tables).reduce(
-    (text, [heading, table]) => withTable(text, heading, table),
-    page,
-  );
-
-  expect(renewed).toMatch(/\| Time, 3 servers +\| – +\| 120 ms +\| – +\|/);
-  expect(renewed).toMatch(/\| `using`, 1 ms away +\| 2\.5 ms +\| – /);
-  expect(renewed).toMatch(/\| 1 +\| 2 +\| 123,500 +\| 0\.67 +\| 0\.50 +\|/);
-  expect(renewed.match(/^\| -/gm)).toHaveLength(page.match(/^\| -/gm)?.length ?? 0);
-  const proseOf = (text: string) => text.split("\n").filter((line) => /^[^|]/.test(line));
-  expect(proseOf(renewed)).toEqual(proseOf(page));
-  expect(await format(renewed, { parser: "markdown" })).toBe(renewed);
-});
