@@ -22,7 +22,7 @@ type Kind = (typeof FOREIGN_KINDS)[number];
 const KINDS: Readonly<Record<Kind, SimLockerOptions>> = {
   cron: { mode: "single" },
   reader: { mode: "single", readOnly: true },
-  facade: { clockWindowMs: 0, restartGuard: "first-use", maxTtlMs: 10_000 },
+  facade: { clockWindowMs: 0, restartGuard: "strict", maxTtlMs: 10_000 },
   truster: { restartGuard: "trust" },
 };
 

@@ -147,7 +147,7 @@ function admitCall({ windowUs, leadUs, ...fields }: ValuesOf<typeof ADMIT>): Scr
   const { declared, staleAfterUs, forgotOf, forgotTtlMs } = fields;
   const request: AdmitRequest = {
     ...fields,
-    declared: declared === "init" || declared === "first-use" ? declared : undefined,
+    declared: declared === "init" ? declared : undefined,
     staleAfterMs: staleAfterUs / 1_000,
     forgot: forgotOf === "" ? undefined : { of: forgotOf, ttlMs: forgotTtlMs },
   };

@@ -81,3 +81,6 @@ export function agreeing(timesUs: readonly number[], clockWindowMs: number): num
   }
   return most;
 }
+
+/** Effectively unlimited, while sums stay exact integers. */
+export const TTL_MS_MAX: number = 2 ** 52;

@@ -70,10 +70,8 @@ export class LockerConfiguration implements Configuration {
   }
 
   assertDeclaration({ declared, resetsFloor }: Declaring): void {
-    assert(declared !== "init" || this.#inits > 0, "a quarantine would end without a call of init");
+    assert(declared === undefined || this.#inits > 0, "a quarantine would end without a call of init");
     assert(!resetsFloor || this.#resets > 0, "the floor would be lowered without resetFences");
-    const allowsFirstUse = this.terms.restartGuard === "first-use";
-    assert(declared !== "first-use" || allowsFirstUse, "a fleet would be declared new without first-use");
   }
 
   /**

@@ -24,6 +24,7 @@ import { warnOnce } from "../support/warn-once.ts";
 import type { FleetTerms } from "../fleet/fleet.ts";
 import type { ShardContext } from "./build.ts";
 import { type Embedding, LockerConfiguration } from "./configuration.ts";
+import { FirstUseShards } from "./first-use.ts";
 import { Shards } from "./shards.ts";
 
 export interface Environment extends Embedding {
@@ -99,13 +100,16 @@ export function partsOf(options: LockerOptions, environment: Environment, closin
     events,
     closing,
   };
+  const mayInit = settings.initsIfUnused && settings.mode !== "memory" && safety.access !== "reader";
   const closeClocks = (): void => clock.close();
   try {
     const kinds = (environment.callKinds ?? callKindsOf)(settings, clock);
     return {
       ...context,
       // Programs often make their locker in the first request that needs one.
-      shards: outside(() => new Shards(context)),
+      shards: outside(() =>
+        mayInit ? new FirstUseShards(context, settings.configuration) : new Shards(context),
+      ),
       kinds: isWorkerd() && settings.mode !== "memory" ? onlyInThisRequest(kinds) : kinds,
       awake: (work) => (background === undefined ? work : keepAliveDuring(clock, work)),
       closeClocks,

@@ -20,6 +20,8 @@ export interface Use {
   readonly hasQuarantine: boolean;
   /** The longest of the servers: see `ServerUse`. */
   readonly reconnectMs: number;
+  /** Likewise. */
+  readonly knownForMs: number;
 }
 
 /** Part of the environment of `holdfast init`, which reports what the states alone don't show. */
@@ -69,7 +71,10 @@ export async function findUse(shards: readonly Shard[], context: ShardContext): 
 }
 
 /** A server that stops replying may be the only one with a sign, so all are read again until it is back or counts as down. */
-async function readUntilComplete(shards: readonly Shard[], { clock, closing }: ShardContext): Promise<Use> {
+export async function readUntilComplete(
+  shards: readonly Shard[],
+  { clock, closing }: ShardContext,
+): Promise<Use> {
   const awaited = new Set<Link>();
   const deadline = clock.now() + SILENCE_MS;
   for (let round = 1; ; round++) {
@@ -106,7 +111,8 @@ async function readAll(servers: readonly Server[], clock: Clock): Promise<Use & 
   const signs = found.map(({ node, use }) => use.sign(keysMax).then((sign) => sign && `${node} ${sign}`));
   const sign = (await Promise.all(signs)).find((each) => each !== undefined);
   const reconnectMs = Math.max(0, ...found.map(({ use }) => use.reconnectMs));
-  return { sign, hasQuarantine, reconnectMs, read: new Set(found.map(({ link }) => link)) };
+  const knownForMs = Math.max(0, ...found.map(({ use }) => use.knownForMs));
+  return { sign, hasQuarantine, reconnectMs, knownForMs, read: new Set(found.map(({ link }) => link)) };
 }
 
 /** The longest ttl of the shard's valid leases; 0 without one. */

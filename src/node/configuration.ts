@@ -14,6 +14,7 @@ export interface SafetyValues extends ValidityRules, KeptTerms {
   readonly ttlMs: number;
   readonly maxTtlMs: number;
   readonly nodeTimeoutMs: number;
+  /** Never `first-use`, which is `strict` with a call of `init` (G4). */
   readonly restartGuard: RestartGuard;
   readonly quarantineTtlMs: number;
   readonly staleAfterMs: number;
@@ -62,6 +63,6 @@ export interface Voter {
 }
 
 export interface Declaring {
-  readonly declared: "init" | "first-use" | undefined;
+  readonly declared: "init" | undefined;
   readonly resetsFloor: boolean;
 }

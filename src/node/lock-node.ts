@@ -177,7 +177,7 @@ export interface NodeSnapshot {
   readonly marker: Marker | undefined;
 }
 
-/** Who declared that no lock was outstanding: an operator, for all clients, or a client, for those with `first-use`. */
+/** Who declared that no lock was outstanding. Only `init` counts (G4): clients up to 0.7.0 stored `first-use`. */
 export type Declaration = "init" | "first-use";
 
 /** What an incarnation stores about itself in `holdfast:node`. Each client derives its own quarantine from it. */

@@ -74,8 +74,9 @@ interface RedisModeOptions extends CommonOptions {
   readonly clockWindowMs?: number | undefined;
   /**
    * How to treat a node that lost its data. `strict` quarantines it until every lock it may have forgotten has expired, and stops
-   * counting the votes of a primary that a failover has replaced. `trust` lets it vote immediately, which can break exclusion. `first-use` is `strict`, but a new fleet needs no `init`; exclusion then breaks if all
-   * nodes lose their data at once. Default `strict` in quorum mode, `trust` in single mode.
+   * counting the votes of a primary that a failover has replaced. `trust` lets it vote immediately, which can break exclusion. `first-use` is
+   * `strict` with an `init` at the start if every server is there and unused; exclusion can then break if all restart empty at once.
+   * Default `strict` in quorum mode, `trust` in single mode.
    */
   readonly restartGuard?: RestartGuard | undefined;
   /**

@@ -2,18 +2,21 @@
  * The defaults of the options that safety depends on (S1–S3). settings.ts only rejects values; it never changes one.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
-import { DRIFT_FACTOR, leadMs, QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
-import type { SafetyValues } from "../node/configuration.ts";
+import { DRIFT_FACTOR, leadMs, QUARANTINE_TTL_MS_MAX, TTL_MS_MAX } from "../clock/validity.ts";
+import type { RestartGuard, SafetyValues } from "../node/configuration.ts";
 
-export type SafetyOptions = { readonly mode: string; readonly redlockClients?: boolean | undefined } & {
-  readonly [Name in keyof SafetyValues]?: SafetyValues[Name] | undefined;
+export type SafetyOptions = {
+  readonly mode: string;
+  readonly redlockClients?: boolean | undefined;
+  readonly restartGuard?: RestartGuard | undefined;
+} & {
+  readonly [Name in Exclude<keyof SafetyValues, "restartGuard">]?: SafetyValues[Name] | undefined;
 };
 
+export { TTL_MS_MAX };
 export const DAY_MS = 86_400_000;
 /** The default of `ttlMs`, and so of the quarantine. */
 export const TTL_MS = 10_000;
-/** Effectively unlimited, while sums stay exact integers. */
-export const TTL_MS_MAX: number = 2 ** 52;
 /**
  * The default time for an address to move to a new primary (P3). Enough for proxies, virtual addresses and DNS records with a TTL of a few
  * seconds; more pauses locks longer after a failover.
@@ -25,7 +28,8 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
   const { mode, ttlMs = TTL_MS, maxTtlMs = ttlMs } = given;
   const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs, given.quarantineTtlMs));
   const clockWindowMs = given.clockWindowMs ?? (mode === "quorum" ? 100 : 0);
-  const restartGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
+  const chosenGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
+  const restartGuard = chosenGuard === "trust" ? "trust" : "strict";
   return {
     ttlMs,
     // Only a quarantine needs a limit.

@@ -25,7 +25,8 @@ import {
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
 /** Options that have no default, or another form in the settings. */
-type Other = "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "redlockClients" | "retry";
+type Other =
+  "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "redlockClients" | "restartGuard" | "retry";
 type Filled = { readonly [Name in Exclude<keyof QuorumOptions, Other>]-?: NonNullable<QuorumOptions[Name]> };
 
 /** For validation, messages and waiting. The kernel makes its own `SafetyTerms` from the options. */
@@ -43,6 +44,8 @@ export interface Settings extends Filled, SafetyValues, Configured {
   /** The longest ttl that the options name: `maxTtlMs`, or without it `ttlMs`. */
   readonly namedTtlMs: number;
   readonly hasChosenGuard: boolean;
+  /** `restartGuard: "first-use"`: the locker calls `init` at its start if every server is there and unused (G4). */
+  readonly initsIfUnused: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
   readonly nodePrefixes: readonly string[];
   readonly observer: Observer | undefined;
@@ -127,6 +130,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     hasNodeTimeout: given.nodeTimeoutMs !== undefined,
     namedTtlMs: maxTtlMs,
     hasChosenGuard: given.restartGuard !== undefined,
+    initsIfUnused: given.restartGuard === "first-use",
     unref: flag("unref", given.unref, false),
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, CONNECT_TIMEOUT_MS, {
       least: 1,
@@ -156,11 +160,8 @@ function checkedSafetyValues(given: Given, ttlMs: number, maxTtlMs: number): Saf
   number("nodeTimeoutMs", given.nodeTimeoutMs, 1, AT_LEAST_1);
   if (terms.nodeTimeoutMs >= ttlMs)
     throw new OptionRangeError("nodeTimeoutMs", `be less than ttlMs (${ttlMs})`, given.nodeTimeoutMs);
-  oneOf("restartGuard", terms.restartGuard, ["strict", "first-use", "trust"]);
-  if (given.mode === "cluster" && terms.restartGuard === "first-use")
-    throw new ConfigError(
-      'restartGuard "first-use" is not supported in cluster mode, where each of 16384 hash slots would count as new by itself: give "strict", and run holdfast init once if the cluster is new',
-    );
+  if (given.restartGuard !== undefined)
+    oneOf("restartGuard", given.restartGuard, ["strict", "first-use", "trust"]);
   const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
   number("driftFactor", terms.driftFactor, 0, { least: 0, most: 0.25 });
   number("clockWindowMs", terms.clockWindowMs, 0, { least: 0, most: DAY_MS });

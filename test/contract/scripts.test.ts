@@ -1048,7 +1048,7 @@ function step(): fc.Arbitrary<Step> {
         quarantineMs,
         tauOffsetUs: offset,
         isOfAnother: fc.boolean(),
-        declared: fc.constantFrom(undefined, "init" as const, "first-use" as const),
+        declared: fc.constantFrom(undefined, "init" as const),
         // Offsets before now; 0 for none.
         notBeforeUs: fc.constantFrom(0, 0, 0, 1, 100_000),
         youngSinceUs: fc.constantFrom(0, 0, 0, 1, 100_000),

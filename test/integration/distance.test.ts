@@ -13,6 +13,7 @@ import { waiterName } from "../../src/node/client-name.ts";
 import { reservationFor, scoreOf } from "../../src/node/memory/claims.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { onNewServers } from "../harness/redlock.ts";
 
 /** Without Q9, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */
 const TURNS_MAX = 30;
@@ -58,7 +59,7 @@ const permit: Kind = (urls, key) => {
 const redlock: Kind = (urls, key) => {
   const client = new Redlock(
     urls.map((url) => new Redis(url)),
-    { retryCount: -1 },
+    onNewServers(urls, { retryCount: -1 }),
   ).on("error", () => {});
   onTestFinished(() => client.quit());
   return (body) => client.using([key], 10_000, body);

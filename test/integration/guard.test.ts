@@ -110,40 +110,6 @@ describe("N2: clients with different restart guards", () => {
     },
   );
 
-  test("strict clients quarantine flushed nodes, even if a first-use client treats them as new", async () => {
-    const cluster = await servers(3);
-    const names = await Promise.all(cluster.nodes.map(proxyTo));
-    const mine = quorum(names.map(({ url }) => url));
-    await mine.init();
-    const lease = await mine.acquire(KEY);
-    // Otherwise it would admit the empty nodes, and the other clients would not see them as new.
-    for (const name of names) name.blackhole(true);
-    for (const node of cluster.nodes) await node.cli("FLUSHALL");
-    const facade = quorum(cluster.urls, { restartGuard: "first-use" });
-    await facade.ready();
-    const contender = quorum(cluster.urls);
-    await reaches(contender, "quarantined");
-    await isShutOut(contender, lease);
-  });
-
-  test("first-use stores its wait for a dead server, and a later client goes by it (G4)", async () => {
-    const cluster = await servers(3);
-    const [key, live] = ["holdfast:node:{first-use}", cluster.nodes.slice(0, 2)];
-    const stored = () => Promise.all(live.map((node) => node.cli("GET", key)));
-    await nth(cluster, 2).kill();
-    const options = { restartGuard: "first-use", ttlMs: 3_600_000, maxTtlMs: 3_600_000 } as const;
-    const first = quorum(cluster.urls, options);
-    await waitFor(async () => !(await stored()).includes(null), { what: "the wait is stored" });
-    await first.close();
-    for (const node of live) {
-      expect(await node.cli("EXISTS", MARKER)).toBe(0);
-      await node.cli("DECRBY", key, "3600000000");
-    }
-    quorum(cluster.urls, options);
-    await waitFor(async () => (await stored()).every((value) => value === null), { what: "it is deleted" });
-    for (const node of live) expect(await node.cli("EXISTS", MARKER)).toBe(1);
-  });
-
   test("a read-only client writes no marker, and can't acquire or init", async () => {
     const cluster = await servers(1);
     const watcher = single(nth(cluster, 0).url, { readOnly: true });

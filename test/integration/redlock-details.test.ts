@@ -22,6 +22,7 @@ import Redlock, {
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { HANG_MS, MUST_EXIT } from "../harness/program.ts";
+import { onNewServers } from "../harness/redlock.ts";
 
 type Settings = ConstructorParameters<typeof Redlock>[1];
 
@@ -39,7 +40,7 @@ function clientsOf(cluster: Cluster, options: object = {}): Redis[] {
 }
 
 function over(clients: Redis[], settings?: Settings): Redlock {
-  const redlock = new Redlock(clients, settings);
+  const redlock = new Redlock(clients, onNewServers(clients, settings));
   cleanUp(() => redlock.quit().catch(() => {}));
   return redlock;
 }

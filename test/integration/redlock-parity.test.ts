@@ -12,6 +12,7 @@ import * as ours from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { untilAllGrant } from "../harness/fleet.ts";
+import { onNewServers } from "../harness/redlock.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];
@@ -37,7 +38,7 @@ function clientsOf(cluster: Cluster, options: object = {}): Redis[] {
 }
 
 function made(library: Library, cluster: Cluster, settings: Settings = {}): ours.Redlock {
-  return new library.default(clientsOf(cluster), settings);
+  return new library.default(clientsOf(cluster), onNewServers(cluster.urls, settings));
 }
 
 async function warningsDuring(work: () => Promise<unknown>): Promise<string[]> {

@@ -11,6 +11,7 @@ import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import Redlock, { ExecutionError, type Lock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { onNewServers } from "../harness/redlock.ts";
 
 /** The parts of node-redis 3 and bluebird that these tests use. */
 interface NodeRedis3 {
@@ -210,7 +211,10 @@ describe("old clients exclude redlock", () => {
   test.each([1, 3])("ioredis 4, with a database and a key prefix, on %i servers", async (size) => {
     const { nodes } = await servers(size);
     const clients = () => nodes.map((node) => clientOf(node, { db: 2, keyPrefix: "app:" }, Redis4));
-    await expectExclusion(new Redlock(clients(), FEW_RETRIES), new Redlock5(clients(), FEW_RETRIES));
+    await expectExclusion(
+      new Redlock(clients(), onNewServers(nodes, FEW_RETRIES)),
+      new Redlock5(clients(), FEW_RETRIES),
+    );
   });
 
   test("a Cluster client of ioredis 4", async () => {

@@ -19,6 +19,7 @@ import { failure, isSignalledInTime } from "../harness/failure.ts";
 import { untilAllGrant } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
+import { onNewServers } from "../harness/redlock.ts";
 
 interface TheirLock {
   readonly expiration: number;
@@ -52,7 +53,7 @@ function clientsOf<C extends { disconnect(): void; on(event: "error", heard: () 
 }
 
 function ours(cluster: Cluster, settings?: ConstructorParameters<typeof Redlock>[1]): Redlock {
-  const redlock = new Redlock(clientsOf(cluster, Redis5), settings);
+  const redlock = new Redlock(clientsOf(cluster, Redis5), onNewServers(cluster.urls, settings));
   cleanUp(() => redlock.quit().catch(() => {}));
   return redlock;
 }
@@ -397,7 +398,7 @@ describe("cases that redlock gets wrong", () => {
       import { Redis } from "ioredis";
       import Redlock from "holdfast/redlock";
       const clients = ${JSON.stringify(cluster.urls)}.map((url) => new Redis(url));
-      const redlock = new Redlock(clients);
+      const redlock = new Redlock(clients, { holdfast: { restartGuard: "first-use" } });
       const lock = await redlock.acquire(["exit"], ${LONG_MS});
       await lock.release();
       for (const client of clients) await client.quit();

@@ -4,8 +4,8 @@ import { describe, expect, test } from "vitest";
 import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 
 const TTL_MS = 2_000;
-/** How long a client that cannot reach all nodes waits for another client to declare the fleet. */
-const DECLARING_MS = 4_500;
+/** After this time, a marker is no longer that of a client which starts together with the next. */
+const STARTED_MS = 4_500;
 const OPTIONS: SimLockerOptions = { ttlMs: TTL_MS, restartGuard: "first-use" };
 
 function states(client: ReturnType<Simulation["start"]>): Record<string, string> {
@@ -38,7 +38,7 @@ describe("first-use on nodes that were never admitted", () => {
     expect(states(client)).toEqual({ n1: "admitted", n2: "admitted", n3: "admitted" });
   });
 
-  test("with first-use, a single try waits for the second reading of new nodes", async () => {
+  test("with first-use, a single try waits for the init", async () => {
     const simulation = new Simulation({ seed: "single try", nodes: 3 });
     const { locker } = simulation.start("a", OPTIONS);
     expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
@@ -51,10 +51,9 @@ describe("first-use on nodes that were never admitted", () => {
       for (let seed = 0; seed < 50; seed++) {
         const simulation = new Simulation({ seed: `together ${seed}`, nodes: 5 });
         const clients = ["a", "b", "c"].map((name) => simulation.start(name, OPTIONS));
-        await simulation.run(Promise.all(clients.map(({ locker }) => locker.ready())), 2 * TTL_MS);
-        await simulation.pass(100);
-        for (const client of clients)
-          await simulation.run(client.locker.using(client.process.name, () => {}));
+        const tries = clients.map(({ locker, process }) => locker.attempt(process.name));
+        const outcomes = (await simulation.run(Promise.all(tries))).map(({ outcome }) => outcome);
+        expect([outcomes, simulation.clock.now() < TTL_MS / 2]).toEqual([Array(3).fill("acquired"), true]);
       }
     },
   );
@@ -66,10 +65,6 @@ describe("first-use on nodes that were never admitted", () => {
     await expect(simulation.run(client.locker.acquire("k", { waitMs: 100 }))).rejects.toMatchObject({
       code: "QUORUM_UNREACHABLE",
     });
-    // Another client may reach all nodes.
-    expect(states(client)).toMatchObject({ n1: "unadmitted", n2: "unadmitted" });
-    while (states(client)["n1"] === "unadmitted" && simulation.clock.now() < DECLARING_MS)
-      await simulation.pass(50);
     expect(states(client)).toMatchObject({ n1: "quarantined", n2: "quarantined" });
     const began = simulation.clock.now();
     await simulation.run(client.locker.ready());
@@ -88,28 +83,15 @@ describe("first-use on nodes that were never admitted", () => {
   });
 
   test.each([
-    [1, [5_000]],
-    [3, [300, 600, 900]],
-    [3, [0, 90_000, 91_000]],
-    [3, [20_000, 0, 30_000]],
-    [5, [4_000, 0, 8_000, 2_000, 6_000]],
-  ])(
-    "clients that start before their %i servers lock once those have come up, at %j ms",
-    async (nodes, times) => {
-      const simulation = new Simulation({ seed: `early ${times.join()}`, nodes });
-      for (const [index, server] of simulation.servers.entries()) {
-        server.kill();
-        simulation.clock.at(times[index] ?? 0, () => server.start("nothing"));
-      }
-      const options = { ...OPTIONS, ttlMs: 60_000 };
-      const clients = ["a", "b", "c"].map((name) => simulation.start(name, options));
-      await simulation.pass(Math.max(...times) + DECLARING_MS);
-      for (const { locker, process } of clients) {
-        await simulation.run(locker.acquire(process.name, { waitMs: 0 }));
-        expect(locker.nodes().filter(({ state }) => state !== "admitted")).toEqual([]);
-      }
-    },
-  );
+    [2_500, "acquired"],
+    [3_500, "unknown"],
+  ])("a marker that another client wrote %i ms before the start: %s", async (ageMs, outcome) => {
+    const simulation = new Simulation({ seed: "marked", nodes: 3 });
+    simulation.start("strict", { restartGuard: "strict" });
+    await simulation.pass(ageMs);
+    const { locker } = simulation.start("a", { restartGuard: "first-use" });
+    expect((await simulation.run(locker.attempt("k", { waitMs: 1 }))).outcome).toBe(outcome);
+  });
 
   test.each([500, 21_000])(
     "a client that has waited %i ms for two servers doesn't go by its old reading of the third (S1)",
@@ -142,7 +124,7 @@ describe("first-use on nodes that were never admitted", () => {
     },
   );
 
-  test("init declares the servers that a waiting first-use client has reached", async () => {
+  test("init declares the servers that a first-use client has reached", async () => {
     const simulation = new Simulation({ seed: "init", nodes: 3 });
     simulation.servers[2]?.kill();
     const { locker } = simulation.start("a", { ...OPTIONS, ttlMs: 60_000 });
@@ -185,7 +167,7 @@ describe("first-use on nodes that are in use", () => {
     const simulation = new Simulation({ seed, nodes });
     const client = simulation.start("a", OPTIONS);
     await simulation.run(client.locker.acquire("k", { autoExtend: true }));
-    await simulation.pass(DECLARING_MS);
+    await simulation.pass(STARTED_MS);
     return { simulation, client };
   }
 

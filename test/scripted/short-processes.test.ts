@@ -8,14 +8,11 @@ import type { SimServer } from "../../lab/sim/server.ts";
 import type { HostOptions } from "../../lab/sim/simulation.ts";
 import { planOf } from "../../lab/sim/swarm.ts";
 import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
-import { storeWaits } from "./support/stored-waits.ts";
 import { KEY, Site } from "./support/site.ts";
 
 const TTL_MS = 16_000;
 /** Z, with a clock window. */
 const QUARANTINE_MS = 16_400;
-/** G4 */
-const WAIT_MS = QUARANTINE_MS / 4;
 /** P4, behind an address. */
 const HAND_OVER_MS = 7_500;
 /** No wait or quarantine ends while a job lives. */
@@ -38,8 +35,7 @@ const JOBS = {
 } satisfies Record<string, Job>;
 
 function siteOf(nodes: number, options: HostOptions) {
-  const site = new Site(nodes, { ttlMs: TTL_MS, ...options });
-  return Object.assign(site, { waits: site.simulation.servers.map(storeWaits) });
+  return new Site(nodes, { ttlMs: TTL_MS, ...options });
 }
 
 async function runOnce(site: Site, { run, livesMs }: Job, options?: HostOptions): Promise<boolean> {
@@ -94,8 +90,7 @@ describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" 
         async (options) => {
           const site = siteOf(3, { restartGuard, ...options });
           fail(site.servers[2]);
-          const waitMs = restartGuard === "first-use" ? nextJobAfter(WAIT_MS) : 0;
-          expect(await firstLockMs(site, job)).toBe(waitMs + guarded(QUARANTINE_MS));
+          expect(await firstLockMs(site, job)).toBe(guarded(QUARANTINE_MS));
         },
       );
 
@@ -153,64 +148,4 @@ test("G3: if no process lives long enough to store `forgot`, a quarantine ends a
   expect(await runOnce(site, JOBS["a single try"], { keyPrefix: "other" })).toBe(true);
   site.servers[2].kill();
   expect(await firstLockMs(site, JOBS["a single try"])).toBe(50_000);
-});
-
-describe("G4: the stored wait for the last servers", () => {
-  const job = JOBS["a single try"];
-
-  function withOneDown() {
-    const site = siteOf(3, { restartGuard: "first-use" });
-    site.servers[2].kill();
-    return site;
-  }
-
-  test("a server that starts during it spares all the quarantine, and the wait is deleted", async () => {
-    const site = withOneDown();
-    expect(await runOnce(site, job)).toBe(false);
-    expect(site.waits.map(({ value }) => value !== undefined)).toEqual([true, true, false]);
-    await site.until(WAIT_MS - 200);
-    expect(await runOnce(site, job)).toBe(false);
-    site.servers[2].start("nothing");
-    expect(await runOnce(site, job)).toBe(true);
-    expect(site.waits.map(({ value }) => value)).toEqual([undefined, undefined, undefined]);
-  });
-
-  test("it begins only with a quorum", async () => {
-    const site = withOneDown();
-    site.servers[1].kill();
-    expect(await firstLockMs(site, job)).toBe(Infinity);
-    site.servers[1].start("nothing");
-    expect(await runOnce(site, job)).toBe(false);
-    site.servers[2].start("nothing");
-    expect(await runOnce(site, job)).toBe(true);
-  });
-
-  test("of jobs that are a month apart, the third has the lock", async () => {
-    const monthMs = 31 * 86_400_000;
-    expect(await firstLockMs(withOneDown(), job, monthMs)).toBe(2 * monthMs);
-  });
-
-  test("clocks that are set back don't prolong it", async () => {
-    const site = withOneDown();
-    await runOnce(site, job);
-    for (const server of site.servers) server.stepClock(-3_600_000);
-    expect(await firstLockMs(site, job)).toBe(nextJobAfter(QUARANTINE_MS));
-  });
-
-  test("a client that only reads doesn't begin it", async () => {
-    const site = withOneDown();
-    site.start("reader", { readOnly: true });
-    await site.simulation.pass(1_000);
-    expect(site.waits.map(({ value }) => value)).toEqual([undefined, undefined, undefined]);
-  });
-
-  test("if the servers refuse to store it, a process counts from its own first reading", async () => {
-    const site = withOneDown();
-    for (const wait of site.waits) wait.isRefused = true;
-    const { locker } = site.start("service");
-    await site.until(WAIT_MS - 200);
-    expect(locker.nodes()[0]?.state).toBe("unadmitted");
-    await site.until(WAIT_MS + 5_000);
-    expect(locker.nodes()[0]?.state).toBe("quarantined");
-  });
 });

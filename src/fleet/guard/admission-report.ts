@@ -1,4 +1,4 @@
-/** The part of the restart guard that cannot admit a node: events, explanations and delays. */
+/** The part of the restart guard that cannot admit a node: events and explanations. */
 import type { ConfigError } from "../../errors.ts";
 import type { Events } from "../../events.ts";
 import { otherVersionDetail } from "../../node/marker-text.ts";
@@ -6,7 +6,6 @@ import { clockDetail } from "../../quorum/report.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
 import { Duplicates } from "./duplicates.ts";
-import { firstStart } from "./first-start.ts";
 import type { NodeGuard } from "./node-guard.ts";
 import { objection } from "./server-info.ts";
 
@@ -30,7 +29,6 @@ export function admissionReport(
   const { nodes, terms, nodeTime } = context;
   const own = guardWords(terms, nodes.length);
   const duplicates = new Duplicates(context);
-  const { endWait, ...waits } = firstStart(context);
   const reportedOptions = new Map<string, string>();
   return {
     get options() {
@@ -40,14 +38,12 @@ export function admissionReport(
     objection: (_, server) => objection(server, terms, nodes.length === 1),
     clockRead: ({ name, index }) =>
       events.emit(() => ({ type: "node-clock", node: name, skewMs: nodeTime.skewMs(index) ?? 0 })),
-    ...waits,
     clockDisagrees(node) {
       const [{ status }, detail] = [node, disagreement(node, context)];
       if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
     },
     admitted(node, { options }) {
       const { name } = node;
-      endWait(node);
       // A stored marker may have lists of nodes after its options.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;

@@ -3,7 +3,7 @@
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
-import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
+import { QUARANTINE_TTL_MS_MAX, quarantineMs, TTL_MS_MAX, type ValidityRules } from "../../clock/validity.ts";
 import type { SafetyValues } from "../../node/configuration.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import type { AdmitRequest } from "../../node/memory/node-admission.ts";
@@ -51,6 +51,7 @@ export function reportedFacts(server: ServerInfo, old: Marker | undefined, terms
 export function quarantineOf(declared: Marker["declared"], forgotTtlMs: number, terms: GuardTerms): number {
   const { restartGuard, quarantineTtlMs } = terms;
   if (restartGuard === "trust") return 0;
+  // Only for advice about clients of 0.7.0.
   if (restartGuard === "first-use" && declared !== undefined) return 0;
   return quarantineMs(Math.max(quarantineTtlMs, forgotTtlMs), terms);
 }
@@ -81,9 +82,9 @@ export function extendsInQuarantine(
   return isProved && terms.serverMode === "standalone" && terms.staleAfterMs === 0;
 }
 
-/** Until a strict client has read enough markers to know which ttls a node forgot, the quarantine must cover `maxTtlMs` (G3). */
+/** Until a strict client has read enough markers to know which ttls a node forgot, the quarantine must cover `maxTtlMs`, if there is such a limit (G3). */
 export function provisionalQuarantineMs(isKnown: boolean, nodes: number, terms: GuardTerms): number {
-  if (terms.restartGuard !== "strict" || nodes === 1 || isKnown) return 0;
+  if (terms.restartGuard !== "strict" || nodes === 1 || isKnown || terms.maxTtlMs >= TTL_MS_MAX) return 0;
   return quarantineMs(Math.min(terms.maxTtlMs, QUARANTINE_TTL_MS_MAX), terms);
 }
 

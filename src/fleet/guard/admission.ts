@@ -4,7 +4,7 @@
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
-import type { Clock, Instant } from "../../clock/clock.ts";
+import type { Clock } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
 import { unslewed } from "../../clock/validity.ts";
 import type { Confirmation } from "../../redis/mandate/authority.ts";
@@ -24,9 +24,6 @@ export interface AdmissionListener {
   objection(node: NodeGuard, server: ServerInfo): { readonly detail: string } | undefined;
   clockRead(node: NodeGuard): void;
   admitted(node: NodeGuard, marker: Marker): void;
-  /** Under `first-use`, whether to wait for the remaining servers if all that were reached are new (G4). */
-  waitsForServers(reached: number): boolean;
-  waitsForOthers(node: NodeGuard): boolean;
   settled(): void;
   duplicate(node: NodeGuard, first: NodeGuard, runId: string): string;
   clockDisagrees(node: NodeGuard): void;
@@ -54,11 +51,6 @@ export class Admission {
   readonly #listener: AdmissionListener;
   /** Admitted nodes whose marker needs an update. */
   readonly #renewing = new Set<NodeGuard>();
-  /** The incarnations that `first-use` may still declare new, which spares them the quarantine; undefined until decided (G4). */
-  #unused: Set<string> | undefined;
-  #wasUnused = false;
-  /** When all servers had first been read as new (G4). */
-  #firstRound: { readonly endedAt: Instant; readonly incarnations: readonly string[] } | undefined;
   #isClosed = false;
 
   constructor(context: AdmissionContext, listener: AdmissionListener) {
@@ -70,7 +62,6 @@ export class Admission {
     nodes.forEach((node, index) => assert(node.index === index, "a node has the index of another"));
     this.#context = context;
     this.#listener = listener;
-    this.#unused = terms.restartGuard === "first-use" ? undefined : new Set();
   }
 
   close(): void {
@@ -116,37 +107,9 @@ export class Admission {
     }
   }
 
-  /**
-   * Decides whether the servers have never been used, in which case `first-use` skips their quarantine. It decides once, before any
-   * admission, since servers that all lose their data later also look unused (G4). Returns true from the call that decides.
-   */
-  learnWhetherUsed(mayWait: boolean = true): boolean {
-    const { nodes } = this.#context;
-    if (this.#unused !== undefined) return false;
-    const servers = nodes.flatMap(({ status }) => status.server ?? []);
-    const areNew = servers.every(({ marker }) => marker === undefined);
-    if (mayWait && areNew && this.#awaitsReadings(servers)) return false;
-    const areAll = servers.length === nodes.length;
-    const incarnations = servers.map(incarnationOf);
-    const areSame = this.#firstRound?.incarnations.every((each) => incarnations.includes(each)) ?? true;
-    this.#wasUnused = areNew && areAll && areSame;
-    this.#unused = new Set(this.#wasUnused ? incarnations : []);
-    return true;
-  }
-
-  /** Between two servers' readings, the fleet may have been used and have lost data (G4). So all are read again once the last has come. */
-  #awaitsReadings(servers: readonly ServerInfo[]): boolean {
-    const { clock, nodes } = this.#context;
-    if (servers.length < nodes.length) return this.#listener.waitsForServers(servers.length);
-    if (nodes.length === 1) return false;
-    this.#firstRound ??= { endedAt: clock.now(), incarnations: servers.map(incarnationOf) };
-    const { endedAt } = this.#firstRound;
-    // Asked each time: a reading that was already under way doesn't count.
-    const outdated = nodes.filter(
-      ({ status }) => status.server !== undefined && status.server.askedAt < endedAt,
-    );
-    for (const node of outdated) void node.host.reread();
-    return outdated.length > 0;
+  /** Nothing is left to decide: fleet.ts can drop its calls. */
+  learnWhetherUsed(_mayWait?: boolean): boolean {
+    return false;
   }
 
   /**
@@ -156,11 +119,10 @@ export class Admission {
   async admit(node: NodeGuard, init?: Init): Promise<void> {
     const { status } = node;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return;
-    if (!this.#mayWrite(status.kind, init)) return;
+    if (this.#isClosed || this.#context.terms.access === "reader") return;
     const mayBeAhead = this.#beginsOrDeclares(node, status.server, init);
     if (!this.#clockAgrees(node, mayBeAhead)) return this.#listener.clockDisagrees(node);
-    const declares = init !== undefined || this.#wasUnused;
-    if (node.isAdmitting || (!declares && this.#listener.waitsForOthers(node))) return;
+    if (node.isAdmitting) return;
     node.isAdmitting = true;
     try {
       const asked = init ? undefined : askForAdmission(node, status.server);
@@ -191,25 +153,15 @@ export class Admission {
     return "epoch" in reply;
   }
 
-  #mayWrite(kind: "admitted" | "unadmitted", init: Init | undefined): boolean {
-    const isRenewal = kind === "admitted" && init === undefined;
-    return (
-      !this.#isClosed && this.#context.terms.access !== "reader" && (isRenewal || this.#unused !== undefined)
-    );
-  }
-
   async #writeMarker(node: NodeGuard, before: ServerInfo, init: Init | undefined): Promise<void> {
     const { clock, nodeTime, terms } = this.#context;
     const { resetsFloor, onlyFor, replied } = init ?? { resetsFloor: false };
-    const incarnation = incarnationOf(before);
     const askedAt = clock.now();
     const tauUs = nodeTime.estimateUs(askedAt);
-    // Each incarnation is declared new only once: after a flush the server has the same ids, but has forgotten locks (G4).
-    const firstUse = this.#unused?.delete(incarnation) === true ? "first-use" : undefined;
     const reply = await node.host.admit({
-      incarnation,
+      incarnation: incarnationOf(before),
       tauUs,
-      declared: init === undefined ? firstUse : "init",
+      declared: init === undefined ? undefined : "init",
       onlyFor,
       ...this.#firstHand(node, before),
       staleAfterMs: terms.staleAfterMs,
@@ -219,8 +171,6 @@ export class Admission {
       forgot: this.#forgot(node, before.marker),
     });
     replied?.(reply);
-    // A request that came too late has changed nothing.
-    if (firstUse !== undefined && reply.kind === "clock") this.#unused?.add(incarnation);
     // The connection may have ended, or reached another server, while the script ran.
     if (!isCandidate(node, before.runId)) return;
     if (reply.kind === "admitted") {
@@ -279,22 +229,20 @@ export class Admission {
     const { forgotTtlMs } = marker;
     const extraMs = node.mandate.extraQuarantineMs(marker);
     // A declaration from before the failover says nothing about the locks of the other primary (P4).
-    const declared = extraMs > 0 ? undefined : marker.declared;
+    const isDeclared = extraMs === 0 && marker.declared === "init";
     assert(objection(server, terms, nodes.length === 1) === undefined, "an unfit server votes");
     assert(node.mandate.hasRead(server.runId), "a server would vote although its replication is unknown");
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt, extraMs);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
-    // Even if another client admitted it, this incarnation is now in use, and must not be declared new any more (G4).
-    this.#unused?.delete(incarnationOf(server));
     this.#context.learnFloor(marker.floor);
-    const wantedMs = rules.quarantineOf(declared, forgotTtlMs ?? this.#notedTtlMs(node), terms);
+    const wantedMs = rules.quarantineOf(undefined, forgotTtlMs ?? this.#notedTtlMs(node), terms);
     const isKnown = forgotTtlMs !== undefined || this.#hasReadQuorum(node);
     const provisionalMs = Math.max(
       rules.provisionalQuarantineMs(isKnown, nodes.length, terms),
       rules.recordedQuarantineMs(isKnown, this.#recordedTtlMs(node, server, marker), terms),
     );
     const quarantineMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
-    const votesFrom = quarantineMs === 0 || declared === "init" ? -Infinity : watch.oldEnoughAt(quarantineMs);
+    const votesFrom = quarantineMs === 0 || isDeclared ? -Infinity : watch.oldEnoughAt(quarantineMs);
     const votesUntil = rules.votesUntil(server, marker, terms.staleAfterMs);
     const extendsFrom = rules.extendsInQuarantine(nodes.length, terms, extraMs > 0)
       ? watch.oldEnoughAt(extraMs)

@@ -19,17 +19,17 @@ export interface Recorded {
 export function recordedTtlMs({ marker, clients = "" }: Recorded, incarnation: Marker): number {
   const notes = [...clients.matchAll(/^\["(?:guard|held)","(.*)"\]\t(\d+)$/gm)];
   const ttlOf = (words: string, seenUs: number): number => {
-    const ttlMs = Math.min(ttlIn(words, incarnation), QUARANTINE_TTL_MS_MAX);
+    const ttlMs = Math.min(ttlIn(words), QUARANTINE_TTL_MS_MAX);
     return seenUs + RECENT_US + ttlMs * 1_000 > incarnation.sinceUs ? ttlMs : 0;
   };
   const admitterMs = marker === undefined ? 0 : ttlOf(marker.options, marker.sinceUs);
   return Math.max(admitterMs, ...notes.map(([, words, seenUs]) => ttlOf(String(words), Number(seenUs))));
 }
 
-/** 0 for a client that doesn't quarantine this incarnation itself. */
-function ttlIn(words: string, { declared }: Marker): number {
+/** 0 for a client that has no quarantine. */
+function ttlIn(words: string): number {
   const has = (guard: string) => words.startsWith(`restartGuard=${guard}`);
-  if (has("trust") || (has("first-use") && declared !== undefined)) return 0;
+  if (has("trust")) return 0;
   const valueOf = (name: string) => Number(new RegExp(`${name}=(\\d+)`).exec(words)?.[1] ?? 0);
   // A `maxTtlMs` above a day is ignored: holdfast/redlock accepts any ttl, so its limit says nothing about the locks in use.
   const isLimited = valueOf("maxTtlMs") <= QUARANTINE_TTL_MS_MAX;

@@ -19,6 +19,8 @@ export interface ServerUse {
   readonly isQuarantined: boolean;
   /** How much longer the clients of a server that has just started may need to reconnect, and leave a sign. */
   readonly reconnectMs: number;
+  /** The age of its oldest marker: 0 without one, and Infinity if it has granted a lock. */
+  readonly knownForMs: number;
   /** What shows the use, as a clause about the server. Scans at most `keysMax` keys. */
   sign(keysMax: number): Promise<string | undefined>;
 }
@@ -51,9 +53,11 @@ export async function readUse(
   const isWaiting = state === "quarantined" || state === "unadmitted";
   const isQuarantined = isWaiting || marker === undefined || markers.some(isYoung);
   const wasPromoted = /^master_replid2:0*[1-9a-f]/m.test(textOf(info));
+  const ageMs = (each: Marker) => (hasGranted(each) ? Infinity : (nodeUs - each.sinceUs) / 1_000);
+  const knownForMs = Math.max(0, ...markers.map(ageMs));
   const sign = async (keysMax: number) => {
     if (isLeaseNoted(reading, nodeUs)) return "lost its data while a client was using locks";
-    if (isQuarantined && wasPromoted && markers.some(({ turnUs, ttlMs }) => turnUs + ttlMs > 0))
+    if (isQuarantined && wasPromoted && markers.some(hasGranted))
       return "has replaced a primary that granted locks";
     // A noted ttl stays while no client runs, so only the records can show that its locks have ended (N3).
     const isNoted = markers.some((each) => each.ttlMs > 0 || (each.earlierTtlMs > 0 && nodeUs < each.turnUs));
@@ -63,7 +67,11 @@ export async function readUse(
   const upMs =
     Math.max(0, Number(/^uptime_in_seconds:(\d+)/m.exec(textOf(info))?.[1] ?? Infinity) - 1) * 1_000;
   const reconnectMs = marker?.declared === "init" && !isQuarantined ? 0 : RECONNECT_MS - upMs;
-  return { isQuarantined, reconnectMs, sign };
+  return { isQuarantined, reconnectMs, knownForMs, sign };
+}
+
+function hasGranted({ turnUs, ttlMs }: Marker): boolean {
+  return turnUs + ttlMs > 0;
 }
 
 const UNSCANNED = "has granted locks, and could not be scanned to see whether they have expired";

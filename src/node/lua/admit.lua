@@ -12,7 +12,7 @@
     2   windowUs       W: how far the client's time may be from the node's, or 0 for no limit
     3   leadUs         B: how far a fence may be ahead of the node's time
     4   tauUs          τ: the client's estimate of the node's time
-    5   declared       'init' or 'first-use' if no locks are outstanding (G4), or ''
+    5   declared       'init' if no locks are outstanding (G4), or ''
     6   notBeforeUs    an incarnation that began before this time ends (G6)
     7   youngSinceUs   the incarnation began at this time or later (G8)
     8   staleAfterUs   an incarnation that had no contact for this long ends (G7); 0 for no limit

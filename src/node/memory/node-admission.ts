@@ -3,7 +3,7 @@
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which also computes the end of a quarantine for Redis
  * (docs/audit.md).
  */
-import type { Declaration, Marker } from "../lock-node.ts";
+import type { Marker } from "../lock-node.ts";
 
 /** What a server reports in INFO. */
 export interface ServerFacts {
@@ -21,7 +21,7 @@ export interface AdmitRequest {
   readonly incarnation: string;
   readonly tauUs: number;
   /** Declares that no lock is outstanding. `init` also applies to an incarnation that continues. */
-  readonly declared: Declaration | undefined;
+  readonly declared: "init" | undefined;
   /** The request is refused unless the incarnation of this name continues (G4). Empty or missing for any. */
   readonly onlyFor?: string | undefined;
   /** An incarnation that began earlier counts as new (G6). */

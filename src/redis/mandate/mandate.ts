@@ -100,7 +100,7 @@ export class Mandate {
   /** A primary that has restarted shows none of its replicas, and one of them may take its place (P1). */
   #isUnsettled(marker: Marker): boolean {
     const youthMs = quarantineMs(this.#terms.quarantineTtlMs, this.#terms) + SETTLING_MS;
-    return marker.declared === undefined && this.#history.reachedUs < marker.sinceUs + youthMs * 1_000;
+    return marker.declared !== "init" && this.#history.reachedUs < marker.sinceUs + youthMs * 1_000;
   }
 
   /** Whether a vote counts whose reply came at this instant, on this session (P1). */
@@ -174,24 +174,17 @@ export class Mandate {
    */
   extraQuarantineMs(marker: Marker): number {
     if (this.#source === "cluster")
-      return this.#terms.restartGuard === "trust" || this.#isDeclared(marker) ? 0 : MANDATE_MS;
+      return this.#terms.restartGuard === "trust" || marker.declared === "init" ? 0 : MANDATE_MS;
     const record = this.#record;
     if (record?.incarnation !== marker.incarnation || (record.epoch === 0 && !this.#isSuccessor)) return 0;
-    if (this.#isDeclared(marker) && (record.isFirst || marker.sinceUs >= record.sinceUs)) return 0;
+    if (marker.declared === "init" && (record.isFirst || marker.sinceUs >= record.sinceUs)) return 0;
     const namedAfterMs = Math.ceil(Math.max(0, record.sinceUs - marker.sinceUs) / 1_000);
     return namedAfterMs + handOverMs(this.#source, this.#terms);
   }
 
   #ask(runId: string, marker: Marker | undefined): Promise<Confirmation> {
     const confirm = (knocks?: boolean) => this.#connection.authority.confirm(runId, knocks);
-    return (
-      this.#refusedProbes?.confirm(confirm, marker !== undefined && this.#isDeclared(marker)) ?? confirm()
-    );
-  }
-
-  /** Strict clients ignore the declaration of a `first-use` client (G4). */
-  #isDeclared({ declared }: Marker): boolean {
-    return declared === "init" || (declared === "first-use" && this.#terms.restartGuard === "first-use");
+    return this.#refusedProbes?.confirm(confirm, marker?.declared === "init") ?? confirm();
   }
 
   get #isGuarded(): boolean {

@@ -134,28 +134,16 @@ describe("the quarantine of an incarnation (N2, G3)", () => {
   /** By the drift of 1 % and the window of 100 ms. */
   const expectedMs = (ttlMs: number) => 1.01 * ttlMs + 200;
 
-  test.each<[GuardTerms["restartGuard"], Marker["declared"], readonly number[], number, string]>([
-    ["strict", undefined, [], 10_000, "the client's quarantineTtlMs"],
-    ["strict", undefined, [5_000, 9_999], 10_000, "shorter recorded TTLs don't lower it"],
-    ["strict", undefined, [5_000, 30_000], 30_000, "the longest TTL that other nodes recorded"],
-    ["strict", "first-use", [], 10_000, "a strict client ignores a first-use declaration"],
-    ["strict", "init", [], 10_000, "the node itself applies an init declaration (N2)"],
-    ["first-use", undefined, [30_000], 30_000, "first-use is strict once the fleet has been used"],
-  ])(
-    "under %s (declared: %s, recorded TTLs: %j), the quarantine covers %d ms: %s",
-    (restartGuard, declared, noted, ttlMs) => {
-      const terms = { ...TERMS, restartGuard };
-      expect(quarantineOf(declared, Math.max(0, ...noted), terms)).toBe(expectedMs(ttlMs));
-    },
-  );
+  test.each([
+    [0, 10_000, "the client's quarantineTtlMs"],
+    [9_999, 10_000, "a shorter recorded TTL doesn't lower it"],
+    [30_000, 30_000, "the longest TTL that other nodes recorded"],
+  ])("with a recorded TTL of %d ms, the quarantine covers %d ms: %s", (notedMs, ttlMs) => {
+    expect(quarantineOf(undefined, notedMs, { ...TERMS, restartGuard: "strict" })).toBe(expectedMs(ttlMs));
+  });
 
-  test.each<[GuardTerms["restartGuard"], Marker["declared"], string]>([
-    ["first-use", "first-use", "another first-use client declared the node new"],
-    ["first-use", "init", "an operator declared the node new"],
-    ["trust", undefined, "trust never waits"],
-    ["trust", "init", "trust ignores declarations"],
-  ])("there is no quarantine under %s (declared: %s): %s", (restartGuard, declared) => {
-    expect(quarantineOf(declared, 30_000, { ...TERMS, restartGuard })).toBe(0);
+  test("there is no quarantine under trust", () => {
+    expect(quarantineOf(undefined, 30_000, { ...TERMS, restartGuard: "trust" })).toBe(0);
   });
 });
 
@@ -163,12 +151,17 @@ describe("the provisional quarantine while the forgotten TTL is unknown (G3)", (
   const forAll = quarantineMs(TERMS.maxTtlMs, TERMS);
   const { quarantineTtlMs } = TERMS;
 
+  test("a client that accepts any TTL, as holdfast/redlock does, assumes none", () => {
+    expect(provisionalQuarantineMs(false, 3, { ...TERMS, restartGuard: "strict", maxTtlMs: 2 ** 52 })).toBe(
+      0,
+    );
+  });
+
   test.each<[GuardTerms["restartGuard"], boolean, number, number, string]>([
     ["strict", false, 3, forAll, "it covers maxTtlMs"],
     ["strict", true, 3, 0, "the known TTL applies instead"],
     ["strict", false, 1, 0, "there is no other marker to read"],
     ["strict", false, 2, forAll, "the other node may know a longer TTL"],
-    ["first-use", false, 3, 0, "only quarantineTtlMs applies"],
     ["trust", false, 3, 0, "trust never waits"],
   ])(
     "under %s (forgotten TTL known: %s, %d nodes), the provisional quarantine is %d ms: %s",

@@ -29,9 +29,9 @@ test.each([
   expect(recordedTtlMs(noting(kind, text), NEW)).toBe(ttlMs);
 });
 
-test("a first-use client records nothing for servers that it found new", () => {
+test("the declaration of a first-use client of 0.7.0 counts as none", () => {
   const declared = { ...NEW, declared: "first-use" } as const;
-  expect(recordedTtlMs(noting("guard", words("first-use")), declared)).toBe(0);
+  expect(recordedTtlMs(noting("guard", words("first-use")), declared)).toBe(60_000);
   expect(recordedTtlMs(noting("guard", words("strict")), declared)).toBe(90_000);
 });
 

@@ -132,13 +132,6 @@ describe("declarations (G4)", () => {
   test("init keeps its result", async () => {
     expect(await new LockerConfiguration(QUORUM).duringInit(false, async () => "states")).toBe("states");
   });
-
-  test("only a first-use client declares an unused fleet", () => {
-    const declare = (restartGuard: "strict" | "first-use") =>
-      admit(new LockerConfiguration({ ...QUORUM, restartGuard }), { declared: "first-use" });
-    expect(declare("first-use")).not.toThrow();
-    expect(declare("strict")).toThrow("without first-use");
-  });
 });
 
 describe("a locker in memory mode", () => {

@@ -67,10 +67,6 @@ test.each([
     "CONFIG_INVALID: shards must be absent in cluster mode: a cluster spreads the keys over its servers itself",
   ],
   [
-    { mode: "cluster", nodes: ["redis://a:1"], restartGuard: "first-use" },
-    /restartGuard "first-use" is not supported in cluster mode/,
-  ],
-  [
     { mode: "cluster", nodes: [{ sentinels: [{ host: "a" }], name: "locks" }] },
     /nodes\[0\]: options with sentinels: a cluster has none/,
   ],

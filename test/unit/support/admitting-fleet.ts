@@ -43,8 +43,6 @@ export class AdmittingFleet {
     objection: () => undefined,
     clockRead: () => this.events.push("clock read"),
     admitted: () => this.events.push("admitted"),
-    waitsForServers: () => false,
-    waitsForOthers: () => false,
     settled: () => this.events.push("settled"),
     duplicate: (_, first) => `same as ${first.name}`,
     clockDisagrees: () => this.events.push("clock disagrees"),

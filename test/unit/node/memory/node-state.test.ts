@@ -190,7 +190,7 @@ describe("N2: the quarantine of a young incarnation", () => {
   });
 
   test("a strict client's quarantine applies even if another client has used the node", () => {
-    const node = admitted(NOW_US, { declared: "first-use" });
+    const node = admitted(NOW_US);
     expect(node.apply(acquire(before, before), TERMS, before).kind).toBe("granted");
     const other = acquire(before, before, { keys: ["other"] });
     expect(node.apply(other, SILENT, before)).toMatchObject({ reason: "quarantined" });

@@ -283,8 +283,8 @@ describe("P5: the record of the first mandate", () => {
     expect([await record(), mandate.lacksRecord(MARKER)]).toEqual(["no majority", true]);
   });
 
-  test("under first-use too, a long-used promoted server's quarantine counts from its first mandate", async () => {
-    const { connection, mandate } = setUp("address", { restartGuard: "first-use" });
+  test("a long-used promoted server's quarantine counts from its first mandate", async () => {
+    const { connection, mandate } = setUp("address");
     connection.call = () => Promise.resolve([null]);
     const marker = { ...MARKER, options: "restartGuard=strict ", ttlMs: 1 };
     const server = infoOf({ nodeUs: SINCE_US + 60_000_000, wasReplica: true });
@@ -374,13 +374,12 @@ describe("P4: the extra quarantine of a new primary", () => {
     expect(mandate.extraQuarantineMs(MARKER)).toBe(ms);
   });
 
-  test.each<[Marker["declared"], "strict" | "first-use", number]>([
-    ["init", "strict", 0],
-    ["first-use", "first-use", 0],
-    ["first-use", "strict", 2_001],
-    [undefined, "first-use", 2_001],
-  ])("G4: declared by %s, for a %s client, it is %d ms", async (declared, restartGuard, ms) => {
-    const { mandate, record } = setUp("sentinel", { restartGuard });
+  test.each<[Marker["declared"], number]>([
+    ["init", 0],
+    ["first-use", 2_001],
+    [undefined, 2_001],
+  ])("G4: declared by %s, it is %d ms", async (declared, ms) => {
+    const { mandate, record } = setUp("sentinel");
     await record({ epoch: 1, sinceUs: SINCE_US + 1 });
     expect(mandate.extraQuarantineMs({ ...MARKER, declared })).toBe(ms);
   });
