@@ -4,11 +4,11 @@
  */
 import * as nodeTimers from "node:timers";
 
-import type { Timer } from "./clock.ts";
+import { nextMicrotask, type Timer } from "./clock.ts";
 import { isFake, MachineTime, wallMs } from "./machine-time.ts";
 import type { Alarm, ClockSource } from "./system-clock.ts";
 
-const loaded = { ...nodeTimers };
+const loaded = { ...nodeTimers, nextTick: process.nextTick.bind(process) };
 /** False if fakes were installed first. Timers then use the current globals, since the fakes may be removed later. */
 const areTimersReal = !isFake(loaded.setTimeout);
 
@@ -23,6 +23,14 @@ export class MachineClocks extends MachineTime implements ClockSource {
 
 function timers(): Pick<typeof loaded, "setTimeout" | "clearTimeout" | "setImmediate"> {
   return areTimersReal ? loaded : globalThis;
+}
+
+/**
+ * Runs `run` once the promises of the present callback have had their turns, and before the program's next step. An immediate would come
+ * after that step (L12). `run` must not throw.
+ */
+export function afterMicrotasks(run: () => void): void {
+  nextMicrotask(() => (areTimersReal ? loaded : process).nextTick(run));
 }
 
 function alarm(delayMs: number, ring: () => void): Alarm {

@@ -6,7 +6,7 @@
 import { warnOfSurplus } from "../../call-forms.ts";
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
-import { afterMicrotasks } from "../../clock/microtasks.ts";
+import { afterMicrotasks } from "../../clock/machine-clocks.ts";
 import { ConfigError } from "../../errors.ts";
 import type { ClientAdapter, Dialler, DialTerms, SentinelAccess, Session } from "../../redis/connection.ts";
 import { addressOf } from "../../redis/ioredis/client-options.ts";

@@ -8,6 +8,7 @@ import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../../clock/clock.ts";
 import { Fifo } from "../../clock/fifo.ts";
+import { afterMicrotasks } from "../../clock/machine-clocks.ts";
 import { type Answered, ConnectionEndedError, type Failed, PLAINLY, type Sending } from "../connection.ts";
 
 /**
@@ -17,8 +18,6 @@ import { type Answered, ConnectionEndedError, type Failed, PLAINLY, type Sending
  * often arrives with the next one, which a caller is waiting for.
  */
 const STAGGERED_COMMANDS_MAX = 3;
-/** Enough for the promises between a reply and the next request. `process.nextTick` would be exact, but fake timers replace it. */
-const MICROTASKS_PER_REPLY = 32;
 
 export class DirectSocket {
   readonly #socket: Socket;
@@ -26,7 +25,7 @@ export class DirectSocket {
   readonly #open = new Fifo<Answered | Failed>();
   /** The calls of callbacks whose replies have been read. All are made before the next timer or socket event. */
   readonly #due: (() => void)[] = [];
-  #microtasksLeft = 0;
+  #isDeliveryPlanned = false;
   #staggeredMax = 0;
   #unwritten = "";
   /** Set on a socket that subscribes. */
@@ -46,7 +45,7 @@ export class DirectSocket {
       } catch (error) {
         socket.destroy(error as Error);
       }
-      if (this.#microtasksLeft === 0) this.#deliver();
+      if (!this.#isDeliveryPlanned) this.#deliver();
     });
     for (const listener of clients) socket.removeListener("data", listener as () => void);
     socket.once("close", () => {
@@ -93,13 +92,13 @@ export class DirectSocket {
       }
     }
     if (this.#due.length === 0) return;
-    this.#microtasksLeft = MICROTASKS_PER_REPLY;
-    nextMicrotask(this.#countDown);
+    this.#isDeliveryPlanned = true;
+    afterMicrotasks(this.#deliverNext);
   }
 
-  readonly #countDown = (): void => {
-    if (--this.#microtasksLeft > 0) nextMicrotask(this.#countDown);
-    else this.#deliver();
+  readonly #deliverNext = (): void => {
+    this.#isDeliveryPlanned = false;
+    this.#deliver();
   };
 }
 

@@ -9,7 +9,7 @@ import type { Redis, RedisOptions } from "ioredis";
 
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
-import { afterMicrotasks } from "../../clock/microtasks.ts";
+import { afterMicrotasks } from "../../clock/machine-clocks.ts";
 import { patiently } from "../../clock/patiently.ts";
 import { ConfigError } from "../../errors.ts";
 import { argumentsOf, commandOf, evalshaOf } from "../../node/wire/commands.ts";
