@@ -7,72 +7,46 @@
 
 import { flagIn } from "../../support/variables.ts";
 
-interface Parts {
-  /** `redis://` or `rediss://`, also for the schemes of Valkey. */
-  readonly scheme: string;
-  /** What stands before the host's `@`, as written; undefined where there is none. */
-  readonly credentials: string | undefined;
-  /** From the host on. */
-  readonly tail: string;
-}
-
 const SCHEME = /^(?:redis|valkey)(s?):\/\//;
-const ADDRESS = String.raw`(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)(?::\d*)?(?:/\d*)?`;
+/** Where a host ends. `isHost` and `URL` decide whether it is valid. */
+export const HOST_PART: string = String.raw`(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)`;
 /** Options in the query whose values may have an `@`. */
 const TEXTS = "(?:username|password|sentinelUsername|sentinelPassword|connectionName|keyPrefix|name)";
-const TAILS = [
-  new RegExp(String.raw`^${ADDRESS}(?:\?[^@#]*)?(?:#[^@]*)?$`),
-  new RegExp(String.raw`^${ADDRESS}\?(?:(?:${TEXTS}=[^&]*|\w+=[^&@#]*)(?:&|$))+$`),
-];
+const QUERY = String.raw`[^@]*|(?:(?:${TEXTS}=[^&]*|\w+=[^&@#]*)(?:&|$))+`;
+const SERVER_URL = new RegExp(
+  String.raw`${SCHEME.source}(?:(?<login>.*?)@)??(?<address>(?<host>${HOST_PART})(?::\d*)?(?:/\d*)?)(?:\?(?<query>${QUERY})|#[^@]*)?$`,
+  "s",
+);
 
 export function isServerUrl(text: string): boolean {
   return SCHEME.test(text);
 }
 
-function partsOf(text: string): Parts | undefined {
-  const url = text.trim();
-  const [written, secure] = SCHEME.exec(url) ?? [];
-  if (written === undefined) return undefined;
-  const [scheme, rest] = [`redis${secure}://`, url.slice(written.length)];
-  const starts = [-1, ...[...rest.matchAll(/@/g)].map(({ index }) => index)];
-  const at = starts.find((start) => TAILS.some((tail) => tail.test(rest.slice(start + 1))));
-  if (at === undefined) return undefined;
-  return { scheme, credentials: at < 0 ? undefined : rest.slice(0, at), tail: rest.slice(at + 1) };
+function partsOf(text: string): Partial<Record<"login" | "address" | "host" | "query", string>> | undefined {
+  return SERVER_URL.exec(text.trim())?.groups;
 }
 
 /** Escapes the credentials for standard parsers. A socket URL becomes its path, since extra slashes count against its 107 characters. */
 export function escapedUrl(text: string): string {
-  const [, path] = /^unix:\/\/(\/[^?]*)$/.exec(text) ?? [];
-  if (path !== undefined) return path;
-  const parts = partsOf(text);
-  if (parts === undefined) return text;
-  const { credentials } = parts;
-  const { scheme, tail } = withTlsInScheme(parts);
-  const options = tail.replaceAll(
-    /([?&](?:sentinelP|p)assword=)([^&]*)/g,
-    // In a query, a blank may be written as +, and URLSearchParams writes it so.
-    (_, name: string, value: string) => name + escaped(value.replaceAll("+", " ")),
-  );
-  if (credentials === undefined) return scheme + options;
-  const [, user = "", password] = /^([^:]*)(?::(.*))?$/s.exec(credentials) ?? [];
-  return `${scheme}${escaped(user)}${password === undefined ? "" : `:${escaped(password)}`}@${options}`;
+  const { login, address, query } = partsOf(text) ?? {};
+  if (address === undefined) return text.replace(/^unix:\/\/(?=\/[^?]*$)/, "");
+  const options = query?.split("&") ?? [];
+  // ioredis would ignore `ssl=true`, and take `tls=false` for true. No option turns off the TLS of `rediss://`.
+  const hasTls = SCHEME.exec(text.trim())?.[1] === "s" || options.some(tlsIn);
+  const others = options.filter((option) => tlsIn(option) === undefined).map(escapedOption);
+  const credentials = login === undefined ? "" : `${login.split(/:(.*)/s, 2).map(escaped).join(":")}@`;
+  return `${hasTls ? "rediss" : "redis"}://${credentials}${address}${others.length > 0 ? "?" : ""}${others.join("&")}`;
+}
+
+/** In a query, a blank may be written as +, and URLSearchParams writes it so. */
+function escapedOption(option: string): string {
+  return option.replace(/(?<=^(?:sentinelP|p)assword=).*/s, (value) => escaped(value.replaceAll("+", " ")));
 }
 
 /** What an option of a query, such as other libraries' `ssl=true`, says about TLS. Undefined for any other option. */
 export function tlsIn(option: string): boolean | undefined {
   const [, value] = /^(?:(?:use|enable)_?)?(?:ssl|tls)(?:_?enabled?)?=(.*)$/i.exec(option) ?? [];
   return value === undefined ? undefined : flagIn(value);
-}
-
-/** ioredis would ignore `ssl=true`, and take `tls=false` for true. No option turns off the TLS of `rediss://`. */
-function withTlsInScheme({ scheme, tail }: Parts): Omit<Parts, "credentials"> {
-  const [, address = "", query] = /^([^?#]*)\?(.*)$/s.exec(tail) ?? [];
-  if (query === undefined) return { scheme, tail };
-  const options = query.split("&");
-  return {
-    scheme: options.some(tlsIn) ? "rediss://" : scheme,
-    tail: `${address}?${options.filter((option) => tlsIn(option) === undefined).join("&")}`,
-  };
 }
 
 /** An IPv6 address, or the characters of a name. A port passes: it is harmless, and its lookup fails with a clear error. */
@@ -102,7 +76,7 @@ const BETWEEN = String.raw`[\s,;]+["']?`;
 const MANY_URLS = new RegExp(String.raw`${BETWEEN}[a-z][a-z0-9+.-]*://`, "i");
 /** `user:secret@a:1,user:secret@b:2`, or `a:1,user:secret@b:2`: a list of nodes, or one node with an odd password. */
 const MAYBE_MANY = new RegExp(
-  String.raw`@(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)(?::\d+)?(?:/\d*)?[\s,;]+[^@]*:|^[^:@]+:\d+[\s,;]+[^:@]*:`,
+  String.raw`@${HOST_PART}(?::\d+)?(?:/\d*)?[\s,;]+[^@]*:|^[^:@]+:\d+[\s,;]+[^:@]*:`,
 );
 
 /** What is wrong or ambiguous in the URL of a server, if anything. */
@@ -110,11 +84,10 @@ export function faultInUrl(text: string): string | undefined {
   if (MANY_URLS.test(text)) return "give each URL as a node of its own";
   const parts = partsOf(text);
   if (parts === undefined) return faultAfter(text.replace(SCHEME, "").replace(/^.*@/s, ""));
-  if (MAYBE_MANY.test(parts.credentials ?? ""))
+  if (MAYBE_MANY.test(parts.login ?? ""))
     return "give each URL as a node of its own; or, if this is one node, write @ in its password as %40, and a comma as %2C";
   const url = escapedUrl(text);
-  const host = parts.tail.replace(/(?::\d*)?(?:[/?#].*)?$/s, "");
-  if (!URL.canParse(url) || !isHost(host)) return "its host or its port is invalid";
+  if (!URL.canParse(url) || !isHost(parts.host ?? "")) return "its host or its port is invalid";
   return new URL(url).port === "0" ? "its port is 0" : undefined;
 }
 

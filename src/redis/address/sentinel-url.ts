@@ -4,11 +4,11 @@
  */
 import type { RedisOptions } from "ioredis";
 
-import { decoded, isHost, tlsIn } from "./redis-url.ts";
+import { decoded, HOST_PART, isHost, tlsIn } from "./redis-url.ts";
 import { SENTINEL_PORT } from "../ioredis/sentinel-options.ts";
 
 const SCHEME = /^(?:redis|valkey)(s?)\+sentinel:\/\//i;
-const HOST = String.raw`(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)(?::\d+)?`;
+const HOST = String.raw`${HOST_PART}(?::\d+)?`;
 /** As in any URL of a node, a password need not be escaped: it ends at the first @ that a valid rest follows. */
 const REST = new RegExp(
   String.raw`^(?:(?<login>.*?)@)??(?<hosts>${HOST}(?:,\s*${HOST})*)/(?<name>[^\s/?@#=]+)(?:/(?<db>\d*))?(?:\?(?<query>.*))?$`,
