@@ -1,4 +1,5 @@
 /** Dispatches to the commands, one per file. They share command.ts, flags.ts and terminal.ts. */
+import { hideSecrets } from "../lab/hide-secrets.ts";
 import { handleBrokenPipes } from "./output/broken-pipe.ts";
 import type { Command } from "./command.ts";
 import { messageOf, printable, shown } from "../src/support/text.ts";
@@ -102,6 +103,7 @@ interface Manifest {
 
 /** Resolves to the exit code. */
 export async function holdfast([name, ...args]: readonly string[], { version }: Manifest): Promise<number> {
+  hideSecrets();
   handleBrokenPipes();
   const out = terminal();
   if (name === undefined || ["help", "--help", "-h"].includes(name)) {

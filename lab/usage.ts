@@ -3,7 +3,7 @@ import { constants } from "node:os";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 
 import { StopRequests } from "../src/locker/stop-requests.ts";
-import { flagFault } from "../src/options/suggestion.ts";
+import { didYouMean } from "../src/options/suggestion.ts";
 import { messageOf } from "../src/support/text.ts";
 
 export interface CommandOutput {
@@ -30,8 +30,24 @@ export function parsedFlags<const O extends NonNullable<ParseArgsConfig["options
   try {
     return parseArgs({ args: [...args], options, allowPositionals: true, strict: true });
   } catch (error) {
-    throw new UsageError(flagFault(error, options));
+    throw new UsageError(unknownFlag(args, options) ?? messageOf(error));
   }
+}
+
+/** Node's own message would quote a flag that includes its value, as in `"--nodes URL"`. */
+function unknownFlag(
+  args: readonly string[],
+  options: NonNullable<ParseArgsConfig["options"]>,
+): string | undefined {
+  const { tokens } = parseArgs({ args: [...args], options, strict: false, tokens: true });
+  const unknown = tokens
+    .filter((token) => token.kind === "option")
+    .find(({ name }) => !Object.hasOwn(options, name));
+  if (unknown === undefined) return undefined;
+  const [flag = ""] = /^[\w-]*/.exec(unknown.rawName) ?? [];
+  const known = Object.keys(options).map((name) => `--${name}`);
+  const hint = flag.startsWith("--") ? didYouMean(flag, known) : "";
+  return `Unknown option '${flag}${flag === unknown.rawName ? "" : "***"}'${hint}`;
 }
 
 /** An objection to the first flag that is given twice, since only its last value would count. */
@@ -49,24 +65,6 @@ export const UNITS: Readonly<Record<string, number>> = {
   min: 60_000,
   h: 3_600_000,
 };
-
-/** The default width of a terminal. */
-const WIDTH = 80;
-
-/** Wraps text to the terminal width, indenting continuation lines. */
-export function folded(text: string, indent = "  "): string {
-  const [first = "", ...words] = text.split(" ");
-  const lines: string[] = [];
-  let line = first;
-  for (const word of words) {
-    if (line.length + 1 + word.length <= WIDTH) line += ` ${word}`;
-    else {
-      lines.push(line);
-      line = indent + word;
-    }
-  }
-  return [...lines, line].join("\n");
-}
 
 /** The command's exit code; after a UsageError the message is printed and the code is 2. */
 export async function exitCodeOrUsage(

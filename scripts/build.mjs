@@ -11,7 +11,6 @@
 import { spawnSync } from "node:child_process";
 import {
   chmodSync,
-  copyFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -26,6 +25,7 @@ import { fileURLToPath } from "node:url";
 
 import { checkDeclared } from "./declared.mjs";
 import { BIN, ENTRIES } from "./entries.mjs";
+import { licensesOf } from "./licenses.mjs";
 import { orSay, withPackages } from "./packages.mjs";
 import { fileInPart, GROUPS } from "./parts.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
@@ -41,13 +41,17 @@ const LAST = join(root, "dist", "cli", "main.js");
 
 /** Matches the one relative import in the `bin`, which is copied without compiling. */
 const COMMAND_IMPORT = /(?<=from ")\.[^"]*\.ts(?=")/;
-/** The packages that are bundled, each with the file of its license. */
-const BUNDLED = {
-  // An ES module, which `require` cannot load in Jest.
-  "strip-json-comments": "license",
+/** The packages that are bundled. */
+const BUNDLED = [
+  // ES modules, which `require` cannot load in Jest.
+  "leven",
+  "string-width",
+  "wrap-ansi",
+  // Its CommonJS build hides its files from users' bundlers.
+  "jsonc-parser",
   // It loads 20 files for the one function that we call, which took 7 ms of the 175 ms of a process with one lock.
-  uuid: "LICENSE.md",
-};
+  "uuid",
+];
 
 /** Matches the export list in an entry's declarations. */
 const EXPORT_LIST = /(?<=^export \{ ).*(?= \})/gm;
@@ -78,8 +82,7 @@ async function build() {
   declare();
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
-  for (const [name, license] of Object.entries(BUNDLED))
-    copyFileSync(join(root, "node_modules", name, license), join(BUILT, "lock", `${name}.license`));
+  writeFileSync(join(root, "dist", "LICENSES.txt"), licensesOf(chunks));
   for (const chunk of chunks)
     if (chunk.type === "chunk" && chunk.isEntry && chunk.name in ENTRIES) passOn(chunk.name, chunk.exports);
   writeCommand();
@@ -99,7 +102,7 @@ async function writeCode() {
       ...Object.fromEntries(Object.entries(ENTRIES).map(([entry, source]) => [entry, `src/${source}`])),
       ...alone,
     },
-    packages: Object.keys(BUNDLED),
+    packages: BUNDLED,
     output: {
       dir: BUILT,
       format: "cjs",

@@ -37,6 +37,8 @@ export async function bundle({
   const made = await rolldown({
     input,
     platform: "node",
+    // ES modules first: the UMD build of jsonc-parser cannot be bundled.
+    resolve: { mainFields: ["module", "main"] },
     external: (id, importer = "") => {
       // The compiler's runtime helpers are bundled.
       if (/^(?:\.|@oxc-project\/runtime)/.test(id) || id === OUTPUT_URL || isAbsolute(id)) return false;

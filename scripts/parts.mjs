@@ -15,7 +15,7 @@ const SOURCES = fileURLToPath(new URL("..", import.meta.url));
  */
 const among = (paths) => (module) => paths.test(relative(SOURCES, module).replaceAll(sep, "/"));
 
-const isCli = among(/^(?:cli\/|lab\/usage\.ts)/);
+const isCli = among(/^(?:cli\/|lab\/(?:usage|folded|hide-secrets)\.ts)/);
 const isLab = among(/^lab\//);
 
 const isLibrary = among(new RegExp(`^src/${ENTRIES.index}\\.ts$`));

@@ -1,5 +1,6 @@
 /** Results go to stdout, diagnostics to stderr. Colours and redrawing are used only on a terminal. */
 import { createInterface } from "node:readline/promises";
+import { styleText } from "node:util";
 
 import { clipLines, truncate, wrapText } from "./layout.ts";
 
@@ -49,15 +50,22 @@ const ESC = "\u001b[";
 
 export function terminal(): Terminal {
   const isTerminal = canRedraw(process.stdout);
-  const hasColours = isTerminal && !process.env["NO_COLOR"];
-  const painted = (code: number) => (text: string) => (hasColours ? `${ESC}${code}m${text}${ESC}0m` : text);
+  const hasColours = isTerminal && process.stdout.hasColors();
+  const painted = (style: Parameters<typeof styleText>[0]) => (text: string) =>
+    hasColours ? styleText(style, text) : text;
   return {
     isTerminal,
     hasColours,
     get columns() {
       return isTerminal ? terminalSize(process.stdout).columns : Infinity;
     },
-    paint: { good: painted(32), bad: painted(31), dim: painted(2), strong: painted(1), chosen: painted(7) },
+    paint: {
+      good: painted("green"),
+      bad: painted("red"),
+      dim: painted("dim"),
+      strong: painted("bold"),
+      chosen: painted("inverse"),
+    },
     line: (text) => console.log(text),
     error: (text) => console.error(text),
     screen: () => openScreen(process.stdout),

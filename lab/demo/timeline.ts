@@ -1,8 +1,5 @@
 /** The demo's output: a timed line per event and a verdict per claim. */
-
-const GREEN = 32;
-const RED = 31;
-const DIM = 2;
+import { styleText } from "node:util";
 
 export class Timeline {
   readonly #now: () => number;
@@ -25,28 +22,28 @@ export class Timeline {
 
   say(who: string, what: string): void {
     const seconds = ((this.#now() - this.#start) / 1_000).toFixed(3);
-    this.#write(`${this.#paint(DIM, `${seconds.padStart(7)} s`)}  ${who.padEnd(10)} ${what}`);
+    this.#write(`${this.#paint("dim", `${seconds.padStart(7)} s`)}  ${who.padEnd(10)} ${what}`);
   }
 
   detail(text: string): void {
-    this.#write(this.#paint(DIM, `${" ".repeat(22)}${text}`));
+    this.#write(this.#paint("dim", `${" ".repeat(22)}${text}`));
   }
 
   claim(isTrue: boolean, what: string): void {
     this.#claims++;
     if (!isTrue) this.#failed++;
     this.#write(
-      `${" ".repeat(11)}${isTrue ? this.#paint(GREEN, "✓ held  ") : this.#paint(RED, "✗ BROKEN")}  ${what}\n`,
+      `${" ".repeat(11)}${isTrue ? this.#paint("green", "✓ held  ") : this.#paint("red", "✗ BROKEN")}  ${what}\n`,
     );
   }
 
   finish(): boolean {
     const verdict = this.#failed === 0 ? "every one held" : `${this.#failed} did not hold`;
-    this.#write(`${this.#claims} claims, ${this.#paint(this.#failed === 0 ? GREEN : RED, verdict)}.`);
+    this.#write(`${this.#claims} claims, ${this.#paint(this.#failed === 0 ? "green" : "red", verdict)}.`);
     return this.#failed === 0;
   }
 
-  #paint(colour: number, text: string): string {
-    return this.#isColoured ? `\u001b[${colour}m${text}\u001b[0m` : text;
+  #paint(colour: "green" | "red" | "dim", text: string): string {
+    return this.#isColoured ? styleText(colour, text) : text;
   }
 }

@@ -1,51 +1,59 @@
 /** Reads hand-written JSON, with comments and trailing commas, in UTF-8 or UTF-16. */
-import stripJsonComments from "strip-json-comments";
+import { readFileSync, statSync } from "node:fs";
 
-import { faultInJson } from "./json-fault.ts";
-import { bytesInFile } from "./small-file.ts";
+import { parse, printParseErrorCode, visit } from "jsonc-parser";
 
+/** Far above a config file that inlines a CA bundle for each node. A larger limit lets a wrong path take more memory. */
+const MIB_MAX = 64;
 /** Far deeper than any options, and far from a stack overflow in code that walks them. */
 const DEPTH_MAX = 32;
+const SYNTAX = { allowTrailingComma: true };
 
-/** Errors give a position but never quote the file, which may contain passwords. */
+/** An error continues "cannot be read: ". It never quotes the file, which may contain passwords. */
 export function dataInFile(path: string): unknown {
-  // Comments become spaces, which preserves positions.
-  const data = parseJson(stripJsonComments(decodeText(bytesInFile(path)), { trailingCommas: true }));
-  if (isDeeperThan(DEPTH_MAX, data)) throw new Error(`it is nested more than ${DEPTH_MAX} levels deep`);
-  return data;
+  const stats = statSync(path);
+  if (!stats.isFile() && !stats.isFIFO()) throw new Error("it is a folder or a device, not a file");
+  if (stats.size > MIB_MAX * 2 ** 20) throw new Error(`it is larger than ${MIB_MAX} MiB`);
+  const text = decodeText(readFileSync(path));
+  // `parse` would skip what it cannot read.
+  visit(text, { onError: refuseSyntax, onArrayBegin: limitDepth, onObjectBegin: limitDepth }, SYNTAX);
+  return parse(text, [], SYNTAX);
 }
 
-function isDeeperThan(levels: number, data: unknown): boolean {
-  if (typeof data !== "object" || data === null) return false;
-  return levels === 0 || Object.values(data).some((each) => isDeeperThan(levels - 1, each));
+function refuseSyntax(code: number, _offset: number, _length: number, line: number, column: number): never {
+  const fault = printParseErrorCode(code)
+    .replaceAll(/\B[A-Z]/g, " $&")
+    .toLowerCase();
+  throw new Error(
+    `it is not JSON at line ${line + 1}, column ${column + 1}: ${fault}. ` +
+      'Write names and strings in straight double quotes, with \\" for " and \\\\ for \\',
+  );
 }
 
-function parseJson(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    throw new Error(`it is not JSON at ${faultInJson(json)}`);
-  }
+function limitDepth(
+  _offset: number,
+  _length: number,
+  _line: number,
+  _column: number,
+  path: () => unknown[],
+): void {
+  if (path().length >= DEPTH_MAX) throw new Error(`it is nested more than ${DEPTH_MAX} levels deep`);
 }
 
-/** Drops a byte-order mark. Rejects other encodings, because a wrong guess would corrupt passwords. */
-export function decodeText(bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes);
-  const lenient = new TextDecoder(encoding).decode(bytes);
-  if (lenient.includes("\0")) throw new Error("it is binary, or in another encoding than UTF-8 or UTF-16");
+/** JSON begins with a byte-order mark or an ASCII character, so two bytes give its encoding (RFC 4627). PowerShell writes UTF-16. */
+export function decodeText(bytes: Buffer): string {
+  const start = bytes.toString("hex", 0, 2);
+  const encoding = /^(?:fffe|..00)/.test(start)
+    ? "utf-16le"
+    : /^(?:feff|00)/.test(start)
+      ? "utf-16be"
+      : "utf-8";
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
-  } catch {
-    const before = lenient.split("\uFFFD", 1)[0] ?? "";
-    throw new Error(`line ${before.split("\n").length} is not in UTF-8: save the file as UTF-8`);
+  } catch (cause) {
+    // A replaced character would corrupt a password or a key prefix.
+    throw new Error("it is not text in UTF-8 or UTF-16: save the file as UTF-8", { cause });
   }
-}
-
-/** PowerShell writes UTF-16. Without a byte-order mark, a zero byte in the first character reveals it. */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || (first !== undefined && first !== 0 && second === 0))
-    return "utf-16le";
-  return (first === 0xfe && second === 0xff) || first === 0 ? "utf-16be" : "utf-8";
 }
 
 /** Undefined for text that is not a number, or is ambiguous like `10.000`. */

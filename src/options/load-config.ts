@@ -9,10 +9,9 @@ import { flagIn, plainText, variable as valueOf, type Variables } from "../suppo
 import { warnOnce } from "../support/warn-once.ts";
 import { isObject } from "./checks.ts";
 import { dataInFile, numberIn, withTexts } from "./data-file.ts";
-import { warningsOnReadings } from "./earlier-readings.ts";
 import type { LockerOptions } from "./options.ts";
 import { OPTIONS, resolveOptions } from "./settings.ts";
-import { VARIABLES, warningsOnNames } from "./variable-names.ts";
+import { checkNames, VARIABLES } from "./variable-names.ts";
 
 /** Where `loadConfig` reads the options. */
 export interface ConfigSources {
@@ -43,17 +42,14 @@ export function configOf(
   { file, env = process.env }: ConfigSources,
   onWarning: (message: string) => void,
 ): LockerOptions {
+  for (const message of checkNames(env)) onWarning(message);
   const path = file ?? valueOf("HOLDFAST_CONFIG", env);
-  const written = path === undefined ? {} : objectInFile(path);
-  const options = optionsInFile(written, path);
+  const options = path === undefined ? {} : optionsInFile(path);
   const given = optionsInVariables(env);
-  for (const message of warningsOnNames(env)) onWarning(message);
   // The two are mutually exclusive, so either variable replaces both.
   if (given["nodes"] !== undefined || given["shards"] !== undefined) {
-    for (const each of [options, written]) {
-      delete each["nodes"];
-      delete each["shards"];
-    }
+    delete options["nodes"];
+    delete options["shards"];
   }
   Object.assign(options, given);
   if (options["mode"] === undefined) {
@@ -62,7 +58,6 @@ export function configOf(
     );
   }
   resolveOptions(options as unknown as LockerOptions);
-  for (const message of warningsOnReadings(written, env, options)) onWarning(message);
   return options as unknown as LockerOptions;
 }
 
@@ -77,12 +72,12 @@ function objectInFile(path: string): Record<string, unknown> {
     const kind = typeof data === "string" ? "a string" : shown(data);
     throw new ConfigError(`config file ${shownPath(path)} must hold one JSON object, got ${kind}`);
   }
-  return { ...data };
+  return data;
 }
 
-function optionsInFile(written: object, path: string | undefined): Record<string, unknown> {
+function optionsInFile(path: string): Record<string, unknown> {
   const options: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(written)) {
+  for (const [name, value] of Object.entries(objectInFile(path))) {
     const plain = name.trim().toLowerCase();
     const option = Object.keys(OPTIONS).find((each) => each.toLowerCase() === plain) ?? name;
     if (Object.hasOwn(options, option))
@@ -108,8 +103,8 @@ function readConfigFile(path: string): unknown {
 }
 
 /** The name of a file that exists is no secret. */
-function shownPath(path: string | undefined): string {
-  return path !== undefined && existsSync(path) ? shownName(path) : shown(path);
+function shownPath(path: string): string {
+  return existsSync(path) ? shownName(path) : shown(path);
 }
 
 /** Parses strings like variables. Anything unparsable is left for `resolveOptions` to reject. */
@@ -164,6 +159,8 @@ function optionsInVariables(env: Variables): Record<string, unknown> {
     const whole = valueOf(variable, env) ?? "";
     const text = kind === "text" ? whole : whole.replaceAll(COMMENT, "").trim();
     if (text === "") continue;
+    if (text.includes("\uFFFD"))
+      throw new ConfigError(`${variable} is not valid UTF-8: save the env file as UTF-8`);
     if (option === "keyPrefix") refuseAmbiguous(text, variable);
     const value = PARSERS[kind]?.(text, variable);
     if (value === undefined)

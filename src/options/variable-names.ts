@@ -1,10 +1,12 @@
-/** The names of environment variables, and warnings for misspelt and mangled ones. */
-import { intendedName, plainText, variable, type Variables } from "../support/variables.ts";
+/** The names of environment variables. A setting under a misspelt or mangled name has no effect, so it is reported. */
+import leven from "leven";
+
+import { ConfigError } from "../errors.ts";
+import { plainText, variable, type Variables } from "../support/variables.ts";
 import { OPTIONS } from "./settings.ts";
 import { nearest } from "./suggestion.ts";
 
 const PREFIX = "HOLDFAST_";
-const BYTE_ORDER_MARK = "\uFEFF";
 
 type Option = keyof typeof OPTIONS;
 
@@ -12,68 +14,94 @@ export const VARIABLES: readonly (readonly [Option, string])[] = (Object.keys(OP
   .filter((option) => OPTIONS[option] !== "code")
   .map((option) => [option, PREFIX + option.replaceAll(/[A-Z]/g, "_$&").toUpperCase()]);
 
-const SETTINGS: readonly string[] = ["CONFIG", ...VARIABLES.map(([, name]) => name.slice(PREFIX.length))];
+const SETTINGS: readonly string[] = [
+  "CONFIG",
+  "SERVE_TOKEN",
+  ...VARIABLES.map(([, name]) => name.slice(PREFIX.length)),
+];
 
 /** Read elsewhere, or set by `holdfast run` and `holdfast lead`. */
-const OTHER_NAMES = "DEBUG SERVE_TOKEN REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TERM CLOCK_FILE".split(
-  " ",
-);
+const OTHER_NAMES = "DEBUG REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TERM CLOCK_FILE".split(" ");
 
 /** Kubernetes injects these for a service named holdfast. */
 const KUBERNETES_SERVICE_NAME =
   /(?:^|_)(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_.+)?)?)$/;
 
-/** An assignment that an env file's parser took for part of another variable: after an open quote, or without its `=`. */
-const SWALLOWED = new RegExp(String.raw`(?:^|\n)[ \t]*(?:export |set )?${PREFIX}([A-Z_]+)[ \t]*[=:\n]`, "g");
+/** Without one of these, locks still exclude each other. Every other setting counts as a safety setting. */
+const HARMLESS =
+  "OWNER WAIT_MS NOTIFY UNREF REENTRANT AWAIT_RELEASE QUEUE_LENGTH_MAX NODE_TIMEOUT_MS CONNECT_TIMEOUT_MS".split(
+    " ",
+  );
 
-/** A misspelt or lost key prefix would silently break exclusion. Warnings never quote values, or the lines that a mangled name includes. */
-export function warningsOnNames(env: Variables): string[] {
-  return Object.entries(env).flatMap(([given, value = ""]) => [
-    ...swallowedAssignmentWarnings(given, value, env),
-    ...(plainText(value) === "" ? [] : faultsOfName(given, env)),
+/** The name that begins a line of an env file. A line that is commented out has none. */
+const NAME_IN_LINE = /^\s*(?:export\s+|set\s+)?([\w.-]+)/;
+
+interface Fault {
+  /** The setting that has no effect, if it is known. */
+  readonly meant: string | undefined;
+  readonly message: string;
+}
+
+/** Throws `ConfigError` if a safety setting would be dropped, and returns warnings about the rest. No message quotes a value. */
+export function checkNames(env: Variables): string[] {
+  // Node keeps nothing of such a file but a name that begins with its byte-order mark.
+  if (Object.keys(env).some((name) => name.startsWith("\uFFFD\uFFFD")))
+    throw new ConfigError(
+      "an env file in UTF-16 was loaded, and none of its variables is set: save it as UTF-8",
+    );
+  const faults = Object.entries(env).flatMap(([name, value = ""]) => [
+    ...(plainText(value) === "" && !name.includes("\n") ? [] : faultsOfName(name)),
+    ...faultsOfValue(name, value, env),
   ]);
+  const errors = faults.filter(({ meant }) => meant !== undefined && !HARMLESS.includes(meant));
+  if (errors.length > 0) throw new ConfigError(errors.map(({ message }) => message).join("\n"));
+  return faults.map(({ message }) => message);
 }
 
-function faultsOfName(given: string, env: Variables): string[] {
-  const name = intendedName(given);
-  const [, prefix, own = ""] = /^(HOLDFAST[_-])(.*)$/i.exec(name) ?? [];
-  if (prefix === undefined) return [];
-  if (prefix !== PREFIX || !isKnown(own)) return [unknownNameWarning(name, own)];
-  return given === name || given === BYTE_ORDER_MARK + name
-    ? []
-    : [mangledNameWarning(name, env[name] === undefined)];
+/** Node 20's `--env-file` makes a byte-order mark, indentation and the lines above part of a name. */
+function faultsOfName(given: string): Fault[] {
+  return given.split("\n").flatMap((line) => {
+    const name = NAME_IN_LINE.exec(line)?.[1] ?? "";
+    const own = withoutPrefix(name);
+    if (own === undefined || (name === PREFIX + own && isOther(own))) return [];
+    if (name !== PREFIX + own || !SETTINGS.includes(own)) return [unknownName(name, own)];
+    if (name === given) return [];
+    const message =
+      `the environment variable ${name} has no effect, because its name includes a byte-order mark, white space or other text. ` +
+      "Save the env file as UTF-8 without that mark, write NAME=value, and indent no line, not even a comment or a blank one";
+    return [{ meant: own, message }];
+  });
 }
 
-function unknownNameWarning(name: string, own: string): string {
+/** An env file's next lines become part of a value after an open quote, and in Node if they end with a bare carriage return. */
+function faultsOfValue(name: string, value: string, env: Variables): Fault[] {
+  const assignment = name.startsWith(PREFIX)
+    ? /HOLDFAST_(\w+)=/g
+    : /[\r\n][ \t]*(?:export )?HOLDFAST_(\w+)[ \t]*=/g;
+  return [...value.matchAll(assignment)]
+    .map(([, own = ""]) => own)
+    .filter((own) => SETTINGS.includes(own) && variable(PREFIX + own, env) === undefined)
+    .map((own) => ({
+      meant: own,
+      message:
+        `${PREFIX + own} is not set, but appears inside the value of ${/[\w.-]*$/.exec(name)?.[0]}, where it has no effect. ` +
+        "In the env file, close any quote on the lines above it, and end each line with LF or CRLF",
+    }));
+}
+
+/** Undefined unless the name begins with HOLDFAST, give or take its case and two letters. */
+function withoutPrefix(name: string): string | undefined {
+  const [, prefix = "", own] = /^(hold[_-]?fast|[a-z]+)[_.-]*(.+)$/i.exec(name) ?? [];
+  return leven(prefix.toUpperCase(), "HOLDFAST") <= 2 ? own : undefined;
+}
+
+function unknownName(name: string, own: string): Fault {
   const meant = nearest(own, SETTINGS);
   const names = (meant === undefined ? SETTINGS : [meant]).map((each) => PREFIX + each).join(", ");
   const advice = meant === undefined ? `valid names are ${names}` : `did you mean ${names}?`;
-  // Without its `=`, a line of an env file becomes a name that includes the value.
-  return `the environment variable ${name.replace(/[^\w.-].*/s, "…")} is unknown and has no effect; ${advice}`;
+  return { meant, message: `the environment variable ${name} is unknown and has no effect; ${advice}` };
 }
 
-function mangledNameWarning(name: string, isUsed: boolean): string {
-  const effect = isUsed
-    ? "This release uses it anyway, but earlier releases ignore it"
-    : "It has no effect, because the variable is also set under its proper name";
-  return (
-    `the name of the environment variable ${name} includes white space or the lines above it, as Node 20's --env-file reads them. ` +
-    `${effect}. In the env file, remove the indentation from its line, and from the comments and blank lines above it`
-  );
-}
-
-function swallowedAssignmentWarnings(given: string, value: string, env: Variables): string[] {
-  const name = intendedName(given);
-  return [...`${given}=${value}`.matchAll(SWALLOWED)]
-    .map(([, own = ""]) => own)
-    .filter((own) => SETTINGS.includes(own) && name !== PREFIX + own && !variable(PREFIX + own, env))
-    .map(
-      (own) =>
-        `${PREFIX + own} is not set, but appears inside another environment variable, where it has no effect. ` +
-        "In the env file, write it as NAME=value, and close any quote on the lines above it",
-    );
-}
-
-function isKnown(name: string): boolean {
-  return SETTINGS.includes(name) || OTHER_NAMES.includes(name) || KUBERNETES_SERVICE_NAME.test(name);
+function isOther(own: string): boolean {
+  return OTHER_NAMES.includes(own) || KUBERNETES_SERVICE_NAME.test(own);
 }

@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
@@ -159,13 +159,27 @@ describe("for an auditor", () => {
     expect(textOf("dist/commonjs/lock/library.js")).toContain(`\n// ${sourceOf("attempt")}\n`);
   });
 
-  test("an application loads nothing of the command line or the laboratory", async () => {
+  /** The packages that are bundled into a built file. */
+  function packagesIn(file: string): string[] {
+    const text = readFileSync(resolve(installed, file), "utf8");
+    return [...text.matchAll(/^\/\/.*node_modules\/((?:@[^/]+\/)?[^/]+)\//gm)].map(([, name = ""]) => name);
+  }
+
+  test("every bundled package has its license in the package", () => {
+    const bundled = new Set(filesIn(/^dist\/.*\.js$/).flatMap(packagesIn));
+    expect(bundled).toContain("get-east-asian-width");
+    for (const name of bundled) expect(textOf("dist/LICENSES.txt")).toContain(`=== ${name} `);
+  });
+
+  test("an application loads nothing of the command line, its libraries or the laboratory", async () => {
     const entries = ENTRIES.filter((entry) => !["/sim", "/chaos"].includes(entry));
     const program = `Promise.all(${JSON.stringify(entries)}.map((entry) => import("holdfast" + entry)))
       .then(() => console.log(Object.keys(require.cache).join("\\n")));`;
     const { stdout } = await run(process.execPath, ["-e", program], { cwd: project });
     expect(stdout).toContain(join("holdfast", "dist", "commonjs", "lock"));
     expect(stdout).not.toMatch(/holdfast.dist.commonjs.(?:cli|lab)/);
+    const loaded = stdout.split("\n").filter((file) => /holdfast.dist.commonjs/.test(file));
+    expect(new Set(loaded.flatMap(packagesIn))).toEqual(new Set(["jsonc-parser", "leven", "uuid"]));
   });
 
   test("with --enable-source-maps, a stack trace leads to the line in the packed source", async () => {
@@ -249,7 +263,7 @@ describe("at run time", () => {
       join(project, "chaos.cjs"),
       `const { runScenarios } = require("holdfast/chaos");
       const steps = [{ once: { client: 1, has: "acquired" }, fault: { do: "kill a client", clients: [1] } }];
-      runScenarios([{ name: "holder-killed", title: "A holder is killed.", work: { kind: "mutex" }, steps }]).then(([{ figures, reason }]) => console.log(reason ?? figures.leases > 0));`,
+      runScenarios([{ name: "holder-killed", title: "A holder is killed.", work: { kind: "mutex" }, steps, expect: { outcomes: [{ is: "leases", atLeast: 1 }] } }]).then(([{ figures, reason }]) => console.log(reason ?? figures.leases > 0));`,
     );
     const { stdout } = await run(process.execPath, ["chaos.cjs"], { cwd: project });
     expect(stdout).toBe("true\n");

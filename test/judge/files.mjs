@@ -27,21 +27,12 @@ export function historyFiles(path) {
 export async function readFacts(file) {
   // A synchronous read fails on a pipe that is still empty.
   const bytes = file === "-" ? await buffer(process.stdin) : readFileSync(file);
-  const facts = decoded(bytes)
+  const facts = new TextDecoder("utf-8", { fatal: true })
+    .decode(bytes)
     .split("\n")
     .flatMap((line, index) => (line.trim() === "" ? [] : [factIn(line, index + 1)]));
   if (facts.length === 0) throw new Error("it is empty");
   return facts.sort((a, b) => a.at - b.at);
-}
-
-/**
- * Windows PowerShell redirects output as UTF-16. The decoder drops the byte-order mark.
- *
- * @param {Buffer} bytes
- */
-function decoded(bytes) {
-  const mark = bytes.toString("hex", 0, 2);
-  return new TextDecoder({ fffe: "utf-16le", feff: "utf-16be" }[mark] ?? "utf-8").decode(bytes);
 }
 
 /**

@@ -6,6 +6,7 @@ import { CHANNEL_NAME, type HoldfastEvent } from "../../../src/events.ts";
 import { createLocker } from "../../../src/locker/locker.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 import { messageOf } from "../../../src/support/text.ts";
+import { hideSecrets } from "../../hide-secrets.ts";
 import { Prng } from "../../sim/prng.ts";
 import { takeTurns, type TurnsPlan } from "../load/turns.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
@@ -18,6 +19,7 @@ import { UserCodeWatch } from "./user-code.ts";
 import { participant } from "./participant.ts";
 import { workerIn } from "./worker.ts";
 
+hideSecrets();
 const terms = JSON.parse(process.argv[2] ?? "{}") as ClientTerms;
 const rules = resolveOptions(terms.locker);
 const prng = new Prng(`${terms.seed}/${terms.name}/${terms.life}`);

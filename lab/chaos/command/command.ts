@@ -1,7 +1,8 @@
 /** The `chaos` command: runs the standard suite, a selection or random scenarios, and writes a report. */
 
 import { printable, printableJson } from "../../../src/support/text.ts";
-import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../../usage.ts";
+import { folded } from "../../folded.ts";
+import { type CommandOutput, exitCodeOrUsage, orUsage } from "../../usage.ts";
 import { checkAdapterCommand } from "../adapters/command.ts";
 import { Application, withCheck } from "../application/application.ts";
 import { NO_LOCK, SUITE_MS } from "../application/suite.ts";

@@ -5,7 +5,8 @@ import { resolve } from "node:path";
 
 import { counted, printable, printableJson } from "../../../src/support/text.ts";
 import { linesOf } from "../../history/history.ts";
-import { codeOfSignal, type CommandOutput, folded, orUsage, whenStopped } from "../../usage.ts";
+import { folded } from "../../folded.ts";
+import { codeOfSignal, type CommandOutput, orUsage, whenStopped } from "../../usage.ts";
 import { type Entry, estimateOf } from "../compare/comparison.ts";
 import { environmentOf } from "./environment-of.ts";
 import { monotonicMs } from "../machine/monotonic.ts";

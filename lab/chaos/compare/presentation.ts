@@ -1,5 +1,5 @@
 /** The result of `chaos --compare`: a verdict on each lock, a picture of the scenarios that went worst, and then all figures. */
-import { folded } from "../../usage.ts";
+import { folded } from "../../folded.ts";
 import { groupedBy } from "../../history/history.ts";
 import { callsPicture, type Grid } from "../report/calls.ts";
 import { tag } from "../report/markup.ts";

@@ -1,6 +1,6 @@
 /** A comparison of modes for the terminal, the report and `summary.json`. */
 import { counted } from "../../../src/support/text.ts";
-import { folded } from "../../usage.ts";
+import { folded } from "../../folded.ts";
 import { callsFile, callsPicture, type Grid } from "../report/calls.ts";
 import { columns } from "../report/columns.ts";
 import { type Markup, tag } from "../report/markup.ts";

@@ -1,6 +1,6 @@
 /** The figures of a run as a table, for the page and, as plain text, for the terminal. */
 import { printable } from "../../../src/support/text.ts";
-import { folded } from "../../usage.ts";
+import { folded } from "../../folded.ts";
 import type { Figures, PlayedScenario, ScenarioResult } from "../results/result.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { ms, seconds } from "./words.ts";

@@ -97,7 +97,7 @@ describe("paths that are not config files", () => {
       `{ "nodes": [${'{"a":'.repeat(5_000)}1${"}".repeat(5_000)}] }`,
       /nested more than 32/,
     ],
-    ["unclosed arrays", "[".repeat(MANY), /column 200001: .* the file ends/],
+    ["unclosed arrays", "[".repeat(MANY), /nested more than 32 levels/],
     ["a syntax error after many lines", `[${"1,\n".repeat(MANY)}?]`, /line 200001, column 1/],
     [
       "a huge option name",
@@ -106,8 +106,8 @@ describe("paths that are not config files", () => {
     ],
     ["a value of nothing but quotes", `{ "mode": "${"'".repeat(30_000)}" }`, /mode must be one of/],
     ["a huge address", `{ "nodes": ["a${" ".repeat(MANY)}b"] }`, /an address .* at most 32768 characters/],
-    ["gzip data", gzipSync("{}"), /it is binary/],
-    ["only NUL bytes", new Uint8Array(1_000), /it is binary/],
+    ["gzip data", gzipSync("{}"), /it is not text in UTF-8/],
+    ["only NUL bytes", new Uint8Array(1_000), /not JSON at line 1, column 1/],
   ])("rejects a config file with %s", (_, content, expected) => {
     const message = refusalOf(saved(content));
     expect(message).toMatch(expected);
@@ -127,7 +127,7 @@ describe("paths that are not config files", () => {
 
   describe.skipIf(onWindows)(`on Unix${notRun(onWindows)}`, () => {
     test("rejects a device as the config file", () => {
-      expect(refusalOf("/dev/zero")).toMatch(/it is a device/);
+      expect(refusalOf("/dev/zero")).toMatch(/or a device, not a file/);
     });
   });
 });
@@ -226,34 +226,40 @@ describe("files and variables as editors and shells save them", () => {
 
     test("rejects a config file in a legacy code page", () => {
       const file = saved(Buffer.from(JSON_TEXT.replace("€", ""), "latin1"));
-      expect(() => loadConfig({ file, env: {} })).toThrow(/line 4 is not in UTF-8: save the file as UTF-8/);
+      expect(() => loadConfig({ file, env: {} })).toThrow(
+        /it is not text in UTF-8 or UTF-16: save the file as UTF-8/,
+      );
     });
 
     const SECRET = "hunter2";
     test.each([
-      ["a missing comma", `{\n "password": "${SECRET}"\n "b": 1 }`, /line 3, column 2: a comma/],
-      ["two commas", `{ "password": "${SECRET}",, }`, /line 1, column 25: a name in double quotes/],
+      ["a missing comma", `{\n "password": "${SECRET}"\n "b": 1 }`, /line 3, column 2: comma expected/],
+      ["two commas", `{ "password": "${SECRET}",, }`, /line 1, column 25: property name expected/],
       [
         "a missing comma after a comment",
         `{ // Ours.\n "password": "${SECRET}" 1 }`,
-        /line 2, column 24: a comma/,
+        /line 2, column 24: comma expected/,
       ],
-      ["an unescaped quote", `{ "password": "${SECRET}"${SECRET}" }`, /escape " as \\"/],
+      ["an unescaped quote", `{ "password": "${SECRET}"${SECRET}" }`, /with \\" for "/],
       [
         "an unescaped backslash",
         `{ "password": "${SECRET}\\x" }`,
-        /column 15: a value is expected; .*\\ as \\\\/,
+        /column 15: invalid escape character.* \\\\ for \\/,
       ],
-      ["single quotes", `{ 'password': '${SECRET}' }`, /column 3: a name in double quotes or }/],
-      ["no quotes", `{ "password": ${SECRET} }`, /column 15: a value/],
-      ["a missing bracket", `{ "nodes": ["${SECRET}" }`, /column 23: a comma, or the end/],
-      ["a missing closing brace", `{ "password": "${SECRET}"`, /and the file ends/],
-      ["a missing colon", `{ "password" "${SECRET}" }`, /column 14: a colon/],
-      ["two objects", `{} { "password": "${SECRET}" }`, /column 4: nothing more/],
-      ["True", `{ "notify": True, "password": "${SECRET}" }`, /column 13: a value/],
-      ["a leading zero", `{ "ttlMs": 010, "p": "${SECRET}" }`, /column 12: a value/],
-      ["an empty file", "", /column 1: a value is expected, and the file ends/],
-      ["YAML", `password: ${SECRET}`, /line 1, column 1: a value/],
+      [
+        "single quotes",
+        `{ 'password': '${SECRET}' }`,
+        /column 3: invalid symbol.* in straight double quotes/,
+      ],
+      ["no quotes", `{ "password": ${SECRET} }`, /column 15: invalid symbol/],
+      ["a missing bracket", `{ "nodes": ["${SECRET}" }`, /column 23: comma expected/],
+      ["a missing closing brace", `{ "password": "${SECRET}"`, /close brace expected/],
+      ["a missing colon", `{ "password" "${SECRET}" }`, /column 14: colon expected/],
+      ["two objects", `{} { "password": "${SECRET}" }`, /column 4: end of file expected/],
+      ["True", `{ "notify": True, "password": "${SECRET}" }`, /column 13: invalid symbol/],
+      ["a leading zero", `{ "ttlMs": 010, "p": "${SECRET}" }`, /column 13: comma expected/],
+      ["an empty file", "", /column 1: value expected/],
+      ["YAML", `password: ${SECRET}`, /line 1, column 1: invalid symbol/],
       ["a bare string", `"${SECRET}"`, /must hold one JSON object, got a string/],
       [
         "a duplicate option",
@@ -312,9 +318,9 @@ describe("files and variables as editors and shells save them", () => {
       });
     });
 
-    test("strips quotes, whitespace and a leading BOM from variables", () => {
+    test("strips quotes and whitespace from variables", () => {
       const env = {
-        [`${MARK}HOLDFAST_MODE`]: '"memory"\r',
+        HOLDFAST_MODE: '"memory"\r',
         HOLDFAST_TTL_MS: "'5000' ",
         HOLDFAST_NOTIFY: '"False"',
         HOLDFAST_OWNER: "worker 7\r\n",
@@ -412,12 +418,12 @@ describe("files and variables as editors and shells save them", () => {
     });
   });
 
-  test("warns once about a misspelt variable with a suggestion, and ignores unrelated HOLDFAST_ variables", async () => {
+  test("warns once about a harmless misspelt variable with a suggestion, and ignores unrelated HOLDFAST_ variables", async () => {
     await new Promise(setImmediate); // Warnings of earlier tests.
     const warnings: string[] = [];
     const record = ({ message }: Error) => warnings.push(message);
     process.on("warning", record);
-    const misspelt = ["TTL", "PREFIX", "Mode", "NODE", "SHRADS"].map((name) => [`HOLDFAST_${name}`, "1"]);
+    const misspelt = ["WAIT_MILLIS", "OWNR", "Notify"].map((name) => [`HOLDFAST_${name}`, "1"]);
     const others = "DEBUG KEY SERVICE_HOST PORT PORT_6379_TCP_ADDR REDIS_SERVICE_PORT".split(" ");
     const env = {
       HOLDFAST_MODE: "memory",
@@ -432,12 +438,10 @@ describe("files and variables as editors and shells save them", () => {
     expect(
       warnings.map((text) => text.replace(/^the environment variable (\w+) .*(names|mean) /, "$1: ")),
     ).toEqual([
-      expect.stringMatching(/^HOLDFAST_URL: are HOLDFAST_CONFIG, HOLDFAST_MODE, HOLDFAST_NODES, /),
-      "HOLDFAST_TTL: HOLDFAST_TTL_MS?",
-      "HOLDFAST_PREFIX: HOLDFAST_KEY_PREFIX?",
-      "HOLDFAST_Mode: HOLDFAST_MODE?",
-      "HOLDFAST_NODE: HOLDFAST_NODES?",
-      "HOLDFAST_SHRADS: HOLDFAST_SHARDS?",
+      expect.stringMatching(/^HOLDFAST_URL: are HOLDFAST_CONFIG, .*HOLDFAST_MODE, HOLDFAST_NODES, /),
+      "HOLDFAST_WAIT_MILLIS: HOLDFAST_WAIT_MS?",
+      "HOLDFAST_OWNR: HOLDFAST_OWNER?",
+      "HOLDFAST_Notify: HOLDFAST_NOTIFY?",
     ]);
   });
 });

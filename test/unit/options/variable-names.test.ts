@@ -1,126 +1,133 @@
-/** Variables that an env file's parser has mangled, and key prefixes that releases read differently. */
+/** A safety setting under a misspelt or mangled name is never dropped silently. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, expect, test } from "vitest";
 
+import { ConfigError } from "../../../src/errors.ts";
 import { configOf } from "../../../src/options/load-config.ts";
+import { VARIABLES } from "../../../src/options/variable-names.ts";
 import type { Variables } from "../../../src/support/variables.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-variables-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function saved(text: string): string {
-  const path = join(folder, "file");
-  writeFileSync(path, text);
-  return path;
-}
-
-function loaded(variables: Variables, written?: object) {
-  const file = written && saved(JSON.stringify(written));
-  const env = written ? variables : { HOLDFAST_MODE: "memory", ...variables };
+function loaded(variables: Variables) {
   const warnings: string[] = [];
-  return { options: configOf({ file, env }, (message) => warnings.push(message)), warnings };
+  const env = { HOLDFAST_MODE: "memory", ...variables };
+  return { options: configOf({ env }, (message) => warnings.push(message)), warnings };
 }
 
-describe("mangled variable names", () => {
-  test.each([
-    "\nHOLDFAST_KEY_PREFIX",
-    "\t\nHOLDFAST_KEY_PREFIX",
-    "# hunter2\nHOLDFAST_KEY_PREFIX",
-    "\t# one\n\n# two\n\tHOLDFAST_KEY_PREFIX",
-    "\nexport HOLDFAST_KEY_PREFIX",
-    "\uFEFFexport HOLDFAST_KEY_PREFIX",
-    "\tHOLDFAST_KEY_PREFIX",
-    "HOLDFAST_KEY_PREFIX\t",
-  ])("reads the mangled variable name %j, and warns without quoting other lines", (name) => {
-    const { options, warnings } = loaded({ [name]: "shop:" });
-    expect(options.keyPrefix).toBe("shop:");
-    expect(warnings).toEqual([
-      expect.stringMatching(/HOLDFAST_KEY_PREFIX includes white space .* uses it anyway/),
-      expect.stringContaining('as "shop:", but earlier releases read it as ""'),
-    ]);
-    expect(warnings.join()).not.toContain("hunter2");
-  });
+function readByNode(content: string | Buffer): Variables {
+  const file = join(folder, "env");
+  writeFileSync(file, content);
+  const args = [`--env-file=${file}`, "-p", "JSON.stringify(process.env)"];
+  return JSON.parse(execFileSync(process.execPath, args, { env: {}, encoding: "utf8" })) as Variables;
+}
 
-  test.each(["  \n", "  # for all shops\n", "\t", " \r\n", "  # HOLDFAST_KEY_PREFIX=old:\n"])(
-    "finds the prefix after the line %j in a file read by Node's --env-file",
-    (before) => {
-      const file = saved(`A=1\n${before}HOLDFAST_KEY_PREFIX=shop:\n`);
-      const args = [`--env-file=${file}`, "-p", "JSON.stringify(process.env)"];
-      const env = JSON.parse(
-        execFileSync(process.execPath, args, { env: {}, encoding: "utf8" }),
-      ) as Variables;
-      expect(loaded(env).options.keyPrefix).toBe("shop:");
-    },
-  );
+function expectRefusal(variables: Variables, words: string): void {
+  const load = () => loaded(variables);
+  expect(load).toThrow(ConfigError);
+  expect(load).toThrow(words);
+  expect(load).not.toThrow("hunter2");
+}
 
-  test("a correctly named variable wins over a mangled name, with a warning", () => {
-    const { options, warnings } = loaded({ HOLDFAST_TTL_MS: "5000", "\nHOLDFAST_TTL_MS": "6000" });
-    expect(options.ttlMs).toBe(5_000);
-    expect(warnings).toEqual([expect.stringMatching(/HOLDFAST_TTL_MS .* has no effect/)]);
-  });
-
-  test("suggests the right name for a variable that is both mangled and misspelt", () => {
-    const { warnings } = loaded({ "# shops\nHOLDFAST_PREFIX": "shop:" });
-    expect(warnings).toEqual([expect.stringContaining("did you mean HOLDFAST_KEY_PREFIX?")]);
-  });
-
-  test.each(["# HOLDFAST_KEY_PREFIX", "\n#HOLDFAST_KEY_PREFIX", "OLD_HOLDFAST_KEY_PREFIX"])(
-    "ignores the variable %j",
-    (name) => {
-      expect(loaded({ [name]: "shop:" })).toEqual({ options: { mode: "memory" }, warnings: [] });
-    },
-  );
+test.each([
+  ["HOLDFAST_KEYPREFIX", "KEY_PREFIX"],
+  ["HOLDFAST_PREFIX", "KEY_PREFIX"],
+  ["HOLDFAST_KEY_PERFIX", "KEY_PREFIX"],
+  ["holdfast_key_prefix", "KEY_PREFIX"],
+  ["HOLDFAST-KEY-PREFIX", "KEY_PREFIX"],
+  ["HOLDFAST__KEY_PREFIX", "KEY_PREFIX"],
+  ["HOLD_FAST_KEY_PREFIX", "KEY_PREFIX"],
+  ["HOLDFSAT_KEY_PREFIX", "KEY_PREFIX"],
+  ["# hunter2\nHOLDFAST_PREFIX", "KEY_PREFIX"],
+  ["HOLDFAST_RESTART_GAURD", "RESTART_GUARD"],
+  ["HOLDFAST_GUARD", "RESTART_GUARD"],
+  ["HOLDFAST_TTL", "TTL_MS"],
+  ["HOLDFAST_TLT_MS", "TTL_MS"],
+  ["HOLDFAST_MAX_TTL", "MAX_TTL_MS"],
+  ["HOLDFAST_WAIT_REPLICA", "WAIT_REPLICAS"],
+  ["HOLDFAST_WAIT_FOR_REPLICAS", "WAIT_REPLICAS"],
+  ["HOLDFAST_MDOE", "MODE"],
+  ["HOLDFAST_NODE", "NODES"],
+  ["HOLDFAST_SHRADS", "SHARDS"],
+  ["HOLDFAST_CONFIG_FILE", "CONFIG"],
+])("refuses the misspelt variable %j", (name, meant) => {
+  expectRefusal({ [name]: "hunter2" }, `did you mean HOLDFAST_${meant}?`);
 });
 
-test.each<[Variables]>([
-  [{ PASSWORD: "hunter2\nHOLDFAST_KEY_PREFIX=shop:\nB=" }],
-  [{ "HOLDFAST_KEY_PREFIX: shop\nPASSWORD": "hunter2" }],
-  [{ "set HOLDFAST_KEY_PREFIX": "shop:" }],
-])("warns about a variable that was swallowed by %j", (env) => {
-  const { options, warnings } = loaded(env);
-  expect(options.keyPrefix).toBeUndefined();
-  expect(warnings).toEqual([expect.stringMatching(/^HOLDFAST_KEY_PREFIX is not set, but appears inside/)]);
-  expect(warnings.join()).not.toContain("hunter2");
+test("reports every variable that lacks its underscores", () => {
+  for (const [, name] of VARIABLES) {
+    const misspelt = name.replaceAll("_", "");
+    let report: string;
+    try {
+      report = loaded({ [misspelt]: "1" }).warnings.join();
+    } catch (error) {
+      report = String(error);
+    }
+    expect(report).toContain(`did you mean ${name}?`);
+  }
 });
 
-describe("values that earlier releases read differently", () => {
-  const readings = (now: string, earlier: string): unknown =>
-    expect.stringContaining(
-      `as ${JSON.stringify(now)}, but earlier releases read it as ${JSON.stringify(earlier)}`,
-    );
+test.each([
+  "\uFEFFHOLDFAST_KEY_PREFIX",
+  "\nHOLDFAST_KEY_PREFIX",
+  "# hunter2\nHOLDFAST_KEY_PREFIX",
+  "\t# one\n\n# two\n\tHOLDFAST_KEY_PREFIX",
+  "\uFEFFexport HOLDFAST_KEY_PREFIX",
+  "set HOLDFAST_KEY_PREFIX",
+  "HOLDFAST_KEY_PREFIX\t",
+  "HOLDFAST_KEY_PREFIX: hunter2\nPASSWORD",
+])("refuses the mangled name %j, without quoting other lines", (name) => {
+  expectRefusal({ [name]: "hunter2" }, "HOLDFAST_KEY_PREFIX has no effect, because its name includes");
+});
 
-  test.each([
-    ['"shop:"', "shop:"],
-    ["'shop:'", "shop:"],
-    ["shop: ", "shop:"],
-    ["shop:\r", "shop:"],
-    ['""', ""],
-    [" ", ""],
-  ])(
-    "warns that earlier releases read the prefix %j differently, in a variable or a file",
-    (literal, now) => {
-      expect(loaded({ HOLDFAST_KEY_PREFIX: literal }).warnings).toEqual([readings(now, literal)]);
-      expect(loaded({}, { mode: "memory", keyPrefix: literal }).warnings).toEqual([readings(now, literal)]);
-    },
-  );
+test("refuses a variable that an open quote has swallowed, unless it is also set", () => {
+  const env = { PASSWORD: "hunter2\nHOLDFAST_KEY_PREFIX=shop:\nB=" };
+  expectRefusal(env, "HOLDFAST_KEY_PREFIX is not set, but appears inside the value of PASSWORD");
+  expect(loaded({ ...env, HOLDFAST_KEY_PREFIX: "shop:" }).warnings).toEqual([]);
+});
 
-  test("warns that earlier releases ignored a prefix variable after a BOM", () => {
-    expect(loaded({ "\uFEFFHOLDFAST_KEY_PREFIX": "shop:" }).warnings).toEqual([readings("shop:", "")]);
-  });
+test("refuses the lines that Node joins in a file with bare carriage returns", () => {
+  expectRefusal({ HOLDFAST_OWNER: "webHOLDFAST_KEY_PREFIX=shop:" }, "end each line with LF or CRLF");
+});
 
-  test("warns that earlier releases didn't trim a node's prefix or a shard's name", () => {
-    const shards = { "eu ": [{ host: "a", keyPrefix: " x:" }] };
-    const { warnings } = loaded({}, { mode: "single", shards });
-    expect(warnings).toEqual([readings("eu", "eu "), readings("x:", " x:")]);
-  });
+test("refuses a mangled name whose line also swallowed an empty assignment", () => {
+  expectRefusal({ "HOLDFAST_KEY_PREFIX shop:\nB": "" }, "HOLDFAST_KEY_PREFIX has no effect");
+});
 
-  test("doesn't warn about file values that variables override", () => {
-    const written = { mode: "single", keyPrefix: " a:", nodes: [{ host: "a", keyPrefix: " x:" }] };
-    const env = { HOLDFAST_KEY_PREFIX: "shop:", HOLDFAST_NODES: "redis://b" };
-    expect(loaded(env, written).warnings).toEqual([]);
-  });
+test.each(["\uFEFF", "  \n", "  # for all shops\n", "\t", " \r\n", "  # HOLDFAST_KEY_PREFIX=old:\n"])(
+  "Node's --env-file with %j before the prefix gives that prefix, or an error",
+  (before) => {
+    const env = readByNode(`${before === "\uFEFF" ? "" : "A=1\n"}${before}HOLDFAST_KEY_PREFIX=shop:\n`);
+    // Which names are mangled depends on Node's version.
+    if ("HOLDFAST_KEY_PREFIX" in env) expect(loaded(env).options.keyPrefix).toBe("shop:");
+    else expectRefusal(env, "HOLDFAST_KEY_PREFIX has no effect");
+  },
+);
+
+test.each([
+  ["utf16le", "\uFEFFHOLDFAST_KEY_PREFIX=shop:\n", "an env file in UTF-16"],
+  ["latin1", "HOLDFAST_KEY_PREFIX=café:\n", "HOLDFAST_KEY_PREFIX is not valid UTF-8"],
+] as const)("refuses what Node makes of an env file in %s", (encoding, text, words) => {
+  expectRefusal(readByNode(Buffer.from(text, encoding)), words);
+});
+
+test("only warns of a mangled name that safety does not depend on", () => {
+  expect(loaded({ "\nHOLDFAST_OWNER": "web" }).warnings).toEqual([
+    expect.stringContaining("HOLDFAST_OWNER has no effect"),
+  ]);
+});
+
+test.each([
+  "# HOLDFAST_KEY_PREFIX",
+  "\n#HOLDFAST_KEY_PREFIX",
+  "OLD_HOLDFAST_KEY_PREFIX",
+  "HOLD_TTL",
+  "KEY_PREFIX",
+])("ignores the variable %j", (name) => {
+  expect(loaded({ [name]: "shop:" })).toEqual({ options: { mode: "memory" }, warnings: [] });
 });

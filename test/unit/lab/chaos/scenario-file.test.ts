@@ -47,6 +47,6 @@ test("accepts scenario files that end in .JSON or .jsonc", async () => {
 
 test("reports the line and column of a syntax error in a scenario file", async () => {
   await expect(scenariosInFile(saved('[{\n "name": "a"\n "title": "b" }]'))).rejects.toThrow(
-    /cannot be read: it is not JSON at line 3, column 2: a comma/,
+    /cannot be read: it is not JSON at line 3, column 2: comma expected/,
   );
 });
