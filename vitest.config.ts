@@ -21,7 +21,7 @@ delete process.env["NODE_EXTRA_CA_CERTS"];
 const FOLDERS = {
   contract: ["test/contract"],
   integration: ["test/integration"],
-  releases: ["test/releases"],
+  releases: ["test/releases", "test/stored"],
   chaos: ["test/chaos"],
   tools: ["test/tools", "test/judge"],
   search: ["test/search"],
@@ -113,7 +113,14 @@ export default defineConfig(({ mode }) => {
         },
         ...Object.entries(FOLDERS).map(([name, folders]) => ({
           extends: true as const,
-          test: { name, include: filesOf(name, folders), ...common },
+          test: {
+            name,
+            include: filesOf(name, folders),
+            ...common,
+            ...(name === "releases" && {
+              globalSetup: [...common.globalSetup, "test/releases/build-both.mjs"],
+            }),
+          },
         })),
         {
           extends: true,

@@ -9,15 +9,15 @@ import { serveClient } from "../../lab/chaos/machine/processes.ts";
 /** The first argument, as JSON. */
 export interface Rivalry {
   readonly options: current.LockerOptions;
-  /** The URLs of the released builds that compete beside the current one. */
-  readonly builds: readonly string[];
+  /** The URL of the last release, which competes beside the current code. */
+  readonly released: string;
   readonly keys: readonly string[];
   /** The name of a semaphore with one permit. */
   readonly semaphore: string;
 }
 
-const { options, builds, keys, semaphore } = JSON.parse(process.argv[2] ?? "") as Rivalry;
-const released = await Promise.all(builds.map((url) => import(url) as Promise<typeof current>));
+const { options, released, keys, semaphore } = JSON.parse(process.argv[2] ?? "") as Rivalry;
+const builds = [current, (await import(released)) as typeof current];
 const FOREVER = { waitMs: Infinity };
 const lockers: current.Locker[] = [];
 const calls: Promise<unknown>[] = [];
@@ -26,7 +26,7 @@ const won: string[] = [];
 serveClient({
   /** Opens one more locker of each build. A call that fails ends this process with its error. */
   join() {
-    for (const { createLocker } of [current, ...released]) {
+    for (const { createLocker } of builds) {
       const locker = createLocker(options);
       lockers.push(locker);
       calls.push(

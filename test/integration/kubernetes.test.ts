@@ -17,7 +17,6 @@ import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { Container, type ContainerSpec, MANIFEST, readManifest, urlOf } from "../kubernetes/container.ts";
-import { releasedModule } from "../releases/released.ts";
 
 const cleanUp = afterEachTest();
 
@@ -96,8 +95,8 @@ class Pods {
   }
 }
 
-async function runOnce(pods: Pods, more: object, create = createLocker): Promise<void> {
-  await using locker = create(pods.options(more));
+async function runOnce(pods: Pods, more: object): Promise<void> {
+  await using locker = createLocker(pods.options(more));
   const [first] = pods.clients();
   const isRecorded = async () => (await first?.get(LISTS_KEY))?.includes(String(HOUR_MS)) === true;
   await locker.using("job", { waitMs: Infinity, ttlMs: 5_000 }, () =>
@@ -108,11 +107,6 @@ async function runOnce(pods: Pods, more: object, create = createLocker): Promise
 async function runRedlock(pods: Pods, maxTtlMs: number, durationMs: number): Promise<void> {
   const redlock = new Redlock(pods.clients(), { retryCount: -1, holdfast: { maxTtlMs } });
   await redlock.acquire(["job"], durationMs);
-}
-
-async function runReleased(pods: Pods): Promise<void> {
-  const released = await releasedModule<{ createLocker: typeof createLocker }>("0.5.0", "index.js");
-  await runOnce(pods, { maxTtlMs: HOUR_MS, keyPrefix: "old:" }, released.createLocker);
 }
 
 describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
@@ -144,11 +138,10 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
     ],
     ["holdfast/redlock", HOUR_MS, (pods: Pods) => runRedlock(pods, HOUR_MS, 1_000), {}, []],
     ["a lock longer than any quarantine", HOUR_MS, (pods: Pods) => runRedlock(pods, 700, HOUR_MS), {}, []],
-    ["a client of 0.5.0", HOUR_MS, runReleased, {}, []],
     [
       "a given TTL",
       2 * HOUR_MS,
-      runReleased,
+      (pods: Pods) => runOnce(pods, { maxTtlMs: HOUR_MS }),
       { QUARANTINE_TTL_MS: String(2 * HOUR_MS) },
       ["--quarantine-ttl", "2h"],
     ],

@@ -13,13 +13,11 @@ import type { ChaosNode } from "../../lab/chaos/servers/server-node.ts";
 import * as users from "../../lab/chaos/servers/users.ts";
 import { RunningCli } from "../harness/cli.ts";
 import type { Rivalry } from "../harness/rivals.ts";
-import { type Release, releasedUrl, RELEASES } from "../releases/released.ts";
+import { urlIn } from "../releases/release.ts";
 
 /** Leaves a busy machine 10 s for the event. */
 const TTL_MS = 15_000;
 const OPTIONS = { mode: "single", restartGuard: "strict", ttlMs: TTL_MS } as const;
-/** Earlier releases have no mandate, and stay with an old primary. */
-const RIVAL_RELEASES = RELEASES.filter((release) => release >= "0.4.0");
 
 const FOR_READERS = "+zscore +zrange +zcount +zremrangebyscore +pubsub|numsub";
 const USERS = { config: users.usersWith(`${users.SERVER_PERMISSIONS} ${FOR_READERS}`) };
@@ -114,11 +112,11 @@ async function holdEveryKind(locker: Locker) {
   };
 }
 
-/** A process whose lockers, of this build and these releases, wait for every held key once they `join`. */
-function spawnRivals(options: LockerOptions, releases: readonly Release[]): ClientProcess {
+/** A process whose lockers, of this build and the last release, wait for every held key once they `join`. */
+function spawnRivals(options: LockerOptions): ClientProcess {
   const rivalry: Rivalry = {
     options,
-    builds: releases.map((release) => releasedUrl(release, "index.js")),
+    released: urlIn("released", "dist/index.js"),
     keys: ["exclusive", "shared", "second", "leader", "job"],
     semaphore: "semaphore",
   };
@@ -139,7 +137,7 @@ describe.concurrent("a lease goes on with its fence, and no rival gets its key",
   ])("%s", { concurrent: false }, async ([, start], { expect, onTestFinished }) => {
     const { url, happen } = await start(onTestFinished);
     const options = { ...OPTIONS, nodes: [url], addressMoveMs: 0 };
-    const rivals = spawnRivals(options, RIVAL_RELEASES);
+    const rivals = spawnRivals(options);
     onTestFinished(() => rivals.kill());
     const holder = createLocker(options);
     onTestFinished(() => holder.close({ withinMs: 0 }));
@@ -200,7 +198,7 @@ describe.concurrent("a quorum's lease goes on with its fence, and no rival gets 
     onTestFinished(() => cluster.stop());
     const nodes = cluster.nodes.map(({ port }) => `redis://${LOGIN}@127.0.0.1:${port}`);
     const options = { mode: "quorum", ttlMs: TTL_MS, nodes } as const;
-    const rivals = spawnRivals(options, RELEASES);
+    const rivals = spawnRivals(options);
     onTestFinished(() => rivals.kill());
     const holder = createLocker(options);
     onTestFinished(() => holder.close({ withinMs: 0 }));

@@ -1,29 +1,22 @@
-/** Every intended difference must be in the changelog, since users do not read this folder. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { RELEASES } from "./released.ts";
-import { REVIEWED } from "./reviewed.ts";
+import { VERSIONS } from "../stored/versions.ts";
+import { RELEASE } from "./release.ts";
 
-const changelog = readFileSync(new URL("../../CHANGELOG.md", import.meta.url), "utf8");
+const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
+const [, next = "", last = ""] = read("CHANGELOG.md").split(/^## /m);
 
-function untold(differences: readonly { readonly reason: string }[]): readonly object[] {
-  return differences.filter(({ reason }) => reason === "" || !changelog.includes(reason));
-}
-
-test.each(RELEASES)("the changelog mentions every intended difference from %s", (release) => {
-  expect(untold(REVIEWED[release])).toEqual([]);
+test("every intended difference from the last release has an upgrade step", () => {
+  const steps = next.split(/^### /m).find((section) => section.startsWith("Upgrading\n")) ?? "";
+  const listed = Object.values(RELEASE.differences).flatMap((each) => Object.entries(each));
+  expect(listed.filter(([, words]) => words === "" || !steps.includes(words))).toEqual([]);
 });
 
-test("the changelog mentions every difference that the last release's own tests show", () => {
-  const plan = readFileSync(new URL(`${RELEASES.at(-1)}/own-tests.json`, import.meta.url), "utf8");
-  expect(untold((JSON.parse(plan) as { differences: { reason: string }[] }).differences)).toEqual([]);
-});
-
-test("the changelog begins with the version of the package, and no released version is called unreleased", () => {
-  const manifest = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
-  const [first, ...others] = [...changelog.matchAll(/^## (.*)$/gm)].map(([, heading]) => heading);
-  expect(first?.replace(" (unreleased)", "")).toBe((JSON.parse(manifest) as { version: string }).version);
-  expect(others).toEqual(expect.arrayContaining(RELEASES));
+test("the changelog begins with the package's version, and then the release that these tests run", () => {
+  const { version } = JSON.parse(read("package.json")) as { version: string };
+  const headings = [next, last].map((section) => section.split("\n", 1)[0]);
+  expect([headings[0]?.replace(" (unreleased)", ""), headings[1]]).toEqual([version, RELEASE.version]);
+  expect(VERSIONS).toContain(RELEASE.version);
 });

@@ -1,20 +1,11 @@
-/** Programs of a release and of today's code on the same servers: a rolling upgrade, and the stories of scenarios.ts. */
+/** Programs of the last release and of today's code on the same servers: a rolling upgrade, and the stories of scenarios.ts. */
 import { afterAll, beforeAll, describe, expect, test as base } from "vitest";
 
 import type { HoldfastEvent, LockerOptions } from "../../../src/index.ts";
 import { isWhole } from "../../harness/extent.ts";
 import { keyFor, type TestServers } from "../../harness/fleet.ts";
-import { RELEASES } from "../released.ts";
-import {
-  type Build,
-  buildsOf,
-  emptied,
-  MODES,
-  type Notices,
-  noticesOf,
-  optionsFor,
-  serversOf,
-} from "./fleet.ts";
+import type { Build } from "../release.ts";
+import { BUILDS, emptied, MODES, type Notices, noticesOf, optionsFor, serversOf } from "./fleet.ts";
 import { Program } from "./program.ts";
 import { SCENARIOS, type World } from "./scenarios.ts";
 import { storiesOf, told } from "./upgrade.ts";
@@ -23,82 +14,78 @@ const ORDERS: readonly (readonly [one: Build, other: Build])[] = [
   ["released", "today"],
   ["today", "released"],
 ];
-const CASES = RELEASES.flatMap((release, index) =>
-  MODES.map((mode, other) => [release, mode.mode, mode, index + other] as const),
-);
 
-/** Each release gets its own servers: 0.1.0 reports the node lists that 0.2.0 writes as `mixed-options`. */
-describe.concurrent.each(CASES)("%s and the current code in %s mode", (release, _, mode, turn) => {
-  let servers: TestServers;
-  let notices: Notices;
-  beforeAll(async () => {
-    servers = await serversOf(mode);
-    notices = await noticesOf(servers);
-  });
-  afterAll(async () => {
-    notices.stop();
-    await servers.stop();
-  });
-  const test = base
-    /** All clients have the same options, so any `mixed-options` event is false. */
-    .extend("mixed", (): HoldfastEvent[] => [])
-    .extend("start", ({ mixed }, { onCleanup }) => {
-      const ends: (() => Promise<void>)[] = [];
-      onCleanup(async () => void (await Promise.all(ends.map((end) => end()))));
-      const observer = (event: HoldfastEvent) => void (event.type === "mixed-options" && mixed.push(event));
-      return async (build: Build, more?: Partial<LockerOptions>) => {
-        const { createLocker } = (await buildsOf(release))[build];
-        const locker = createLocker(optionsFor(mode, servers, { observer, ...more }));
-        ends.push(() => locker.close({ withinMs: 0 }));
-        return locker;
-      };
+describe.concurrent.each(MODES.map((mode, index) => [mode.mode, mode, index] as const))(
+  "both builds in %s mode",
+  (_, mode, turn) => {
+    let servers: TestServers;
+    let notices: Notices;
+    beforeAll(async () => {
+      servers = await serversOf(mode);
+      notices = await noticesOf(servers);
     });
-
-  test(
-    "locks keep working through a rolling upgrade and a rollback",
-    { concurrent: false },
-    async ({ start, mixed }) => {
-      for (const story of storiesOf(mode)) {
-        await emptied(servers);
-        await told(story, (build) => start(build, { restartGuard: story.restartGuard }), notices.heard);
-      }
-      expect(mixed).toEqual([]);
-    },
-  );
-
-  /** `npm test` runs each scenario once per release, and rotates the mode and the build that goes first. */
-  const tests = Object.entries(SCENARIOS).flatMap(([name, tell], index) =>
-    ORDERS.filter(
-      (_order, first) =>
-        isWhole || ((index + turn) % MODES.length === 0 && (index + turn) % ORDERS.length === first),
-    ).map((order) => [...order, name, tell] as const),
-  );
-  test.for(tests)(
-    "clients of the '%s' and '%s' builds %s",
-    async ([first, second, name, tell], { start, mixed, onTestFinished }) => {
-      const buildOf = (which: "one" | "other") => (which === "one" ? first : second);
-      const key = keyFor(mode.mode, `${first} ${name}`);
-      const options = () => optionsFor(mode, servers);
-      const world: Omit<World, "one" | "other"> = {
-        release,
-        mode,
-        servers,
-        key,
-        buildOf,
-        options,
-        async start(which, more) {
-          const locker = await start(buildOf(which), more);
-          await locker.ready();
+    afterAll(async () => {
+      notices.stop();
+      await servers.stop();
+    });
+    const test = base
+      /** All clients have the same options, so any `mixed-options` event is false. */
+      .extend("mixed", (): HoldfastEvent[] => [])
+      .extend("start", ({ mixed }, { onCleanup }) => {
+        const ends: (() => Promise<void>)[] = [];
+        onCleanup(async () => void (await Promise.all(ends.map((end) => end()))));
+        const observer = (event: HoldfastEvent) => void (event.type === "mixed-options" && mixed.push(event));
+        return (build: Build, more?: Partial<LockerOptions>) => {
+          const { createLocker } = BUILDS[build];
+          const locker = createLocker(optionsFor(mode, servers, { observer, ...more }));
+          ends.push(() => locker.close({ withinMs: 0 }));
           return locker;
-        },
-        run(which, code) {
-          const program = new Program(buildOf(which) === "today" ? undefined : release, options(), key, code);
-          onTestFinished(() => program.kill());
-          return program;
-        },
-      };
-      await tell({ ...world, one: await world.start("one"), other: await world.start("other") });
-      expect(mixed).toEqual([]);
-    },
-  );
-});
+        };
+      });
+
+    test(
+      "locks keep working through a rolling upgrade and a rollback",
+      { concurrent: false },
+      async ({ start, mixed }) => {
+        for (const story of storiesOf(mode)) {
+          await emptied(servers);
+          await told(story, (build) => start(build, { restartGuard: story.restartGuard }), notices.heard);
+        }
+        expect(mixed).toEqual([]);
+      },
+    );
+
+    /** `npm test` runs each scenario once in each mode, and alternates the build that goes first. */
+    const tests = Object.entries(SCENARIOS).flatMap(([name, tell], index) =>
+      ORDERS.filter((_order, first) => isWhole || (index + turn) % ORDERS.length === first).map(
+        (order) => [...order, name, tell] as const,
+      ),
+    );
+    test.for(tests)(
+      "clients of the '%s' and '%s' builds %s",
+      async ([first, second, name, tell], { start, mixed, onTestFinished }) => {
+        const buildOf = (which: "one" | "other") => (which === "one" ? first : second);
+        const key = keyFor(mode.mode, `${first} ${name}`);
+        const options = () => optionsFor(mode, servers);
+        const world: Omit<World, "one" | "other"> = {
+          mode,
+          servers,
+          key,
+          options,
+          async start(which, more) {
+            const locker = start(buildOf(which), more);
+            await locker.ready();
+            return locker;
+          },
+          run(which, code) {
+            const program = new Program(buildOf(which), options(), key, code);
+            onTestFinished(() => program.kill());
+            return program;
+          },
+        };
+        await tell({ ...world, one: await world.start("one"), other: await world.start("other") });
+        expect(mixed).toEqual([]);
+      },
+    );
+  },
+);

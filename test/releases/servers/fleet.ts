@@ -6,20 +6,9 @@ import { startCluster } from "../../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../../lab/chaos/servers/redis-cluster.ts";
 import * as today from "../../../src/index.ts";
 import type { TestServers } from "../../harness/fleet.ts";
-import { type Release, releasedModule } from "../released.ts";
+import { type Build, releasedModule } from "../release.ts";
 
-type Holdfast = typeof today;
-
-export interface Builds {
-  readonly released: Holdfast;
-  readonly today: Holdfast;
-}
-
-export type Build = keyof Builds;
-
-export async function buildsOf(release: Release): Promise<Builds> {
-  return { released: await releasedModule<Holdfast>(release, "index.js"), today };
-}
+export const BUILDS: Record<Build, typeof today> = { released: await releasedModule("dist/index.js"), today };
 
 export interface Mode {
   readonly mode: "single" | "quorum" | "cluster";
@@ -46,7 +35,7 @@ export async function serversOf({ mode, servers }: Mode): Promise<TestServers> {
   return mode === "cluster" ? startRedisCluster({ masters: servers, replicas: 0 }) : startCluster(servers);
 }
 
-/** Resets the servers, so that they have no data of any release. */
+/** Resets the servers, so that they have no data of either build. */
 export async function emptied({ nodes }: TestServers): Promise<void> {
   await Promise.all(nodes.map((node) => node.cli("FLUSHALL")));
 }

@@ -2,22 +2,17 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
-import { join } from "node:path";
 
 import type { LockerOptions } from "../../../src/index.ts";
-import { type Release, unpacked } from "../released.ts";
-
-const TODAY = fileURLToPath(new URL("../../../build/src/index.js", import.meta.url));
+import { type Build, urlIn } from "../release.ts";
 
 export class Program {
   readonly #child: ChildProcess;
   readonly #lines: AsyncIterator<string>;
 
   /** Runs `code` with a locker of these options. The process stays alive until it is signalled. */
-  constructor(release: Release | undefined, options: LockerOptions, key: string, code: string) {
-    const index = release === undefined ? TODAY : join(unpacked(release), "dist", "index.js");
-    const program = `import { closeOnSignals, createLocker } from ${JSON.stringify(index)};
+  constructor(build: Build, options: LockerOptions, key: string, code: string) {
+    const program = `import { closeOnSignals, createLocker } from ${JSON.stringify(urlIn(build, "dist/index.js"))};
       const locker = createLocker(${JSON.stringify(options)});
       const key = ${JSON.stringify(key)};
       const say = (words) => console.log(JSON.stringify(words));

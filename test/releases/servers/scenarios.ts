@@ -6,19 +6,16 @@ import type { Lease, LeaseToken, Locker, LockerOptions } from "../../../src/inde
 import { RunningCli } from "../../harness/cli.ts";
 import { aborted } from "../../harness/failure.ts";
 import type { TestServers } from "../../harness/fleet.ts";
-import { hasFault, type Release } from "../released.ts";
-import { type Build, isWanted, type Mode } from "./fleet.ts";
+import { isWanted, type Mode } from "./fleet.ts";
 import type { Program } from "./program.ts";
 
 export interface World {
-  readonly release: Release;
   readonly mode: Mode;
   readonly servers: TestServers;
   /** Unique to the scenario. In a cluster, all keys with this prefix share a slot. */
   readonly key: string;
   readonly one: Locker;
   readonly other: Locker;
-  readonly buildOf: (which: "one" | "other") => Build;
   /** Starts another process, of the build of `one` or `other`. */
   readonly start: (build: "one" | "other", more?: Partial<LockerOptions>) => Promise<Locker>;
   /** The same in a process that can be killed: `code` has `locker`, `key`, `closeOnSignals` and `say`. */
@@ -47,9 +44,8 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await (await theirs.acquire(PATIENT)).release();
   },
 
-  async "never exceed a semaphore's limit with several permits at once"({ key, one, other, buildOf }) {
-    const [today, released] = buildOf("one") === "today" ? [one, other] : [other, one];
-    const [ours, theirs] = [today.semaphore(key, { permits: 4 }), released.semaphore(key, { permits: 4 })];
+  async "never exceed a semaphore's limit with several permits at once"({ key, one, other }) {
+    const [ours, theirs] = [one.semaphore(key, { permits: 4 }), other.semaphore(key, { permits: 4 })];
     const three = await ours.acquire({ ...PATIENT, permits: 3 });
     const last = await theirs.acquire(PATIENT);
     expect(await theirs.tryAcquire()).toBeUndefined();
@@ -99,19 +95,17 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect(next?.seen).toMatchObject({ value: "other", term: next?.term });
   },
 
-  async "respect each other's holdAtLeastMs and lockDelayMs"({ release, key, one, other, buildOf, start }) {
+  async "respect each other's holdAtLeastMs and lockDelayMs"({ key, one, other, start }) {
     const done = await one.acquire(`${key}:done`, { holdAtLeastMs: 30_000 });
     await done.release();
     expect(await other.attempt(`${key}:done`)).toMatchObject({ outcome: "held" });
 
-    if (buildOf("one") === "today" || !hasFault(release, "frees finished work while it closes")) {
-      const ending = await start("one");
-      const work = await ending.acquire(`${key}:ending`, { holdAtLeastMs: 30_000 });
-      const closed = ending.close();
-      await work.release();
-      await closed;
-      expect(await other.attempt(`${key}:ending`)).toMatchObject({ outcome: "held" });
-    }
+    const ending = await start("one");
+    const work = await ending.acquire(`${key}:ending`, { holdAtLeastMs: 30_000 });
+    const closed = ending.close();
+    await work.release();
+    await closed;
+    expect(await other.attempt(`${key}:ending`)).toMatchObject({ outcome: "held" });
 
     const late = await one.acquire(`${key}:late`, { maxHoldMs: 1, lockDelayMs: 30_000 });
     await aborted(late.signal);
@@ -133,19 +127,10 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await next.release();
   },
 
-  async "share servers with programs that use other node lists"({
-    release,
-    mode,
-    servers,
-    key,
-    buildOf,
-    start,
-  }) {
+  async "share servers with programs that use other node lists"({ mode, servers, key, start }) {
     const held: Lease[] = [];
-    const isFaulty = hasFault(release, "takes other lists for changes");
     for (const which of ["one", "other"] as const)
       for (const [index, list] of mode.lists.entries()) {
-        if (index > 0 && isFaulty && buildOf(which) === "released") continue;
         const locker = await start(which, { nodes: list.map((server) => servers.urls[server] ?? "") });
         held.push(await locker.acquire(`${key}:${which}:${index}`, PATIENT));
       }

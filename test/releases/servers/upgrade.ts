@@ -7,7 +7,8 @@ import { expect } from "vitest";
 import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
 import type { Lease, Locker } from "../../../src/index.ts";
 import { extent } from "../../harness/extent.ts";
-import { type Build, isWanted, type Mode } from "./fleet.ts";
+import type { Build } from "../release.ts";
+import { isWanted, type Mode } from "./fleet.ts";
 import { initialize } from "../../harness/fleet.ts";
 
 /** The processes in the order of their start: an upgrade, and a rollback from it. */
@@ -41,17 +42,17 @@ export function storiesOf({ mode }: Mode): readonly Story[] {
 
 export async function told(
   { restartGuard, order }: Story,
-  start: (build: Build) => Promise<Locker>,
+  start: (build: Build) => Locker,
   heard: readonly string[],
 ): Promise<void> {
   const running: Locker[] = [];
   let fence = 0;
   for (const build of order) {
-    const locker = await start(build);
+    const locker = start(build);
     // The first client runs `init`. All others must be able to read its marker.
     if (running.length === 0 && restartGuard === "strict") await initialize(locker);
     // Two processes may start on new servers at the same time.
-    const twin = running.length === 0 ? await start(build) : undefined;
+    const twin = running.length === 0 ? start(build) : undefined;
     await Promise.all([locker.ready(), twin?.ready()]);
     await twin?.close();
     for (const other of running) {

@@ -1,4 +1,4 @@
-/** Clients of a release and of today's code on simulated servers, which run the Lua that each client sends. */
+/** Clients of the last release and of today's code on simulated servers, which run the Lua that each client sends. */
 import type { HoldfastEvent, LockerOptions } from "../../../src/index.ts";
 import { MemoryNode } from "../../../src/node/memory/memory-node.ts";
 import { Locker } from "../../../src/locker/locker.ts";
@@ -9,7 +9,7 @@ import { entropyFrom, Prng } from "../../../lab/sim/prng.ts";
 import { SimProcess } from "../../../lab/sim/process.ts";
 import type { SimServer } from "../../../lab/sim/server.ts";
 import { Simulation } from "../../../lab/sim/simulation.ts";
-import { type Release, releasedModule } from "../released.ts";
+import { releasedModule } from "../release.ts";
 import { ScriptServer, startRedis } from "./script-server.ts";
 
 export interface Client {
@@ -29,24 +29,23 @@ export interface Fleet {
 }
 
 const TODAY = { Locker, Servers, SystemClock };
-/** Their lockers share no connections, and never ask for `servers`. */
-const WITHOUT_SERVERS: readonly Release[] = ["0.1.0", "0.2.0"];
-
 /** A locker only works with the connections of its own version. */
-async function buildOf(release: Release): Promise<typeof TODAY> {
-  const shared = WITHOUT_SERVERS.includes(release) ? [] : ["redis/servers.js", "clock/system-clock.js"];
-  const modules = ["locker/locker.js", ...shared].map((file) => releasedModule(release, file));
-  return Object.assign({}, ...(await Promise.all(modules))) as typeof TODAY;
-}
+const RELEASED = Object.assign(
+  {},
+  ...(await Promise.all(
+    ["locker/locker", "redis/servers", "clock/system-clock"].map((file) =>
+      releasedModule(`build/tested/src/${file}.js`),
+    ),
+  )),
+) as typeof TODAY;
 
-export async function fleetOf(release: Release, seed: string, nodes: number): Promise<Fleet> {
-  const released = await buildOf(release);
+export async function fleetOf(seed: string, nodes: number): Promise<Fleet> {
   const lua = await redis;
   const prng = new Prng(`clients of ${seed}`);
   const simulation = new Simulation({ seed, nodes });
   const servers = simulation.servers as SimServer[];
   servers.forEach(({ name }, index) => {
-    servers[index] = new ScriptServer(lua, name, simulation.clock, `${release} ${seed}`);
+    servers[index] = new ScriptServer(lua, name, simulation.clock, `${seed} on ${nodes}`);
   });
   const start = (name: string, more: Partial<LockerOptions>): Client => {
     const process = new SimProcess(name, simulation.clock, 1 + prng.between(-0.003, 0.003));
@@ -59,7 +58,7 @@ export async function fleetOf(release: Release, seed: string, nodes: number): Pr
       observer: (event: HoldfastEvent) => void events.push(event),
       ...more,
     } as LockerOptions;
-    const build = name.startsWith("released") ? released : TODAY;
+    const build = name.startsWith("released") ? RELEASED : TODAY;
     let registry: Servers | undefined;
     const environment = {
       clocks: () => process.clocks(),
@@ -68,8 +67,6 @@ export async function fleetOf(release: Release, seed: string, nodes: number): Pr
       servers: () =>
         (registry ??= new build.Servers(new build.SystemClock(process.clocks()), () => place.prng.next())),
       warn: () => {},
-      // The name of `warn` in the releases.
-      warnOfQuarantine: () => {},
     };
     return { name, process, events, locker: new build.Locker(options, environment) };
   };

@@ -1,4 +1,4 @@
-/** A simulated server that executes real Lua, unlike `SimServer`, so that clients of several releases can each send their own scripts. */
+/** A simulated server that executes real Lua, unlike `SimServer`, so that clients of both builds can each send their own scripts. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 

@@ -1,36 +1,28 @@
-/** Timing promises between a release and today's code, on a virtual clock. */
+/** Timing promises between the last release and today's code, on a virtual clock. */
 import { expect, test } from "vitest";
 
 import type { Simulation } from "../../../lab/sim/simulation.ts";
-import { isWhole } from "../../harness/extent.ts";
-import { hasFault, RELEASES } from "../released.ts";
 import { type Client, fleetOf } from "./fleet.ts";
 
 const BUILDS = ["released", "today"] as const;
 const PATIENT = { waitMs: 60_000 };
-const CASES = RELEASES.flatMap((release) =>
-  (isWhole ? [1, 3] : [3]).map((nodes) => [release, nodes] as const),
-);
+const SIZES = [1, 3];
 
 /** Half the polling interval of a waiter that gets no notice. */
 const NOTIFIED_MS = 125;
 const ROUNDS = 5;
 
-test.each(CASES)(
-  "%s and the current code notify each other's waiters on %i servers",
-  async (release, nodes) => {
-    const { simulation, start } = await fleetOf(release, "hand-over", nodes);
-    const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
-    for (const holder of BUILDS.map((build) => start(`${build} holder`, PATIENT)))
-      for (const waiter of waiters) {
-        const delays: number[] = [];
-        for (let round = 0; round < ROUNDS; round++)
-          delays.push(await handOverMs(simulation, holder, waiter));
-        const median = delays.toSorted((a, b) => a - b)[Math.floor(ROUNDS / 2)];
-        expect(median, `from ${holder.name} to ${waiter.name}`).toBeLessThan(NOTIFIED_MS);
-      }
-  },
-);
+test.each(SIZES)("both builds notify each other's waiters on %i servers", async (nodes) => {
+  const { simulation, start } = await fleetOf("hand-over", nodes);
+  const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
+  for (const holder of BUILDS.map((build) => start(`${build} holder`, PATIENT)))
+    for (const waiter of waiters) {
+      const delays: number[] = [];
+      for (let round = 0; round < ROUNDS; round++) delays.push(await handOverMs(simulation, holder, waiter));
+      const median = delays.toSorted((a, b) => a - b)[Math.floor(ROUNDS / 2)];
+      expect(median, `from ${holder.name} to ${waiter.name}`).toBeLessThan(NOTIFIED_MS);
+    }
+});
 
 async function handOverMs(simulation: Simulation, holder: Client, waiter: Client): Promise<number> {
   const lease = await simulation.run(holder.locker.acquire("job", { autoExtend: true }));
@@ -46,18 +38,17 @@ async function handOverMs(simulation: Simulation, holder: Client, waiter: Client
   return took;
 }
 
-/** Clients of 0.2.0 delete spent records after one or two minutes, which blocks all other keys. */
+/** Long enough for a client to drop records, which would raise the floor to the wrong time and block all keys. */
 const WORK_MS = 150_000;
 const AHEAD_MS = 600_000;
 
-test.each(CASES)(
-  "new keys can still be locked next to %s after a clock jump on %i servers is corrected",
-  async (release, nodes) => {
-    const { simulation, servers, start } = await fleetOf(release, "clocks", nodes);
+test.each(SIZES)(
+  "new keys can still be locked by both builds after a clock jump on %i servers is corrected",
+  async (nodes) => {
+    const { simulation, servers, start } = await fleetOf("clocks", nodes);
     const using = (client: Client, key: string) =>
       simulation.run(client.locker.using(`${key} of ${client.name}`, () => "locked"));
-    const builds = hasFault(release, "closes all keys after a wrong clock") ? (["today"] as const) : BUILDS;
-    const workers = builds.map((build) => start(`${build} worker`, PATIENT));
+    const workers = BUILDS.map((build) => start(`${build} worker`, PATIENT));
     for (const worker of workers) await using(worker, "first");
     // G8: in its first minute, a client would take the jump for a new incarnation and raise all fences.
     await simulation.pass(60_000);

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade on a virtual clock: clients of a release and of today's code want the same keys, with different options, while servers and
+ * A rolling upgrade on a virtual clock: clients of the last release and of today's code want the same keys, with different options, while servers and
  * network fail. Every server runs the Lua that each client sends.
  */
 import { expect, test } from "vitest";
@@ -10,7 +10,6 @@ import type { Disk, SimServer } from "../../../lab/sim/server.ts";
 import type { Simulation } from "../../../lab/sim/simulation.ts";
 import { extent } from "../../harness/extent.ts";
 import { SEED } from "../../harness/seed.ts";
-import { RELEASES } from "../released.ts";
 import { type Client, fleetOf } from "./fleet.ts";
 
 const KEYS = ["red", "green"];
@@ -19,7 +18,7 @@ const FAULTY_MS = 5_000;
 /** Longer than any ttl, quarantine or reconnect delay. */
 const HEALING_MS = 30_000;
 
-const SEEDS = Array.from({ length: extent(2, 8) }, (_, index) =>
+const SEEDS = Array.from({ length: extent(12, 48) }, (_, index) =>
   String(index % 2 === 0 ? index : SEED * 1_000 + index),
 );
 
@@ -56,58 +55,55 @@ class Resource {
   }
 }
 
-test.each(RELEASES.flatMap((release) => SEEDS.map((seed) => [release, seed] as const)))(
-  "%s and the current code stay mutually exclusive under random faults, seed %s",
-  async (release, seed) => {
-    const prng = new Prng(seed);
-    const { simulation, servers, start } = await fleetOf(release, seed, prng.pick([1, 3, 3, 5]));
-    const clients = CLIENTS.map((name) =>
-      start(name, { mode: "quorum", ttlMs: prng.int(800, 2_500), maxTtlMs: 3_000, notify: prng.chance(0.7) }),
-    );
-    const [first] = prng.chance(0.5) ? clients : clients.toReversed();
-    if (first !== undefined && prng.chance(0.5)) await simulation.run(first.locker.init());
+test.each(SEEDS)("both builds stay mutually exclusive under random faults, seed %s", async (seed) => {
+  const prng = new Prng(seed);
+  const { simulation, servers, start } = await fleetOf(seed, prng.pick([1, 3, 3, 5]));
+  const clients = CLIENTS.map((name) =>
+    start(name, { mode: "quorum", ttlMs: prng.int(800, 2_500), maxTtlMs: 3_000, notify: prng.chance(0.7) }),
+  );
+  const [first] = prng.chance(0.5) ? clients : clients.toReversed();
+  if (first !== undefined && prng.chance(0.5)) await simulation.run(first.locker.init());
 
-    const resources = new Map(KEYS.map((key) => [key, new Resource()]));
-    let isOn = true;
-    const work = async (client: Client, chance: Prng) => {
-      while (isOn) {
-        const key = some(KEYS, chance);
-        const isShared = chance.chance(0.25);
-        const autoExtend = chance.chance(0.5);
-        const options = { waitMs: chance.int(0, 3_000), shared: isShared, autoExtend };
-        const lease = await client.locker.acquire(key, options).catch(() => undefined);
-        if (lease !== undefined) {
-          grants.set(client.name, (grants.get(client.name) ?? 0) + 1);
-          await hold(client, { client, lease, isShared, autoExtend }, resources.get(key), chance);
-        }
-        await client.process.sleep(chance.int(1, 100));
+  const resources = new Map(KEYS.map((key) => [key, new Resource()]));
+  let isOn = true;
+  const work = async (client: Client, chance: Prng) => {
+    while (isOn) {
+      const key = some(KEYS, chance);
+      const isShared = chance.chance(0.25);
+      const autoExtend = chance.chance(0.5);
+      const options = { waitMs: chance.int(0, 3_000), shared: isShared, autoExtend };
+      const lease = await client.locker.acquire(key, options).catch(() => undefined);
+      if (lease !== undefined) {
+        grants.set(client.name, (grants.get(client.name) ?? 0) + 1);
+        await hold(client, { client, lease, isShared, autoExtend }, resources.get(key), chance);
       }
-    };
-    for (const client of clients)
-      for (const section of [1, 2]) void work(client, prng.fork(`work ${section} of ${client.name}`));
+      await client.process.sleep(chance.int(1, 100));
+    }
+  };
+  for (const client of clients)
+    for (const section of [1, 2]) void work(client, prng.fork(`work ${section} of ${client.name}`));
 
-    const ends = simulation.clock.now() + FAULTY_MS;
-    while (simulation.clock.now() < ends) {
-      await simulation.pass(prng.int(50, 1_500));
-      harm(simulation, some(servers, prng), some(clients, prng), prng);
+  const ends = simulation.clock.now() + FAULTY_MS;
+  while (simulation.clock.now() < ends) {
+    await simulation.pass(prng.int(50, 1_500));
+    harm(simulation, some(servers, prng), some(clients, prng), prng);
+  }
+  for (const server of servers) {
+    if (server.state === "dead") server.start("everything");
+    server.resume();
+  }
+  simulation.network.healAll();
+  isOn = false;
+  // L1, whichever version had the key before.
+  for (const client of clients)
+    for (const key of KEYS) {
+      const lease = await simulation.run(client.locker.acquire(key, { waitMs: HEALING_MS }));
+      resources.get(key)?.enter({ client, lease, isShared: false });
+      await simulation.run(lease.release());
     }
-    for (const server of servers) {
-      if (server.state === "dead") server.start("everything");
-      server.resume();
-    }
-    simulation.network.healAll();
-    isOn = false;
-    // L1, whichever version had the key before.
-    for (const client of clients)
-      for (const key of KEYS) {
-        const lease = await simulation.run(client.locker.acquire(key, { waitMs: HEALING_MS }));
-        resources.get(key)?.enter({ client, lease, isShared: false });
-        await simulation.run(lease.release());
-      }
-    await simulation.run(Promise.all(clients.map(({ locker }) => locker.close())));
-    expect([...resources.values()].flatMap(({ wrong }) => wrong)).toEqual([]);
-  },
-);
+  await simulation.run(Promise.all(clients.map(({ locker }) => locker.close())));
+  expect([...resources.values()].flatMap(({ wrong }) => wrong)).toEqual([]);
+});
 
 // A run in which one build gets no lock would prove nothing.
 test("both builds acquired locks during the random-fault runs", () => {

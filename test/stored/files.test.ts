@@ -1,0 +1,39 @@
+/** Today's code opens the files of every release. */
+import { readFileSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
+
+import { describe, expect, test } from "vitest";
+
+import { check, CHECKERS, type Property } from "../../lab/history/checkers.ts";
+import { type History, leasesOf } from "../../lab/history/history.ts";
+import { loadConfig } from "../../src/index.ts";
+import { runCli } from "../harness/cli.ts";
+import { askJudge } from "../judge/ask-judge.ts";
+import { pathOf, VERSIONS } from "./versions.ts";
+
+describe.concurrent.each(VERSIONS)("the files of %s", (version) => {
+  test("a config file with every option loads unchanged", () => {
+    const file = pathOf(version, "config.json");
+    expect(loadConfig({ file, env: {} })).toEqual(JSON.parse(readFileSync(file, "utf8")));
+  });
+
+  test.each(["sim", "chaos"])("both checkers accept a history of holdfast %s", async (command) => {
+    const lines = gunzipSync(readFileSync(pathOf(version, `${command}.jsonl.gz`))).toString();
+    const history: History = lines
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line) as History[number]);
+    expect(leasesOf(history)).toHaveLength(history.filter(({ type }) => type === "acquired").length);
+    expect(leasesOf(history)).not.toEqual([]);
+    expect(check(history, Object.keys(CHECKERS) as Property[])).toEqual([]);
+    expect(await askJudge(history)).toBe("");
+  });
+
+  test("holdfast chaos --compare shows a summary's scenarios, or says that it has only totals", async () => {
+    const file = pathOf(version, "summary.json");
+    const { code, out, err } = await runCli(["chaos", "--compare", file, file]);
+    if ("scenarios" in JSON.parse(readFileSync(file, "utf8")))
+      expect([code, out]).toEqual([0, expect.stringMatching(/^flushed +passed +\d[\d,.]* +\d[\d,.]*$/m)]);
+    else expect([code, err]).toEqual([2, expect.stringMatching(/has\s+no\s+list\s+of\s+scenarios/)]);
+  });
+});

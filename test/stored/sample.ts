@@ -1,0 +1,89 @@
+/** What a release has left on a server, and how to put it on another one. */
+import { startCluster, type ServerNode } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { LeaseToken } from "../../src/index.ts";
+
+export const MODES = ["quorum", "cluster"] as const;
+export type Mode = (typeof MODES)[number];
+
+/** Outlasts every test. It is also the quarantine of a client that doesn't recognize the marker. */
+export const TTL_MS = 600_000;
+
+/** The stored data names its server and its time. */
+interface Place {
+  readonly address: string;
+  readonly runId: string;
+  readonly replicationId: string;
+  readonly seconds: number;
+}
+
+export interface Sample {
+  readonly place: Place;
+  /** A sorted set is a list of members and scores. `ttlMs` is -1 for a key that doesn't expire. */
+  readonly keys: Record<string, { readonly value: string | string[]; readonly ttlMs: number }>;
+  readonly tokens: Record<"held" | "pair" | "reader" | "permit", LeaseToken>;
+  readonly releasedFence: number;
+}
+
+/** One server, as a quorum or a cluster of its own. */
+export async function startServer(mode: Mode): Promise<ServerNode & AsyncDisposable> {
+  const servers = await (mode === "cluster"
+    ? startRedisCluster({ masters: 1, replicas: 0 })
+    : startCluster(1));
+  return Object.assign(servers.nodes[0] as ServerNode, { [Symbol.asyncDispose]: () => servers.stop() });
+}
+
+/** With `addressMoveMs`, a client stores a mandate record. */
+export function optionsFor(mode: Mode, { url }: ServerNode) {
+  const patient = { ttlMs: TTL_MS, nodeTimeoutMs: 10_000, clockWindowMs: 5_000 };
+  const guard = { restartGuard: "strict", ...(mode === "quorum" && { addressMoveMs: 0 }) } as const;
+  return { mode, nodes: [url], ...patient, ...guard };
+}
+
+export async function placeOf(server: ServerNode): Promise<Place> {
+  const info = String(await server.cli("INFO"));
+  const field = (name: string) => new RegExp(`^${name}:(\\w+)`, "m").exec(info)?.[1] ?? "";
+  const [seconds] = (await server.cli("TIME")) as string[];
+  return {
+    address: `${server.host}:${server.port}`,
+    runId: field("run_id"),
+    replicationId: field("master_replid"),
+    seconds: Number(seconds),
+  };
+}
+
+export async function readKeys(server: ServerNode, names: readonly string[]): Promise<Sample["keys"]> {
+  const keys: Sample["keys"] = {};
+  for (const name of names.toSorted()) {
+    const isSet = (await server.cli("TYPE", name)) === "zset";
+    const value = await (isSet ? server.cli("ZRANGE", name, 0, -1, "WITHSCORES") : server.cli("GET", name));
+    keys[name] = { value: value as string | string[], ttlMs: Number(await server.cli("PTTL", name)) };
+  }
+  return keys;
+}
+
+/** Stores the sample as if the release had just written it to this server, and returns that version of it. */
+export async function restore(recorded: Sample, server: ServerNode): Promise<Sample> {
+  const sample = moved(recorded, await placeOf(server));
+  for (const [name, { value, ttlMs }] of Object.entries(sample.keys)) {
+    // ZADD takes each score before its member.
+    await (Array.isArray(value)
+      ? server.cli("ZADD", name, ...value.toReversed())
+      : server.cli("SET", name, value));
+    if (ttlMs > 0) await server.cli("PEXPIRE", name, ttlMs);
+  }
+  return sample;
+}
+
+/** Times have 16 digits in µs, and 13 in ms. A shift by whole seconds keeps the flags in a score's lowest six bits. */
+function moved({ place: from, ...data }: Sample, to: Place): Sample {
+  const seconds = to.seconds - from.seconds;
+  const text = JSON.stringify(data)
+    .replaceAll(/(?<![\da-f])(?:\d{16}|\d{13})(?![\da-f])/g, (time) =>
+      String(Number(time) + seconds * (time.length === 16 ? 1_000_000 : 1_000)),
+    )
+    .replaceAll(from.address, to.address)
+    .replaceAll(from.runId, to.runId)
+    .replaceAll(from.replicationId, to.replicationId);
+  return { ...(JSON.parse(text) as Sample), place: to };
+}
