@@ -15,7 +15,7 @@ jobs:
     outputs:
       checks: ${{ steps.list.outputs.checks }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: list
@@ -29,20 +29,20 @@ jobs:
       matrix:
         check: ${{ fromJSON(needs.list.outputs.checks) }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 20
       - name: the last result, which stands while its inputs are unchanged
-        uses: actions/cache@v4
+        uses: actions/cache@v6
         with:
           path: reports/release/${{ matrix.check }}.json
           key: result-${{ matrix.check }}-${{ github.run_id }}
           restore-keys: result-${{ matrix.check }}-
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: .ci/release-tools "$RUNNER_TEMP/tools"
       # Network namespaces need root.
       - run: sudo env "PATH=$RUNNER_TEMP/tools/bin:$PATH" "HOLDFAST_SEED=$HOLDFAST_SEED" npm run release:check -- "$CHECK"
@@ -50,7 +50,7 @@ jobs:
           CHECK: ${{ matrix.check }}
       - name: keep what failed
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: reports-${{ matrix.check }}
           path: reports
@@ -59,10 +59,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 20
       - run: npm run soak
@@ -70,10 +70,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 20
       - run: npm run mutants -- --ask kernel --recount

@@ -11,8 +11,11 @@ jobs:
   publish:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # Tests build the last release from its commit.
+          persist-credentials: false
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
       - run: .ci/run
