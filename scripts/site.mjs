@@ -1,7 +1,7 @@
 // `npm run docs` builds the site into build/site, and `-- --serve` previews it. The generator has its own
 // package in site/, so that work on the code doesn't install it.
 
-import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
@@ -12,18 +12,6 @@ const SITE = `${root}site/`;
 /** The generator takes pages from its own folder only. */
 const PAGES = `${SITE}pages/`;
 
-/** Redirects for removed pages. */
-const MOVED = {
-  adapters: "testing-locks.html#adapters",
-  chaos: "fault-injection.html#fault-injection",
-  cluster: "failover.html#redis-cluster",
-  comparison: "performance.html",
-  coordination: "../index.html#documentation",
-  scaling: "shards.html",
-  simulation: "fault-injection.html#simulation",
-  waiting: "usage.html#waiting",
-};
-
 if (!existsSync(`${SITE}node_modules/vitepress`)) run("ci", "--no-audit", "--no-fund");
 rmSync(PAGES, { recursive: true, force: true });
 mkdirSync(PAGES);
@@ -33,10 +21,6 @@ for (const each of ["docs", "CHANGELOG.md", "SECURITY.md"])
 // Linked downloads: adapters, dashboard and alerts.
 const isDownload = (/** @type {string} */ path) => !path.endsWith(".md");
 cpSync(`${root}docs`, `${PAGES}public/docs`, { recursive: true, filter: isDownload });
-for (const [page, target] of Object.entries(MOVED)) {
-  const redirect = `<!doctype html><meta http-equiv="refresh" content="0; url=${target}">`;
-  writeFileSync(`${PAGES}public/docs/${page}.html`, redirect);
-}
 // Otherwise VitePress reports links to these file types as dead.
 process.env["VITE_EXTRA_EXTENSIONS"] = "go,java,php,py";
 run("exec", "vitepress", "build");

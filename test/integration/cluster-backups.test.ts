@@ -114,14 +114,14 @@ test("quarantines a master that was temporarily a replica, even after its backlo
   expect(parseMarker(await owner.cli("GET", MARKER))?.incarnation).not.toBe(parseMarker(marker)?.incarnation);
 });
 
-/** Rewrites the markers as older clients left them, without a cluster history. */
+/** A stored marker never expires, and may lack a cluster history. */
 const FORGET_HISTORIES = `
 for _, key in ipairs(redis.call('KEYS', 'holdfast:node:*')) do
   local head, tail = string.match(redis.call('GET', key), '^([^|]*|[^|]*|[^|]*|)[^|]*(|.*)$')
   redis.call('SET', key, head .. tail)
 end`;
 
-test("adds the cluster history to markers written by older clients, even for unused slots", async () => {
+test("adds the cluster history to stored markers that lack it, even for unused slots", async () => {
   const cluster = await clusterOf(1, 0);
   const node = first(cluster);
   const operator = strict(cluster);

@@ -1,6 +1,6 @@
 /**
  * L11: what reservations cost a client that polls. Another library's try succeeds if a quorum of servers has no value under the key, so
- * its chance is the share of the time in which that is so. The control's servers never reserve a key, like those of release 0.5.0.
+ * its chance is the share of the time in which that is so. The control's servers never reserve a key.
  *
  * @module-tag slow
  */

@@ -65,7 +65,7 @@ function isRejected({ reason }: NodeReport): boolean {
   return ["excluded", "quarantined", "clock", ...AWAITS_ADMISSION].includes(reason);
 }
 
-/** redlock follows a client's `select()`. Our duplicates don't, because earlier releases of holdfast would lock in another database. */
+/** redlock follows a client's `select()`. Our duplicates don't, because clients of holdfast 0.7.0 would lock in another database. */
 export function warnOfSelect(clients: Iterable<RedlockClient>): void {
   for (const client of clients) {
     const configured = databaseOf(client);

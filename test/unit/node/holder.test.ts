@@ -17,7 +17,7 @@ test.each<[string, number | undefined, string]>([
   ["a#17.1", 17, "a holdfast value"],
   ["a#b#17.1", 17, "it follows the last separator"],
   ["a#17.1#2", undefined, "a fence before the last separator is a part of the owner"],
-  ["a#17", undefined, "an older version's format"],
+  ["a#17", undefined, "no unique part follows"],
   ["a#0198-7f.1", undefined, "not a number"],
   ["a#-17.1", undefined, "fences are never negative"],
   ["a#.1", undefined, "no digits"],
