@@ -4,6 +4,8 @@ import { join } from "node:path";
 import process from "node:process";
 import { buffer } from "node:stream/consumers";
 
+import { faultOf } from "./events.mjs";
+
 /** @typedef {import("./leases.mjs").Fact} Fact */
 
 /**
@@ -15,7 +17,7 @@ export function historyFiles(path) {
   const entry = statSync(path, { throwIfNoEntry: false });
   if (entry === undefined) throw new Error("there is no such file");
   if (!entry.isDirectory()) return [path];
-  const names = readdirSync(path).filter((name) => name.endsWith(".jsonl"));
+  const names = readdirSync(path).filter((name) => name.toLowerCase().endsWith(".jsonl"));
   if (names.length === 0) throw new Error("the folder has no .jsonl file");
   return names.sort().map((name) => join(path, name));
 }
@@ -47,6 +49,9 @@ function factIn(line, number) {
   } catch {
     throw new Error(`line ${number} is cut off, or is not JSON`);
   }
-  if (typeof fact?.at === "number" && typeof fact.type === "string") return fact;
-  throw new Error(`line ${number} is not an event of a history, which has "at" and "type"`);
+  if (typeof fact?.at !== "number" || typeof fact.type !== "string")
+    throw new Error(`line ${number} is not an event of a history, which has "at" and "type"`);
+  const fault = faultOf(fact);
+  if (fault !== undefined) throw new Error(`line ${number} ${fault}`);
+  return fact;
 }

@@ -13,6 +13,7 @@ const folder = mkdtempSync(join(tmpdir(), "holdfast-judge-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 const BROKEN = linesOf(DOCTORED.S1.history);
+const lineOf = (text: string): number => BROKEN.split("\n").findIndex((line) => line.includes(text)) + 1;
 const WRITE = '{"at":1,"type":"write","op":"a","key":"k","fence":1,"isStored":true}\n';
 const utf16 = (text: string): Buffer => Buffer.from(`\uFEFF${text}`, "utf16le");
 
@@ -46,7 +47,36 @@ test.each([
   ["is cut off", `${WRITE}\n${WRITE.slice(0, -5)}`, "line 3 is cut off, or is not JSON"],
   ["is another log", `${WRITE}{"level":30}\n`, "line 2 is not an event of a history"],
   ["has a null", "null\n", "line 1 is not an event of a history"],
-  ["has an event without its fields", '{"at":1,"type":"acquired"}\n', ""],
+  [
+    "has an event without its fields",
+    '{"at":1,"type":"acquired"}\n',
+    'line 1 has an event "acquired" whose client must be text, got none',
+  ],
+  [
+    "has a renamed type",
+    BROKEN.replace('"acquired"', '"granted"'),
+    `line ${lineOf('"acquired"')} has the unknown event type "granted"`,
+  ],
+  [
+    "has a type of Object's",
+    '{"at":1,"type":"constructor"}',
+    'line 1 has the unknown event type "constructor"',
+  ],
+  [
+    "has a number as text",
+    WRITE.replace('"fence":1', '"fence":"1"'),
+    'line 1 has an event "write" whose fence must be a number, got "1"',
+  ],
+  [
+    "misspells a promise",
+    `${WRITE}{"at":0,"type":"promised","promises":["s1"]}`,
+    'line 2 has an event "promised" whose promises must be',
+  ],
+  [
+    "has an unknown condition",
+    '{"at":0,"type":"condition","target":"c1","condition":"paused","isOn":true}',
+    'line 1 has an event "condition" whose condition must be one of',
+  ],
   ["has only faults", '{"at":1,"type":"fault","fault":"kill","target":"n1"}\n', "no lease, vote or write"],
 ])("a file that %s exits with 2, and is named", (_, content, reason) => {
   const { status, stderr } = judge(saved("run.jsonl", content));
