@@ -95,7 +95,7 @@ export function survivorsOf(history: History): number {
 }
 
 /** The time from healing until every client has had a lease, in ms. */
-export function recoveryOf(history: readonly HistoryEvent[]): number {
+function recoveryOf(history: readonly HistoryEvent[]): number {
   const healedAt = history.find(({ type }) => type === "healed")?.at ?? Infinity;
   const firsts = new Map<string, number>();
   for (const event of history) {

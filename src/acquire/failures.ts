@@ -61,6 +61,9 @@ interface FailuresContext extends Pick<AcquirerContext, "quorum" | "clock" | "ev
   readonly enclosingLeases: () => readonly Lease[];
 }
 
+/** For `holdfast chaos`: the hidden property of an `acquire-failed` event that has its keys with their prefix. */
+export const NODE_KEYS: unique symbol = Symbol.for("holdfast.node-keys");
+
 export class Failures {
   readonly #context: FailuresContext;
 
@@ -94,10 +97,18 @@ export class Failures {
     throw error;
   }
 
-  #emit({ keys, began }: AcquireCall, code: string, attempts: number, nodes: readonly NodeReport[]): void {
+  #emit(
+    { keys, nodeKeys, began }: AcquireCall,
+    code: string,
+    attempts: number,
+    nodes: readonly NodeReport[],
+  ): void {
     const { clock, events } = this.#context;
     const waitedMs = clock.coarseNow() - began;
-    events.emit(() => ({ type: "acquire-failed", keys, code, attempts, waitedMs, nodes }));
+    events.emit(() => {
+      const event = { type: "acquire-failed", keys, code, attempts, waitedMs, nodes } as const;
+      return Object.defineProperty(event, NODE_KEYS, { value: nodeKeys });
+    });
   }
 
   /** Lets the error report the nodes that reply just after the verdict. `close` ends the wait, since it drops all timers. */

@@ -61,7 +61,10 @@ async function payUnderChaos(change: (payment: string) => string) {
 
 test.concurrent("the manual's payment example passes the chaos scenarios unchanged", async () => {
   const { code, said } = await payUnderChaos((payment) => payment);
-  expect([code, said]).toEqual([0, expect.stringContaining("Passed: 2 passed, 0 failed")]);
+  expect([code, said]).toEqual([
+    0,
+    expect.stringContaining("Passed: no key had two holders 2 passed, 0 failed"),
+  ]);
 });
 
 test.concurrent(
@@ -96,7 +99,7 @@ test.concurrent(
     const { code, said } = await chaos(project({ "app.js": app }), "--only holder-cut-off -- node app.js");
     expect([code, said]).toEqual([
       0,
-      expect.stringMatching(/^Your data is not judged.*Passed: Your data is not/),
+      expect.stringMatching(/^Your data is not judged.*Passed: no key had two holders .* Your data is not/),
     ]);
   },
 );

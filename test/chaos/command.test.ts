@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, describe, expect, test } from "vitest";
 
+import { figuresOf } from "../../lab/chaos/results/figures.ts";
 import { onPath } from "../../lab/chaos/machine/on-path.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { SEED } from "../harness/seed.ts";
@@ -118,13 +119,17 @@ describe("a chaos run", () => {
       writeFileSync(join(folder, "long.json"), JSON.stringify([ENDLESS]));
       writeFileSync(
         join(folder, "earlier.json"),
-        '{ "scenarios": [{ "name": "evicting", "verdict": "passed" }] }',
+        JSON.stringify({
+          scenarios: [{ name: "evicting", verdict: "passed", reasons: [], figures: figuresOf([]) }],
+        }),
       );
       const what = args.includes("--scenarios") ? [] : ["--simulated", "--only", "counter,evicting"];
       expect(chaos(...what, ...args).status).toBe(1);
       const read = (name: string) => readFileSync(join(folder, name), "utf8");
       expect(read("junit.xml")).toMatch(new RegExp(`<failure message="[^>]*${words}`));
-      expect(read("report.html")).toMatch(new RegExp(`<h1[^>]*>FAILED: [^<]*${words}`));
+      expect(read("report.html")).toMatch(
+        new RegExp(`<h1[^>]*>FAILED: [^<]*</h1><ul class="reasons"><li>[^<]*${words}`),
+      );
       expect(JSON.parse(read("summary.json"))).toMatchObject({
         verdict: "failed",
         headline: expect.stringContaining(words) as string,

@@ -22,12 +22,12 @@ test(
     const verdicts = new Verdicts();
     for (const { name } of MODE_FAULTS)
       await verdicts.play([name], async () => {
-        const args = `--modes --config holdfast.json --only ${name},strict,quorum,redlock`;
+        const args = `--modes --config holdfast.json --only ${name},single,quorum,redlock`;
         const { code, said } = await chaos(folder, args, { HOLDFAST_TTL_MS: "" });
         const { scenarios } = JSON.parse(written(folder, "summary.json")) as { scenarios: ScenarioRecord[] };
         const unjudged = scenarios.find(({ verdict }) => verdict === "not judged");
         if (unjudged !== undefined) return unjudged.reasons[0];
-        expect([code, said]).toEqual([0, expect.stringContaining("TTL 4.0 s, from your config")]);
+        expect([code, said]).toEqual([0, expect.stringContaining("ttlMs 4.0 s (yours)")]);
         expect(scenarios.map(({ measured }) => Number(measured?.["calls"]) > 0)).toEqual([
           true,
           true,
@@ -36,9 +36,7 @@ test(
         ]);
         expect(written(folder, "calls.svg")).toContain("redlock on 3");
         // Its quarantine outlasts the lease and the user's wait, but not the default wait.
-        for (const { measured = {} } of scenarios.filter(
-          (each) => each.name === "empty-restart/single, strict",
-        ))
+        for (const { measured = {} } of scenarios.filter((each) => each.name === "empty-restart/single"))
           expect(Math.min(Number(measured["lost leases"]), Number(measured["failed calls"]))).toBeGreaterThan(
             0,
           );

@@ -51,7 +51,9 @@ test.concurrent(
     const { code, said } = await run(app, `--only no-lock ${STRICT}`);
     expect([code, said]).toEqual([
       0,
-      expect.stringMatching(/Passed: 1 passed, 0 failed; the program met a refusal(,| and) an outage/),
+      expect.stringMatching(
+        /Passed: no key had two holders 1 passed, 0 failed the program met a refusal(,| and) an outage/,
+      ),
     ]);
   },
 );

@@ -9,7 +9,12 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { CONTESTANTS } from "../../benchmarks/chaos/contestants.ts";
 import { onPath } from "../../lab/chaos/machine/on-path.ts";
-import { renderReport, type ReportAbout, comparisonReportOf } from "../../lab/chaos/report/report.ts";
+import {
+  renderReport,
+  type ReportAbout,
+  comparisonReportOf,
+  reportOf,
+} from "../../lab/chaos/report/report.ts";
 import type { ReportedScenario } from "../../lab/chaos/results/result.ts";
 import { runIn } from "../../lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
@@ -62,7 +67,7 @@ const LOOKS = `(() => {
     cut: shown(document, "svg text, th, td, li, p, dd, .value")
       .filter(({ box }) => box.right > clientWidth || box.left < 0).map(({ text }) => text),
     touching: pictures.flatMap((picture) => {
-      const all = shown(picture, ".tick, .lane");
+      const all = shown(picture, picture.matches(".timeline") ? "text:not(.cut)" : ".tick, .y, .lane");
       return all.flatMap((a, index) => all.slice(index + 1).filter((b) => touch(a.box, b.box)).map((b) => a.text + " | " + b.text));
     }),
     labels: pictures.map((picture) => shown(picture, ".tick").length),
@@ -130,10 +135,35 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
     },
   );
 
+  test("on a phone, a verdict with a remedy and a caveat has a headline of at most three lines", async () => {
+    const remedy =
+      "a paused holder may have written after its lock had passed to another; send the fence with every write";
+    const run = forgedRun({
+      claims: [
+        ["c1", 0, 9_000],
+        ["c2", 5_000, 20_000],
+      ],
+    });
+    const result = { ...run, remedy, scenario: { ...run.scenario, name: "servers-restart-empty" } };
+    const verdict = runVerdictOf([recordOf(result)], { caveat: "Your data is not judged" });
+    const tab = await browser.newPage({ viewport: { width: 375, height: 667 } });
+    await tab.setContent(
+      reportOf([result], { title: "", startedAt: "", seed: "", command: "", environment: {} }, verdict),
+    );
+    const lines = await tab.evaluate<number>(
+      `(() => { const h1 = document.querySelector("h1"); return h1.offsetHeight / parseFloat(getComputedStyle(h1).lineHeight); })()`,
+    );
+    expect(Math.round(lines)).toBeLessThanOrEqual(3);
+    expect(await tab.locator(".reasons").textContent()).toContain(remedy);
+    await tab.close();
+  });
+
   test("on a phone, the comparison shows the lock count and the worst overlap without scrolling", async () => {
     const tab = await browser.newPage({ viewport: { width: 375, height: 667 } });
     await tab.goto(addressOf("comparison"));
-    expect(await tab.title()).toContain(`FAILED: of ${CONTESTANTS.length} locks`);
+    expect(await tab.title()).toMatch(
+      new RegExp(`^FAILED: two holders with \\d+ locks; .*; of ${CONTESTANTS.length} locks`),
+    );
     expect(await tab.locator("h1").textContent()).toMatch(/^\d+ locks broke/);
     const { y = NaN, height = NaN } =
       (await tab.locator("header svg.calls .two:has(title)").first().boundingBox()) ?? {};

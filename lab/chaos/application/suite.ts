@@ -5,7 +5,7 @@
 import { REDIS_CLUSTER_SIZE } from "../definition/cast.ts";
 import { noLockFault } from "../definition/faults.ts";
 import type { Fault, Scenario, Step } from "../definition/scenario.ts";
-import type { Setting, Topology } from "./topology.ts";
+import { type Setting, TOPOLOGIES, type Topology } from "./topology.ts";
 
 export type Plan = Pick<Scenario, "name" | "title" | "steps" | "afterMs"> & Partial<Pick<Scenario, "expect">>;
 
@@ -93,7 +93,7 @@ function serverFaults(nodes: readonly number[]): Plan[] {
   ];
 }
 
-function failovers({ topology, waitReplicas }: Setting): Plan[] {
+function failovers({ topology, waitReplicas }: Servers): Plan[] {
   const promote: Fault = { do: "become the primary", nodes: [2] };
   // The replica is emptied: a lagging one could still have an earlier lock on the key, and refuse the second holder.
   const unreplicated: Fault[] = [
@@ -196,7 +196,17 @@ function noLock(nodes: readonly number[], wired: readonly number[]): Plan {
   };
 }
 
-export function suiteFor(setting: Setting, timeLimitMs: number = SUITE_MS): Plan[] {
+/** The topologies whose suite has this scenario. */
+export function topologiesWith(name: string): Topology[] {
+  return TOPOLOGIES.filter((topology) => {
+    const cluster = { nodes: topology === "quorum" ? 3 : 1 };
+    return suiteFor({ topology, cluster, waitReplicas: 0 }).some((plan) => plan.name === name);
+  });
+}
+
+type Servers = Pick<Setting, "topology" | "cluster" | "waitReplicas">;
+
+export function suiteFor(setting: Servers, timeLimitMs: number = SUITE_MS): Plan[] {
   const size = setting.topology === "cluster" ? REDIS_CLUSTER_SIZE : (setting.cluster.nodes ?? 1);
   const nodes = Array.from({ length: size }, (_, index) => index + 1);
   const others: Readonly<Record<Topology, () => readonly Plan[]>> = {

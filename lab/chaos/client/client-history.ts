@@ -1,5 +1,6 @@
 /** Writes the history of a worker or adapter: from the events of its lockers, and from its claims to other locks. */
 import type { Acquisition } from "../../../src/acquire/acquirer.ts";
+import { NODE_KEYS } from "../../../src/acquire/failures.ts";
 import type { NodeReport } from "../../../src/errors.ts";
 import type { HoldfastEvent } from "../../../src/events.ts";
 import { CONTROL, type LeaseControl } from "../../../src/lease/lease-control.ts";
@@ -138,7 +139,9 @@ export class ClientHistory {
   }
 
   /** A call that was aborted, or timed out in the local queue, names no node. */
-  #failed({ nodes, waitedMs, keys, code }: HoldfastEvent & { type: "acquire-failed" }): void {
+  #failed(event: HoldfastEvent & { type: "acquire-failed"; [NODE_KEYS]?: readonly string[] }): void {
+    // With their prefix, like those of a lease. Otherwise a held key would look free.
+    const { nodes, waitedMs, code, [NODE_KEYS]: keys = event.keys } = event;
     const { watch, now } = this.#terms;
     const [isOurs, failure] = [this.#isOnScenarioServers(nodes), FAILURES[code]];
     if (isOurs) this.refused(now() - waitedMs, keys, code);

@@ -18,7 +18,8 @@ import { SCRIPTS } from "../compare/comparison.ts";
 import { type Contestant, locksOfProject, type UserLock } from "../compare/contestants.ts";
 import type { Script } from "../compare/trial.ts";
 import type { ScenarioRecord } from "../results/record.ts";
-import { summaryIn } from "../report/side-by-side.ts";
+import { summaryIn } from "../results/stored-summary.ts";
+import { topologiesWith } from "../application/suite.ts";
 
 export const HELP: string = `usage: holdfast chaos [options] [-- COMMAND]
 
@@ -379,13 +380,23 @@ function parseComparison(
   };
 }
 
-export function namedIn(all: readonly Scenario[], names: readonly string[] | undefined): readonly Scenario[] {
+/** `isOwn`: the scenarios are the user's, so the built-in ones for an application are no alternative. */
+export function namedIn(
+  all: readonly Scenario[],
+  names: readonly string[] | undefined,
+  isOwn = false,
+): readonly Scenario[] {
   const known = all.map(({ name }) => name);
   const unknown = names?.find((name) => !known.includes(name));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
+    const topologies = isOwn ? [] : topologiesWith(unknown);
+    const where = topologies.length < TOPOLOGIES.length ? ` with --topology ${topologies.join(" or ")}` : "";
     throw new UsageError(
-      `--only: there is no scenario ${JSON.stringify(unknown)}${didYouMean(unknown, known)}`,
+      topologies.length > 0
+        ? `--only: ${unknown} needs your application (after --, or --worker)${where}`
+        : `--only: there is no scenario ${JSON.stringify(unknown)}${didYouMean(unknown, known)}`,
     );
+  }
   return names === undefined
     ? all
     : [...new Set(names)].flatMap((name) => all.filter((each) => each.name === name));

@@ -20,10 +20,11 @@ import { guardCautions } from "./guard-cautions.ts";
 import { operationsTables } from "../operations/tables.ts";
 import { CONCURRENCY } from "../operations/trials.ts";
 import { drawScenario } from "../definition/random.ts";
-import { sideBySide, summaryIn } from "../report/side-by-side.ts";
+import { sideBySide } from "../report/side-by-side.ts";
+import { summaryIn } from "../results/stored-summary.ts";
 import { forShell, repeatCommand } from "./repeat-command.ts";
 import { ReportedRun } from "./reported-run.ts";
-import { runVerdictOf } from "../judge/run-verdict.ts";
+import { runVerdictOf, verdictText } from "../judge/run-verdict.ts";
 import type { OwnScenario, Scenario } from "../definition/scenario.ts";
 import { scenariosInFile } from "../definition/scenario-file.ts";
 import { simulationObstacleTo } from "../simulated/simulated-world.ts";
@@ -78,7 +79,7 @@ async function scenariosOf(
     file === undefined
       ? application?.suite(timeLimitMs).map((scenario) => withCheck(scenario, check))
       : await scenariosInFile(file, complete);
-  return all === undefined ? scenarios : namedIn(all, only?.split(","));
+  return all === undefined ? scenarios : namedIn(all, only?.split(","), file !== undefined);
 }
 
 /** What differs in a run that tests a user's application. */
@@ -138,7 +139,7 @@ async function runAndReport(
 async function compareModes(plan: ModesPlan, args: Arguments, output: CommandOutput): Promise<number> {
   const canRun = serversUnavailable() === undefined;
   const length = `This takes about ${roughly(lengthOfPlan(plan))}, on servers of its own.`;
-  const notes = canRun ? [[length, ...plan.notes].join(" ")] : [];
+  const notes = canRun ? [[length, `Settings: ${plan.settings}.`, ...plan.notes].join(" ")] : [];
   const command = repeatCommand(args, output.name);
   using reported = new ReportedRun(
     { ...args, title: "Modes compared", command, notes, isBrief: true },
@@ -159,7 +160,7 @@ function compareRuns(folders: readonly [string, string], args: Arguments, output
   output.line(
     args.json
       ? printableJson({ ...verdict, before, after })
-      : `${sideBySide(before, after)}\n\n${folded(verdict.headline)}`,
+      : `${sideBySide(before, after)}\n\n${verdictText(verdict)}`,
   );
   // The default folder has the files of the last run, which must stay.
   if (!args.isOutGiven) return verdict.verdict === "passed" ? 0 : 1;

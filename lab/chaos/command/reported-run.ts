@@ -21,7 +21,7 @@ import type { ScenarioResult } from "../results/result.ts";
 import { RunFolder } from "./run-folder.ts";
 import { runEach, type RunOptions } from "../run/run-scenarios.ts";
 import { summaryLines, summaryOf } from "../results/run-summary.ts";
-import { type Criteria, type RunVerdict, runVerdictOf } from "../judge/run-verdict.ts";
+import { type Criteria, type RunVerdict, runVerdictOf, verdictText } from "../judge/run-verdict.ts";
 import type { OwnScenario } from "../definition/scenario.ts";
 
 interface RunTerms
@@ -196,14 +196,29 @@ export class ReportedRun implements Disposable {
   finish(present?: (results: readonly ScenarioResult[]) => Presentation): number {
     const [folder, pictured] = [this.#folder, this.#drawnResults.filter(Boolean)];
     const shown = present?.(pictured);
-    const { locks, versions, files = {}, text = this.#textOf(pictured), isComplete } = { ...shown };
+    const {
+      locks,
+      lockOf,
+      settings,
+      versions,
+      files = {},
+      text = this.#textOf(pictured),
+      isComplete,
+    } = { ...shown };
     const about = { ...this.#about, environment: { ...this.#about.environment, ...versions } };
     const { cautions } = this.#terms;
     const sums = summaryOf(this.records);
     // Asked again for each file, since a file that could not be written fails the run.
     const needsEveryVerdict = this.#terms.testsApplication;
     const verdict = () =>
-      runVerdictOf(this.records, { ...this.#terms, needsEveryVerdict, locks, trouble: folder.trouble });
+      runVerdictOf(this.records, {
+        ...this.#terms,
+        needsEveryVerdict,
+        locks,
+        lockOf,
+        settings,
+        trouble: folder.trouble,
+      });
     const summary = () => ({ ...verdict(), ...about, ...sums, cautions, ...shown?.summary });
     folder.close();
     for (const [name, content] of Object.entries(files)) folder.write(name, content);
@@ -218,8 +233,9 @@ export class ReportedRun implements Disposable {
     return this.#conclude(verdict(), report, isComplete);
   }
 
-  #conclude({ verdict, headline, checks }: RunVerdict, report: string, isAnswered = false): number {
-    if (!isAnswered || verdict === "failed") this.#print(folded(printable(headline)));
+  #conclude(judged: RunVerdict, report: string, isAnswered = false): number {
+    const { verdict, checks } = judged;
+    if (!isAnswered || verdict === "failed") this.#print(verdictText(judged));
     this.#printRepeatCommands();
     this.#print(
       `report: ${report}\nthis run: ${this.#folder.path}\nagain, with the same seed: ${printable(this.#about.command)}`,

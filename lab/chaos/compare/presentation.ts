@@ -43,6 +43,7 @@ export function presentComparison(
     details: tag("details", {}, tag("summary", {}, "The figures of every scenario"), tablesOf(runs)),
     text: verdicts.map((words) => folded(words)).join("\n"),
     locks,
+    lockOf: (name) => runs.find(({ record }) => record.name === name)?.contestant.name,
     versions: Object.fromEntries(
       runs.flatMap(({ contestant, record }) => (record.version ? [[contestant.name, record.version]] : [])),
     ),

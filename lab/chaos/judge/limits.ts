@@ -2,7 +2,7 @@
 import { shownName } from "../../../src/support/text.ts";
 import { didYouMean } from "../../../src/options/suggestion.ts";
 import { UNITS } from "../../usage.ts";
-import type { ScenarioRecord } from "../results/record.ts";
+import { type ScenarioRecord, VERDICTS } from "../results/record.ts";
 import type { Figures } from "../results/result.ts";
 
 export interface Limit {
@@ -27,8 +27,6 @@ const MEASURES: Readonly<
 };
 
 type Count = (records: readonly ScenarioRecord[]) => readonly [count: number, details: string];
-
-const VERDICTS: readonly ScenarioRecord["verdict"][] = ["passed", "failed", "not run", "not judged"];
 
 /** Counted per run. */
 const COUNTS: Readonly<Record<string, Count>> = {

@@ -1,10 +1,12 @@
 /** The verdict on a whole run. The exit code, JUnit, JSON and the report's first line all come from it. */
-import { counted } from "../../../src/support/text.ts";
+import { counted, printable } from "../../../src/support/text.ts";
+import { folded } from "../../folded.ts";
 import type { LockVerdict } from "../compare/comparison.ts";
 import type { Limit } from "./limits.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { totalEvidence } from "../results/run-summary.ts";
-import { describeMet, duration, tally } from "../report/words.ts";
+import { describeMet, describeUsed, duration, tally } from "../report/words.ts";
+import { twoHoldersIn } from "./two-holders.ts";
 
 /** A condition on the whole run. */
 export interface RunCheck {
@@ -15,6 +17,11 @@ export interface RunCheck {
 
 export interface RunVerdict {
   readonly verdict: "passed" | "failed";
+  /** The verdict, and whether a key had two holders. */
+  readonly lead: string;
+  /** Whose they were, what failed, the counts and the settings. */
+  readonly details: readonly string[];
+  /** Both, on one line. */
   readonly headline: string;
   readonly checks: readonly RunCheck[];
 }
@@ -24,6 +31,9 @@ export interface Criteria {
   /** The scenarios of an earlier run. */
   readonly baseline?: readonly ScenarioRecord[] | undefined;
   readonly locks?: readonly LockVerdict[] | undefined;
+  /** In a comparison: the lock that a scenario tests, and the settings of all. */
+  readonly lockOf?: ((scenario: string) => string | undefined) | undefined;
+  readonly settings?: string | undefined;
   /** What the run cannot judge, such as data without a check. */
   readonly caveat?: string | undefined;
   /** Whether every scenario needs a verdict, as in the test of an application. */
@@ -35,7 +45,7 @@ export interface Criteria {
 }
 
 export function runVerdictOf(records: readonly ScenarioRecord[], criteria: Criteria): RunVerdict {
-  const { limits = [], baseline, locks, trouble, caveat } = criteria;
+  const { limits = [], baseline, trouble } = criteria;
   const gaps = gapsIn(records, criteria);
   const checks = [
     ...limits.map(({ text, exceededIn }) =>
@@ -53,10 +63,38 @@ export function runVerdictOf(records: readonly ScenarioRecord[], criteria: Crite
       : wrong === gaps.length && testsUsersCode(records, criteria)
         ? "NOT JUDGED"
         : "FAILED";
-  const counts = locks === undefined ? tally(records) : tallyOfLocks(locks);
-  const parts = [caveat, ...failures, counts, lessonOf(records, wrong === 0), pointerToWarnings(records)];
-  const headline = `${word}: ${parts.filter(Boolean).join("; ")}`;
-  return { verdict: wrong === 0 ? "passed" : "failed", headline, checks };
+  const [answer, ...whose] = twoHoldersIn(records, criteria.lockOf);
+  const lead = `${word}: ${answer}`;
+  const details = [...whose, ...failures, ...contextOf(records, criteria, wrong === 0)];
+  return {
+    verdict: wrong === 0 ? "passed" : "failed",
+    lead,
+    details,
+    headline: [lead, ...details].join("; "),
+    checks,
+  };
+}
+
+function contextOf(
+  records: readonly ScenarioRecord[],
+  { locks, caveat, settings }: Criteria,
+  hasPassed: boolean,
+): string[] {
+  const used = locks === undefined ? describeUsed(records.map((each) => each.used)) : undefined;
+  return [
+    locks === undefined ? tally(records) : tallyOfLocks(locks),
+    lessonOf(records, hasPassed),
+    settings ?? (used && `it locked with ${used}`),
+    caveat,
+    pointerToWarnings(records),
+  ].filter((words) => words !== undefined);
+}
+
+/** For a terminal: the lead, and a line for each detail. */
+export function verdictText({ lead, details }: RunVerdict): string {
+  return [lead, ...details.map((words) => `  ${words}`)]
+    .map((line) => folded(printable(line), "    "))
+    .join("\n");
 }
 
 function check(name: string, lead: string, found: string | undefined): RunCheck {

@@ -1,8 +1,6 @@
 /** The referee: turns what was observed in a world into a verdict. Every scenario, worker and compared lock is judged here. */
 import { check, type Property } from "../../history/checkers.ts";
 import type { History } from "../../history/history.ts";
-import { overlapsOf } from "../../history/overlaps.ts";
-import { joined, lengthOf } from "../../history/spans.ts";
 import { figuresOf } from "../results/figures.ts";
 import type { Doubt } from "./doubt.ts";
 import { delayOf, explainingStall, describeStall, unplannedStalls } from "./interference.ts";
@@ -80,7 +78,7 @@ export function judge(world: Observations, observed: Observed): Judged {
     nodes: world.nodes,
     clients: world.clients,
     failures,
-    figures: figuresOf(history),
+    figures: figuresOf(history, endedAt),
     worst: worstMomentOf({ ...run, failures: waits }, stalls, mistake) ?? overrun[0],
   };
   return {
@@ -139,9 +137,7 @@ function overrunMoment(overrun: Overrun | undefined): Moment[] {
   return [{ from, to, words }];
 }
 
-function overlapWarning(history: History, { scenario, used }: Observed): string | undefined {
-  // Not the figure, which counts a moment once for each holder beyond the first.
-  const ms = lengthOf(...joined(overlapsOf(history)));
+function overlapWarning(ms: number, { scenario, used }: Observed): string | undefined {
   const { breaks } = scenario.expect;
   if (ms <= 0) return undefined;
   if (used?.library === "other") return `two holders for ${duration(ms)}, by the servers' replies`;
@@ -151,13 +147,13 @@ function overlapWarning(history: History, { scenario, used }: Observed): string 
 type Remarks = Pick<PlayedScenario, "warning" | "finding">;
 
 function remarksOn(
-  { history, figures }: PlayedScenario,
+  { figures }: PlayedScenario,
   observed: Observed,
   ofLateWork: { readonly warning?: string | undefined; readonly note?: string | undefined },
 ): Remarks {
   const { warnings = [], notes = [] } = observed;
   if (figures.leases === 0) return {};
   const sentence = (all: readonly (string | undefined)[]) => all.filter(Boolean).join("; ") || undefined;
-  const finding = sentence([overlapWarning(history, observed), ofLateWork.warning, ...warnings]);
+  const finding = sentence([overlapWarning(figures.overlapMs, observed), ofLateWork.warning, ...warnings]);
   return { warning: sentence([finding, ofLateWork.note, ...notes]), finding };
 }

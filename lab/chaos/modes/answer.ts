@@ -1,7 +1,7 @@
-/** What a comparison of modes has found: each lock's figures over all faults, and the sentence that follows from them. */
+/** What a comparison of modes has found: each lock's figures over all faults, and the few sentences that follow from them. */
 import { counted } from "../../../src/support/text.ts";
 import { isDoubtful } from "../report/table.ts";
-import { duration } from "../report/words.ts";
+import { duration, listed } from "../report/words.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { CALM, MODE_FAULTS } from "./faults.ts";
 import { type ComparedLock, MODES, type ModesPlan } from "./plan.ts";
@@ -78,16 +78,30 @@ function byHarm(a: Totals, b: Totals): number {
   );
 }
 
-const listed = (items: readonly string[]) => new Intl.ListFormat("en-GB").format(items);
-
 export interface Conclusion {
   readonly heading: string;
-  readonly sentence: string;
+  /** Who had two holders, which mode the run favors, and at what price. */
+  readonly sentences: readonly string[];
 }
 
 export function conclusionOf(rows: readonly Row[]): Conclusion {
+  const overlapped = rows.filter(({ twoHoldersMs }) => twoHoldersMs > 0);
+  const whose = overlapped.map((row) => `${nameOf(row)} (${duration(row.twoHoldersMs)})`);
+  const { heading, sentences } = choiceOf(rows);
+  if (whose.length === 0)
+    return {
+      heading: `No key had two holders; ${heading}`,
+      sentences: ["No key had two holders.", ...sentences],
+    };
+  return {
+    heading: `${overlapped.length} of ${counted(rows.length, "lock")} had two holders; ${heading}`,
+    sentences: [`Two holders: ${listed(whose)}.`, ...sentences],
+  };
+}
+
+function choiceOf(rows: readonly Row[]): Conclusion {
   const whole = rows.filter(({ trials }) => trials.length === MODE_FAULTS.length);
-  // The sort is stable, so the simpler mode wins a tie.
+  // The sort is stable, so a tie goes to the default on one server.
   const [best, ...others] = whole.filter(({ library }) => library === "holdfast").sort(byHarm);
   const broken = rows.filter(
     ({ library, trials }) => library === "holdfast" && trials.some(({ verdict }) => verdict === "failed"),
@@ -95,35 +109,25 @@ export function conclusionOf(rows: readonly Row[]): Conclusion {
   if (broken.length > 0)
     return {
       heading: "holdfast failed a trial",
-      sentence: `This run favors no mode, since ${listed(broken.map(nameOf))} failed a trial.`,
+      sentences: [`This run favors no mode, since ${listed(broken.map(nameOf))} failed a trial.`],
     };
   if (best === undefined || others.length < MODES.length - 1)
     return {
-      heading: "A part of the comparison",
-      sentence: "This run favors no mode, since not every mode met every fault.",
+      heading: "this is a part of the comparison",
+      sentences: ["This run favors no mode, since not every mode met every fault."],
     };
   const isStalled = whole.some(({ trials }) => trials.some(isDoubtful));
-  const worse = others.map((row) => `${nameOf(row)} had ${listed(worstOf(row))}`);
-  const clauses = [
-    `${isStalled ? "On a machine that stalled, this" : "This"} run favors ${nameOf(best)}, with ${meritsOf(best)}, where ${worse.join(", and ")}`,
-    ...drawbacksOf(best, whole),
-  ];
   return {
-    heading: `This run favors ${nameOf(best)}${isStalled ? ", but the machine stalled" : ""}`,
-    sentence: `${clauses.join("; ")}.`,
+    heading: `this run favors ${nameOf(best)}${isStalled ? ", but the machine stalled" : ""}`,
+    sentences: [
+      `${isStalled ? "On a machine that stalled, this" : "This"} run favors ${nameOf(best)}, with ${listed(harmsOf(best))}.`,
+      ...drawbacksOf(best, whole),
+    ],
   };
 }
 
 function nameOf({ label }: Row): string {
   return label.replace(", ", " with ");
-}
-
-function worstOf(row: Row): string[] {
-  return harmsOf(row).filter((_, index, all) => index === 0 || index === all.length - 1);
-}
-
-function meritsOf(row: Row): string {
-  return listed([...(row.twoHoldersMs === 0 ? ["no second holder"] : []), ...harmsOf(row)]);
 }
 
 function drawbacksOf(best: Row, rows: readonly Row[]): string[] {
@@ -136,11 +140,11 @@ function drawbacksOf(best: Row, rows: readonly Row[]): string[] {
   ].filter((price) => price !== false);
   const peersThatDid = (sign: number, words: string) => {
     const peers = rows.filter((row) => row.library !== "holdfast" && Math.sign(byHarm(row, best)) === sign);
-    return peers.length > 0 && `${listed(peers.map(nameOf))} came through these faults ${words}`;
+    return peers.length > 0 && `${listed(peers.map(nameOf))} did ${words}.`;
   };
   return [
-    prices.length > 0 && `but ${nameOf(best)} ${listed(prices)}`,
+    prices.length > 0 && `It ${listed(prices)}.`,
     peersThatDid(-1, "better"),
     peersThatDid(0, "just as well"),
-  ].filter((clause) => clause !== false);
+  ].filter((sentence) => sentence !== false);
 }

@@ -30,11 +30,13 @@ export interface ModesPlan {
   readonly given: HoldfastSettings;
   /** The same, completed with the defaults of `single` mode. */
   readonly times: Readonly<Record<"ttlMs" | "quarantineTtlMs" | "waitMs", number>>;
-  /** What a reader must know about the set-up. */
+  /** The options that decide the result, as a clause. */
+  readonly settings: string;
+  /** What else a reader must know about the set-up. */
   readonly notes: readonly string[];
 }
 
-export const MODES = ["single", "strict", "quorum"] as const;
+export const MODES = ["single", "trust", "quorum"] as const;
 /** Each with its versions, of which the first installed one takes part. */
 const PEERS: Readonly<Record<string, readonly LibraryName[]>> = {
   redlock: ["redlock 5", "redlock 4"],
@@ -49,9 +51,9 @@ export function planOfModes(env: NodeJS.ProcessEnv, only: readonly string[] = []
   const { given, restartGuard, row, servers } = configIn(env);
   const times = orUsage(() => resolveOptions({ ...given, mode: "single", nodes: [ANY_NODE] }));
   const modes = MODES.map((name): ComparedLock => {
-    const usual = name === "single" ? "trust" : "strict";
+    const usual = name === "trust" ? "trust" : "strict";
     const guard = name === row ? (restartGuard ?? usual) : usual;
-    const label = name === "strict" ? `single, ${guard}` : guard === usual ? name : `${name}, ${guard}`;
+    const label = guard === "strict" ? name : `${name === "quorum" ? name : "single"}, ${guard}`;
     return {
       name,
       label,
@@ -70,15 +72,30 @@ export function planOfModes(env: NodeJS.ProcessEnv, only: readonly string[] = []
   refuseUnknown(only, absent);
   const yours = modes.find(({ name }) => name === row);
   const notes = [
-    `TTL ${duration(times.ttlMs)}${given.ttlMs === undefined ? " (the default)" : ", from your config"}; a quorum of ${servers}.`,
     peers.length > 0 && `"On ${servers}" means on ${servers} servers.`,
-    given.waitMs !== undefined && `Calls wait for up to ${duration(given.waitMs)}, by your waitMs.`,
     yours !== undefined && `Your config corresponds to the row "${yours.label}".`,
     absent.length > 0 && `Not installed, so not compared: ${absent.join(", ")}.`,
   ].filter((note) => note !== false);
   const chosen = <T extends { readonly name: string }>(all: readonly T[]) =>
     all.some(({ name }) => only.includes(name)) ? all.filter(({ name }) => only.includes(name)) : all;
-  return { locks: chosen([...modes, ...peers]), faults: chosen(MODE_FAULTS), given, times, notes };
+  return {
+    locks: chosen([...modes, ...peers]),
+    faults: chosen(MODE_FAULTS),
+    given,
+    times,
+    settings: settingsOf(given, times, servers),
+    notes,
+  };
+}
+
+/** The default of `maxTtlMs` changes nothing, so only the user's is named. */
+function settingsOf(given: HoldfastSettings, times: ModesPlan["times"], servers: number): string {
+  const values = { ...times, maxTtlMs: given.maxTtlMs };
+  const named = (["ttlMs", "maxTtlMs", "quarantineTtlMs", "waitMs"] as const).flatMap((name) => {
+    const ms = values[name];
+    return ms === undefined ? [] : `${name} ${duration(ms)}${given[name] === undefined ? "" : " (yours)"}`;
+  });
+  return `${named.join(", ")}, a quorum of ${servers}, and restartGuard strict unless a row names another`;
 }
 
 /** A user who has yet to choose may have set no mode and no servers. */
@@ -100,7 +117,7 @@ function configIn(env: NodeJS.ProcessEnv) {
   if (options.mode === "quorum")
     return { given, restartGuard, row: "quorum", servers: Math.max(QUORUM_SIZE, nodesOf(options).length) };
   const hasRow = options.mode !== "memory" && (hasMode || restartGuard !== undefined);
-  const row = (restartGuard ?? "trust") === "trust" ? "single" : "strict";
+  const row = restartGuard === "trust" ? "trust" : "single";
   return { given, restartGuard, row: hasRow ? row : undefined, servers: QUORUM_SIZE };
 }
 

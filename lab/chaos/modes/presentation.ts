@@ -24,13 +24,14 @@ const HEADINGS = [
 ] as const;
 
 const LIMIT =
-  "A 0 proves little: each fault came once. Only the strict guard, a quorum's default, promises one holder after a data loss; --operations tests that harder.";
+  "A 0 proves little: each fault came once. Only strict promises one holder after a data loss; --operations tests that harder.";
 const LOAD =
   "One process holds a key throughout, and a second keeps asking for it: they show two holders and lost leases. A third acquires and releases a new key every 25 ms, one call at a time: it shows latency, waits and failed calls. A call waits through most faults, so an outage shows as a long wait rather than as many failures.";
 
 export function presentModes(plan: ModesPlan, results: readonly ScenarioResult[]): Presentation {
   const rows = rowsOf(plan, results.map(recordOf));
-  const { heading, sentence } = conclusionOf(rows);
+  const { heading, sentences } = conclusionOf(rows);
+  const conclusion = [...sentences, `Settings: ${plan.settings}.`].join(" ");
   const grid: Grid = {
     columns: plan.faults.map(({ name }) => name),
     lanes: rows.map((row) => ({
@@ -53,7 +54,7 @@ export function presentModes(plan: ModesPlan, results: readonly ScenarioResult[]
   const hasFigures = rows.some(({ trials }) => trials.length > 0);
   return {
     heading,
-    opening: [callsPicture(grid), tag("p", { class: "conclusion" }, sentence), totalsTable(rows)],
+    opening: [callsPicture(grid), tag("p", { class: "conclusion" }, conclusion), totalsTable(rows)],
     details: [
       tag("p", { class: "title" }, `${remarks} ${LIMIT}`),
       tag("h2", {}, "Fault by fault"),
@@ -61,9 +62,11 @@ export function presentModes(plan: ModesPlan, results: readonly ScenarioResult[]
       faultsTable(plan, rows),
     ],
     text: hasFigures
-      ? [table, folded(sentence, ""), folded(`${remarks} ${LIMIT}`, "")].join("\n\n")
+      ? [table, folded(conclusion, ""), folded(`${remarks} ${LIMIT}`, "")].join("\n\n")
       : "No trial has ended, so there are no figures.",
     isComplete: true,
+    settings: plan.settings,
+    lockOf: (trial) => rows.find(({ trials }) => trials.some(({ name }) => name === trial))?.label,
     versions: Object.fromEntries(
       rows.flatMap(({ library, trials }) =>
         trials.flatMap(({ version }) => (version ? [[library, version]] : [])),
@@ -72,7 +75,7 @@ export function presentModes(plan: ModesPlan, results: readonly ScenarioResult[]
     files: { "calls.svg": callsFile(grid) },
     summary: {
       modes: {
-        conclusion: sentence,
+        conclusion,
         ttlMs: plan.times.ttlMs,
         locks: rows.map(({ trials, ...row }) => ({
           ...row,

@@ -2,11 +2,12 @@
 import { conditionsOf, eventsOf } from "../../history/history.ts";
 import { overlapsOf } from "../../history/overlaps.ts";
 import { joined, lengthOf, type Span } from "../../history/spans.ts";
+import { waitsOf } from "../../history/waits.ts";
 import { REPAIRS } from "../definition/faults.ts";
 import type { Call, PlayedScenario, ScenarioResult } from "../results/result.ts";
 import { markAt, share } from "./fluid.ts";
 import { type Content, Markup, tag, tooltip } from "./markup.ts";
-import { measuredSpanOf, waitsOf } from "./spans.ts";
+import { measuredSpanOf } from "./spans.ts";
 import { CALLS_STYLE, COLOURS } from "./style.ts";
 import { isDoubtful } from "./table.ts";
 import { duration } from "./words.ts";
@@ -126,9 +127,8 @@ function yOf(ms: number): number {
 function callsIn({ calls, history, clients, startedAt, endedAt }: PlayedScenario): readonly Call[] {
   return (
     calls ??
-    clients
-      .flatMap((client) => waitsOf(history, client, endedAt))
-      .filter(({ from }) => from >= startedAt)
+    waitsOf(history, endedAt)
+      .filter(({ client, from }) => clients.includes(client) && from >= startedAt)
       .map((wait) => ({ ...wait, hasFailed: wait.refusedWith !== undefined }))
   );
 }

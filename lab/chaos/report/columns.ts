@@ -8,11 +8,10 @@ export function columns(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => row.map(padded).join("   ").trimEnd()).join("\n");
 }
 
-export function quantile(values: readonly number[], q: number): number {
-  return [...values].sort((a, b) => a - b)[Math.floor(q * (values.length - 1))] ?? Number.NaN;
+/** The smallest value that more than this share of the values don't exceed; for 1, the largest. */
+export function quantile(values: readonly number[], share: number): number {
+  const index = Math.min(values.length - 1, Math.floor(share * values.length));
+  return values.toSorted((a, b) => a - b)[index] ?? Number.NaN;
 }
 
-/** The upper median. */
-export function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
-}
+export const median = (values: readonly number[]): number => quantile(values, 0.5);

@@ -29,16 +29,14 @@ export interface Label {
   readonly text: string;
 }
 
-export interface PlacedLabel extends Label {
-  readonly room: "" | "roomy";
-}
+type Placed<L> = L & { readonly room: "" | "roomy" };
 
 /** Drops the labels that would touch the one before, and gives the others their class. */
-export function spaced(labels: readonly Label[]): PlacedLabel[] {
+export function spaced<L extends Label>(labels: readonly L[]): Placed<L>[] {
   const last = { "": -Infinity, roomy: -Infinity };
   return [...labels]
     .sort((a, b) => a.at - b.at)
-    .flatMap((label): PlacedLabel[] => {
+    .flatMap((label): Placed<L>[] => {
       const half = (label.text.length * LETTER + 8) / 2;
       const fits = (room: "" | "roomy", width: number): boolean =>
         (label.at / 100) * width - half >= last[room];

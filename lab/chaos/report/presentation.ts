@@ -1,8 +1,9 @@
 /** How a run that compares locks shows its answer, in place of the summary of scenarios. */
 import type { LockVerdict } from "../compare/comparison.ts";
+import type { Criteria } from "../judge/run-verdict.ts";
 import type { Content } from "./markup.ts";
 
-export interface Presentation {
+export interface Presentation extends Pick<Criteria, "lockOf" | "settings"> {
   /** The report's first line, its first screen, and what comes before the timelines. */
   readonly heading: string;
   readonly opening: Content;

@@ -13,7 +13,7 @@ import { type Column, COLUMNS, DOUBT_NOTE, isDoubtful, marked } from "./table.ts
 import { timelineOf } from "./timeline.ts";
 import { faultsInWords, outputPanes, timeIn } from "./story.ts";
 import { totalEvidence } from "../results/run-summary.ts";
-import { describeEvidence, describeOutcome, describeUsed, duration, listFailures } from "./words.ts";
+import { describeEvidence, describeOutcome, duration, listFailures } from "./words.ts";
 import { type RunVerdict, runVerdictOf } from "../judge/run-verdict.ts";
 
 export interface ReportAbout {
@@ -40,14 +40,19 @@ export function renderReport(results: readonly ScenarioResult[], about: ReportAb
 export function reportOf(
   results: readonly ScenarioResult[],
   about: ReportAbout,
-  { verdict, headline }: RunVerdict,
+  { verdict, lead, details, headline }: RunVerdict,
 ): string {
   const { title, verdicts = [] } = about;
   const finished = results.filter((result): result is PlayedScenario => result.verdict !== "not run");
   const header = [
-    tag("h1", { class: `verdict ${verdict}` }, headline),
+    tag("h1", { class: `verdict ${verdict}` }, lead),
+    tag(
+      "ul",
+      { class: "reasons" },
+      details.map((words) => tag("li", {}, words)),
+    ),
     tag("p", { class: "title" }, title),
-    renderUsed(finished),
+    renderEvidence(finished),
     renderWorstMoment(finished),
     verdicts.map((words) => tag("p", {}, words)),
     renderFailedList(results),
@@ -124,13 +129,10 @@ function renderAbout({ environment, startedAt, seed, command }: ReportAbout): Co
   ];
 }
 
-/** What a user's code locked with, and what the run has shown about it. */
-function renderUsed(finished: readonly PlayedScenario[]): Content {
-  const [used, evidence] = [describeUsed(finished.map((each) => each.used)), totalEvidence(finished)];
-  const sentences = [used && `It locked with ${used}.`, evidence && `${describeEvidence(evidence)}.`].filter(
-    Boolean,
-  );
-  return sentences.length === 0 ? undefined : tag("p", {}, sentences.join(" "));
+/** What the run has shown about a user's code. */
+function renderEvidence(finished: readonly PlayedScenario[]): Content {
+  const evidence = totalEvidence(finished);
+  return evidence && tag("p", {}, `${describeEvidence(evidence)}.`);
 }
 
 /** Failures and a user's own code get their legend and their faults right below the timeline. */

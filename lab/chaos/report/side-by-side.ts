@@ -1,37 +1,9 @@
 /** Compares two runs, scenario by scenario. */
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-
-import { decodeText } from "../../../src/options/data-file.ts";
-import { counted, messageOf, printable, shown } from "../../../src/support/text.ts";
+import { counted, printable } from "../../../src/support/text.ts";
 import type { ScenarioRecord } from "../results/record.ts";
+import type { StoredSummary } from "../results/stored-summary.ts";
 import { marked } from "./table.ts";
 import { ms } from "./words.ts";
-
-interface Summary {
-  readonly seed?: string;
-  readonly startedAt?: string;
-  readonly scenarios: readonly ScenarioRecord[];
-}
-
-/** `path`: the folder of a run, or its `summary.json`. */
-export function summaryIn(path: string): Summary {
-  const file = path.endsWith(".json") ? path : join(path, "summary.json");
-  if (!existsSync(file))
-    throw new RangeError(
-      `${shown(path)} is not the folder of a run: there is no summary.json that can be read`,
-    );
-  let summary: Partial<Summary> | null;
-  try {
-    summary = JSON.parse(decodeText(readFileSync(file))) as typeof summary;
-  } catch (error) {
-    // The parser's message quotes the file.
-    const why = error instanceof SyntaxError ? "it is not JSON" : messageOf(error);
-    throw new RangeError(`${shown(file)} cannot be read: ${why}`, { cause: error });
-  }
-  if (!Array.isArray(summary?.scenarios)) throw new RangeError(`${shown(file)} has no list of scenarios`);
-  return summary as Summary;
-}
 
 const HEAD = ["scenario", "verdict", "overlap ms", "unavail. ms"];
 const FIGURES = ["overlapMs", "unavailableMs"] as const;
@@ -39,7 +11,7 @@ const TEXTS = 2;
 const WIDTH = 80;
 const GAP = 2;
 
-export function sideBySide(before: Summary, after: Summary): string {
+export function sideBySide(before: StoredSummary, after: StoredSummary): string {
   const names = [...new Set([...before.scenarios, ...after.scenarios].map(({ name }) => name))];
   const pairs = names.map((name) =>
     [before, after].map(({ scenarios }) => scenarios.find((each) => each.name === name)),

@@ -1,5 +1,5 @@
 /** Loss signals and their margins, shared by the table and the timelines. */
-import type { History, HistoryEvent } from "../../history/history.ts";
+import { eventsOf, type History, type HistoryEvent, pausesOf } from "../../history/history.ts";
 
 export interface Signal {
   readonly event: HistoryEvent & { readonly type: "lost" };
@@ -10,21 +10,19 @@ export interface Signal {
 }
 
 export function signalsOf(history: History): Signal[] {
-  /** Clients that were stopped or blocked, or whose clock jumped past the expiry. */
-  const away = new Set<string>();
-  return history.flatMap((event) => {
-    if (event.type === "condition" && (event.condition === "stopped" || event.condition === "blocked"))
-      away.add(event.target);
-    if (event.type === "shortened") away.add(event.client);
-    if (event.type !== "lost") return [];
-    return [{ event, marginMs: event.until - event.at, hindrance: reasonForLateSignal(event, away) }];
-  });
-}
-
-function reasonForLateSignal(
-  { client, cause }: Signal["event"],
-  away: ReadonlySet<string>,
-): string | undefined {
-  if (away.has(client)) return "the client was paused, or its clock jumped";
-  return cause === "expired" ? undefined : "the lock disappeared before its expiry";
+  const askedAt = new Map(eventsOf(history, "acquiring").map(({ op, at }) => [op, at]));
+  const [conditions, jumps] = [eventsOf(history, "condition"), eventsOf(history, "shortened")];
+  /** A pause or a jump excuses only the lease that it met, not the client's later ones. */
+  const hindranceOf = ({ at, client, op, cause }: Signal["event"]): string | undefined => {
+    const since = askedAt.get(op) ?? -Infinity;
+    const wasPaused = pausesOf(conditions, client).some(({ from, to }) => from <= at && to >= since);
+    if (wasPaused || jumps.some((jump) => jump.client === client && jump.at >= since && jump.at <= at))
+      return "the client was paused, or its clock jumped";
+    return cause === "expired" ? undefined : "the lock disappeared before its expiry";
+  };
+  return eventsOf(history, "lost").map((event) => ({
+    event,
+    marginMs: event.until - event.at,
+    hindrance: hindranceOf(event),
+  }));
 }

@@ -15,12 +15,6 @@ export interface Hold extends Span {
   readonly validUntil: number;
 }
 
-export interface Wait extends Span {
-  readonly op: string;
-  /** Undefined if the attempt ended with a lease. */
-  readonly refusedWith: string | undefined;
-}
-
 export function holdsOf(history: History, client: string): Hold[] {
   const validUntil = new Map<string, number>();
   for (const event of history) {
@@ -37,25 +31,6 @@ export function holdsOf(history: History, client: string): Hold[] {
       to: endedAt,
       validUntil: validUntil.get(op) ?? endedAt,
     }));
-}
-
-export const NEVER_ANSWERED = "never answered";
-
-export function waitsOf(history: History, client: string, end: number): Wait[] {
-  const open = new Map<string, number>();
-  const waits: Wait[] = [];
-  for (const event of history) {
-    if (!("client" in event) || event.client !== client) continue;
-    if (event.type === "acquiring") open.set(event.op, event.at);
-    if (event.type !== "acquired" && event.type !== "not-acquired") continue;
-    const from = open.get(event.op);
-    open.delete(event.op);
-    if (from === undefined) continue;
-    const refusedWith = event.type === "acquired" ? undefined : event.code;
-    waits.push({ op: event.op, from, to: event.at, refusedWith });
-  }
-  for (const [op, from] of open) waits.push({ op, from, to: end, refusedWith: NEVER_ANSWERED });
-  return waits;
 }
 
 /** Merges spans that are so short or so close that their drawings would overlap; for display only. */

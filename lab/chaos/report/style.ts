@@ -55,7 +55,7 @@ h2 { margin: 3rem 0 0.3rem; font-size: 1.15rem; }
 .verdict { font-size: 1.3rem; line-height: 1.3; color: var(--good); font-weight: 600; }
 header, h2, th[scope="row"] { overflow-wrap: anywhere; } .compared td { white-space: normal; }
 svg .majority { fill: var(--good); } svg .minority { fill: none; stroke: var(--quarantined); }
-.verdict.failed { color: var(--bad); }
+.verdict.failed { color: var(--bad); } .reasons { margin: 0 0 0.8rem; padding-left: 1.2rem; max-width: 62rem; }
 dl { display: flex; flex-wrap: wrap; gap: 0.3rem 2rem; margin: 0 0 0.8rem; }
 dt { display: inline; color: var(--soft); margin-right: 0.5em; } dd { display: inline; margin: 0; }
 code { background: var(--code); padding: 0.15em 0.45em; border-radius: 4px; font-size: 0.88em; overflow-wrap: anywhere; }
@@ -104,7 +104,7 @@ svg .wait { stroke: var(--hold); stroke-width: 2.2; opacity: 0.4; } svg .wait.re
 svg .late-work { fill: var(--quarantined); }
 svg .check line { stroke: var(--bad); stroke-width: 3; } svg .check text { fill: var(--bad); font-weight: 700; paint-order: stroke; stroke: var(--paper); stroke-width: 3px; }
 svg .overlap { fill: var(--bad); fill-opacity: 0.28; stroke: var(--bad); }
-svg .loss path { fill: var(--quarantined); } svg .loss text { fill: var(--ink); font-size: 10px; paint-order: stroke; stroke: var(--paper); stroke-width: 2.5px; }
+svg .loss path { fill: var(--quarantined); } svg .margin text { fill: var(--ink); font-size: 10px; paint-order: stroke; stroke: var(--paper); stroke-width: 2.5px; }
 svg .loss.late path { fill: var(--bad); }
 svg .write { stroke: var(--good); stroke-width: 1; fill: none; } svg .write.refused { stroke: var(--bad); stroke-width: 1.7; }
 svg .away { fill: url(#hatch-away); stroke: var(--away); stroke-opacity: 0.5; } svg .hatch-away { stroke: var(--away); stroke-width: 1; opacity: 0.8; }
@@ -116,7 +116,7 @@ svg .healed line { stroke: var(--good); stroke-width: 1.2; stroke-dasharray: 5 3
 ${CONDITIONS.map(conditionStyle).join("\n")}
 @media (max-width: 50rem) {
   svg .roomy { display: none; }
-  body { padding: 1.5rem 1rem 3rem; }
+  body { padding: 1.5rem 1rem 3rem; } h1 { font-size: 1.3rem; line-height: 1.3; }
   .figures thead:not(:has(small)) { display: none; }
   .figures thead:has(small) { display: block; } .figures thead th { display: block; text-align: left; } .figures thead th:first-child { display: none; }
   .figures thead small { display: inline; margin-left: 0.6em; }

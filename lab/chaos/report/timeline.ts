@@ -2,10 +2,11 @@
 import { conditionsOf, type ConditionSpan, eventsOf, type History } from "../../history/history.ts";
 import { overlapsOf } from "../../history/overlaps.ts";
 import type { Span } from "../../history/spans.ts";
+import { type Wait, waitsOf } from "../../history/waits.ts";
 import type { PlayedScenario } from "../results/result.ts";
-import { markAt, roomFor, share, spaced } from "./fluid.ts";
+import { type Label, markAt, roomFor, share, spaced } from "./fluid.ts";
 import { type Attributes, type Content, type Markup, tag, tooltip } from "./markup.ts";
-import { type Hold, holdsOf, merged, NEVER_ANSWERED, type Wait, waitsOf } from "./spans.ts";
+import { type Hold, holdsOf, merged } from "./spans.ts";
 import { type TimeAxis, timeAxis, timeTicks } from "./time-axis.ts";
 import { faultsInWords, nameIn } from "./story.ts";
 import { signalsOf } from "./signals.ts";
@@ -16,6 +17,8 @@ const FLAG_ROWS_MAX = 4;
 const CLIENT_LANE = 40;
 const NODE_LANE = 22;
 const AXIS = 22;
+/** Below the axis, "healed" and a failed check each have a row, where they cover no other label. */
+const NOTE_ROW = 14;
 const FLAG_WIDTH = 14;
 /** The minimum gap between fault flags in a row, in percent of a phone's width. */
 const FLAG_SHARE = 5;
@@ -24,18 +27,25 @@ const LANE_NAME = -8;
 
 export function timelineOf(result: PlayedScenario): Markup {
   const { clients, nodes, history, scenario } = result;
-  const activities = clients.map((client) => activityOf(client, result));
+  const waits = waitsOf(history, result.endedAt);
+  const activities = clients.map((client) => activityOf(client, waits, history));
   const axis = timeAxis({ from: result.startedAt, to: result.endedAt }, busyTimes(activities, result));
   const flags = flagsOf(result, axis);
   const top = flags.rows * FLAG_ROW + 6;
   const nodesTop = top + clients.length * CLIENT_LANE + 8;
   const bottom = nodesTop + nodes.length * NODE_LANE + 2;
   const band = { y: top, height: nodesTop - 8 - top, class: "overlap" };
+  const notes = notesOf(result, axis);
   // Other failures get the same red band as an overlap.
   const worst = result.verdict === "failed" && result.figures.overlapMs <= 0 ? result.worst : undefined;
   return tag(
     "svg",
-    { height: bottom + AXIS, role: "img", class: "timeline", "aria-label": `timeline of ${scenario.name}` },
+    {
+      height: bottom + AXIS + notes.length * NOTE_ROW,
+      role: "img",
+      class: "timeline",
+      "aria-label": `timeline of ${scenario.name}`,
+    },
     ticks(axis, top, bottom),
     overlapsOf(history).map((span) =>
       bar(span, axis, band, `two leases of one key at once for ${ms(span.to - span.from)} ms`),
@@ -49,8 +59,7 @@ export function timelineOf(result: PlayedScenario): Markup {
     nodes.map((node, index) => nodeLane(node, nodesTop + index * NODE_LANE, result, axis)),
     axis.cuts.map((cut) => cutOut(cut, axis, top, bottom)),
     flags.marks,
-    healedLine(result, axis, top, bottom),
-    result.hasFailedCheck && failedCheck(top, bottom),
+    notes.map((note, row) => noteLine(note, top, bottom, bottom + AXIS + row * NOTE_ROW + 7)),
   );
 }
 
@@ -60,16 +69,15 @@ interface Activity {
   readonly holds: readonly Hold[];
 }
 
-function activityOf(client: string, { history, endedAt }: PlayedScenario): Activity {
-  return { client, waits: waitsOf(history, client, endedAt), holds: holdsOf(history, client) };
+function activityOf(client: string, waits: readonly Wait[], history: History): Activity {
+  return { client, waits: waits.filter((wait) => wait.client === client), holds: holdsOf(history, client) };
 }
 
 /** When a client holds or wants a lock, or a condition changes. */
 function busyTimes(activities: readonly Activity[], { history, lateWork = [] }: PlayedScenario): Span[] {
   const moments = history.filter(({ type }) => type === "fault" || type === "condition" || type === "healed");
   return [
-    // The wait of a killed client never ends.
-    ...activities.flatMap(({ waits }) => waits.filter(({ refusedWith }) => refusedWith !== NEVER_ANSWERED)),
+    ...activities.flatMap(({ waits }) => waits),
     ...activities.flatMap(({ holds }) => holds),
     ...lateWork,
     ...moments.map(({ at }) => ({ from: at, to: at })),
@@ -172,22 +180,28 @@ function holdBars(hold: Hold, frame: TimeAxis, middle: number): Content {
   ];
 }
 
-function losses(history: History, client: string, { x }: TimeAxis, y: number): Markup[] {
-  return signalsOf(history)
-    .filter(({ event }) => event.client === client)
-    .map(({ event: { at, op, cause }, marginMs: margin, hindrance }) => {
-      return markAt(
-        x(at),
-        y,
-        { class: margin > 0 || hindrance !== undefined ? "loss" : "loss late" },
-        tag("path", { d: "M0 9l-4 -8h8z" }),
-        // The table counts the same signals.
-        hindrance === undefined ? tag("text", besideLine(x(at), 7), `${ms(margin)} ms`) : undefined,
-        tooltip(
-          `${op} is told that it is lost (${cause}), ${ms(margin)} ms before its end${hindrance === undefined ? "" : `: ${hindrance}`}`,
-        ),
-      );
-    });
+function losses(history: History, client: string, { x }: TimeAxis, y: number): Content {
+  const signals = signalsOf(history).filter(({ event }) => event.client === client);
+  const marks = signals.map(({ event: { at, op, cause }, marginMs, hindrance }) =>
+    markAt(
+      x(at),
+      y,
+      { class: marginMs > 0 || hindrance !== undefined ? "loss" : "loss late" },
+      tag("path", { d: "M0 9l-4 -8h8z" }),
+      tooltip(
+        `${op} is told that it is lost (${cause}), ${ms(marginMs)} ms before its end${hindrance === undefined ? "" : `: ${hindrance}`}`,
+      ),
+    ),
+  );
+  // The table counts the same signals. A label may stand on either side of its mark, so it needs twice its width.
+  const margins = signals.flatMap(({ event, marginMs, hindrance }) => {
+    const margin = `${ms(marginMs)} ms`;
+    return hindrance === undefined ? [{ at: x(event.at), text: margin.repeat(2), margin }] : [];
+  });
+  const labels = spaced(margins).map(({ at, margin, room }) =>
+    markAt(at, y, { class: `margin ${room}`.trim() }, tag("text", besideLine(at, 7), margin)),
+  );
+  return [marks, labels];
 }
 
 /** Right of a line, or left of it where the drawing ends. */
@@ -224,15 +238,19 @@ function nodeLane(node: string, y: number, result: PlayedScenario, frame: TimeAx
   const middle = y + NODE_LANE / 2;
   const spans = conditionsOf(history, node, endedAt).filter(({ to }) => to > frame.from);
   const bars = spans.map((span) => {
-    const { condition, from, to } = span;
-    const place = { y: y + 3, height: NODE_LANE - 6, class: `is-${condition.replace(" ", "-")}` };
-    const [left, right] = [frame.x(from), frame.x(to)];
-    const room = roomFor(condition, right - left);
-    const middleOf = { x: share((left + right) / 2), y: middle + 3.5 };
-    const label = tag("text", { ...middleOf, class: `condition ${room}`.trim() }, condition);
-    return [conditionBar(node, span, frame, place), room === undefined ? undefined : label];
+    const place = { y: y + 3, height: NODE_LANE - 6, class: `is-${span.condition.replace(" ", "-")}` };
+    return conditionBar(node, span, frame, place);
   });
-  return lane(nameIn(result, node), middle, "up", bars);
+  const fitting = spans.flatMap(({ condition: text, from, to }) => {
+    const [left, right] = [frame.x(from), frame.x(to)];
+    const fit = roomFor(text, right - left);
+    return fit === undefined ? [] : [{ at: (left + right) / 2, text, fit }];
+  });
+  // A node can have several conditions at once.
+  const labels = spaced(fitting).map(({ at, text, fit, room }) =>
+    tag("text", { x: share(at), y: middle + 3.5, class: `condition ${fit || room}`.trim() }, text),
+  );
+  return lane(nameIn(result, node), middle, "up", [bars, labels]);
 }
 
 /** Draws the faults by number, in as many rows as needed, each with a line down through the lanes. */
@@ -262,21 +280,28 @@ function flagsOf(result: PlayedScenario, { x }: TimeAxis) {
   };
 }
 
-function healedLine({ history }: PlayedScenario, { x }: TimeAxis, top: number, bottom: number): Content {
-  const [healed] = eventsOf(history, "healed");
-  if (healed === undefined) return undefined;
-  const place = x(healed.at);
-  return markAt(
-    place,
-    0,
-    { class: "healed" },
-    tag("line", { x1: 0, x2: 0, y1: top, y2: bottom }),
-    tag("text", besideLine(place, bottom - 4), "healed"),
-  );
+interface Note extends Label {
+  readonly style: string;
 }
 
-/** The check runs when all clients have ended. */
-function failedCheck(top: number, bottom: number): Markup {
-  const line = tag("line", { x1: 0, x2: 0, y1: top, y2: bottom });
-  return markAt(100, 0, { class: "check" }, line, tag("text", besideLine(100, top + 4), "✗ check failed"));
+function notesOf({ history, hasFailedCheck }: PlayedScenario, { x }: TimeAxis): Note[] {
+  const healings = eventsOf(history, "healed").slice(0, 1);
+  return [
+    ...healings.map(({ at }) => ({ at: x(at), text: "healed", style: "healed" })),
+    // The check runs when all clients have ended.
+    ...(hasFailedCheck ? [{ at: 100, text: "✗ check failed", style: "check" }] : []),
+  ];
+}
+
+/** The line skips the axis, so that it strikes no time through. */
+function noteLine({ at, text, style }: Note, top: number, bottom: number, y: number): Markup {
+  const line = (y1: number, y2: number) => tag("line", { x1: 0, x2: 0, y1, y2 });
+  return markAt(
+    at,
+    0,
+    { class: style },
+    line(top, bottom),
+    line(y - 9, y + 2),
+    tag("text", besideLine(at, y), text),
+  );
 }

@@ -31,6 +31,8 @@ export function tally(results: readonly { readonly verdict: string }[]): string 
     .join(", ");
 }
 
+export const listed = (items: readonly string[]): string => new Intl.ListFormat("en-GB").format(items);
+
 /** `c1` is `copy 1`. */
 export function copyName(client: string): string {
   return client.replace(/^c(?=\d)/, "copy ");

@@ -1,35 +1,33 @@
 /** The figures of a run, counted from its history. */
-import {
-  eventsOf,
-  type History,
-  type HistoryEvent,
-  type LeaseRecord,
-  leasesOf,
-} from "../../history/history.ts";
-import { faultsOf, recoveryOf } from "../../sim/summary.ts";
+import { eventsOf, groupedBy, type History, type HistoryEvent } from "../../history/history.ts";
 import { overlapsOf } from "../../history/overlaps.ts";
+import { joined, lengthOf } from "../../history/spans.ts";
+import { longestOutageMs, recoveryMs } from "../../history/waits.ts";
+import { faultsOf } from "../../sim/summary.ts";
+import { quantile } from "../report/columns.ts";
 import { signalsOf } from "../report/signals.ts";
 import type { Figures } from "./result.ts";
 
-export function figuresOf(history: History): Figures {
-  const count = (type: HistoryEvent["type"]) => history.filter((event) => event.type === type).length;
-  const leases = leasesOf(history);
+/** A call without an answer waits until `endedAt`. */
+export function figuresOf(history: History, endedAt: number = history.at(-1)?.at ?? 0): Figures {
+  const count = (type: HistoryEvent["type"]) => eventsOf(history, type).length;
   const late = staleWrites(history);
+  const times = acquireTimes(history);
   return {
     acquires: count("acquiring"),
     leases: count("acquired"),
     extensions: count("extended"),
     losses: count("lost"),
     faults: faultsOf(history),
-    overlapMs: overlapsOf(history).reduce((sum, { from, to }) => sum + to - from, 0),
+    overlapMs: lengthOf(...joined(overlapsOf(history))),
     signalMarginMs: signalMarginMs(history),
     writes: count("write"),
     staleWrites: late.length,
     staleWritesRefused: late.filter(({ isStored }) => !isStored).length,
     lostUpdates: lostUpdates(history),
-    acquireMs: distribution(acquireTimes(history)),
-    unavailableMs: unavailableMs(history, leases),
-    recoveryMs: recoveryOf(history),
+    acquireMs: { p50: quantile(times, 0.5), p99: quantile(times, 0.99), max: quantile(times, 1) },
+    unavailableMs: longestOutageMs(history, endedAt),
+    recoveryMs: recoveryMs(history, endedAt),
   };
 }
 
@@ -53,12 +51,22 @@ function staleWrites(history: History): WriteEvent[] {
   });
 }
 
-/** Two clients that counted from the same number have lost one update. */
+/**
+ * Two clients that counted from the same number have lost one update. If the last of them set the counter back, the updates
+ * beyond its number are lost too.
+ */
 function lostUpdates(history: History): number {
-  const reads = eventsOf(history, "counted").map(({ key, read }) => `${key} ${read}`);
-  return reads.length - new Set(reads).size;
+  const counters = [...groupedBy(eventsOf(history, "counted"), ({ key }) => key).values()];
+  return counters.reduce((lost, events) => {
+    const reads = events.map(({ read }) => read);
+    const last = reads.at(-1) ?? 0;
+    // A client may report late, so the last place alone proves nothing.
+    const setBack = reads.indexOf(last) < reads.length - 1 ? quantile(reads, 1) - last : 0;
+    return lost + reads.length - new Set(reads).size + setBack;
+  }, 0);
 }
 
+/** Without the calls by which chaos confirms the recovery. */
 function acquireTimes(history: History): number[] {
   const askedAt = new Map<string, number>();
   return history.flatMap((event) => {
@@ -66,24 +74,4 @@ function acquireTimes(history: History): number[] {
     const began = event.type === "acquired" ? askedAt.get(event.op) : undefined;
     return began === undefined ? [] : [event.at - began];
   });
-}
-
-function distribution(times: readonly number[]): Figures["acquireMs"] {
-  const sorted = times.toSorted((a, b) => a - b);
-  const at = (share: number) => sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? NaN;
-  return { p50: at(0.5), p99: at(0.99), max: at(1) };
-}
-
-/** The longest time in which a client waited while the lock had no holder. */
-function unavailableMs(history: History, leases: readonly LeaseRecord[]): number {
-  const ends = new Map(leases.map(({ op, endedAt }) => [op, endedAt]));
-  let [worst, heldUntil, askedAt] = [0, -Infinity, Infinity];
-  for (const event of history) {
-    if (event.type === "acquiring") askedAt = Math.min(askedAt, Math.max(event.at, heldUntil));
-    if (event.type !== "acquired") continue;
-    worst = Math.max(worst, event.at - Math.max(askedAt, heldUntil));
-    heldUntil = Math.max(heldUntil, ends.get(event.op) ?? event.at);
-    askedAt = Infinity;
-  }
-  return worst;
 }

@@ -9,6 +9,8 @@ import type {
 } from "./result.ts";
 import { worstMomentOf } from "../judge/worst.ts";
 
+export const VERDICTS: readonly ScenarioResult["verdict"][] = ["passed", "failed", "not judged", "not run"];
+
 export interface ScenarioRecord {
   readonly name: string;
   readonly title: string;

@@ -118,7 +118,7 @@ export interface Figures {
   readonly extensions: number;
   readonly losses: number;
   readonly faults: Readonly<Record<string, number>>;
-  /** How long two leases of one key were valid at once, summed up. */
+  /** How long any key had two or more valid leases at once. */
   readonly overlapMs: number;
   /** The least validity that was left when a loss was signalled; negative if the signal came too late. */
   readonly signalMarginMs: number;
@@ -126,11 +126,11 @@ export interface Figures {
   readonly staleWrites: number;
   readonly staleWritesRefused: number;
   readonly lostUpdates: number;
-  /** From the call to the lease. Calls that got none are left out: they are `acquires` − `leases`. */
+  /** From the call to the lease. Calls that got none are left out: they are `acquires` − `leases`. So are chaos's own calls after the healing. */
   readonly acquireMs: { readonly p50: number; readonly p99: number; readonly max: number };
-  /** The longest time in which a client waited and no client held or acquired the lock. */
+  /** The longest time in which running clients waited for a key, or were refused it again and again, while it had no holder. */
   readonly unavailableMs: number;
-  /** From the healing to the last client's first lease. */
+  /** From the healing to the last client's first lease, or to the end of its last call if it got none. */
   readonly recoveryMs: number;
 }
 

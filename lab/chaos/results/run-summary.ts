@@ -1,7 +1,7 @@
 /** The sums over all scenarios of a run. */
 import type { ScenarioRecord } from "./record.ts";
 import type { Evidence } from "./result.ts";
-import { describeEvidence, describeUsed, LOCK_FAILURES, tally } from "../report/words.ts";
+import { describeEvidence, LOCK_FAILURES } from "../report/words.ts";
 
 export interface RunSummary extends Record<Sum | "passed" | "failed" | "notRun" | "notJudged", number> {
   readonly minutes: number;
@@ -9,7 +9,7 @@ export interface RunSummary extends Record<Sum | "passed" | "failed" | "notRun" 
   readonly overlaps: Readonly<Record<string, number>>;
   readonly leastSignalMarginMs: number | null;
   readonly worstUnavailableMs: number;
-  readonly longestRecoveryMs: number;
+  readonly longestRecoveryMs: number | null;
   readonly faults: Readonly<Record<string, number>>;
   /** Of all scenarios with a user's code. */
   readonly evidence: Evidence | undefined;
@@ -36,8 +36,7 @@ export function summaryOf(scenarios: readonly ScenarioRecord[]): RunSummary {
   );
   const count = (verdict: string) => scenarios.filter((each) => each.verdict === verdict).length;
   const sum = (field: Sum | "ms") => played.reduce((total, each) => total + each[field], 0);
-  const most = (field: "unavailableMs" | "recoveryMs") =>
-    played.reduce((ms, each) => Math.max(ms, each[field] || 0), 0);
+  const recoveries = played.map(({ recoveryMs }) => recoveryMs).filter(Number.isFinite);
   const margins = played.map(({ signalMarginMs }) => signalMarginMs).filter(Number.isFinite);
   const faults: Record<string, number> = {};
   for (const [fault, times] of played.flatMap((each) => Object.entries(each.faults))) {
@@ -52,8 +51,8 @@ export function summaryOf(scenarios: readonly ScenarioRecord[]): RunSummary {
     notJudged: count("not judged"),
     minutes: sum("ms") / 60_000,
     ...(Object.fromEntries(SUMS.map((field) => [field, sum(field)])) as Record<Sum, number>),
-    worstUnavailableMs: most("unavailableMs"),
-    longestRecoveryMs: most("recoveryMs"),
+    worstUnavailableMs: played.reduce((ms, { unavailableMs }) => Math.max(ms, unavailableMs), 0),
+    longestRecoveryMs: recoveries.sort((a, b) => b - a)[0] ?? null,
     overlaps: Object.fromEntries(
       played.flatMap(({ name, overlapMs }) => (overlapMs > 0 ? [[name, overlapMs]] : [])),
     ),
@@ -81,24 +80,22 @@ export function totalEvidence(
   };
 }
 
+/** The verdict follows them, with the counts of passed and failed scenarios. */
 export function summaryLines(sums: RunSummary): string[] {
   const faults = Object.entries(sums.faults).sort(([, a], [, b]) => b - a);
   const count = faults.reduce((sum, [, times]) => sum + times, 0);
-  const [tallied, used] = [
-    `${tally(sums.scenarios)}; ${sums.minutes.toFixed(1)} min of scenarios`,
-    describeUsed(sums.scenarios.map((each) => each.used)),
-  ];
+  const length = `${sums.minutes.toFixed(1)} min of scenarios`;
   const shown = sums.evidence === undefined ? [] : [describeEvidence(sums.evidence)];
   // An application writes to no resource that chaos could watch.
-  if (sums.writes === 0 && used !== undefined) return [tallied, `it locked with ${used}`, ...shown];
+  if (sums.writes === 0 && sums.scenarios.some(({ used }) => used !== undefined)) return [length, ...shown];
   return [
-    tallied,
+    length,
     ...shown,
     `leases ${sums.leases} of ${sums.acquires} acquires, ${sums.extensions} extensions, ${sums.losses} losses`,
     `overlap ${sums.overlapMs.toFixed(1)} ms${namesInParentheses(sums.overlaps)}`,
     `writes ${sums.writes}, ${sums.staleWrites} of them after a larger fence was granted: ${sums.staleWritesRefused} refused, ${sums.staleWrites - sums.staleWritesRefused} before it was used; ${sums.lostUpdates} unfenced updates lost`,
     `least margin of a loss signal ${sums.leastSignalMarginMs?.toFixed(1) ?? "–"} ms, worst unavailability ${seconds(sums.worstUnavailableMs)}, longest recovery after healing ${seconds(sums.longestRecoveryMs)}`,
-    `${count} faults${count > 0 ? ": " : ""}${faults.map(([fault, times]) => `${fault} ${times}`).join(", ")}`,
+    `${count} faults and repairs${count > 0 ? ": " : ""}${faults.map(([fault, times]) => `${fault} ${times}`).join(", ")}`,
   ];
 }
 
@@ -107,6 +104,6 @@ function namesInParentheses(overlaps: Readonly<Record<string, number>>): string 
   return names.length === 0 ? "" : ` (${names.join(", ")})`;
 }
 
-function seconds(ms: number): string {
-  return `${(ms / 1_000).toFixed(1)} s`;
+function seconds(ms: number | null): string {
+  return ms === null ? "–" : `${(ms / 1_000).toFixed(1)} s`;
 }

@@ -83,7 +83,7 @@ test("a wait counts in the interval in which it ended, even if it got no lock", 
     { from: 50, to: 1_050, hasLock: true },
     { from: 1_000, to: 2_000, hasLock: false },
   ];
-  expect(pace(waits, 0, 1_000)).toEqual({ turns: 2, median: 10, p99: 10, longest: 30 });
+  expect(pace(waits, 0, 1_000)).toEqual({ turns: 2, median: 30, p99: 30, longest: 30 });
   expect(pace(waits, 1_000, 2_000)).toEqual({ turns: 1, median: 1_000, p99: 1_000, longest: 1_000 });
 });
 

@@ -1,4 +1,4 @@
-/** The results of `chaos --modes`, with hand-written figures. */
+/** The results of `chaos --modes`, with forged figures. */
 import { planOfModes } from "../../../../lab/chaos/modes/plan.ts";
 import { trialName } from "../../../../lab/chaos/modes/trials.ts";
 import type { Measurements, PlayedScenario } from "../../../../lab/chaos/results/result.ts";
@@ -17,9 +17,9 @@ const HARMLESS = {
 };
 
 export const USUAL: Readonly<Record<string, Measurements>> = {
-  "empty-restart/single": { "overlap ms": 1_200, "lost leases": 1 },
-  "hung-server/single": { "failed calls": 1, "lost leases": 1, "longest pause ms": 12_000 },
-  "failover/single, strict": { "longest pause ms": 18_000 },
+  "empty-restart/single, trust": { "overlap ms": 1_200, "lost leases": 1 },
+  "hung-server/single, trust": { "failed calls": 1, "lost leases": 1, "longest pause ms": 12_000 },
+  "failover/single": { "longest pause ms": 18_000 },
   "calm/quorum": { "acquire p50 ms": 2 },
   "empty-restart/redlock on 1": { "overlap ms": 8_000 },
   "calm/redlock on 1": { "acquire p50 ms": 0.5 },
@@ -32,7 +32,10 @@ export function forgedModes(figures = USUAL): PlayedScenario[] {
   return PLAN.faults.flatMap((fault) =>
     PLAN.locks.map((lock) => {
       const name = trialName(fault, lock);
-      return { ...run, scenario: { ...run.scenario, name }, measured: { ...HARMLESS, ...figures[name] } };
+      const measured = { ...HARMLESS, ...figures[name] };
+      const expect = lock.restartGuard === "strict" ? {} : { breaks: "its servers keep their data" };
+      const scenario = { ...run.scenario, name, expect };
+      return { ...run, scenario, measured, figures: { ...run.figures, overlapMs: measured["overlap ms"] } };
     }),
   );
 }

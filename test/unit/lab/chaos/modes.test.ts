@@ -4,10 +4,12 @@ import { expect, test } from "vitest";
 import { argumentsIn, HELP } from "../../../../lab/chaos/command/command-arguments.ts";
 import { guardCautions } from "../../../../lab/chaos/command/guard-cautions.ts";
 import { isDistorted } from "../../../../lab/chaos/judge/interference.ts";
+import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
 import { planOfModes } from "../../../../lab/chaos/modes/plan.ts";
 import { presentModes } from "../../../../lab/chaos/modes/presentation.ts";
 import { callsPicture } from "../../../../lab/chaos/report/calls.ts";
 import { renderReport } from "../../../../lab/chaos/report/report.ts";
+import { recordOf } from "../../../../lab/chaos/results/record.ts";
 import type { ScenarioResult } from "../../../../lab/chaos/results/result.ts";
 import { forgedModes, PLAN, USUAL } from "./forged-modes.ts";
 import { forgedRun } from "./forged-run.ts";
@@ -20,18 +22,22 @@ test("the answer fits a terminal, and names the winner's price and its equals", 
   const lines = presentModes(PLAN, forgedModes()).text.split("\n");
   expect(lines.length).toBeLessThanOrEqual(20);
   expect(lines.filter((line) => line.length > 80)).toEqual([]);
-  expect(said(forgedModes())).toContain("single 1.2 s 1 2 12.0 s 1.00 / 3.0");
+  expect(said(forgedModes())).toContain("single, trust 1.2 s 1 2 12.0 s 1.00 / 3.0");
   expect(said(forgedModes())).toMatch(
-    /This run favors quorum, .* but quorum needs 3 servers and takes 4.0 times as long as redlock on 1 for a calm acquire; redlock on 3 came through these faults just as well\./,
+    / Two holders: single with trust \(1.2 s\), redlock on 1 \(8.0 s\) and redis-semaphore on 1 \(1.0 s\)\. This run favors quorum, with waits of up to 20 ms\. It needs 3 servers and takes 4.0 times as long as redlock on 1 for a calm acquire\. redlock on 3 did just as well\. Settings: ttlMs 10.0 s/,
   );
 });
 
 test.for([
   [
     { ...USUAL, "hiccups/quorum": { "lost leases": 1 } },
-    /favors single with strict, .*redlock on 3 and redis-semaphore on 3 came through these faults better/,
+    /favors single, .*redlock on 3 and redis-semaphore on 3 did better/,
   ],
-  [{}, /favors single, .* but single doesn't promise one holder after a data loss/],
+  [{}, /No key had two holders\. This run favors single, /],
+  [
+    { "failover/single": { "lost leases": 1 } },
+    /favors single with trust, .* It doesn't promise one holder after a data loss/,
+  ],
   [{ "calm/quorum": { "failed calls": 2 } }, /1.00 \/ 3.0, 2 failed calls/],
 ] as const)("the answer follows the figures (%#)", ([figures, words]) => {
   expect(said(forgedModes(figures))).toMatch(words);
@@ -44,7 +50,7 @@ test.for([
     /favors no mode.*The figures lack: failover\/quorum\./,
   ],
   ["failover/quorum", { verdict: "failed" }, /favors no mode, since quorum failed a trial/],
-  ["failover/redlock on 3", { verdict: "failed", measured: {} }, /favors quorum.* calm acquire\. /],
+  ["failover/redlock on 3", { verdict: "failed", measured: {} }, /favors quorum.* calm acquire\. Settings/],
   [
     "failover/quorum",
     { isStalled: true },
@@ -55,18 +61,33 @@ test.for([
   expect(said(changed(name, change))).toMatch(words);
 });
 
+test("the run's verdict says whose the overlaps were before it counts no failure", () => {
+  const results = forgedModes();
+  expect(runVerdictOf(results.map(recordOf), presentModes(PLAN, results)).headline).toMatch(
+    /^Passed: two holders with 3 locks; "single, trust", redlock on 1 and redis-semaphore on 1 had two holders for up to 8.0 s, which is no failure: .*; 42 passed, 0 failed; ttlMs 10.0 s/,
+  );
+});
+
 test("stalls distort a measurement by the time that they cover, not by their number", () => {
   const stalls = (to: number) => ["c1", "c2", "n1"].map((who) => ({ who, from: -500, to }));
   expect([40, 60].map((to) => isDistorted({ from: 0, to: 1_000 }, stalls(to)))).toEqual([false, true]);
 });
 
 test.for([
-  [{}, "single: trust 1; single, strict: strict 1; quorum: strict 3", "TTL 10.0 s (the default)"],
-  [{ HOLDFAST_TTL_MS: "4000" }, "single: trust 1", "TTL 4.0 s, from your config"],
-  [{ HOLDFAST_RESTART_GUARD: "strict" }, "single: trust 1", 'the row "single, strict"'],
+  [{}, "single: strict 1; single, trust: trust 1; quorum: strict 3", "ttlMs 10.0 s, "],
+  [{ HOLDFAST_TTL_MS: "4000" }, "single: strict 1", "ttlMs 4.0 s (yours)"],
+  [{ HOLDFAST_MAX_TTL_MS: "60000" }, "single: strict 1", "maxTtlMs 60.0 s (yours)"],
+  [
+    { HOLDFAST_MAX_TTL_MS: "60000", HOLDFAST_QUARANTINE_TTL_MS: "30000" },
+    "single: strict 1",
+    "quarantineTtlMs 30.0 s (yours)",
+  ],
+  [{ HOLDFAST_RESTART_GUARD: "strict" }, "single: strict 1", 'the row "single"'],
+  [{ HOLDFAST_RESTART_GUARD: "trust" }, "single: strict 1", 'the row "single, trust"'],
+  [{ HOLDFAST_RESTART_GUARD: "first-use" }, "single, first-use: first-use 1", 'the row "single, first-use"'],
   [
     { HOLDFAST_MODE: "quorum", HOLDFAST_RESTART_GUARD: "trust" },
-    "strict 1; quorum, trust: trust 3",
+    "trust 1; quorum, trust: trust 3",
     'the row "quorum, trust"',
   ],
   [
@@ -75,11 +96,11 @@ test.for([
     'the row "quorum"',
   ],
 ] as const)("with %j, it compares %s", ([env, rows, note]) => {
-  const { locks, notes } = planOfModes(env);
+  const { locks, settings, notes } = planOfModes(env);
   expect(
     locks.map(({ label, restartGuard, servers }) => `${label}: ${restartGuard} ${servers}`).join("; "),
   ).toContain(rows);
-  expect(notes.join()).toContain(note);
+  expect([settings, ...notes].join()).toContain(note);
 });
 
 test.for([

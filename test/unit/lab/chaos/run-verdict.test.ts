@@ -15,11 +15,12 @@ import type { ScenarioRecord } from "../../../../lab/chaos/results/record.ts";
 import type { WorkerWorld } from "../../../../lab/chaos/client/worker.ts";
 import type { HistoryEvent } from "../../../../lab/history/history.ts";
 import { junitOf } from "../../../../lab/chaos/report/junit.ts";
-import { sideBySide, summaryIn } from "../../../../lab/chaos/report/side-by-side.ts";
+import { sideBySide } from "../../../../lab/chaos/report/side-by-side.ts";
+import { summaryIn } from "../../../../lab/chaos/results/stored-summary.ts";
 import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
 
 function record(name: string, overlapMs: number, more: Partial<ScenarioRecord> = {}): ScenarioRecord {
-  const figures = { ...figuresOf([]), overlapMs };
+  const figures = { ...figuresOf([]), leases: 2, overlapMs };
   return { name, title: "", verdict: "passed", reasons: [], seed: `7/${name}`, ms: 1_500, figures, ...more };
 }
 
@@ -37,6 +38,24 @@ test("a --fail-if limit names the scenarios that exceed it, except those that de
   expect(limitIn("not judged > 0").exceededIn(RECORDS)).toBe("1 not judged");
   // There was nothing to measure.
   expect(limitIn("recovery > 0 s").exceededIn(RECORDS)).toBeUndefined();
+});
+
+test("a verdict says first whether a key had two holders, then whose they were, and names the settings", () => {
+  const used = { library: "holdfast", ttlsMs: [10_000], restartGuards: ["trust"] } as const;
+  expect(runVerdictOf([...RECORDS, record("mine", 0, { used })], {})).toMatchObject({
+    lead: "FAILED: two holders in 3 scenarios",
+    details: [
+      "two had two holders for 12 ms",
+      "on-purpose had two holders for 900 ms, which is no failure: the lock assumes that servers keep their data",
+      "spoilt had two holders for 50 ms, in a run that could not be judged",
+      "3 passed, 1 failed, 1 not judged",
+      "it locked with holdfast, TTL 10.0 s, restartGuard trust",
+    ],
+  });
+  expect(runVerdictOf(RECORDS.slice(2, 3), {}).lead).toBe("Passed: two holders in on-purpose");
+  expect(runVerdictOf([record("idle", 0, { figures: figuresOf([]) })], {}).lead).toMatch(
+    /: no lock was taken$/,
+  );
 });
 
 test("the limit on warnings counts the findings of every scenario, and no other remark", () => {
@@ -68,6 +87,7 @@ test.each([
   [["--simulated", "--nodes", "redis://a"], "--simulated has no effect with --nodes"],
   [["--only", "counter", "--minutes", "1"], "--only has no effect with --minutes"],
   [["--only", "restart-emty"], "did you mean restart-empty?"],
+  [["--only", "minority-killed"], "needs your application (after --, or --worker) with --topology quorum"],
   [["--compare", "--only", "./nothing.mjs"], "there is no file"],
   [["--nodes", "http://redis.invalid"], "--nodes: nodes must be redis:// URLs, got http://redis.invalid"],
   [["--out", ""], "--out is empty"],
@@ -134,10 +154,10 @@ test("comparing two runs shows changed verdicts and figures", () => {
 test("a run fails against its baseline if a scenario no longer passes or unavailability grows sharply", () => {
   const headline = (more: Partial<ScenarioRecord>) =>
     runVerdictOf([record("one", 0, more), record("new", 0)], { baseline: RECORDS }).headline;
-  expect(headline({})).toBe("Passed: 2 passed, 0 failed");
+  expect(headline({})).toBe("Passed: no key had two holders; 2 passed, 0 failed");
   expect(headline({ verdict: "not judged" })).toMatch(/^Passed/);
   expect(headline({ verdict: "not run" })).toContain(
-    "FAILED: worse than the earlier run: one: passed → not run",
+    "FAILED: no key had two holders; worse than the earlier run: one: passed → not run",
   );
   expect(headline({ figures: { ...figuresOf([]), unavailableMs: 9_000 } })).toContain(
     "unavailable for 0 ms → 9.0 s",
