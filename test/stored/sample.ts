@@ -70,7 +70,8 @@ export async function restore(recorded: Sample, server: ServerNode): Promise<Sam
     await (Array.isArray(value)
       ? server.cli("ZADD", name, ...value.toReversed())
       : server.cli("SET", name, value));
-    if (ttlMs > 0) await server.cli("PEXPIRE", name, ttlMs);
+    // A queue would expire within seconds, before a busy machine has read it.
+    if (ttlMs > 0) await server.cli("PEXPIRE", name, Math.max(ttlMs, TTL_MS));
   }
   return sample;
 }
