@@ -3,11 +3,13 @@ import { expect, test } from "vitest";
 
 import { startFleet } from "../harness/fleet.ts";
 import { pagesOf } from "../harness/manual.ts";
-import { commandLineNames, declaredNames, metricNames, spelledNames } from "./names.ts";
+import { commandLineNames, declaredNames, metricNames, variableNames } from "./names.ts";
 import { type Build, CHECKOUTS, RELEASE } from "./release.ts";
 
 const code = pagesOf(CHECKOUTS.released).flatMap(([, text]) => text.match(/```.*?```|`[^`]+`/gs) ?? []);
 const words = new Set([/\w+/g, /[\w/-]+/g].flatMap((word) => code.join(" ").match(word) ?? []));
+
+const variables = [...words].filter((word) => /^HOLDFAST_\w+$/.test(word));
 
 /** Shows that the search finds names at all. */
 const ONE_OF_EACH_KIND = [
@@ -17,6 +19,7 @@ const ONE_OF_EACH_KIND = [
   "the member ttlMs",
   'the value "strict"',
   "HOLDFAST_CONFIG",
+  "HOLDFAST_KEY_PREFIX",
   "holdfast_leases",
   "holdfast_fleet_quorum",
   "holdfast run --key",
@@ -30,7 +33,7 @@ async function namesOf(build: Build) {
     inCode: new Map([
       ...metrics,
       ...declaredNames(checkout, (name) => words.has(name)),
-      ...spelledNames(checkout),
+      ...(await variableNames(checkout, variables)),
     ]),
     inHelp: commandLineNames(checkout),
   };

@@ -11,6 +11,7 @@ import ts from "typescript59";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import { waitForValue } from "../../lab/chaos/machine/wait-for.ts";
 import { filesIn } from "../../scripts/sources.mjs";
+import type * as holdfast from "../../src/index.ts";
 import type * as prometheus from "../../src/observe/prometheus.ts";
 
 export type Names = Map<string, string>;
@@ -65,15 +66,24 @@ export function declaredNames(checkout: string, isWanted: (name: string) => bool
   return names;
 }
 
-/** Variables and warning codes that the code spells out. */
-export function spelledNames(checkout: string): Names {
+/** Those of these variables and warning codes that the code spells out, or that `loadConfig` reads as an option. */
+export async function variableNames(checkout: string, candidates: readonly string[]): Promise<Names> {
   const code = filesIn("dist", ".js", checkout).map((file) => readFileSync(join(checkout, file), "utf8"));
-  return new Map(
-    code
-      .join()
-      .match(/\bHOLDFAST_[A-Z_]+\b/g)
-      ?.map((name) => [name, name]),
+  const spelled = new Set(code.join().match(/\bHOLDFAST_\w+/g));
+  const { loadConfig } = (await import(
+    pathToFileURL(join(checkout, "dist/index.js")).href
+  )) as typeof holdfast;
+  const outcomeWith = (variables: object) => {
+    try {
+      return JSON.stringify(loadConfig({ env: { HOLDFAST_MODE: "memory", ...variables } }));
+    } catch (error) {
+      return String(error);
+    }
+  };
+  const known = candidates.filter(
+    (name) => spelled.has(name) || outcomeWith({ [name]: "1" }) !== outcomeWith({}),
   );
+  return new Map(known.map((name) => [name, name]));
 }
 
 /** The metrics of `holdfast/prometheus`, and of `holdfast serve` on the server at `url`. */
