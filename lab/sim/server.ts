@@ -96,6 +96,8 @@ class Facts implements ServerFacts {
   knocks = 0;
   /** How often a replica has connected. */
   syncs = 0;
+  /** FLUSHALL and SWAPDB. */
+  flushes = 0;
   readonly startedAt: number;
 
   constructor(prng: Prng, startedAt: number) {
@@ -316,12 +318,14 @@ export class SimServer {
 
   /** FLUSHALL: deletes all data, including the marker. The run id stays. */
   flush(): void {
+    this.#facts.flushes++;
     this.#data = this.#emptyData();
     this.#otherDatabase = undefined;
   }
 
   /** SWAPDB: exchanges the database of the locks with another one; a second call brings the first back, marker and all. */
   swapDatabases(): void {
+    this.#facts.flushes++;
     [this.#data, this.#otherDatabase] = [this.#otherDatabase ?? this.#emptyData(), this.#data];
   }
 
@@ -682,6 +686,7 @@ export class SimServer {
       `rejected_connections:${this.#facts.refusedConnections}`,
       `errorstat_WRONGPASS:count=${this.#facts.refusedLogins}`,
       `errorstat_NOPROTO:count=${this.#facts.knocks}`,
+      `cmdstat_flushall:calls=${this.#facts.flushes}`,
       ...this.#memoryInfo(),
       "",
     ].join("\r\n");

@@ -1,11 +1,14 @@
 /**
- * G15, G16: the production locker on simulated servers. Alice holds a lock, any set of servers restarts empty, and Bob arrives with `init`
+ * G15, G16: the production locker on simulated servers. Alice holds a lock, any set of servers restarts empty or is flushed, and Bob arrives with `init`
  * or with a shorter ttl. Each rule has a control, in which Bob must become a second holder.
  */
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
 import { Simulation } from "../../lab/sim/index.ts";
+import { Recorder } from "../../lab/sim/recorder.ts";
+import { planOf } from "../../lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
 import { storeRecord } from "./client-record.ts";
 
 const KEY = "invoice";
@@ -106,6 +109,55 @@ test.each([1, 3])(
           states.map(({ state }) => state),
           `down ${downMs}, gap ${gapMs}`,
         ).not.toContain("admitted");
+      }
+  },
+);
+
+test.each([1, 2, 3, 5])(
+  "G16: with %d servers, init is harmless after a flush, even beside a holder that is cut off",
+  async (nodes) => {
+    for (const { granted, restarted: flushed } of lossesOf(nodes))
+      for (const force of [false, true]) {
+        const { simulation, start, lease } = await afterLoss({ nodes, granted, restarted: 0 });
+        for (const server of serversIn(simulation, flushed)) server.flush();
+        const bob = start("bob", LONG);
+        await simulation.run(bob.init({ force }));
+        const hasTwo = (await simulation.run(bob.attempt(KEY))).outcome === "acquired" && lease.isHeld();
+        const isFree = isMajority((~granted | flushed) & (2 ** nodes - 1), nodes);
+        expect(hasTwo, JSON.stringify({ granted, flushed, force })).toBe(force && isFree);
+      }
+  },
+);
+
+test.each(["restart", "flush", "failover"] as const)(
+  "G16: in a cluster, init is harmless after a %s of any primaries",
+  async (loss) => {
+    const key = "{red}";
+    // The first primary has the key. A failover needs a majority of the primaries.
+    for (const set of loss === "failover" ? [1] : [1, 3, 5, 7])
+      for (const force of [false, true]) {
+        const simulation = new Simulation({ seed: "mistakes", nodes: 6 });
+        const plan = planOf("modes", ["cluster"]);
+        const run = { plan, simulation, recorder: new Recorder(simulation) };
+        const cluster = new ClusterDeployment(plan.topology!, run, simulation.prng);
+        cluster.begin();
+        const options = { mode: "cluster", restartGuard: "strict", knows: ["n2:6379"], ...LONG } as const;
+        const alice = simulation.startHost("alice").createLocker(options);
+        await simulation.run(alice.init());
+        await simulation.pass(1_000);
+        if (loss === "failover") simulation.network.cut("n1", "n4");
+        const lease = await simulation.run(alice.acquire(key));
+        for (const { name } of simulation.servers) simulation.network.cut("alice", name);
+        for (const server of serversIn(simulation, set)) {
+          if (loss === "flush") server.flush();
+          else server.kill();
+          if (loss === "restart") cluster.restart(server, "nothing");
+        }
+        await simulation.pass(10_000);
+        const bob = simulation.startHost("bob").createLocker(options);
+        await simulation.run(bob.init({ force }));
+        const hasTwo = (await simulation.run(bob.attempt(key))).outcome === "acquired" && lease.isHeld();
+        expect(hasTwo, JSON.stringify({ set, force })).toBe(force);
       }
   },
 );

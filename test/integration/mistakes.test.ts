@@ -107,7 +107,9 @@ test.each(["quorum", "cluster"] as const)(
     await holder.close();
     const keys = await Promise.all(nodes.map((node) => node.cli("KEYS", "job")));
     const keeper = nodes.find((_, index) => String(keys[index]) === "job");
-    for (const node of nodes) if (node !== keeper) await node.cli("FLUSHALL");
+    // A flush would itself be a sign.
+    for (const node of nodes.filter((each) => each !== keeper))
+      await Promise.all(((await node.cli("KEYS", "*")) as string[]).map((key) => node.cli("DEL", key)));
 
     const operator = open();
     expect((await operator.init()).filter(({ state }) => state === "admitted").length).toBeLessThan(2);

@@ -521,12 +521,12 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
     // Another application has locks in another database of the same servers.
     for (const server of simulation.servers) server.swapDatabases();
     const other = simulation.start("other", options);
-    await simulation.run(other.locker.init());
+    await simulation.run(other.locker.init({ force: true }));
     await simulation.run((await simulation.run(other.locker.acquire("x"))).release());
     await simulation.run(other.locker.close());
     for (const server of simulation.servers) server.swapDatabases();
     const [a, b] = ["a", "b"].map((name) => simulation.start(name, options)) as [Client, Client];
-    await simulation.run(a.locker.init());
+    await simulation.run(a.locker.init({ force: true }));
     await simulation.run(Promise.all([a.locker.ready(), b.locker.ready()]));
     if (settleMs > 0) await simulation.pass(settleMs);
     simulation.server("n3").pause();

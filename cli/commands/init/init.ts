@@ -60,11 +60,10 @@ const HELP = `usage: holdfast init [--yes] [--dry-run] [--reset-fences] [--these
                      [--force] [--json] [--nodes ...]
 
 Declares that no lock is held on these nodes, which ends their quarantine. Use
-it once for new nodes, or if no lock was held for the longest ttl because all
-clients were stopped. If a node shows that locks are in use, or has just replaced
-a primary that was in use, init declares nothing: the quarantine ends by itself.
-It cannot see a holder that has reached no node since they all lost their data,
-so keep it out of deploy scripts.
+it once, for new nodes. If a node shows that locks are in use, or that it was
+flushed or promoted, or has restarted in its cluster, init declares nothing: the
+quarantine ends by itself. It cannot see a holder that has reached no node since
+they all restarted empty, so keep it out of deploy scripts.
 
 Name all nodes of the fleet. If a program with more nodes has used one of them,
 init says so: a lock may be held on the others.

@@ -33,6 +33,8 @@ interface View {
   readonly claims: Claim[];
   /** When it last reached a majority of the primaries. */
   hadMajorityAt: number;
+  /** The process that met the other servers. */
+  readonly joinedAs: string;
   /** For a replica: since when it has missed its primary. */
   missedSince: number;
 }
@@ -55,7 +57,14 @@ export class ClusterDeployment extends Deployment {
       .map((primary, shard) => ({ primary, epoch: shard + 1 }));
     simulation.servers.forEach((server, index) => {
       const claims = [...this.#claims];
-      const view = { shard: index % SHARDS, epoch: SHARDS, claims, hadMajorityAt: 0, missedSince: Infinity };
+      const view = {
+        shard: index % SHARDS,
+        epoch: SHARDS,
+        claims,
+        joinedAs: server.facts.runId,
+        hadMajorityAt: 0,
+        missedSince: Infinity,
+      };
       this.#views.set(server, view);
       server.cluster = {
         describe: (subcommand) => this.#describe(server, view, subcommand),
@@ -224,8 +233,9 @@ export class ClusterDeployment extends Deployment {
       };
     if (subcommand !== "INFO") return { error: `ERR unknown subcommand '${subcommand}' on ${server.name}` };
     const state = this.#isOk(view) ? "ok" : "fail";
+    const met = server.facts.runId === view.joinedAs ? "cluster_stats_messages_meet_received:1\r\n" : "";
     return {
-      value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\n`,
+      value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\n${met}`,
     };
   }
 

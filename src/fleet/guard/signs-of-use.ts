@@ -52,13 +52,14 @@ export async function readUse(
   };
   const isWaiting = state === "quarantined" || state === "unadmitted";
   const isQuarantined = isWaiting || marker === undefined || markers.some(isYoung);
-  const wasPromoted = /^master_replid2:0*[1-9a-f]/m.test(textOf(info));
   const ageMs = (each: Marker) => (hasGranted(each) ? Infinity : (nodeUs - each.sinceUs) / 1_000);
   const knownForMs = Math.max(0, ...markers.map(ageMs));
   const sign = async (keysMax: number) => {
     if (isLeaseNoted(reading, nodeUs)) return "lost its data while a client was using locks";
-    if (isQuarantined && wasPromoted && markers.some(hasGranted))
-      return "has replaced a primary that granted locks";
+    const past = isQuarantined
+      ? await pastOf(server, textOf(info), markers, slotMarkers.length > 0)
+      : undefined;
+    if (past !== undefined) return past;
     // A noted ttl stays while no client runs, so only the records can show that its locks have ended (N3).
     const isNoted = markers.some((each) => each.ttlMs > 0 || (each.earlierTtlMs > 0 && nodeUs < each.turnUs));
     return isNoted ? signInRecords(server, nodeUs, keysMax).catch(() => UNSCANNED) : undefined;
@@ -69,6 +70,33 @@ export async function readUse(
   const reconnectMs = marker?.declared === "init" && !isQuarantined ? 0 : RECONNECT_MS - upMs;
   return { isQuarantined, reconnectMs, knownForMs, sign };
 }
+
+/**
+ * What shows that a server in quarantine is not new. Its statistics outlive its data, and need no holder to notice the loss: a flush
+ * closes no connection, and a cluster has no notes.
+ */
+async function pastOf(
+  server: OpenSession,
+  info: string,
+  markers: readonly Marker[],
+  isCluster: boolean,
+): Promise<string | undefined> {
+  if (/^master_replid2:0*[1-9a-f]/m.test(info) && (isCluster || markers.some(hasGranted)))
+    return "has replaced a primary that may have granted locks";
+  // A service may refuse either.
+  const read = (...command: [string, string]) => server.call(...command).then(textOf, () => "");
+  const texts = await Promise.all([read("INFO", "commandstats"), isCluster ? read("CLUSTER", "INFO") : ""]);
+  const statistics = texts.join("\n");
+  if (FLUSHED.test(statistics)) return "has been flushed, and may have lost locks";
+  return isCluster && !JOINED.test(statistics)
+    ? "has restarted since it joined its cluster, and may have lost locks"
+    : undefined;
+}
+
+const FLUSHED = /^cmdstat_(?:flushall|flushdb|swapdb):calls=[1-9]/m;
+/** A process that restarts finds its peers and slots in nodes.conf. A cluster of one server has met no peer. */
+const JOINED =
+  /^(?:cluster_stats_messages_meet_(?:sent|received):|cmdstat_cluster\|addslots(?:range)?:calls=)[1-9]/m;
 
 function hasGranted({ turnUs, ttlMs }: Marker): boolean {
   return turnUs + ttlMs > 0;

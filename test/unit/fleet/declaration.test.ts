@@ -82,10 +82,12 @@ test.each(["flushed", "restarted"])(
   },
 );
 
-test("a server that was flushed just before the call is declared", async () => {
+test("a server that was flushed just before the call is declared only with force (G16)", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").flush();
-  expect((await init(false)).states).toEqual(ALL);
+  expect((await init(false)).states).not.toContain("admitted");
+  simulation.server("n3").flush();
+  expect((await init()).states).toEqual(ALL);
 });
 
 test(
