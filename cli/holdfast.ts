@@ -156,7 +156,8 @@ your Redis servers, in the order of precedence
   --mode MODE           quorum, single or cluster, whatever the number of nodes
   --ttl 10s             the lock expires after this time unless it is extended
   environment           HOLDFAST_NODES, HOLDFAST_MODE, HOLDFAST_TTL_MS and the
-                        others of loadConfig()
+                        others of loadConfig(); in tests, new servers lock at
+                        once with HOLDFAST_DEFAULT_GUARD=trust
   --config FILE         a JSON file with the options of createLocker (or
                         HOLDFAST_CONFIG)
 

@@ -15,6 +15,7 @@ import { Events, type Observer } from "../events.ts";
 import { sharedMemory } from "../node/memory/memory-fleet.ts";
 import type { Memory } from "../node/memory/memory-node.ts";
 import { debugObserver } from "../observe/log.ts";
+import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../options/default-guard.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
@@ -36,6 +37,8 @@ export interface Environment extends Embedding {
   /** The same registry for all lockers that may share connections and timers. */
   readonly servers: () => Servers;
   readonly warn: (code: string, message: string) => void;
+  /** Replaces the default of `restartGuard`, if it gives a value. */
+  readonly defaultGuard?: () => string | undefined;
   /** How long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour (N11). */
   readonly forgetAfterMs?: number;
   /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients (G16). */
@@ -54,6 +57,7 @@ export const machine: Environment = {
   memory: sharedMemory,
   servers: () => (isWorkerd() ? machineServers() : (servers ??= machineServers())),
   warn: warnOnce,
+  defaultGuard: () => variable(DEFAULT_GUARD_VARIABLE),
   debugging: () => debugObserver(variable("HOLDFAST_DEBUG")),
 };
 
@@ -77,7 +81,8 @@ export interface LockerParts extends ShardContext {
   readonly closeClocks: () => void;
 }
 
-export function partsOf(options: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
+export function partsOf(given: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
+  const options = withDefaultGuard(given, environment.defaultGuard?.());
   const settings = {
     ...resolveOptions(options),
     configuration: new LockerConfiguration(options, environment),

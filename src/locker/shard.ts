@@ -6,7 +6,7 @@ import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
-import { adviceOnQuarantined, doesRedisRun, QuorumUnreachableError } from "../errors.ts";
+import { doesRedisRun, QuorumUnreachableError } from "../errors.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import { contactMsOf } from "../node/hiccups.ts";
@@ -14,6 +14,7 @@ import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../quorum/report.ts";
 import { printable } from "../support/text.ts";
 import { type Backend, createBackend, type ShardContext } from "./build.ts";
+import { quarantineWarning } from "./quarantine-warning.ts";
 import { leasesAround } from "./using.ts";
 
 /** A shorter time would warn of an ordinary failover; a longer one would let the default wait end first. */
@@ -111,16 +112,9 @@ export class Shard {
 
   /** Otherwise a wait for a free lock would have no visible cause. */
   #warnOfQuarantine(states: readonly FleetNodeState[]): void {
-    const count = (wanted: FleetNodeState["state"]) => states.filter(({ state }) => state === wanted).length;
-    const { quorum } = this.backend;
-    const [able, quarantined] = [count("admitted"), count("quarantined")];
-    if (this.#context.settings.readOnly || able >= quorum || able + quarantined < quorum) return;
-    const details = states.map(({ node, detail }) => printable(`${node} ${detail}`)).join(", ");
-    const advice = adviceOnQuarantined(reportsOfStates(states));
-    this.#context.warn(
-      "HOLDFAST_QUARANTINE",
-      `no lock can be acquired yet, since ${quarantined} of ${states.length} nodes are in quarantine: ${details}.${advice && ` ${advice}`}`,
-    );
+    const warning = quarantineWarning(states, this.backend.quorum);
+    if (warning !== undefined && !this.#context.settings.readOnly)
+      this.#context.warn("HOLDFAST_QUARANTINE", warning);
   }
 
   /** Otherwise a new user learns only at the end of `waitMs` that Redis is not running. */

@@ -21,7 +21,9 @@ const SETTINGS: readonly string[] = [
 ];
 
 /** Read elsewhere, or set by `holdfast run` and `holdfast lead`. */
-const OTHER_NAMES = "DEBUG REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TERM CLOCK_FILE".split(" ");
+const OTHER_NAMES = "DEBUG DEFAULT_GUARD REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TERM CLOCK_FILE".split(
+  " ",
+);
 
 /** Kubernetes injects these for a service named holdfast. */
 const KUBERNETES_SERVICE_NAME =

@@ -210,7 +210,10 @@ function formatLatency({ latencyMs }: NodeReply): string {
   return latencyMs === undefined ? "" : ` (${latencyMs.toFixed(1)} ms)`;
 }
 
+export const TESTS_ADVICE =
+  'In tests, skip the wait with restartGuard: "trust", or make that the default with HOLDFAST_DEFAULT_GUARD=trust.';
+
+/** It doesn't offer `init`: servers that have all restarted look the same. */
 export const QUARANTINE_ADVICE: string =
   "A node that is new, or that lost its data, has no vote until every lock that it may have forgotten has expired. " +
-  "If these servers have been in use, wait. If they never have, one run of `holdfast init` by hand, with the same nodes, ends the " +
-  'quarantine. With restartGuard "first-use", a new fleet needs that only if one of its servers starts long after the others.';
+  `Locks return by themselves. ${TESTS_ADVICE}`;

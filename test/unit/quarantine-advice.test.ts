@@ -1,4 +1,4 @@
-/** Advice on a quarantine promises an end only if one will come, and names `init` only for a whole new fleet. */
+/** Advice on a quarantine promises an end only if one will come, and what a test should do only if all nodes look new. It never names `init`. */
 import { expect, test } from "vitest";
 
 import { type NodeReport, QuorumUnreachableError } from "../../src/errors.ts";
@@ -9,11 +9,13 @@ const REPLICA: NodeReport = { ...NODE, reason: "excluded" };
 const VOTER: NodeReport = { ...NODE, verdict: "granted", reason: "granted" };
 
 test.each([
-  ["holdfast init", [NEW, NEW, NEW]],
+  ["In tests", [NEW, NEW, NEW]],
   ["return by themselves", [NEW, NEW, VOTER]],
   ["return by themselves", [NEW, NEW, REPLICA]],
   ["even after the quarantine", [NEW, REPLICA, REPLICA]],
 ])("says only %j (%#)", (advice, nodes) => {
   const { message } = new QuorumUnreachableError("no lock", 2, nodes);
-  expect(message.match(/holdfast init|return by themselves|even after the quarantine/g)).toEqual([advice]);
+  expect(
+    message.match(/holdfast init|In tests|return by themselves(?!. In tests)|even after the quarantine/g),
+  ).toEqual([advice]);
 });

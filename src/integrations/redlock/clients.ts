@@ -40,7 +40,7 @@ export function nodesOf(clients: readonly RedlockClient[], db: number | undefine
   const unref = clients.some(isOldNodeRedis);
   if (clients.length === 1) return { mode: "single", nodes, unref };
   // The databases of one server get the guard of one server.
-  return { mode: "quorum", nodes, unref, restartGuard: serverCountOf(clients) === 1 ? "trust" : "strict" };
+  return { mode: "quorum", nodes, unref, ...(serverCountOf(clients) === 1 && { restartGuard: "trust" }) };
 }
 
 function nodeOf(client: RedlockClient, db: number | undefined): NodeInput {
