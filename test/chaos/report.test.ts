@@ -15,7 +15,7 @@ import {
   comparisonReportOf,
   reportOf,
 } from "../../lab/chaos/report/report.ts";
-import type { ReportedScenario } from "../../lab/chaos/results/result.ts";
+import type { ScenarioResult } from "../../lab/chaos/results/result.ts";
 import { runIn } from "../../lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../../lab/chaos/simulated/simulated-world.ts";
@@ -86,7 +86,7 @@ describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () 
   const folder = mkdtempSync(join(tmpdir(), "holdfast-report-"));
   const addressOf = (page: string): string => pathToFileURL(join(folder, `${page}.html`)).href;
   let browser: Browser;
-  let results: readonly ReportedScenario[] = [];
+  let results: readonly ScenarioResult[] = [];
 
   beforeAll(async () => {
     results = await simulatedResults();
@@ -206,7 +206,7 @@ function comparisonPage(about: ReportAbout): string {
       ],
     });
     const measured = { "acquire ms": 10 ** (index % 11), outcome: "refused: the lock could not be acquired" };
-    const result: ReportedScenario =
+    const result: ScenarioResult =
       index % 4 === 3
         ? { verdict: "not run", scenario: run.scenario, reason: "it is not installed" }
         : { ...run, measured };
@@ -217,7 +217,7 @@ function comparisonPage(about: ReportAbout): string {
   return comparisonReportOf(results, about, runVerdictOf(results.map(recordOf), shown), shown);
 }
 
-function simulatedResults(): Promise<ReportedScenario[]> {
+function simulatedResults(): Promise<ScenarioResult[]> {
   const some = SCENARIOS.filter((_, index) => index % 5 === 0);
   return Promise.all(
     some.map(async (scenario) => {

@@ -133,5 +133,3 @@ export interface Figures {
   /** From the healing to the last client's first lease, or to the end of its last call if it got none. */
   readonly recoveryMs: number;
 }
-
-export type ReportedScenario = ScenarioResult;
