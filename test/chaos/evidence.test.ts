@@ -217,10 +217,10 @@ test.concurrent.for([
 );
 
 test.concurrent.for([
-  ["--check true", 0, "Passed: no key had two holders 1 passed"],
-  ["", 1, "only a check of your data can judge it; add --check"],
+  ["--check true", 0, /Passed: .* 1 passed, 0 failed/],
+  ["", 1, /only a check of your data can judge it; add --check/],
 ] as const)("a program with its own SET NX is judged only by a check (%s)", async ([check, exit, words]) => {
   const folder = project({ "app.js": SET_NX, log: "" });
   const { code, said } = await chaos(folder, `${CUT} --env REDIS_URL={redis} ${check} -- node app.js`);
-  expect([code, said]).toEqual([exit, expect.stringContaining(words)]);
+  expect([code, said]).toEqual([exit, expect.stringMatching(words)]);
 });

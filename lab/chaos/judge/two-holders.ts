@@ -36,7 +36,9 @@ export function twoHoldersIn(
 }
 
 /** Empty if there is none. */
-function excuseOf({ verdict, breaks }: ScenarioRecord): string {
+function excuseOf({ verdict, breaks, used }: ScenarioRecord): string {
   if (breaks !== undefined) return `, which is no failure: the lock assumes that ${breaks}`;
+  if (verdict === "passed" && used?.library === "other")
+    return ", by the servers' replies, which is only a warning";
   return verdict === "not judged" ? ", in a run that could not be judged" : "";
 }

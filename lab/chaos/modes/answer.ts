@@ -88,6 +88,7 @@ export function conclusionOf(rows: readonly Row[]): Conclusion {
   const overlapped = rows.filter(({ twoHoldersMs }) => twoHoldersMs > 0);
   const whose = overlapped.map((row) => `${nameOf(row)} (${duration(row.twoHoldersMs)})`);
   const { heading, sentences } = choiceOf(rows);
+  if (rows.every(({ trials }) => trials.length === 0)) return { heading: "No trial has ended", sentences };
   if (whose.length === 0)
     return {
       heading: `No key had two holders; ${heading}`,

@@ -1,5 +1,5 @@
 /** Loss signals and their margins, shared by the table and the timelines. */
-import { eventsOf, type History, type HistoryEvent, pausesOf } from "../../history/history.ts";
+import { eventsOf, groupedBy, type History, type HistoryEvent, pausesOf } from "../../history/history.ts";
 
 export interface Signal {
   readonly event: HistoryEvent & { readonly type: "lost" };
@@ -12,6 +12,19 @@ export interface Signal {
 export function signalsOf(history: History): Signal[] {
   const askedAt = new Map(eventsOf(history, "acquiring").map(({ op, at }) => [op, at]));
   const [conditions, jumps] = [eventsOf(history, "condition"), eventsOf(history, "shortened")];
+  const validities = groupedBy(
+    [...eventsOf(history, "acquired"), ...eventsOf(history, "extended"), ...jumps],
+    ({ op }) => op,
+  );
+  /** An expired lease reports no validity left, but not for how long. */
+  const marginOf = ({ at, op, until }: Signal["event"]): number => {
+    const known = validities
+      .get(op)
+      ?.filter((event) => event.at <= at)
+      .toSorted((a, b) => a.at - b.at)
+      .at(-1);
+    return (until === at ? Math.min(until, known?.until ?? until) : until) - at;
+  };
   /** A pause or a jump excuses only the lease that it met, not the client's later ones. */
   const hindranceOf = ({ at, client, op, cause }: Signal["event"]): string | undefined => {
     const since = askedAt.get(op) ?? -Infinity;
@@ -22,7 +35,7 @@ export function signalsOf(history: History): Signal[] {
   };
   return eventsOf(history, "lost").map((event) => ({
     event,
-    marginMs: event.until - event.at,
+    marginMs: marginOf(event),
     hindrance: hindranceOf(event),
   }));
 }

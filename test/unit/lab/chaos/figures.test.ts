@@ -311,6 +311,7 @@ test("a pause or a clock jump excuses a late signal only for the lease that it m
   const jump: HistoryEvent = { at: 100, type: "shortened", client: "c", op: "c#0", until: 50 };
   const margin = (...more: HistoryEvent[]) => figures(calls, [lost("c#0", 900, 500), ...more]).signalMarginMs;
   expect(margin(lost("c#1", 1_450, 1_500))).toBe(-400);
+  expect(figures(calls, [lost("c#0", 800, 800)]).signalMarginMs).toBe(-300);
   for (const excuse of [pause("c", 100, 890), [jump]]) {
     expect(margin(...excuse, lost("c#1", 1_520, 1_500))).toBe(-20);
     expect(margin(...excuse, lost("c#1", 1_100, 1_500, "gone"))).toBeNaN();

@@ -52,6 +52,8 @@ test("a verdict says first whether a key had two holders, then whose they were, 
       "it locked with holdfast, TTL 10.0 s, restartGuard trust",
     ],
   });
+  const other = record("theirs", 480, { used: { ...used, library: "other" } });
+  expect(runVerdictOf([other], {}).details[0]).toContain("by the servers' replies, which is only a warning");
   expect(runVerdictOf(RECORDS.slice(2, 3), {}).lead).toBe("Passed: two holders in on-purpose");
   expect(runVerdictOf([record("idle", 0, { figures: figuresOf([]) })], {}).lead).toMatch(
     /: no lock was taken$/,
