@@ -102,7 +102,7 @@ function loadConfigWithTtl(
 }
 
 /** The mode that the number of nodes implies. Undefined if the user gave one. */
-export function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | undefined {
+function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | undefined {
   const given = (name: string, flag?: string) => variable(name, { [name]: flag ?? process.env[name] });
   const nodeList = given("HOLDFAST_NODES", nodes);
   // The mode in a config file does not apply to the nodes of --nodes.

@@ -147,16 +147,11 @@ data:
       if kind == 'quarantine' and text == incarnation then longest_ms = math.max(longest_ms, value) end
       if is_seen(value) and (kind == 'guard' or (kind == 'guess' and not given_ttl_ms)) then count_words(text) end
     end
-    -- Clients before 0.6.0 leave only a marker, and an entry with their maxTtlMs.
+    -- A client that exits at once may leave only a marker.
     if given_ttl_ms then
       count('strict', 100, given_ttl_ms, given_ttl_ms)
     else
       if not string.find(record, '["guard","' .. options .. ' ', 1, true) then count_words(options) end
-      for ttl_ms, last_us in string.gmatch(record, '"maxTtlMs":(%d+),"firstUs":%d+,"lastUs":(%d+),"confirmedUs":%d+}') do
-        local is_redlock = tonumber(ttl_ms) >= 2 ^ 52
-        if is_seen(last_us) and is_redlock then count('first-use', 0, 60000) end
-        if is_seen(last_us) and not is_redlock then count('strict', 100, ttl_ms, ttl_ms) end
-      end
     end
 
     local left_ms = longest_ms > 0 and since_ms + longest_ms + SETTLE_MS - now_ms or 0

@@ -276,8 +276,8 @@ function quorumAdvice(nodes: readonly NodeReport[], quorum: number): string {
 
 /** Empty unless a quarantine will end by itself, which it doesn't where a name leads to several servers. */
 export function adviceOnQuarantined(nodes: readonly NodeReport[], quorum = 0): string {
-  const causes = nodes.flatMap(({ reason, cause, quarantineCause = "data-loss" }) =>
-    reason === "quarantined" && cause !== "several-servers" ? [quarantineCause] : [],
+  const causes = nodes.flatMap(({ reason, quarantineCause = "data-loss" }) =>
+    reason === "quarantined" ? [quarantineCause] : [],
   );
   if (causes.length === 0) return "";
   if (ableToVote(nodes) + causes.length < quorum)

@@ -7,7 +7,6 @@ import type { Command } from "../command.ts";
 import { messageOf, printableJson, shown } from "../../src/support/text.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { parseDuration, NODE_FLAGS, parsedFlags, withLocker } from "../flags.ts";
-import { checkGuessedMode } from "../fleet/guessed-mode.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import { remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -62,16 +61,11 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const remark = remarksTo(out, values.quiet);
   const stop = new StopRequest();
   try {
-    const checkModeAgain = await checkGuessedMode(values);
     return await withLocker(values, async (locker) => {
       const { owner, shared } = values;
       const options = { waitMs, owner, shared, autoExtend: true, signal: stop.signal };
       const acquiring = locker.acquire(keys, options);
       const lease = await reportingWait(acquiring, { locker, keys, waitMs, out, isQuiet: values.quiet });
-      await checkModeAgain().catch(async (error: unknown) => {
-        await lease.release();
-        throw error;
-      });
       lease.assertHeld();
       const { key, fence, holder } = lease;
       out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));

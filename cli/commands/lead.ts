@@ -15,7 +15,6 @@ import {
   requireCommand,
   withLocker,
 } from "../flags.ts";
-import { checkGuessedMode } from "../fleet/guessed-mode.ts";
 import { planGrace } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
 import { watchObstacles } from "../obstacles.ts";
@@ -80,7 +79,6 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace);
   const remark = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
-  const checkModeAgain = await checkGuessedMode(values);
 
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();
@@ -94,7 +92,6 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     let stopWatching = (): void => {};
     const runAsLeader = async ({ lease, term }: Term): Promise<JobEnd> => {
       stopWatching();
-      await checkModeAgain();
       const end = await new Job(lease, terms).run(program, programArgs, { HOLDFAST_TERM: String(term) });
       signals.handler = interrupt;
       return end;

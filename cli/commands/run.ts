@@ -15,7 +15,6 @@ import {
   requireCommand,
   withLocker,
 } from "../flags.ts";
-import { checkGuessedMode } from "../fleet/guessed-mode.ts";
 import { planGrace } from "../job/grace.ts";
 import { Job } from "../job/job.ts";
 import { isQuit, Signals } from "../job/signals.ts";
@@ -104,7 +103,6 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace, TTL_MS);
   const remark = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
-  const checkModeAgain = await checkGuessedMode(values);
 
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();
@@ -122,7 +120,6 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       const acquiring = locker.acquire(keys, options);
       const wait = { locker, keys, waitMs, out, isQuiet: values.quiet };
       await using lease = await reportingWait(acquiring, wait);
-      await checkModeAgain();
       const until = performance.now() + holdAtLeastMs;
       // A request to stop also cancels the wait of --hold-at-least.
       const onSignal = (signal: NodeJS.Signals): void => {

@@ -1,11 +1,11 @@
 /** Collects what `doctor` and `ok-to-stop` judge: the servers of a real locker, their INFO, and a test lock on each. */
-import type { OwnList } from "../../src/fleet/lists/other-lists.ts";
+import type { OwnList } from "../../src/fleet/lists/rival-lists.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import type { Settings } from "../../src/options/settings.ts";
 import type { SentinelReport } from "../../src/redis/sentinel/report.ts";
 import type { Member } from "./dry-locker.ts";
 import { type NoticeResult, NoticeTrial } from "./notice-trial.ts";
-import { buildOwnList } from "./part-of-fleet.ts";
+import { buildOwnList } from "./own-list.ts";
 import { ServerLink } from "./server-link.ts";
 import { readServer, type ServerReport } from "./server-report.ts";
 import { Trial, trialLocker } from "./trial.ts";

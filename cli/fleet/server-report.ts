@@ -1,6 +1,6 @@
 /** Reads the INFO, clock and marker of one server. */
 import { readRecord } from "../../src/fleet/lists/list-record.ts";
-import type { SightedNode } from "../../src/fleet/lists/other-lists.ts";
+import type { SightedNode } from "../../src/fleet/lists/rival-lists.ts";
 import { MARKER_KEY } from "../../src/node/key-names.ts";
 import type { Marker } from "../../src/node/lock-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";

@@ -1,16 +1,11 @@
 /** Decides whether a server of a quorum may stop without costing any client a call or a lease. Pure. Used by `ok-to-stop` and `doctor`. */
-import {
-  type ClientGuard,
-  DEFAULT_GUARD,
-  guardsSeen,
-  quarantineLeft,
-  type SeenGuard,
-} from "../../src/fleet/lists/client-guards.ts";
+import type { ClientGuard } from "../../src/fleet/lists/client-notes.ts";
 import { KEPT_MS } from "../../src/fleet/lists/list-record.ts";
 import { quorumOf } from "../../src/node/majority.ts";
 import { isUnreachable } from "../../src/redis/trouble.ts";
 import { counted } from "../../src/support/text.ts";
 import { formatDuration } from "../flags.ts";
+import { DEFAULT_GUARD, guardsSeen, quarantineLeft, type SeenGuard } from "./client-guards.ts";
 import type { CheckedNode } from "./examination.ts";
 import type { ServerReport } from "./server-report.ts";
 import { bestReason } from "./verdict.ts";
@@ -19,7 +14,7 @@ import { bestReason } from "./verdict.ts";
 const SETTLE_MS = 1_000;
 
 export interface Assumptions {
-  /** Replaces the guesses about clients of earlier releases. */
+  /** Replaces the guesses about clients that have left no note. */
   readonly quarantineTtlMs?: number | undefined;
   /** A client that has not run for longer is gone. */
   readonly seenWithinMs?: number | undefined;

@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { RedisFleet } from "../../src/fleet/fleet.ts";
-import { conflictingList, describedList } from "../../src/fleet/lists/other-lists.ts";
+import { describedRival } from "../../src/fleet/lists/rival-lists.ts";
+import { isRefused, rivalInUse } from "./own-list.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { TEST_LOCK_PREFIX } from "../../src/node/key-scan.ts";
@@ -102,11 +103,7 @@ class TrialRounds implements AsyncDisposable {
     });
     const members = locker.members();
     this.#statesTried = statesOf(members);
-    const [tried, warnings] = await Promise.all([trial.run(members), listWarnings(members)]);
-    this.#last = tried.map((member) => ({
-      ...member,
-      health: { ...member.health, warning: warnings.get(member.health.node) },
-    }));
+    this.#last = (await trial.run(members)).map(besideRivals);
   }
 
   /**
@@ -142,17 +139,13 @@ function isDenied(reply: Promise<unknown>): Promise<boolean> {
   );
 }
 
-/** By the node that knows of a client with a conflicting list of nodes. */
-async function listWarnings(members: readonly Member[]): Promise<ReadonlyMap<string, string>> {
-  const fleets = new Set(members.map(({ voter }) => voter?.home.fleet));
-  const found = [...fleets].map(async (fleet) => {
-    if (!(fleet instanceof RedisFleet)) return [];
-    // A node that hangs must not block the round.
-    const own = await Promise.race([fleet.lists?.read(), sleep(TIMEOUT_MS, undefined, { ref: false })]);
-    const other = own && conflictingList(own);
-    if (other === undefined) return [];
-    const risk = "if both lists are in use for one key, it can have two holders";
-    return [[other.node, `${describedList(other, fleet.nodes.length)}: ${risk}`] as const];
-  });
-  return new Map((await Promise.all(found)).flat());
+/** A test lock passes beside a rival list, where a process would be refused or warn (G17). */
+function besideRivals(member: Member): Member {
+  const fleet = member.voter?.home.fleet;
+  const own = fleet instanceof RedisFleet ? fleet.lists?.own : undefined;
+  const rival = own && rivalInUse(own);
+  if (own === undefined || rival === undefined) return member;
+  const [{ health }, detail] = [member, describedRival(rival)];
+  if (isRefused(own)) return { ...member, health: { ...health, state: "excluded", votes: false, detail } };
+  return health.node === rival.node ? { ...member, health: { ...health, warning: detail } } : member;
 }

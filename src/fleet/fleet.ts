@@ -16,6 +16,7 @@ import { Admission } from "./guard/admission.ts";
 import { declareAll, JUST_NOW_MS, readAgain } from "./guard/declaration.ts";
 import type { NodeGuard } from "./guard/node-guard.ts";
 import type { ServerInfo } from "./guard/node-status.ts";
+import { ClientNotes } from "./lists/client-notes.ts";
 import { type ListTerms, ListWatch } from "./lists/list-watch.ts";
 import { RedisNode, type RedisNodeEvents, type RedisNodeTerms } from "./redis-node.ts";
 import { Schedule } from "./schedule/schedule.ts";
@@ -49,6 +50,7 @@ const LAGGARDS_MS = 50;
 export class RedisFleet implements Fleet {
   readonly nodes: readonly RedisNode[];
   readonly lists: ListWatch | undefined;
+  readonly notes: ClientNotes | undefined;
   readonly activity: Activity;
   onNodeReturn: (() => void) | undefined;
   readonly #terms: FleetTerms;
@@ -87,6 +89,7 @@ export class RedisFleet implements Fleet {
       changed,
       needsChanged: () => this.#schedule.plan(),
       used: () => this.activity.use(),
+      lists: () => this.#ownLists,
     };
     const nodeTerms = {
       safety,
@@ -102,8 +105,9 @@ export class RedisFleet implements Fleet {
     );
     const guards = this.nodes.map(({ guard }) => guard);
     const context = { nodes: guards, terms: safety, quorum: this.#quorum, learnFloor, clock, nodeTime };
-    this.lists = terms.lists && new ListWatch(guards, connections, terms.lists, clock);
-    this.#report = admissionReport({ ...context, warn: terms.warn }, events, changed, this.lists);
+    this.lists = terms.lists && new ListWatch(guards, connections, terms.lists, clock, changed);
+    this.notes = terms.lists && new ClientNotes(guards, connections, terms.lists.guard, clock);
+    this.#report = admissionReport({ ...context, warn: terms.warn }, events, changed, this.notes);
     this.#admission = new Admission(context, this.#report);
     // A server under two addresses shows only when it is read (G2).
     const names = this.nodes.map(({ name }) => name);
@@ -125,7 +129,7 @@ export class RedisFleet implements Fleet {
   }
 
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
-    this.activity.use();
+    this.#prepareToLock();
     const { safety, times } = this.#terms;
     const began = this.#clock.now();
     // Even a call that may not wait gives a check the time that a vote would: old readings say nothing either way.
@@ -211,8 +215,19 @@ export class RedisFleet implements Fleet {
     this.#closing.abort();
     this.#admission.close();
     this.#schedule.close();
+    this.lists?.close();
     this.#changed();
     await Promise.all(this.nodes.map((node) => node.close()));
+  }
+
+  /** Readers and dry runs take no lock of a user, so they leave no entry and are never refused (G17). */
+  get #ownLists(): ListWatch | undefined {
+    return this.#terms.safety.access === "writer" ? this.lists : undefined;
+  }
+
+  #prepareToLock(): void {
+    this.activity.use();
+    this.#ownLists?.join();
   }
 
   get #closed(): boolean {
@@ -308,7 +323,8 @@ export class RedisFleet implements Fleet {
     for (const each of this.#waiting) each.settle();
     if (this.#closed) return;
     // Each failed dial of a dead node comes here, and the old markers of a quiet locker still show its last lock (G13).
-    if (this.#terms.safety.access === "writer" && this.activity.phase !== "quiet") this.lists?.consider();
+    if (this.#terms.safety.access === "writer" && this.activity.phase !== "quiet") this.notes?.consider();
+    this.lists?.consider(this.activity.phase === "quiet");
     for (const node of this.nodes) warnAbout(node, this.#terms);
     this.#pause = pauseAfter(this.#pause, this.#standings(), this.#clock.coarseNow());
     this.#reportStates(reportsAll);

@@ -28,6 +28,7 @@ import { DryRun } from "./scripts/dry-run.ts";
 import { Distance } from "./distance.ts";
 import { faultOf } from "./faults.ts";
 import { type GuardHost, NodeGuard, type NodeTerms } from "./guard/node-guard.ts";
+import type { ListWatch } from "./lists/list-watch.ts";
 import { HAS_VOTE, loadVote, resetFences, VOTE } from "./scripts/node-scripts.ts";
 import type { NodeStatus, ServerInfo } from "./guard/node-status.ts";
 import type { StepFacts } from "./schedule/next-step.ts";
@@ -38,7 +39,6 @@ import { writeUnlessPremature } from "./scripts/stored-mandate.ts";
 import { isUnchanged, weaknessOf } from "./guard/server-info.ts";
 import { ServerReadings } from "./guard/server-readings.ts";
 import { SpentRecords } from "./schedule/spent-records.ts";
-import { SeveralServers } from "./several-servers.ts";
 import { type NodeFacts, type Standing, standingOf, withheldVote } from "./standing.ts";
 
 export interface RedisNodeEvents {
@@ -50,6 +50,8 @@ export interface RedisNodeEvents {
   readonly needsChanged: () => void;
   /** Called with each request. */
   used(): void;
+  /** Undefined if the locker keeps no list of nodes in use (G17). */
+  lists(): Pick<ListWatch, "checked" | "refusal"> | undefined;
 }
 
 export interface RedisNodeTerms extends NodeTerms {
@@ -90,7 +92,6 @@ export class RedisNode implements LockNode {
   /** Measures the round trip to the server. Undefined for a hash slot, of which there are thousands. */
   readonly #distance: Distance | undefined;
   readonly #replyWatch: ReplyWatch;
-  readonly #severalServers = new SeveralServers();
   #reportedShortage: WaitResult | undefined;
   /** Why the last script of an admission failed. */
   #admissionCause: Cause | undefined;
@@ -166,8 +167,6 @@ export class RedisNode implements LockNode {
   }
 
   get obstacle(): LockNode["obstacle"] {
-    const several = this.#severalServers.detailAt(this.#clock.coarseNow());
-    if (several !== undefined) return { cause: "several-servers", detail: several };
     const far = this.#distance?.tooFar;
     return far && { cause: "too-far", detail: far.detail };
   }
@@ -260,7 +259,11 @@ export class RedisNode implements LockNode {
 
   ask(request: Request, reply: (vote: Vote) => void): void {
     this.#events.used();
-    if ("tauUs" in request) return this.#askForLock(request, reply);
+    if ("tauUs" in request)
+      return this.#askForLock(
+        request,
+        this.#events.lists()?.checked(this.guard.index, request, reply) ?? reply,
+      );
     // A release needs no admission: it only removes what its sender wrote.
     if (!this.#connection.isReady) return this.#replyUnsent(reply, this.scripts.notConnected());
     this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
@@ -418,7 +421,7 @@ export class RedisNode implements LockNode {
       refusal: this.scripts.refusal,
       isFull: this.scripts.memory.isFull,
       distance: this.#distance,
-      severalServers: this.#severalServers.detailAt(now),
+      rivalList: this.#events.lists()?.refusal,
       address: () => this.#primaryAddress ?? this.name,
     };
   }
@@ -506,7 +509,6 @@ export class RedisNode implements LockNode {
     guard.noteReading(server);
     scripts.memory.noteReading(server);
     this.#distance?.note(server);
-    this.#severalServers.note(server);
     this.#connection.server?.identify(server.runId);
     this.#events.read(guard, server);
     if (this.#connection.isReady) scripts.recheckRefusal();

@@ -57,6 +57,8 @@ export interface NodeFacts {
   /** Whether the server is at `maxmemory`. */
   readonly isFull?: boolean;
   readonly distance?: Pick<Distance, "tooFar" | "mayRefuseAll"> | undefined;
+  /** Why the locker is refused, while another list of nodes is in its way (G17). */
+  readonly rivalList?: string | undefined;
   /** Set if the node's name leads to several servers. */
   readonly severalServers?: string | undefined;
 }
@@ -104,6 +106,8 @@ const FULL: Standing = {
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
   const unconnected = standingOfConnection(facts, now - facts.heardAt > IDLE_MS);
+  if (unconnected === undefined && facts.rivalList !== undefined)
+    return out("excluded", "excluded", { detail: facts.rivalList });
   const standing = unconnected ?? byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES;
   return byList(standing, unconnected === undefined, facts);
 }

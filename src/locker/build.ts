@@ -133,7 +133,7 @@ function createFleet(
     return { fleet, links: [], noticeSources: fleet.nodes };
   }
   const terms = fleetTermsOf(context);
-  const links = nodes.map((node) => new Link(terms.servers, node, terms.times));
+  const links = nodes.map((node) => new Link(terms.servers, node, { ...terms.times, isOneServer: true }));
   const learnFloor = (floor: number) => proposals.learnFloor(floor);
   const lists = listTermsOf(nodes, settings, context.warn);
   const fleet = new RedisFleet(links, { ...terms, learnFloor, lists }, background, nodeTime, events);
@@ -163,7 +163,7 @@ function fleetTermsOf({
   const isExclusive = settings.waitReplicas > 0;
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
-  const warningTerms = { hasChosenGuard, isQuorum: settings.mode === "quorum", warn };
+  const warningTerms = { hasChosenGuard, warn };
   const nodeTerms = { forgetAfterMs: keptMs, hiccupMs: hiccupMsOf(settings) };
   return { safety, servers: servers(), times, watchSchedule, ...nodeTerms, ...warningTerms };
 }

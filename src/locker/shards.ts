@@ -41,7 +41,7 @@ export class Shards {
       throw error;
     }
     this.#shardOf = rendezvous(this.all);
-    for (const shard of this.all) if (shard.fleet.lists) shard.fleet.lists.heldTtlMs = () => heldTtlMs(shard);
+    for (const shard of this.all) if (shard.fleet.notes) shard.fleet.notes.heldTtlMs = () => heldTtlMs(shard);
   }
 
   of(nodeKeys: readonly string[]): Shard {

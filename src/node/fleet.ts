@@ -53,7 +53,7 @@ export interface Fleet {
   /** In a cluster: the hash slot of this key, if this client has used it. */
   partFor?(nodeKey: string): Fleet | undefined;
   /** Absent in memory and in a cluster. Its owner says how long its leases last, for a note on quarantined servers (G16). */
-  readonly lists?: { heldTtlMs: () => number } | undefined;
+  readonly notes?: { heldTtlMs: () => number } | undefined;
   /** Settles when every server has been read just now, or has failed. Absent in memory. */
   examined?(): Promise<void>;
   /** In a cluster: the markers of all slots of the master at this index of `state()`. */

@@ -60,7 +60,6 @@ export const AWAITS_ADMISSION: readonly NodeReport["reason"][] = ["unadmitted", 
 /** By a node's obstacle, the reasons that follow from it. */
 const EXPLAINS: Partial<Record<Cause, readonly string[]>> = {
   "too-far": ["clock", "timeout", "pending"],
-  "several-servers": ["quarantined", ...AWAITS_ADMISSION],
 };
 
 function withFacts(report: NodeReport, vote: Vote | undefined): NodeReport {

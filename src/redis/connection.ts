@@ -198,6 +198,8 @@ export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" |
   readonly clientName?: string;
   /** Not shared with other lockers, since WAIT blocks its connection. */
   readonly isExclusive?: boolean;
+  /** The address must lead to one server (G18), unlike that of a cluster. */
+  readonly isOneServer?: boolean;
 }
 
 /** The connection ended after a request was sent: the server may have executed the request, or not. */

@@ -7,6 +7,8 @@ import type { Cause } from "../support/cause.ts";
 import { nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../node/key-names.ts";
 import type { Wire } from "../node/wire/wire.ts";
+import { hostIn, severalAddressesOf } from "./address/name-lookups.ts";
+import { atAddress } from "./address/other-address.ts";
 import {
   type Answered,
   type AuthorityReply,
@@ -59,7 +61,7 @@ export class Link implements Connection, ServerUser {
     this.#servers = servers;
     this.input = input;
     this.times = times;
-    this.dialler = isAdapter(input) ? input : new IoredisDialler(input, servers.clock(times.unref));
+    this.dialler = this.#diallerOf(input);
     this.name = this.dialler.name;
     this.keyPrefix = this.dialler.keyPrefix ?? "";
     const fixed = identityOf([this.name, times, times.isExclusive === true && this]);
@@ -90,6 +92,17 @@ export class Link implements Connection, ServerUser {
   open(events: ConnectionEvents): void {
     this.#events = events;
     this.server = this.#servers.join(this);
+  }
+
+  diallersByAddress(): Dialler[] {
+    const port = Number(/:(\d+)/.exec(this.name)?.[1]);
+    return severalAddressesOf(hostIn(this.name)).map((host) =>
+      this.#diallerOf(atAddress(this.input, { host, port })),
+    );
+  }
+
+  #diallerOf(input: NodeInput): Dialler {
+    return isAdapter(input) ? input : new IoredisDialler(input, this.#servers.clock(this.times.unref));
   }
 
   greet(greeting: Reader): void {

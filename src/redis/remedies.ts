@@ -25,6 +25,8 @@ const REMEDIES: Partial<Record<Cause, string>> = {
     "a proxy or the service refuses a command that holdfast needs: connect to the server itself, or allow the commands that docs/operations.md lists",
   "unknown-command":
     "the server lacks a command that holdfast needs, or it was renamed, or a proxy does not pass it on: docs/operations.md lists all required commands",
+  "several-servers":
+    'list each server under a name of its own, as in mode: "quorum" with nodes: ["redis://locks-0.locks", "redis://locks-1.locks", "redis://locks-2.locks"]',
   moved: IN_CLUSTER_MODE,
   "cluster-down": IN_CLUSTER_MODE,
   "cross-slot": IN_CLUSTER_MODE,

@@ -6,7 +6,8 @@
 import type { Cause } from "../support/cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
-import { AddressProbe, type Prober, type UnsentProbes } from "./address/address-probe.ts";
+import { AddressProbe, type UnsentProbes } from "./address/address-probe.ts";
+import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
 import {
   type AuthorityReply,
   ConnectionEndedError,
@@ -23,7 +24,7 @@ import { RequestQueue } from "./requests/request-queue.ts";
 import { Sentinels } from "./sentinel/sentinels.ts";
 import { Refusals } from "./session/refusals.ts";
 
-export interface ServerUser extends ConnectionEvents, Prober {
+export interface ServerUser extends ConnectionEvents, AddressOwner {
   /** Equal for users that may share a server; changes when the program edits its options. */
   readonly identity: () => string;
   /** Leaves this server for the one with the user's present identity. */
@@ -52,6 +53,8 @@ export class Server {
   readonly #readings = new Map<string, { sentAt: Instant; readonly result: Promise<unknown> }>();
   /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #joining = new Set<ServerUser>();
+  /** Undefined where Sentinels or a cluster name the server. */
+  readonly #several: SeveralServers | undefined;
   #runId: string | undefined;
   #lastDial: Latch | undefined;
 
@@ -66,6 +69,7 @@ export class Server {
       dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock, skipBackoff);
     const leave = (runId: string, reason: string) => runId === this.#runId && this.connection.break(reason);
     this.authority = sentinels ?? new AddressProbe(first, probes, clock, leave);
+    this.#several = times.isOneServer === true && !sentinels ? new SeveralServers(first, clock) : undefined;
     const toPrimary = sentinels ? through(sentinels, dialler) : dialler;
     const connect = (events: DialEvents) =>
       new DialledConnection(toPrimary, { ...times, chance }, clock, events);
@@ -75,6 +79,8 @@ export class Server {
     let [dialled, dialledAt] = ["", -Infinity];
     this.connection = connect({
       dials: () => ([dialledAt, dialled] = [clock.now(), this.#moveChangedUsers()]),
+      connects: () => this.#several?.noteDial(),
+      vet: (greeting) => this.#several?.vet(greeting),
       greet: (greeting) => {
         for (const user of this.users) user.greet?.(greeting);
       },
@@ -92,6 +98,7 @@ export class Server {
         const trouble = refusals.dated(named, dialledAt);
         if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
+        this.#several?.noteFailure();
         for (const user of Array.from(this.users)) if (!this.#joining.delete(user)) user.down(trouble);
       },
     });
@@ -106,6 +113,7 @@ export class Server {
 
   async close(): Promise<void> {
     const { connection } = this;
+    this.#several?.close();
     if (connection.isReady) await connection.drained();
     if (this.leftReleases.hasUnsent && ["doubted", "reconnecting"].includes(connection.phase)) {
       this.#lastDial = new Latch(this.#clock, LAST_DIAL_MS);
@@ -161,6 +169,11 @@ export class Server {
   identify(runId: string | undefined): void {
     if (this.#runId !== undefined && this.#runId !== runId) this.notices.reconnect();
     this.#runId = runId;
+    if (runId === undefined) return;
+    void this.#several?.isSuspectAfter(runId).then((isSuspect) => {
+      if (isSuspect && runId === this.#runId)
+        this.connection.break("its address leads to another server too");
+    });
   }
 
   /**

@@ -1,8 +1,9 @@
-/** The steps of docs/operations.md between `single` and `quorum`, and the warning for clients that skip them. */
+/** The steps of docs/operations.md between `single` and `quorum`, and the refusal of clients that skip them (G17). */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, test } from "vitest";
 
+import { EXIT } from "../../cli/exit.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import type * as holdfast from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
@@ -13,7 +14,6 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { startContest } from "../harness/contest.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { releasedModule } from "../releases/released.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -39,11 +39,17 @@ function client(nodes: readonly string[], more: object = {}) {
   return { locker, warnings };
 }
 
+async function startFleetOf(size: number): Promise<Cluster> {
+  const cluster = await startFleet(size);
+  cleanUp(() => cluster.stop());
+  return cluster;
+}
+
 /** A client judges the other lists before it enters its own. */
-async function entered({ nodes: [node] }: Cluster, size: number, prefix = ""): Promise<void> {
+async function entered({ nodes: [node] }: Cluster, size: number): Promise<void> {
   const isOurs = (line: string): boolean => {
-    const [names, own] = JSON.parse(line.split("\t")[0] ?? "") as [string[], string];
-    return names.length === size && own === prefix;
+    const [names] = JSON.parse(line.split("\t")[0] ?? "") as [string[]];
+    return Array.isArray(names) && names.length === size;
   };
   const lines = async () => ((await node?.cli("GET", LISTS_KEY)) as string | null)?.split("\n") ?? [];
   await waitFor(async () => (await lines()).some(isOurs), { what: `a list of ${size} is entered` });
@@ -84,7 +90,7 @@ test("the documented migration from single to quorum and back keeps one holder a
     expect(await doctorOnLists(nodes)).toEqual([]);
     expect(await contest.stop()).toEqual([]);
     await old.locker.close({ withinMs: 0 });
-    await sleep(TTL_MS); // The manual's wait.
+    await sleep(12_000 + TTL_MS); // The manual's wait.
     old = next;
   }
 
@@ -94,72 +100,99 @@ test("the documented migration from single to quorum and back keeps one holder a
   });
 });
 
-test("switching from single to quorum in one step allows two holders, and both clients and doctor warn", async () => {
-  const cluster = await startServers(3);
-  const { urls } = cluster;
+/** The error of a single try. */
+async function refusalOf({ locker }: { locker: Locker }): Promise<string> {
+  return locker.acquire("invoice", { waitMs: 0 }).then(() => "granted", String);
+}
+
+test("a quorum is refused beside a single client, which goes on, and doctor says why", async () => {
+  const { urls } = await startFleetOf(3);
   const old = client(urls.slice(0, 1), LONG);
-  const first = await old.locker.acquire("invoice", { autoExtend: true });
-  await entered(cluster, 1);
-  const next = client(urls, { ...LONG, restartGuard: "trust" });
-  const second = await next.locker.acquire("invoice");
-  expect([first.isHeld(), second.isHeld()]).toEqual([true, true]);
+  const lease = await old.locker.acquire("invoice", { autoExtend: true });
+  const next = client(urls, LONG);
+  expect(await refusalOf(next)).toMatch(/other clients use .* may not overlap.*docs\/operations\.md/);
+  expect(next.warnings).toEqual([expect.stringContaining("this client gets no lock")]);
+  await expect(next.locker.ready({ timeoutMs: 100 })).rejects.toThrow("may not overlap");
+  expect(await doctorOnLists(urls)).toMatchObject([{ verdict: "bad" }]);
 
-  const haveWarned = () => old.warnings.length > 0 && next.warnings.length > 0;
-  await waitFor(haveWarned, { what: "both warn", timeoutMs: 120_000 });
-  expect(old.warnings[0]).toMatch(/fleet of 3 nodes, and you named 1 \(other clients name .*two processes/);
-  expect(next.warnings[0]).toMatch(/fleet of 1 node, and you named 3.*docs\/operations\.md/);
-  expect(await doctorOnLists(urls)).toMatchObject([{ verdict: "warning" }]);
-  expect(await doctorOnLists(urls.slice(0, 1))).toMatchObject([{ verdict: "bad" }]);
-  const rehearsal = await runCli(["init", "--dry-run", "--nodes", urls[0] ?? ""]);
-  expect(rehearsal.out).toContain("was used in a fleet of 3 nodes");
+  await lease.extend();
+  await client(urls.slice(0, 1), LONG).locker.using("other", () => {});
+  expect(old.warnings).toEqual([]);
 });
 
-test("warns if two clients' node lists differ in one server", async () => {
-  const cluster = await startServers(4);
-  const terms = { ...LONG, restartGuard: "trust" };
-  const old = client(cluster.urls.slice(0, 3), terms);
-  await old.locker.acquire("invoice");
-  const next = client(cluster.urls.toSpliced(2, 1), terms);
-  await next.locker.acquire("other");
-  const haveWarned = () => old.warnings.length > 0 && next.warnings.length > 0;
-  await waitFor(haveWarned, { what: "both warn", timeoutMs: 120_000 });
-  expect(next.warnings[0]).toContain(`:${cluster.nodes[2]?.port}`);
+test.each([[[]], [["--mode", "single"]]])(
+  "run %j with one address of a quorum in use runs nothing",
+  async (mode) => {
+    const { urls } = await startFleetOf(3);
+    await client(urls, LONG).locker.acquire("other");
+    const { code, out, err } = await runCli([
+      "run",
+      ...mode,
+      "--nodes",
+      urls[0] ?? "",
+      "--key",
+      "k",
+      "--",
+      "echo",
+      "ran",
+    ]);
+    expect([code, out, err]).toEqual([EXIT.unreachable, "", expect.stringContaining("may not overlap")]);
+  },
+);
+
+test("a list that differs in one server is refused", async () => {
+  const cluster = await startFleetOf(4);
+  await client(cluster.urls.slice(0, 3), LONG).locker.acquire("other");
+  expect(await refusalOf(client(cluster.urls.toSpliced(2, 1), LONG))).toContain(`:${cluster.nodes[2]?.port}`);
 });
 
-test("warns about the node list of a 0.3.0 client until an operator runs init --these-are-all", async () => {
-  const cluster = await startServers(3);
-  const { urls } = cluster;
-  const released = await releasedModule<typeof holdfast>("0.3.0", "index.js");
-  const old = released.createLocker(optionsOf(urls.slice(0, 1), LONG));
-  cleanUp(() => old.close({ withinMs: 0 }));
-  await old.using("invoice", () => {});
-  const next = client(urls);
-  await entered(cluster, 3);
-  expect(next.warnings[0]).toContain("fleet of 1 node, and you named 3: if clients with that list still run");
+test("of two lists that start together, at most one gets the key", async () => {
+  const { urls } = await startFleetOf(3);
+  for (let round = 0; round < 20; round++) {
+    const lists = round % 2 === 0 ? [urls, urls.slice(0, 1)] : [urls.slice(0, 1), urls];
+    const clients = lists.map((nodes) => client(nodes, { ...LONG, keyPrefix: `${round % 8}:` }));
+    expect(await Promise.all(clients.map(refusalOf))).not.toEqual(["granted", "granted"]);
+  }
+});
 
-  await Promise.all([old.close(), next.locker.close()]);
+test("an idle client keeps its list in use until its connection ends", async () => {
+  const cluster = await startFleetOf(3);
+  const idle = client(cluster.urls);
+  await idle.locker.using("other", () => {});
+  const hasLapsed = async () => {
+    const record = String(await cluster.nodes[0]?.cli("GET", LISTS_KEY));
+    return Date.now() - Number(/"lastUs":(\d+)/.exec(record)?.[1]) / 1_000 > 13_000 + TTL_MS;
+  };
+  await waitFor(hasLapsed, { what: "the entry lapses", pollMs: 500, timeoutMs: 120_000 });
+  const next = client(cluster.urls.slice(0, 1), { owner: "another process" });
+  expect(await refusalOf(next)).toContain("may not overlap");
+  await idle.locker.close();
+  await next.locker.using("invoice", { waitMs: 60_000 }, () => {});
+});
+
+test("init --these-are-all ends the wait for a list whose clients have stopped", async () => {
+  const { urls } = await startFleetOf(3);
+  const old = client(urls.slice(0, 1), LONG);
+  await old.locker.using("invoice", () => {});
+  await old.locker.close();
+  const early = client(urls, LONG);
+  expect(await refusalOf(early)).toContain("may not overlap");
+  await early.locker.close();
   // --force stands for the wait of one TTL.
   const init = await runCli(["init", "--yes", "--force", "--these-are-all", "--nodes", urls.join(",")]);
   expect(init).toMatchObject({ code: 0, err: "" });
-  const later = client(urls, { keyPrefix: "later:" });
-  await entered(cluster, 3, "later:");
-  expect(later.warnings).toEqual([]);
+  expect(await refusalOf(client(urls, LONG))).toBe("granted");
   expect(await doctorOnLists(urls)).toEqual([]);
 });
 
-test("doesn't warn about different node lists if the key prefixes differ", async () => {
-  const cluster = await startServers(3);
-  const mail = client(cluster.urls.slice(0, 1), { ...LONG, keyPrefix: "mail:" });
-  await mail.locker.acquire("job");
-  await entered(cluster, 1, "mail:");
-  const shop = client(cluster.urls, { keyPrefix: "shop:" });
-  await entered(cluster, 3, "shop:");
-  expect(shop.warnings).toEqual([]);
+test("lists with different key prefixes are no rivals", async () => {
+  const { urls } = await startFleetOf(3);
+  await client(urls.slice(0, 1), { ...LONG, keyPrefix: "mail:" }).locker.acquire("job");
+  expect(await refusalOf(client(urls, LONG))).toBe("granted");
 });
 
 test.each([1, 2])("init --dry-run fails if only %i of three nodes are listed", async (named) => {
-  const cluster = await startFleet(3);
-  cleanUp(() => cluster.stop());
+  const cluster = await startFleetOf(3);
   const part = ["init", "--dry-run", "--nodes", cluster.urls.slice(0, named).join(",")];
   expect(await runCli(part)).toMatchObject({
     code: 1,

@@ -24,7 +24,7 @@ test("init, init --dry-run and doctor warn if given only one node of a three-nod
   const rehearsal = await runCli(["init", "--dry-run", ...alone]);
   expect(rehearsal.out).toContain("was used in a fleet of 3 nodes");
   const doctor = await runCli(["doctor", ...alone]);
-  expect(doctor.out).toMatch(/fleet .* was used in a fleet of 3 nodes/);
+  expect(doctor.out).toMatch(/fleet +other clients use .* may not overlap/);
   const whole = await runCli(["init", "--dry-run", "--nodes", cluster.urls.join(",")]);
   expect(whole.out).not.toContain("was used in a fleet");
   expect(await marker()).not.toContain("|init|");

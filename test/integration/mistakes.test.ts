@@ -1,4 +1,4 @@
-/** Usual mistakes on real servers: `init` beside running clients, a command with one address of a quorum, and differing ttls. */
+/** Usual mistakes on real servers: `init` beside running clients, and differing ttls. */
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
@@ -7,7 +7,7 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { TEST_LOCK_OWNER } from "../../src/node/client-name.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
-import { runCli, startCli } from "../harness/cli.ts";
+import { runCli } from "../harness/cli.ts";
 import { initialize, startServers, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
@@ -165,60 +165,6 @@ test("a user that may not read the record of clients still locks", async () => {
   );
   await initialize(locker);
   expect(await locker.using("job", () => "done")).toBe("done");
-});
-
-test("a command with one address refuses while a quorum's client is connected, however idle", async () => {
-  const { servers, nodes, open } = await fleetOf("quorum", 3);
-  const application = open(1_000);
-  await initialize(application);
-  await untilRecorded(nodes[0], '"lastUs"');
-  const isOld = async () => {
-    const [, lastUs] = /"lastUs":(\d+)/.exec(String(await nodes[0].cli("GET", LISTS_KEY))) ?? [];
-    return Date.now() - Number(lastUs) / 1_000 > 1_000;
-  };
-  await waitFor(isOld, { what: "the entry is older than its ttl" });
-  const one = ["--quiet", "--nodes", servers.urls[0] ?? ""];
-  const job = [...one, "--key", "job", "--", process.execPath, "-p", "'ran'"];
-  for (const args of [
-    ["run", ...job],
-    ["lead", ...job],
-    ["hold", "job", ...one],
-  ])
-    expect(await runCli(args)).toMatchObject({
-      code: 2,
-      out: "",
-      err: expect.stringContaining("Give all 3 addresses"),
-    });
-
-  await application.close();
-  expect(await runCli(["run", "--wait", "1m", ...job])).toMatchObject({ code: 0, out: "ran\n" });
-  await open().using("other", () => {});
-  expect(await runCli(["run", "--mode", "single", "--wait", "1m", ...job])).toMatchObject({ code: 0 });
-});
-
-test("a command with one address refuses beside a quiet client that has reconnected, but not beside watchers", async () => {
-  const { servers, nodes, open } = await fleetOf("quorum", 3);
-  const application = open(1_000);
-  await initialize(application);
-  await untilRecorded(nodes[0], '"lastUs"');
-  const untilListed = (client: RegExp) =>
-    waitFor(async () => client.test(String(await nodes[0].cli("CLIENT", "LIST"))), {
-      what: `a client matches ${client}`,
-      timeoutMs: 120_000,
-    });
-  await untilListed(/name=holdfast:.* idle=([7-9]|\d\d)/);
-  await nodes[0].cli("CLIENT", "KILL", "TYPE", "normal");
-  await untilListed(/name=holdfast:\S+ age=([2-9]|\d\d)/);
-  const one = ["--nodes", servers.urls[0] ?? ""];
-  const run = ["run", ...one, "--wait", "1m", "--key", "job", "--", process.execPath, "-p", "'ran'"];
-  expect(await runCli(run)).toMatchObject({ code: 2, out: "" });
-
-  await application.close();
-  startCli(cleanUp, ["watch", "job", ...one]);
-  startCli(cleanUp, ["serve", "--port", "0", ...one]);
-  await untilListed(/name=holdfast:holdfast-cli\/reader age=([2-9]|\d\d)/);
-  await untilListed(/name=holdfast:holdfast-cli\/doctor age=([2-9]|\d\d)/);
-  expect(await runCli(run)).toMatchObject({ code: 0, out: "ran\n" });
 });
 
 test("init leaves the quarantine of a promoted replica, which may lack the locks (G16)", async () => {

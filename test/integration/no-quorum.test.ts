@@ -1,5 +1,5 @@
 /** A list of nodes that is no quorum is named as such, and one that only resolves wrongly for a while serves a new process. */
-import { connect, createServer } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 
 import { expect, test } from "vitest";
 
@@ -18,29 +18,31 @@ const servers = serversFor(cleanUp);
 
 const ADDRESSES = ["127.0.0.10", "127.0.0.11", "127.0.0.12"];
 
+function relay(client: Socket, port: number): void {
+  const server = connect(port, "127.0.0.1");
+  for (const [from, to] of [
+    [client, server],
+    [server, client],
+  ] as const)
+    from
+      .setNoDelay()
+      .on("error", () => {})
+      .on("close", () => to.destroy())
+      .pipe(to);
+}
+
 /** Three servers on one port, like pods, and a locker for names that lead to them. */
 async function pods() {
   skipFor(withoutLoopbackRange);
   const [cluster, port] = [await servers(3), await freePort()];
   for (const [index, node] of cluster.nodes.entries()) {
-    const listener = createServer((client) => {
-      const server = connect(node.port, "127.0.0.1");
-      for (const [from, to] of [
-        [client, server],
-        [server, client],
-      ] as const)
-        from
-          .setNoDelay()
-          .on("error", () => {})
-          .on("close", () => to.destroy())
-          .pipe(to);
-    });
+    const listener = createServer((client) => relay(client, node.port));
     await new Promise<void>((resolve) => listener.listen(port, ADDRESSES[index], resolve));
     cleanUp(() => void listener.close());
   }
   const warnings: string[] = [];
   const record = ({ code = "", message }: Error & { code?: string }) => {
-    if (/NO_QUORUM|SAME_SERVER/.test(code)) warnings.push(message);
+    if (code === "HOLDFAST_SAME_SERVER") warnings.push(message);
   };
   process.on("warning", record);
   cleanUp(() => void process.off("warning", record));
@@ -59,26 +61,69 @@ async function declared(urls: readonly string[]): Promise<void> {
   await operator.init();
 }
 
-test("one name that leads to several servers is named, in a warning and in the error", async () => {
-  const { open, warnings } = await pods();
-  // A dial looks the name up twice, and a probe and the next connection should reach different servers.
-  let lookups = 0;
-  const rotated = () => {
-    const first = lookups++ % 3;
-    return [...ADDRESSES.slice(first), ...ADDRESSES.slice(0, first)];
-  };
-  const locker = open({ "locks.test": rotated }, { ttlMs: 60_000 });
-  await waitFor(() => locker.nodes()[0]?.detail.includes("several servers") === true, {
-    what: "the turns are noticed",
-  });
-  const saidOf = () => locker.acquire("k", { waitMs: 300 }).then(String, ({ message }: Error) => message);
-  // Calls speed the turns up, so most of these end between two connections.
-  for (let call = 1; call <= 10; call++) {
-    const message = await saidOf();
-    expect(message).toMatch(/several servers.*list each server/);
-    expect(message).not.toContain("return by themselves");
-  }
-  expect(warnings).toEqual([expect.stringMatching(/several addresses.*list each server/)]);
+const SEVERAL = /several servers.*list each server/;
+
+test.each(["single", "quorum"])(
+  "%s: a name with the addresses of several servers is refused (G18)",
+  async (mode) => {
+    const { open } = await pods();
+    const locker = open({ "locks.test": () => ADDRESSES }, { mode: mode as "quorum" });
+    await expect(locker.acquire("k")).rejects.toThrow(SEVERAL);
+  },
+);
+
+/** A load balancer that gives its nth connection to the port `pick(n)`. */
+async function balancer(pick: (connection: number) => number | undefined) {
+  let connections = 0;
+  const listener = createServer((client) => relay(client, pick(connections++) ?? 0));
+  const port = await freePort();
+  await new Promise<void>((resolve) => listener.listen(port, "127.0.0.1", resolve));
+  cleanUp(() => void listener.close());
+  const url = `redis://127.0.0.1:${port}`;
+  const locker = createLocker({ mode: "single", nodes: [url], restartGuard: "trust" });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  return { locker, connections: () => connections };
+}
+
+test.each([2, 3])(
+  "an address that leads to %i servers in turn is refused until it leads to one (G18)",
+  async (size) => {
+    const { nodes } = await servers(size);
+    let count = size;
+    const { locker } = await balancer((n) => nodes[n % count]?.port);
+    await expect(locker.acquire("k")).rejects.toThrow(SEVERAL);
+    for (const node of nodes) expect(await node.cli("DBSIZE")).toBe(0);
+    count = 1;
+    await waitFor(() => locker.nodes()[0]?.state === "admitted", { what: "it recovers" });
+    await locker.using("k", () => {});
+  },
+);
+
+test("an address that moves between the first two connections is used where it leads now (G18)", async () => {
+  const { nodes } = await servers(2);
+  const { locker } = await balancer((n) => nodes[Math.min(n, 1)]?.port);
+  const { holder } = await locker.acquire("k");
+  expect(await nodes[1]?.cli("GET", "k")).toBe(holder);
+});
+
+test("an address that gains a second server is refused after the next change of server (G18)", async () => {
+  const { nodes } = await servers(2);
+  let first: number | undefined;
+  const { locker, connections } = await balancer(
+    (n) => nodes[first === undefined ? 0 : (n - first + 1) % 2]?.port,
+  );
+  await locker.using("k", () => {});
+  expect(connections()).toBe(2);
+  first = connections();
+  await nodes[0]?.cli("CLIENT", "KILL", "TYPE", "normal");
+  await waitFor(() => SEVERAL.test(locker.nodes()[0]?.detail ?? ""), { what: "it is refused" });
+});
+
+test("an address that also leads to a replica is not refused (G18)", async () => {
+  const { nodes } = await servers(2);
+  await nodes[1]?.cli("REPLICAOF", "127.0.0.1", nodes[0]?.port ?? 0);
+  const { locker } = await balancer((n) => nodes[n % 3 === 1 ? 1 : 0]?.port);
+  await locker.using("k", () => {});
 });
 
 test("a new process locks while two of its names resolve to one server, and uses all three afterwards", async () => {

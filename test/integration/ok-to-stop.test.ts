@@ -8,13 +8,10 @@ import type { Cluster, ClusterOptions, ServerNode } from "../../lab/chaos/server
 import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
-import type * as facade from "../../src/integrations/redlock/index.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
-import { runScript } from "../harness/program.ts";
-import { releasedModule, releasedUrl } from "../releases/released.ts";
 import { skipFor } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
@@ -61,14 +58,6 @@ async function quarantineOf(cluster: Trio, index: number, ...args: string[]) {
 
 function nameOf({ host, port }: ServerNode): string {
   return `${host}:${port}`;
-}
-
-function hasRecorded({ nodes }: Cluster, text: string): Promise<unknown> {
-  const hasIt = async (node: ServerNode) => String(await node.cli("GET", LISTS_KEY)).includes(text);
-  return waitFor(async () => (await Promise.all(nodes.map(hasIt))).every(Boolean), {
-    what: `a record of ${text}`,
-    timeoutMs: 60_000,
-  });
 }
 
 function redisClients({ urls }: Cluster): Redis[] {
@@ -156,53 +145,19 @@ test("waits for a lock that is longer than any client's quarantine", async () =>
   });
 });
 
-test("guesses the quarantine of 0.5.0 clients, says so, and takes --quarantine-ttl instead", async () => {
-  const cluster = await startQuorum();
-  const released = await releasedModule<typeof facade>("0.5.0", "redlock/index.js");
-  const clients = redisClients(cluster);
-  const redlock = new released.Redlock(clients, { retryCount: -1 }).on("error", () => {});
-  // It leaves a young entry of the same list alone.
-  await redlock.using(["job"], 5_000, () => hasRecorded(cluster, `"maxTtlMs":${2 ** 52}`));
-  await redlock.quit();
-  await cluster.nodes[0].restartEmpty();
-  const { detail, err } = await quarantineOf(cluster, 0);
-  expect(detail).toContain("quarantineTtlMs 60000 (a guess)");
-  expect(err).toContain("pass --quarantine-ttl");
-  expect((await quarantineOf(cluster, 0, "--quarantine-ttl", "2h")).readyInMs).toBeGreaterThan(HOUR_MS);
-  expect(await ask(cluster, "--quarantine-ttl", "1s", ...WAIT)).toMatchObject({
-    code: 0,
-    err: expect.not.stringContaining("guess") as string,
-  });
-});
-
-test("guesses from the markers of a client that has left no note, and does not call that client old", async () => {
+test("guesses from the markers of a client that has left no note, and takes --quarantine-ttl instead", async () => {
   const cluster = await startQuorum();
   // A client doesn't wait for its notes when it closes, so a short one such as `init` may leave none.
   await Promise.all(cluster.nodes.map((node) => node.cli("DEL", LISTS_KEY)));
   const answer = await ask(cluster, ...WAIT);
   expect(answer).toMatchObject({ code: 0, guessedTtlMs: SHORT.ttlMs });
   expect(answer.err).toContain("a client has left no record of its options");
-  expect(answer.err).not.toContain("0.6.0 have used");
-});
-
-test("a 0.5.0 client keeps the notes, and still finds another list behind them", async () => {
-  const cluster = await startQuorum();
-  await using current = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: HOUR_MS });
-  await using _ = await current.acquire("job");
-  await hasRecorded(cluster, `quarantineTtlMs=${HOUR_MS}`);
-  // The warning appears once per process, so this needs a new one.
-  const warning = await runScript(`
-    import { once } from "node:events";
-    import { Redis } from "ioredis";
-    import { createLocker } from "${releasedUrl("0.5.0", "index.js")}";
-    const old = createLocker({ mode: "single", nodes: ["${cluster.urls[0]}"], keyPrefix: "old:" });
-    const redis = new Redis("${cluster.urls[0]}");
-    const [{ message }] = await once(process, "warning");
-    while (!(await redis.get("${LISTS_KEY}")).includes('"old:"'));
-    await Promise.all([old.close(), redis.quit()]);
-    console.log(message);`);
-  expect(warning).toContain(`other clients name ${cluster.nodes.map(nameOf).join(", ")}`);
-  expect(await cluster.nodes[0].cli("GET", LISTS_KEY)).toContain(`quarantineTtlMs=${HOUR_MS}`);
+  await cluster.nodes[0].restartEmpty();
+  expect((await quarantineOf(cluster, 0, "--quarantine-ttl", "2h")).readyInMs).toBeGreaterThan(HOUR_MS);
+  expect(await ask(cluster, "--quarantine-ttl", "1s", ...WAIT)).toMatchObject({
+    code: 0,
+    err: expect.not.stringContaining("guess") as string,
+  });
 });
 
 test.each([

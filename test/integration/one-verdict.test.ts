@@ -29,8 +29,6 @@ interface Trouble {
   readonly isNew?: boolean;
   /** The node list of the tools and the client; default all. */
   readonly names?: (cluster: Cluster) => readonly string[];
-  /** The node list of the client that ran `init`; default all. */
-  readonly declares?: (cluster: Cluster) => readonly string[];
   readonly breaks?: (cluster: Cluster) => Promise<unknown>;
   /** Whether a lock can be acquired nevertheless. */
   readonly works?: true;
@@ -66,6 +64,12 @@ const SILENCE = /no answer|no reply|does not answer|too few nodes answer/;
 /** The long timeout leaves a busy machine time to read the reply to WAIT. */
 const oneReplica = { HOLDFAST_WAIT_REPLICAS: "1", HOLDFAST_NODE_TIMEOUT_MS: "1500" };
 const QUARANTINE = /quarantine/;
+
+async function lockOn(nodes: readonly string[]): Promise<void> {
+  const locker = createLocker({ mode: "quorum", nodes });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.acquire("other", { autoExtend: true });
+}
 
 const TROUBLES: Readonly<Record<string, Trouble>> = {
   "a healthy server": { works: true },
@@ -208,14 +212,13 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
   "a shorter node list than other clients use": {
     size: 5,
     names: ({ urls }) => urls.slice(0, 3),
-    works: true,
-    words: /was used in a fleet of 5 nodes, and you named 3/,
+    breaks: ({ urls }) => lockOn(urls),
+    words: /other clients use .* may not overlap/,
   },
   "a longer node list than other clients use": {
     size: 5,
-    declares: ({ urls }) => urls.slice(0, 3),
-    works: true,
-    words: /was used in a fleet of 3 nodes, and you named 5/,
+    breaks: ({ urls }) => lockOn(urls.slice(0, 3)),
+    words: /other clients use .* may not overlap/,
   },
 };
 
@@ -248,7 +251,7 @@ test.for(Object.entries(TROUBLES))(
     if (trouble.isNew !== true) {
       await using operator = createLocker({
         mode: size === 1 ? "single" : "quorum",
-        nodes: trouble.declares?.(cluster) ?? cluster.urls,
+        nodes: cluster.urls,
       });
       await operator.init();
     }

@@ -2,19 +2,19 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { Activity } from "../../src/fleet/schedule/activity.ts";
-import { ListWatch } from "../../src/fleet/lists/list-watch.ts";
+import { Registration } from "../../src/fleet/lists/registration.ts";
 import { createLocker } from "../../src/index.ts";
 import { startCluster, waitFor } from "../harness/index.ts";
 
 /** No request times out on a busy machine, and the markers record this TTL until the test ends. */
 const PATIENT = { nodeTimeoutMs: 20_000, connectTimeoutMs: 20_000, ttlMs: 600_000 };
 
-test("a quiet locker does not read the lists of nodes when a server dies", async () => {
+test("a quiet locker does not renew its list of nodes when a server dies", async () => {
   const cluster = await startCluster(3);
   onTestFinished(() => cluster.stop());
   onTestFinished(() => void vi.restoreAllMocks());
   const activities = vi.spyOn(Activity.prototype, "stayAwakeWhile").mock.contexts as Activity[];
-  const readLists = vi.spyOn(ListWatch.prototype, "read");
+  const renewals = vi.spyOn(Registration.prototype, "renew");
   const states: string[] = [];
   const locker = createLocker({
     ...PATIENT,
@@ -29,10 +29,10 @@ test("a quiet locker does not read the lists of nodes when a server dies", async
     what: "the locker is quiet",
     pollMs: 100,
   });
-  expect(readLists).toHaveBeenCalled();
+  expect(renewals).toHaveBeenCalled();
 
-  readLists.mockClear();
+  renewals.mockClear();
   await cluster.nodes[2]?.kill();
   await waitFor(() => states.includes("unreachable"), { what: "the server is reported" });
-  expect(readLists).not.toHaveBeenCalled();
+  expect(renewals).not.toHaveBeenCalled();
 });

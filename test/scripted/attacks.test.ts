@@ -16,7 +16,7 @@ const FACADE: SimLockerOptions = {
   maxTtlMs: 365 * 86_400_000,
   quarantineTtlMs: 60_000,
   clockWindowMs: 0,
-  restartGuard: "first-use",
+  restartGuard: "strict",
 };
 
 interface Here {
@@ -223,7 +223,8 @@ describe("C3: a hung node doesn't delay contenders (L2)", () => {
       const here = await fleet(`L2 ${seed}`, 3, { ttlMs: 10_000 });
       const { simulation, a, b } = here;
       const others = ["c", "d"].map((name) => simulation.start(name, { ttlMs: 10_000 }));
-      await simulation.run(Promise.all(others.map(({ locker }) => locker.ready())));
+      await simulation.run(Promise.all([a, b, ...others].map(({ locker }) => locker.ready())));
+      await simulation.pass(100); // Their list is in use by now, so no lock waits for its check (G17).
       server(here, "n3").pause();
       await simulation.pass(1000);
       const began = simulation.clock.now();

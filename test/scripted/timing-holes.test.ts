@@ -268,12 +268,13 @@ test("the assumption of S1: a node is flushed while an ADMIT is in transit, and 
   const [n1, n2, n3] = site.servers;
   // Carol has read the new n1, and her ADMIT is held up.
   const path = network.path("carol", "n1");
-  around(
-    n1,
-    /^MGET/,
-    () => {},
-    () => path.cut(),
-  );
+  // Her last query is the third INFO, on the second connection of G18.
+  let infos = 0;
+  const execute = n1.execute.bind(n1);
+  n1.execute = (command, args) => {
+    if (command === "INFO" && ++infos === 3) path.cut();
+    return execute(command, args);
+  };
   const carol = site.start("carol");
   await site.until(100);
   const alice = await site.open("alice");

@@ -2,16 +2,13 @@
 import { quarantineAdvice } from "../../../src/errors.ts";
 import { counted } from "../../../src/support/text.ts";
 import {
-  conflictingList,
-  describedList,
+  describedRival,
   LISTS_ADVICE,
+  ownEntry,
   type OwnList,
-  wasUsed,
-  widerLists,
-} from "../../../src/fleet/lists/other-lists.ts";
+} from "../../../src/fleet/lists/rival-lists.ts";
+import { isRefused, rivalInUse, widerLists } from "../../fleet/own-list.ts";
 import type { Cause } from "../../../src/support/cause.ts";
-import { LIST_EACH_SERVER } from "../../../src/fleet/several-servers.ts";
-import { hasSeveralAddresses } from "../../../src/redis/address/name-lookups.ts";
 import { remedyFor } from "../../../src/redis/remedies.ts";
 import type { Trouble } from "../../../src/redis/trouble.ts";
 import {
@@ -106,7 +103,7 @@ function diagnose(checked: readonly CheckedNode[], settings: DoctorSettings, lis
     hasQuorum: reached.length >= quorum,
     voters,
     quorum,
-    canLock,
+    canLock: canLock && !(list && isRefused(list)),
     okToStop: stop?.isOk === true,
   };
 }
@@ -494,7 +491,6 @@ function checkFleet(
     // A cluster master fails over to its replicas, so the node count says nothing about availability.
     ...(settings.mode === "cluster" ? [] : [checkFleetSize(servers.length)]),
     ...checkQuarantineLength(settings),
-    ...checkSharedName(servers, settings),
     ...checkDuplicates(reached),
     ...checkSharedHosts(servers),
     ...checkRecentRestarts(reached),
@@ -559,36 +555,19 @@ function checkFleetSize(nodes: number): Check {
   };
 }
 
-function checkOtherLists(ownList: OwnList): Check[] {
-  const conflict = conflictingList(ownList);
-  const named = ownList.nodes.length;
-  if (conflict === undefined) {
-    // No warning once a client has used this list: the fleet has then shrunk by a safe step.
-    const [wider] = wasUsed(ownList) ? [] : widerLists(ownList);
-    const advice = "if the other nodes are still in use, name them too, so that they are checked";
-    return wider ? [{ check: "fleet", verdict: "warning", detail: describedList(wider, named), advice }] : [];
+function checkOtherLists(own: OwnList): Check[] {
+  const rival = rivalInUse(own);
+  if (rival !== undefined) {
+    const advice = `clients with ${isRefused(own) ? "your list" : "their list, which came later,"} are refused. ${LISTS_ADVICE}`;
+    return [
+      { check: "fleet", verdict: isRefused(own) ? "bad" : "warning", detail: describedRival(rival), advice },
+    ];
   }
-  const isInUse = conflict.names !== undefined;
-  const risk = "two processes can hold one lock";
-  return [
-    {
-      check: "fleet",
-      // A marker of a shorter list may be from before the fleet grew.
-      verdict: conflict.size > named ? "bad" : "warning",
-      detail: describedList(conflict, named),
-      advice: isInUse
-        ? `${risk}. ${LISTS_ADVICE}`
-        : `if clients with that list still run, ${risk}. ${LISTS_ADVICE}. If none does, this ends an hour after the first client with your list started`,
-    },
-  ];
-}
-
-function checkSharedName([only, ...others]: readonly ServerReport[], { mode }: DoctorSettings): Check[] {
-  if (mode !== "quorum" || others.length > 0 || !hasSeveralAddresses(only?.host)) return [];
-  const advice = `if they are several servers, two processes can hold one lock; ${LIST_EACH_SERVER}`;
-  return [
-    { check: "independence", verdict: "warning", detail: `${only?.host} has several addresses`, advice },
-  ];
+  // No warning once a client has used this list: the fleet has then shrunk by a safe step.
+  const wasUsed = own.nodes.some(({ sighting }) => sighting && ownEntry(own, sighting));
+  const [wider] = wasUsed ? [] : widerLists(own);
+  const advice = "if the other nodes are still in use, name them too, so that they are checked";
+  return wider ? [{ check: "fleet", verdict: "warning", detail: wider.text, advice }] : [];
 }
 
 /** One server under two names would vote twice. */

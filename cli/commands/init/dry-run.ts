@@ -9,7 +9,7 @@ import { type FleetView, type NodeView, fleetToJson } from "../../fleet/fleet-vi
 import { printable, tableLines } from "../../output/layout.ts";
 import { lockTable, scanFleet } from "../list.ts";
 import { scanWarnings } from "../../output/lock-rows.ts";
-import { missingNodes } from "../../fleet/part-of-fleet.ts";
+import { missingNodes } from "./missing-nodes.ts";
 import { isRefusedAdmission } from "../../fleet/verdict.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { FAILOVER_WARNING, failoversIn } from "./failovers.ts";

@@ -10,7 +10,7 @@ import { dryRun } from "./dry-run.ts";
 import { FAILOVER_WARNING, failoversIn } from "./failovers.ts";
 import { printable, table } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { confirmNodes, missingNodes } from "../../fleet/part-of-fleet.ts";
+import { confirmNodes, missingNodes } from "./missing-nodes.ts";
 
 /** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
 const POLLS_MAX = 40;
@@ -76,7 +76,7 @@ init says so: a lock may be held on the others.
                    the nodes were ahead. Later fences can then be smaller than
                    earlier ones, and a resource that checks fences rejects them
   --these-are-all  declare that no client uses another list of nodes any more.
-                   This also ends the warnings about earlier lists
+                   Clients with this list then need not wait for those to lapse
 
 exit codes: 0 all nodes may vote, now or after a quarantine that init has left in
 place; ${EXIT.failed} some may not, or the fences were not reset; ${EXIT.unreachable} a majority may not.

@@ -12,7 +12,7 @@ const MARGIN_MS = 50;
 export class Admitter extends CommandLocker {
   constructor(options: LockerOptions) {
     super({ ...options, restartGuard: "strict" } as LockerOptions, false);
-    for (const { lists } of this.#fleets()) if (lists) lists.isUnlisted = true;
+    for (const { notes } of this.#fleets()) if (notes) notes.isUnlisted = true;
   }
 
   /** Admits each server that needs it, and gives it the notes of the others. A server that refuses shows in the examination. */
@@ -23,7 +23,7 @@ export class Admitter extends CommandLocker {
       await sleep(2 * this.settings.clockWindowMs + MARGIN_MS);
       await this.#readAgain();
     }
-    await orLate(this.#fleets().map(async ({ lists }) => lists?.settled()));
+    await orLate(this.#fleets().map(async ({ notes }) => notes?.settled()));
   }
 
   async #readAgain(): Promise<void> {

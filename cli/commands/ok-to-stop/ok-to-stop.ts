@@ -182,7 +182,7 @@ function progressOn(out: Terminal): Disposable & { show(answer: Answer, lead: st
 function print({ isOk, reason, servers, guessedTtlMs }: Answer, isJson: boolean, out: Terminal): void {
   if (guessedTtlMs !== undefined)
     out.error(
-      `holdfast: a client has left no record of its options, like all clients before 0.6.0 and some that exit at once. Its quarantineTtlMs is guessed to be at most ${guessedTtlMs}. If one waits longer, pass --quarantine-ttl`,
+      `holdfast: a client has left no record of its options, as some do that exit at once. Its quarantineTtlMs is guessed to be at most ${guessedTtlMs}. If one waits longer, pass --quarantine-ttl`,
     );
   const nodes = servers.map(({ server, shard, state, detail, readyInMs }) => ({
     node: server.node,

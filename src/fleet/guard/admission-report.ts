@@ -17,7 +17,7 @@ export interface AdmissionReport extends AdmissionListener {
 /** What the servers' list records add. A cluster has none. */
 interface OtherClients {
   readonly isUnlisted: boolean;
-  whenAdmitterRuns(node: NodeGuard, report: () => void): void;
+  mayAdmitterRun(node: NodeGuard): boolean;
 }
 
 export function admissionReport(
@@ -47,10 +47,9 @@ export function admissionReport(
       // A stored marker may have lists of nodes after its options.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;
+      if (lists?.mayAdmitterRun(node) === false) return;
       reportedOptions.set(name, others);
-      const report = () => events.emit(() => ({ type: "mixed-options", node: name, own, others }));
-      if (lists === undefined) report();
-      else lists.whenAdmitterRuns(node, report);
+      events.emit(() => ({ type: "mixed-options", node: name, own, others }));
     },
     duplicate(node, first, runId) {
       const detail = `it is the same server as ${first.name} (run_id ${runId}), which has its vote under that name`;
@@ -84,7 +83,10 @@ function disagreement(
 }
 
 /** The options on which all clients of a node should agree, as stored in its marker. */
-export function guardWords(terms: GuardTerms, nodes: number): string {
+export function guardWords(
+  terms: Pick<GuardTerms, "restartGuard" | "clockWindowMs" | "quarantineTtlMs">,
+  nodes: number,
+): string {
   const { restartGuard, clockWindowMs, quarantineTtlMs } = terms;
   return `restartGuard=${restartGuard} clockWindowMs=${clockWindowMs} quarantineTtlMs=${quarantineTtlMs} nodes=${nodes}`;
 }

@@ -1,7 +1,5 @@
 /** Warns of a server that votes, but on which the locker's options promise less than its user may expect. */
 import type { SafetyTerms } from "../../node/configuration.ts";
-import { hasSeveralAddresses, hostIn } from "../../redis/address/name-lookups.ts";
-import { LIST_EACH_SERVER } from "../several-servers.ts";
 import type { ServerInfo } from "./node-status.ts";
 import type { RedisNode } from "../redis-node.ts";
 
@@ -9,7 +7,6 @@ export interface WarningTerms {
   readonly safety: SafetyTerms;
   /** Whether the user chose `restartGuard`. */
   readonly hasChosenGuard: boolean;
-  readonly isQuorum?: boolean;
   /** Warns once for each code. */
   readonly warn: (code: string, message: string) => void;
 }
@@ -29,21 +26,7 @@ export function warnAbout(node: RedisNode, terms: WarningTerms): void {
   if (weakness !== undefined)
     warn("HOLDFAST_SERVER", `${name}: ${weakness}. Two processes can then hold one lock for up to a ttl.`);
   if (safety.access === "writer") warnOfDefaults(node, status.server, terms);
-  warnOfList(node, terms);
-}
-
-function warnOfList({ name, obstacle, fleetSize }: RedisNode, { isQuorum, warn }: WarningTerms): void {
-  if (obstacle !== undefined)
-    warn(
-      obstacle.cause === "too-far" ? "HOLDFAST_TOO_FAR" : "HOLDFAST_NO_QUORUM",
-      `${name}: ${obstacle.detail}`,
-    );
-  // Each process may stay with another of them, and would never see a second one.
-  if (isQuorum === true && fleetSize === 1 && hasSeveralAddresses(hostIn(name)))
-    warn(
-      "HOLDFAST_NO_QUORUM",
-      `the quorum has the one node ${name}, whose name has several addresses. If they are several servers, two processes can hold one lock; ${LIST_EACH_SERVER}`,
-    );
+  if (node.obstacle !== undefined) warn("HOLDFAST_TOO_FAR", `${name}: ${node.obstacle.detail}`);
 }
 
 /** Risks that the user may not know of, because no option was needed to take them. */

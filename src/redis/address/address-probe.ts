@@ -24,7 +24,7 @@ import { Knock, knockAt } from "./knock.ts";
 
 const MOVED = "its address leads to another server now";
 
-type Reached = { readonly runId: string | undefined };
+type Reached = { readonly info: unknown };
 type Finding = Reached | (Trouble & { readonly refusal?: Refusal | undefined });
 
 const CLOSED: Finding = otherTrouble("the locker was closed");
@@ -85,7 +85,7 @@ export class AddressProbe implements Authority {
       const fault = `a new connection to its address failed: ${withRemedy(found)}`;
       return { fault, refusal: found.refusal };
     }
-    if (found.runId !== runId) {
+    if (runIdIn(found.info) !== runId) {
       this.#leave(runId, MOVED);
       return { fault: MOVED };
     }
@@ -137,9 +137,9 @@ export class AddressProbe implements Authority {
     };
     try {
       if (dialler.knock !== undefined) knock.through(dialler.knock.bind(undefined, terms));
-      const found = await inTime(reach(dialler, terms));
+      const found = await inTime(reach(dialler, terms, ["server"]));
       if (found === undefined) return otherTrouble(`no answer within ${withinMs} ms`);
-      if ("runId" in found) return found;
+      if ("info" in found) return found;
       if (mayBeFull(found, endpoint))
         return { ...found, detail: found.detail + MAY_BE_FULL, refusal: "connection" };
       return { ...found, refusal: await inTime(knock.refusalAfter(found.cause)) };
@@ -152,7 +152,12 @@ export class AddressProbe implements Authority {
 
 type ProbeTerms = Omit<DialTerms, "ended">;
 
-function reach(dialler: Dialler, terms: ProbeTerms): Promise<Reached | Trouble> {
+/** Asks for these sections of INFO on a new connection. */
+export function reach(
+  dialler: Dialler,
+  terms: ProbeTerms,
+  sections: readonly string[],
+): Promise<Reached | Trouble> {
   return new Promise((resolve) => {
     const ended = (reason: unknown) => resolve(troubleOf(reason));
     const ask = async (): Promise<void> => {
@@ -162,7 +167,7 @@ function reach(dialler: Dialler, terms: ProbeTerms): Promise<Reached | Trouble> 
         beginsWithQueries: true,
         reusesCredentials: true,
       });
-      resolve({ runId: runIdIn(await session.send(["INFO", "server"])) });
+      resolve({ info: await session.send(["INFO", ...sections]) });
     };
     ask().catch(ended);
   });

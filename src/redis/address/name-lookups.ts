@@ -30,11 +30,11 @@ const underWay = new Map<string, Lookup>();
 const lateNames = new Set<string>();
 let lastOfLate: Promise<unknown> = Promise.resolve();
 
-/** The names whose last answer had several addresses of one family. */
-const manifoldNames = new Set<string>();
+/** By name: the addresses of one family in its last answer, if there were several. */
+const manifoldNames = new Map<string, readonly string[]>();
 
-export function hasSeveralAddresses(host: string | undefined): boolean {
-  return manifoldNames.has(host ?? "");
+export function severalAddressesOf(host: string | undefined): readonly string[] {
+  return manifoldNames.get(host ?? "") ?? [];
 }
 
 /** The host in a node's name, if a resolver decides where it leads. */
@@ -89,9 +89,10 @@ function begun(key: string, host: string, family: 0 | 4 | 6): Lookup {
 
 async function lookUp(host: string, family: 0 | 4 | 6): Promise<void> {
   const answer = [await promisify(dns.lookup)(host, { family, all: true })].flat();
-  const countOf = (wanted: number) =>
-    new Set(answer.flatMap((each) => (each.family === wanted ? each.address : []))).size;
-  if (Math.max(countOf(4), countOf(6)) > 1) manifoldNames.add(host);
+  const addresses = new Set(
+    answer.flatMap((each) => (each.family === answer[0]?.family ? each.address : [])),
+  );
+  if (addresses.size > 1) manifoldNames.set(host, [...addresses]);
   else manifoldNames.delete(host);
 }
 

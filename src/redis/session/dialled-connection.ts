@@ -77,6 +77,10 @@ interface Dial {
 export interface DialEvents extends ConnectionEvents {
   /** A dial is about to read the user's options. */
   dials?(): void;
+  /** A dial has its credentials and address, and opens its socket. Not all client libraries say so. */
+  connects?(): void;
+  /** The dial fails if the result rejects. */
+  vet?(greeting: Greeting): Promise<void> | undefined;
 }
 
 export class DialledConnection {
@@ -280,7 +284,10 @@ export class DialledConnection {
         dial.checks !== undefined || (fault !== undefined && (this.isReady || !refusesLogin(fault))),
       ended,
       moved: (reason) => this.#moved(dial, reason),
-      connectsTo: (endpoint) => (dial.endpoint = endpoint),
+      connectsTo: (endpoint) => {
+        dial.endpoint = endpoint;
+        this.#events.connects?.();
+      },
     };
   }
 
@@ -291,10 +298,14 @@ export class DialledConnection {
     const greeting = new Greeting(session);
     // While an earlier session is in use, its later votes would make these replies outdated.
     if (this.#current === undefined) this.#events.greet?.(greeting);
-    const [wasLoading] = await Promise.all([loading, greeting.answered()]);
+    const vetted = this.#events.vet?.(greeting);
+    const replied = Promise.all([loading, greeting.answered()]).then(([wasLoading]) => {
+      if (!wasLoading) dial.health.greeted(askedAt);
+      return wasLoading;
+    });
+    const [wasLoading] = await Promise.all([replied, vetted]);
     if (wasLoading) return false;
     dial.greeting = greeting;
-    dial.health.greeted(askedAt);
     return true;
   }
 

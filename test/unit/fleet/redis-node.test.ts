@@ -61,7 +61,13 @@ function nodeOver(
       forgetAfterMs: Infinity,
     },
     new VirtualClock(),
-    { read: (_guard, found) => read(found), changed: () => {}, needsChanged: () => {}, used: () => {} },
+    {
+      read: (_guard, found) => read(found),
+      changed: () => {},
+      needsChanged: () => {},
+      used: () => {},
+      lists: () => undefined,
+    },
   );
 }
 

@@ -115,6 +115,7 @@ class Site {
       times: TIMES,
       identity: () => "",
       rejoin: () => {},
+      diallersByAddress: () => [],
       up: () => heard.push(`up ${server.primaryAddress}`),
       down: ({ detail }: { detail: string }) => heard.push(`${server.connection.phase}: ${detail}`),
     };

@@ -1,16 +1,9 @@
 /** How long the clients that the servers have seen keep a restarted server out. */
 import { expect, test } from "vitest";
 
-import {
-  type ClientGuard,
-  DEFAULT_GUARD,
-  guardsSeen,
-  guardText,
-  notesToKeep,
-  quarantineLeft,
-} from "../../../src/fleet/lists/client-guards.ts";
-import { KEPT_MS, type Note, NOTES_MAX } from "../../../src/fleet/lists/list-record.ts";
-import type { Sighting } from "../../../src/fleet/lists/other-lists.ts";
+import { DEFAULT_GUARD, guardsSeen, quarantineLeft } from "../../../cli/fleet/client-guards.ts";
+import { type ClientGuard, guardText, notesToKeep } from "../../../src/fleet/lists/client-notes.ts";
+import { KEPT_MS, type Note, NOTES_MAX, type Sighting } from "../../../src/fleet/lists/list-record.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import { safetyValuesOf } from "../../../src/options/safety-terms.ts";
 
@@ -50,7 +43,7 @@ function leftMs(
   return quarantineLeft(admitted, others, [{ ...DEFAULT_GUARD, ...guard }]).leftMs;
 }
 
-test("the guard that is assumed for earlier releases is a quorum's default", () => {
+test("the guard that is assumed for --quarantine-ttl is a quorum's default", () => {
   expect(safetyValuesOf({ mode: "quorum" })).toMatchObject(DEFAULT_GUARD);
 });
 
