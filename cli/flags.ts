@@ -7,6 +7,7 @@ import { asVariable, respelled, type Spelling } from "../src/options/respelled.t
 import { UNITS } from "../lab/usage.ts";
 import { leastFenceTtlMs } from "../src/options/safety-terms.ts";
 import { resolveOptions } from "../src/options/settings.ts";
+import { checkNames } from "../src/options/variable-names.ts";
 import { addressesIn } from "../src/redis/address/redis-url.ts";
 import { variable, type Variables } from "../src/support/variables.ts";
 import { shown } from "../src/support/text.ts";
@@ -51,7 +52,23 @@ export function requireCommand(
   if (positionals.length > 0) throw new UsageError(`unexpected ${shown(positionals[0])} before --`);
   if (program === undefined) throw new UsageError("no command: give it after --");
   if (program === "") throw new UsageError("no command: the word after -- is empty");
+  refuseInvalidUtf8([program, ...programArgs]);
   return [program, ...programArgs];
+}
+
+/** Node reads a byte that is not UTF-8 as U+FFFD, so the command would get another file name or password. */
+function refuseInvalidUtf8(words: readonly string[]): void {
+  const places = [
+    ...words.map((word, index) => [`word ${index + 1} of the command`, word] as const),
+    ...Object.entries(process.env).map(
+      ([name, value]) => [`the environment variable ${name}`, value] as const,
+    ),
+  ];
+  const [place] = places.find(([, text]) => text?.includes("\uFFFD")) ?? [];
+  if (place !== undefined)
+    throw new UsageError(
+      `${place} is not valid UTF-8, so holdfast cannot pass it on: move it into a script, and run that`,
+    );
 }
 
 export function requireOneKey(positionals: readonly string[]): string {
@@ -63,6 +80,7 @@ export function requireOneKey(positionals: readonly string[]): string {
 
 /** Flags override the environment, which overrides the config file. */
 export function lockerOptions(flags: NodeFlags): LockerOptions {
+  checkNames(process.env); // First, since a mangled name would look like missing nodes.
   const { nodes, ttl, config } = flags;
   const mode = guessedMode(flags) ?? flags.mode;
   const env: Record<string, string | undefined> = { ...process.env };

@@ -8,7 +8,6 @@ import { shown } from "../../src/support/text.ts";
 import { Termination } from "./termination.ts";
 import { EXIT } from "../exit.ts";
 import { formatDuration } from "../flags.ts";
-import { withOriginalBytes } from "./raw-arguments.ts";
 import { killMarginMs } from "./grace.ts";
 import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable, printableKey } from "../output/layout.ts";
@@ -101,7 +100,7 @@ export class Job {
     // Arm the watchdog first: this process may be suspended or killed right after the spawn.
     guards.watchdog.watch({ hasOwnGroup, holder });
     guards.watchdog.allow(this.#lease.remainingMs() - killMarginMs(this.#options.ttlMs));
-    const child = spawn(...withOriginalBytes(program, args), {
+    const child = spawn(program, args, {
       stdio: "inherit",
       detached: hasOwnGroup,
       env,

@@ -10,6 +10,7 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { CLI_MAIN, runCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { notRun, withoutLinux } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 let cluster: Cluster;
@@ -59,11 +60,32 @@ test("SIGTERM to run also cancels the --hold-at-least wait", async () => {
   expect(await cli.end()).toMatchObject({ code: 143 });
 });
 
-test("run passes non-UTF-8 arguments and environment variables to the command unchanged", async () => {
-  const command = `sh -c 'printf "%s|%s|%s" "$1" "$2" "$NAME" | od -An -tx1' sh "$(printf 'caf\\351')" "it's é"`;
-  const script = `NAME=$(printf 'M\\374ller'); export NAME; exec ${process.execPath} ${CLI_MAIN} run --quiet --key bytes -- ${command}`;
+test.each([
+  ["an argument", `exec "$@" "$(printf 'caf\\351')"`, "word 3 of the command"],
+  ["a variable", `NAME=$(printf 'M\\374ller') exec "$@"`, "the environment variable NAME"],
+])("run refuses %s that is not UTF-8, instead of passing on other bytes", async (_, script, place) => {
+  const command = [process.execPath, CLI_MAIN, "run", "--key", "bytes", "--", "echo", "é"];
   const env = { ...process.env, HOLDFAST_NODES: cluster.urls[0] };
-  const { stdout } = await promisify(execFile)("sh", ["-c", script], { env });
-  const bytes = Buffer.from(stdout.replaceAll(/\s/g, ""), "hex").toString("latin1");
-  expect(bytes).toBe(`caf\xe9|it's ${Buffer.from("é").toString("latin1")}|M\xfcller`);
+  await expect(promisify(execFile)("sh", ["-c", script, "sh", ...command], { env })).rejects.toMatchObject({
+    code: 2,
+    stdout: "",
+    stderr: expect.stringContaining(`${place} is not valid UTF-8`),
+  });
+});
+
+test.skipIf(withoutLinux)(`run leaves no password in the process list${notRun(withoutLinux)}`, async () => {
+  const nodes = (cluster.urls[0] ?? "").replace("://", "://default:hunter2@");
+  const { out } = await runCli([
+    "run",
+    "--nodes",
+    nodes,
+    "--key",
+    "listed",
+    "--",
+    "sh",
+    "-c",
+    "cat /proc/$PPID/cmdline",
+  ]);
+  expect(out).toContain("holdfast run --nodes *** --key listed");
+  expect(out).not.toContain("hunter2");
 });
