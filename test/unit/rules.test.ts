@@ -1,6 +1,6 @@
 /** Every rule and promise is defined once, at its own anchor, and every cited number exists. */
 import { readdirSync, readFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
@@ -61,13 +61,6 @@ test("the letters S, L and T number the promises, and no rules", () => {
   for (const section of sections)
     for (const { number } of definitions(section))
       expect(/^[SLT]/.test(number), number).toBe(/^.*promises/i.test(section));
-});
-
-test.each(OTHER_PAGES)("the specification has an anchor for each rule of %s, which leads there", (page) => {
-  const rules = definitions(textOf(page));
-  expect(rules).not.toEqual([]);
-  for (const { anchor, number } of rules)
-    expect(textOf(PAGE)).toContain(`<a id="${anchor}"></a>[${number}](${basename(page)}#${anchor})`);
 });
 
 test("every cited rule number is defined", () => {

@@ -37,8 +37,7 @@ never ends one early.
 
   --wait 5m              wait up to this long for a yes
   --quarantine-ttl 60s   the longest quarantineTtlMs of clients that leave no
-                         record: all before 0.6.0, and some that exit at once;
-                         default a guess
+                         record, as some that exit at once; default a guess
   --seen-within 24h      ignore clients that last ran longer ago; default 720h
 
 exit codes: 0 yes; ${EXIT.failed} no, or not within --wait; ${EXIT.unreachable} no, and too few servers reply`;
