@@ -4,7 +4,7 @@ import { Cron } from "croner";
 import { createLocker, loadConfig } from "holdfast";
 
 const locker = createLocker(loadConfig());
-const options = { catch: (error: unknown) => console.error(error) }; // An outage skips the run.
+const options = { catch: (error: unknown) => console.error(error) }; // A long outage skips the run.
 const job = new Cron("*/2 * * * * *", options, async () => {
   await locker.oncePer(2_000, "report", makeReport);
 });

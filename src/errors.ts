@@ -297,7 +297,7 @@ export function doesRedisRun(nodes: readonly { readonly cause?: Cause | undefine
 /** Offers `init` only if all `nodes` look new. Beside one that votes or doesn't reply, a server that looks new has probably restarted. */
 export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][], nodes: number): string {
   const wait =
-    "Locks return by themselves. A call waits for them, unless it tries only once or its waitMs ends first. The default wait covers only the locker's own maxTtlMs.";
+    "Locks return by themselves. A call waits for them, unless a positive waitMs or its signal ends it first.";
   if (causes.includes("failover"))
     return `After a failover, the new primary grants no lock until those of the old primary have expired. ${wait}`;
   if (causes.includes("data-loss") || causes.length < nodes)

@@ -26,7 +26,7 @@ export async function runsThroughFailover(timeline: Timeline, servers: ReplicaSe
   timeline.say("operator", "orders SENTINEL FAILOVER: the replica is now the primary");
   await waitFor(() => locker.nodes()[0]?.state === "quarantined", { what: "the job sees the new primary" });
   const before = extensions;
-  const other = await contender.tryAcquire(KEY).catch(() => undefined);
+  const other = await contender.tryAcquire(KEY, { signal: AbortSignal.timeout(500) }).catch(() => undefined);
   timeline.say("contender", other === undefined ? "is refused" : "acquires");
   await waitFor(() => extensions > before || lease.signal.aborted, { what: "the job's next extension" });
   const left = `${Math.round(lease.remainingMs())} ms valid`;

@@ -41,8 +41,8 @@ function missedProbes(history: History): Finding[] {
     if (steady?.isFit !== true) return [];
     const since = `${(at - steady.from).toFixed(0)} ms after the servers were fit again`;
     if (isGranted) return at > Math.max(steady.returnAt, startedAt + steady.settleMs) ? found(since) : [];
-    const hadDefaultWait = probe.waitMs === undefined && startedAt >= steady.settledAt;
-    return hadDefaultWait || at >= steady.returnAt ? found(since) : [];
+    // A single try waits for a quarantine too (L10).
+    return startedAt >= steady.settledAt || at >= steady.returnAt ? found(since) : [];
   });
 }
 
@@ -78,9 +78,7 @@ function unequalProcesses(history: History): Finding[] {
 function faresWorse(probe: ProbeFact, first: ProbeFact, steady: Steady | undefined): boolean {
   if (!probe.isGranted && probe.mustSucceed && first.mustSucceed) return true;
   if (steady?.isFit !== true || first.startedAt < steady.settledAt || probe.at >= steady.to) return false;
-  if (probe.isGranted) return probe.at > first.at + steady.settleMs && !mayKnowMore(probe, first, steady);
-  // A quarantine may end between two calls that do not wait.
-  return probe.waitMs === undefined || probe.startedAt >= steady.returnAt;
+  return !probe.isGranted || (probe.at > first.at + steady.settleMs && !mayKnowMore(probe, first, steady));
 }
 
 /** P4: whether the process may be waiting out a failover of which the first one cannot know. */

@@ -13,7 +13,7 @@ import { controlOf, type Lease } from "../lease/lease.ts";
 import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
-import { despiteHiccups } from "../node/hiccups.ts";
+import { despitePauses } from "../node/patience.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptLimit } from "../quorum/attempt-limit.ts";
 import type { AttemptRequest, DetachedLock, LockProtocol } from "../quorum/contract.ts";
@@ -120,7 +120,7 @@ export class Acquirer {
       open: new OpenCalls(),
       beats: new Beats(clock, context.protocol, settings.ttlMs),
       checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
-      despiteHiccups: (question) => despiteHiccups(context, context.fleet, question),
+      despitePauses: (question) => despitePauses(context, context.fleet, question),
       finish: this.#finish.bind(this),
       releaseLock: this.#releaseLock.bind(this),
       unlist: this.#unlist.bind(this),
@@ -194,7 +194,7 @@ export class Acquirer {
     if (acquisition.isActive)
       return this.#start(acquisition, { type: "began", holdBackMs: pace.holdBackMs(nodeKeys) });
     if (events.isHeard) this.#emitWanted(acquisition);
-    const deadline = () => deadlineOf(acquisition.call, fleet, settings);
+    const deadline = () => deadlineOf(acquisition.call, fleet, this.#parts);
     return queue.turn(acquisition, { deadline, signal, closing }).then(
       (turn) => {
         if (acquisition.grant !== undefined) return this.#finish(acquisition, acquisition.grant);

@@ -4,7 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import type { Outlook } from "../node/fleet.ts";
-import { patienceAfterWait } from "../node/hiccups.ts";
+import { patienceAfterWait } from "../node/patience.ts";
 import type { RetryFunction } from "../options/retry-strategies.ts";
 import type { Denial } from "../quorum/contract.ts";
 import { hadQuorum } from "../quorum/denial.ts";
@@ -19,10 +19,8 @@ export type Answer = "granted" | "held" | "undecided";
 export interface CallTerms {
   /** It waits for no holder, and never queues. */
   readonly isSingleTry: boolean;
-  /** For how long after its first denial a single try is repeated while it is undecided. */
+  /** For how long a single try is repeated while the nodes vote and leave it undecided. */
   readonly patienceMs: number;
-  /** Until when it waits for nodes that are silent. Infinity if the user has set no bound. */
-  readonly bearsSilenceUntil: Instant;
   /** How long a single try waits for a new connection. */
   readonly contactMs: number;
   /** It may meet a dropped connection, or an outdated estimate of the nodes' time (G13). */
@@ -45,8 +43,12 @@ export type CallEvent =
 /** What is true at the time of an event. */
 export interface CallFacts {
   readonly now: Instant;
-  /** The end of `waitMs`, which a quarantine may move. */
+  /** When its wait began, or has started over after a pause of the servers. */
+  readonly start: Instant;
+  /** The end of its wait for holders. */
   readonly deadline: Instant;
+  /** The end of its wait for servers (L10). Undefined unless they are silent, out or in quarantine. */
+  readonly patientUntil: Instant | undefined;
   /** Its signal has aborted, or its locker closes. */
   readonly isCancelled: boolean;
   readonly outlook: Outlook;
@@ -88,8 +90,10 @@ export interface CallState {
   readonly timeoutsInARow: number;
   readonly evidence: Evidence;
   readonly claim: Claim;
-  /** Not from the call's start: a wait for the limit (C8) or for the first connection must not use up its patience. */
-  readonly patientUntil: Instant;
+  /** Of its first denial. Patience counts from here, so that a wait for the limit (C8) or for the first connection uses up none. */
+  readonly deniedAt: Instant;
+  /** The fastest of its attempts. */
+  readonly roundTripMs: number;
   /** When the wait before a repeat ends at the latest. */
   readonly wakesBy: Instant;
   /** By when the next attempt must have ended. Undefined if the present wait has no room for one, and only a notice brings another. */
@@ -109,7 +113,8 @@ export const NEW_CALL: CallState = {
   timeoutsInARow: 0,
   evidence: NO_EVIDENCE,
   claim: NO_CLAIM,
-  patientUntil: Infinity,
+  deniedAt: Infinity,
+  roundTripMs: Infinity,
   wakesBy: Infinity,
   attemptEndsBy: Infinity,
   deadline: Infinity,
@@ -120,7 +125,7 @@ const FIRST_ATTEMPT: Send = { do: "send", breaksTie: false, isNotified: false, w
 const GRANTED: Step = { do: "settle", answer: "granted" };
 /** The last attempt starts this far before the deadline. */
 const LAST_ATTEMPT_ROUND_TRIPS = 4;
-/** So many grants in a row with too little validity are no hiccup. */
+/** So many grants in a row with too little validity are no accident. */
 const SLOW_GRANTS_MAX = 4;
 /** Every eighth attempt asks all nodes, in case the tiebreak node is the problem (C7). */
 const TIEBREAKS_IN_A_ROW_MAX = 8;
@@ -147,13 +152,12 @@ export function nextStep(state: CallState, event: CallEvent, terms: CallTerms, f
 /** Undefined if the call ends with this denial. */
 function nextWait(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   if (facts.isCancelled || denial.isLasting) return undefined;
-  if (terms.isSingleTry) return repeated(state, denial, terms, facts);
   // The first attempt after a quiet time may only have shown what has changed, so any call repeats it as a single try would.
   const wasOutdated =
     terms.followsQuietTime && state.attempts === 1 && denial.why !== "held" && denial.why !== "split";
-  return (
-    (wasOutdated ? repeated(state, denial, terms, facts) : undefined) ?? waiting(state, denial, terms, facts)
-  );
+  const repeat = terms.isSingleTry || wasOutdated ? repeated(state, denial, terms, facts) : undefined;
+  if (repeat !== undefined || (terms.isSingleTry && facts.patientUntil === undefined)) return repeat;
+  return waiting(state, denial, terms, facts);
 }
 
 /** What a call without a grant says if it ends now. A holder that it once saw doesn't hide that too few nodes vote. */
@@ -192,20 +196,21 @@ function afterDenial(
     timeoutsInARow: denial.isSilent === true ? state.timeoutsInARow + 1 : 0,
     evidence: evidenceAfter(state.evidence, denial, now),
     claim: loss && !terms.isSingleTry ? claimAfter(state.claim, denial, loss, now) : state.claim,
-    patientUntil: Math.min(state.patientUntil, now + terms.patienceMs),
+    deniedAt: Math.min(state.deniedAt, now),
+    roundTripMs: Math.min(state.roundTripMs, pauses.roundTripMs(denial)),
   };
 }
 
 /** A single try is repeated while it is undecided, and the next attempt may decide it (C10). */
 function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
-  const { now, paceMs } = facts;
-  if (state.evidence.showsHolder || now + denial.roundTripMs >= state.patientUntil) return undefined;
+  const { now, paceMs, start } = facts;
+  const repeatsUntil = Math.max(state.deniedAt, start) + terms.patienceMs;
+  if (state.evidence.showsHolder || now + denial.roundTripMs >= repeatsUntil) return undefined;
   const pause = beforeRepeat(state, denial, terms, facts);
-  const attemptEndsBy = pause?.isForSilence === true ? terms.bearsSilenceUntil : Infinity;
-  if (pause === undefined || attemptEndsBy <= now) return undefined;
-  const afterMs = Math.min(Math.max(pause.ms, paceMs), attemptEndsBy - now);
-  const step = { do: "wait", on: pause.on, afterMs, notBeforeMs: Math.min(paceMs, afterMs) } as const;
-  return { ...state, attemptEndsBy, wakesBy: now + afterMs, step };
+  if (pause === undefined) return undefined;
+  const afterMs = Math.max(pause.ms, paceMs);
+  const step = { do: "wait", on: pause.on, afterMs, notBeforeMs: paceMs } as const;
+  return { ...state, attemptEndsBy: Infinity, deadline: Infinity, wakesBy: now + afterMs, step };
 }
 
 /** Undefined if the next attempt would fail in the same way. */
@@ -214,36 +219,34 @@ function beforeRepeat(
   denial: Denial,
   { contactMs }: CallTerms,
   { chance, outlook }: CallFacts,
-): { readonly on: Wait["on"]; readonly ms: number; readonly isForSilence?: boolean } | undefined {
+): { readonly on: Wait["on"]; readonly ms: number } | undefined {
   const { hindrance, why } = denial;
   if (why === "slow" && failures >= SLOW_GRANTS_MAX) return undefined;
   if (why !== "unreachable") return { on: "timer", ms: pauses.afterRivals(denial, attempts, chance) };
-  if (outlook === "out") return undefined;
-  if (outlook !== "votes") return { on: "reconnect", ms: contactMs, isForSilence: outlook === "silent" };
-  if (hindrance === undefined) return undefined;
-  return { on: "timer", ms: pauses.withoutQuorum(failures, chance), isForSilence: hindrance === "silence" };
+  if (outlook === "recovering") return { on: "reconnect", ms: contactMs };
+  const hasPassed = outlook === "votes" && hindrance === "passing";
+  return hasPassed ? { on: "timer", ms: pauses.withoutQuorum(failures, chance) } : undefined;
 }
 
-/** A call that may wait goes on until its deadline, or until the user's retry strategy gives up. */
+/** A call waits for servers or for holders until that wait ends, or the user's retry strategy gives up. */
 function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Stepped | undefined {
   const { now, paceMs } = facts;
-  const deadline = facts.deadline + overtimeMs(denial, terms, facts);
+  const deadline = facts.patientUntil ?? facts.deadline;
   const { on, ms } =
     denial.why === "unreachable" ? forQuorum(state, terms, facts) : forKey(state, denial, terms, facts);
-  if (ms === undefined) return undefined;
-  const leftMs = Math.max(0, deadline - now);
-  const roomMs = leftMs - LAST_ATTEMPT_ROUND_TRIPS * pauses.roundTripMs(denial);
+  const leftMs = deadline - now;
+  if (ms === undefined || leftMs <= 0) return undefined;
+  // A first reply may have been late by accident, so it costs at most half of the time that is left.
+  const lastMs = Math.min(
+    LAST_ATTEMPT_ROUND_TRIPS * state.roundTripMs,
+    state.attempts > 1 ? Infinity : leftMs / 2,
+  );
+  const roomMs = leftMs - lastMs;
   const hasRoom = ms === 0 ? leftMs > paceMs : roomMs >= Math.max(pauses.ROUND_TRIP_MS_MIN, paceMs);
   const afterMs = hasRoom ? Math.max(Math.min(ms, roomMs), paceMs) : leftMs;
   const notBeforeMs = Math.min(afterMs, paceMs);
   const step = { do: "wait", on: hasRoom || on === "notice" ? on : "timer", afterMs, notBeforeMs } as const;
-  return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, step };
-}
-
-/** A default wait doesn't end during a hiccup, since the key may be free by then (L10). */
-function overtimeMs(denial: Denial, terms: CallTerms, { outlook }: CallFacts): number {
-  const mayPass = outlook === "votes" ? denial.hindrance !== undefined : outlook !== "out";
-  return mayPass && terms.bearsSilenceUntil === Infinity ? terms.patienceMs : 0;
+  return { ...state, deadline, attemptEndsBy: hasRoom ? deadline : undefined, wakesBy: now + afterMs, step };
 }
 
 /** `ms` is undefined if the user's retry strategy gives up. */
@@ -254,10 +257,8 @@ function forQuorum(
   { contactMs, retry }: CallTerms,
   { chance, outlook }: CallFacts,
 ): Pause {
-  if (outlook !== "votes" && retry === undefined)
-    return outlook === "out"
-      ? { on: "quorum", ms: pauses.inOutage(chance) }
-      : { on: "reconnect", ms: contactMs };
+  if (outlook === "recovering" && retry === undefined) return { on: "reconnect", ms: contactMs };
+  if (outlook !== "votes" && retry === undefined) return { on: "quorum", ms: pauses.inOutage(chance) };
   const usualMs = pauses.withoutQuorum(failures, chance);
   return { on: "timer", ms: pauses.chosen(retry, { failures, why: "unreachable", chance }, usualMs) };
 }
@@ -292,21 +293,30 @@ function behindHolderMs(
     : queuedMs;
 }
 
-function woken(state: CallState, freed: readonly string[], { now, deadline, queue }: CallFacts): Stepped {
+function woken(state: CallState, freed: readonly string[], facts: CallFacts): Stepped {
   const { attemptEndsBy, last, failures } = state;
   if (last === undefined) return { ...state, step: FIRST_ATTEMPT };
+  const { now, queue, patientUntil: deadline = facts.deadline } = facts;
   const isNotified = freed.length > 0;
   const endsBy =
     deadline > state.deadline || (isNotified && attemptEndsBy === undefined) ? deadline : attemptEndsBy;
-  if (endsBy === undefined) return settled(state);
+  if (endsBy === undefined) return withoutAttempt(state, deadline - now);
   const claim = gathering(state.claim, freed);
   const wasSplit = last.why === "split" || last.why === "stale";
   const breaksTie = wasSplit && !settlesByAge(claim, queue) && failures % TIEBREAKS_IN_A_ROW_MAX !== 0;
   return {
     ...state,
     claim,
-    patientUntil: patienceAfterWait(state.patientUntil, state.wakesBy, now),
+    deniedAt: patienceAfterWait(state.deniedAt, state.wakesBy, now),
     wakesBy: Infinity,
     step: { do: "send", breaksTie, isNotified, withinMs: Math.max(0, endsBy - now) },
   };
+}
+
+/** A subscription that has become ready also ends a wait for a notice, so the call may have time left. */
+function withoutAttempt(state: CallState, leftMs: number): Stepped {
+  const isEarly = state.step?.do === "wait" && state.step.on === "notice" && leftMs > 0;
+  return isEarly
+    ? { ...state, step: { do: "wait", on: "timer", afterMs: leftMs, notBeforeMs: 0 } }
+    : settled(state);
 }

@@ -8,6 +8,7 @@ import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
+import { outageMsOf, type Wait } from "../node/patience.ts";
 import { isReserved, LOCK_NAME_RULE } from "../node/reserved-names.ts";
 import { slotIn } from "../node/slot-names.ts";
 import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
@@ -17,7 +18,6 @@ import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
 import { checkTtl, limitAdvice, type Settings, TTL_MS_MIN } from "../options/settings.ts";
 import type { AttemptRequest } from "../quorum/contract.ts";
 import { shownName } from "../support/text.ts";
-import type { Wait } from "./deadline.ts";
 
 /** `ttlMs` and `minValidityMs` apply to the lock, and include `lockDelayMs` and `reserveMs`. */
 export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
@@ -26,8 +26,6 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   readonly holdAtLeastMs: number;
   /** Shortens that time for a lease that is handed out at this instant. */
   readonly holdMsAt?: ((handedOutAt: Instant) => number) | undefined;
-  /** One try, without joining a queue. */
-  readonly once: boolean;
   /** The try is one step of a semaphore's call that may wait, and so has hardly any patience of its own. */
   readonly isBrief?: boolean;
   /** Another process may end the lock, so later calls ask the nodes instead of waiting for the lease in the local queue. */
@@ -45,7 +43,7 @@ export function isSingleTry({ once, waitMs }: AcquireCall): boolean {
 
 /** One try on behalf of a call, which is the call itself if that doesn't wait. */
 export function tryOf(call: AcquireCall): AcquireCall {
-  return isSingleTry(call) ? call : { ...call, once: true, isBrief: true };
+  return isSingleTry(call) ? call : { ...call, once: true, isBrief: true, waitMs: 0, isBounded: true };
 }
 
 export const NO_OPTIONS: AcquireOptions = {};
@@ -114,6 +112,7 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
   const ttlMs = ttlWithinMaxHold({ ttlMs: askedTtlMs, maxHoldMs }, minValidityMs, settings);
   const lockDelayMs = lockDelayOf(options, askedTtlMs, settings);
   const reserveMs = validityMs(ttlMs + lockDelayMs, settings) - validityMs(ttlMs, settings);
+  const waitMs = number("waitMs", options.waitMs, settings.waitMs, AT_LEAST_0);
   return {
     asked: NO_KEYS,
     keys: NO_KEYS.keys,
@@ -126,8 +125,9 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     minValidityMs: minValidityMs + reserveMs,
     lockDelayMs,
     reserveMs,
-    waitMs: number("waitMs", options.waitMs, settings.waitMs, AT_LEAST_0),
-    isDefaultWait: options.waitMs === undefined && !settings.hasWait,
+    waitMs,
+    isBounded: waitMs > 0 && (options.waitMs !== undefined || settings.hasWait),
+    outageMs: terms.once || waitMs === 0 ? outageMsOf(settings) : settings.defaultWaitMs,
     autoExtend: options.autoExtend ?? terms.runsBody,
     maxHoldMs,
     holdAtLeastMs: holdAtLeastOf(options, settings),

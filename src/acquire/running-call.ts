@@ -6,8 +6,8 @@ import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep, within } from "../clock/latch.ts";
 import { LockerClosedError } from "../errors.ts";
-import { votersOf } from "../node/fleet.ts";
-import { contactMsOf, PATIENCE_MS } from "../node/hiccups.ts";
+import { type Pause, votersOf } from "../node/fleet.ts";
+import { contactMsOf, PATIENCE_MS, patienceEnd, startOf } from "../node/patience.ts";
 import type { AttemptOptions, Denial, Grant, QueuePlace } from "../quorum/contract.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import {
@@ -19,7 +19,6 @@ import {
   type Wait,
 } from "./call-step.ts";
 import { isSingleTry } from "./call.ts";
-import { deadlineOf } from "./deadline.ts";
 import type { AcquireFailure } from "./failures.ts";
 import type { NoticeSubscription } from "./release-notices.ts";
 
@@ -30,19 +29,21 @@ const BRIEF_PATIENCE_MS = 10;
 /** However short its `waitMs`, a single try gets the time to tell a holder from a rival (C10). */
 const PATIENCE_MS_MIN = 500;
 const NO_KEYS: readonly string[] = [];
+/** Of nodes in memory. */
+const NO_PAUSE: Pause = { noticedAt: 0, endsAt: 0 };
+
+type ServerFacts = Pick<CallFacts, "outlook" | "patientUntil">;
+const VOTING: ServerFacts = { outlook: "votes", patientUntil: undefined };
 
 function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
-  const { began, isBrief, isDefaultWait, retry, waitMs } = call;
-  const bearsSilence = (isSingleTry(call) || isDefaultWait) && isBrief !== true && !settings.hasNodeTimeout;
-  const strictMs = isDefaultWait || waitMs === 0 ? Infinity : waitMs;
+  const { began, isBounded, isBrief, retry, waitMs } = call;
+  const patienceMs = isBounded ? Math.min(PATIENCE_MS, Math.max(waitMs, PATIENCE_MS_MIN)) : PATIENCE_MS;
   return {
     isSingleTry: isSingleTry(call),
-    patienceMs:
-      isBrief === true ? BRIEF_PATIENCE_MS : Math.min(PATIENCE_MS, Math.max(strictMs, PATIENCE_MS_MIN)),
-    bearsSilenceUntil: bearsSilence ? began + strictMs : -Infinity,
+    patienceMs: isBrief === true ? BRIEF_PATIENCE_MS : patienceMs,
     contactMs: contactMsOf(settings),
     followsQuietTime: fleet.activity?.wasWakingAt(began) === true,
-    retry,
+    retry: isSingleTry(call) ? undefined : retry,
   };
 }
 
@@ -110,7 +111,8 @@ export class RunningCall implements AttemptOptions {
 
   startsInQueue(onJoined: () => void): boolean {
     if (!this.#isFirstAttempt || this.#parts.notices?.watch.expectsToWait !== true) return false;
-    return this.#subscription?.startInQueue(this.#deadline - this.#parts.clock.now(), onJoined) === true;
+    const leftMs = this.#start + this.#acquisition.call.waitMs - this.#parts.clock.now();
+    return this.#subscription?.startInQueue(leftMs, onJoined) === true;
   }
 
   queuePlace(): QueuePlace | undefined {
@@ -121,8 +123,9 @@ export class RunningCall implements AttemptOptions {
     return this.#acquisition.state.last === undefined;
   }
 
-  get #deadline(): Instant {
-    return deadlineOf(this.#acquisition.call, this.#parts.fleet, this.#parts.settings);
+  get #start(): Instant {
+    const { call } = this.#acquisition;
+    return startOf(call, votersOf(this.#parts.fleet, call.nodeKeys).pause, this.#parts.settings);
   }
 
   get #ends(): Ends {
@@ -130,17 +133,40 @@ export class RunningCall implements AttemptOptions {
   }
 
   #facts(event: CallEvent): CallFacts {
-    const { clock, entropy, fleet, pace } = this.#parts;
-    const { nodeKeys } = this.#acquisition;
+    const { clock, entropy, pace } = this.#parts;
+    const { call, nodeKeys, state } = this.#acquisition;
     const denial = "denial" in event ? event.denial : undefined;
+    const [now, start, last] = [clock.now(), this.#start, denial ?? state.last];
+    const { outlook, patientUntil } = last?.why === "unreachable" ? this.#serversAfter(last, now) : VOTING;
     return {
-      now: clock.now(),
-      deadline: this.#deadline,
+      now,
+      start,
+      deadline: start + call.waitMs,
+      patientUntil,
       isCancelled: hasAborted(this.#ends),
-      outlook: (denial?.why === "unreachable" ? votersOf(fleet, nodeKeys).outlook : undefined) ?? "votes",
+      outlook,
       queue: this.#subscription?.factsAfter(denial),
       paceMs: pace.delayMs(nodeKeys),
       chance: denial === undefined ? 0 : entropy.random(),
+    };
+  }
+
+  #serversAfter({ hindrance, tally }: Denial, now: Instant): ServerFacts {
+    const { call, nodeKeys, state } = this.#acquisition;
+    const { outlook = "votes", pause = NO_PAUSE } = votersOf(this.#parts.fleet, nodeKeys);
+    const isOut = pause.outSince !== undefined;
+    const hasMetPause = isOut || outlook === "quarantined" || pause.endsAt > (tally?.t0 ?? now);
+    if (!hasMetPause && (outlook === "out" || hindrance === undefined))
+      return { outlook, patientUntil: undefined };
+    return {
+      // No event ends a silence, so the call polls.
+      outlook: outlook === "away" && !isOut ? "votes" : outlook,
+      patientUntil: patienceEnd(
+        call,
+        { outlook, pause },
+        this.#parts.settings,
+        Math.min(state.deniedAt, now),
+      ),
     };
   }
 

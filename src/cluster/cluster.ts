@@ -9,7 +9,7 @@ import { ConfigError } from "../errors.ts";
 import { Activity } from "../fleet/schedule/activity.ts";
 import { readAgain } from "../fleet/guard/declaration.ts";
 import { incarnationOf } from "../fleet/guard/node-status.ts";
-import { type Standing, standingOfSeed } from "../fleet/standing.ts";
+import { firstPause, type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
 import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
@@ -49,6 +49,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   /** Aborts at the next change. */
   #change = new AbortController();
   readonly #unused: UnusedSlots;
+  readonly #firstPause: Pause;
   #cleaning: Timer | undefined;
   #isClosed = false;
 
@@ -56,6 +57,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     const [first = ""] = seeds;
     const { background } = context;
     this.activity = new Activity(background);
+    this.#firstPause = firstPause(background.coarseNow());
     const terms = { ...context.terms, activity: this.activity };
     const masterChanged = () => this.#admitUnused();
     this.#unused = new UnusedSlots(context, () => this.#admittedMasters());
@@ -142,9 +144,10 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     this.slotOf(request.keys).ask(request, reply);
   }
 
-  get pause(): Pause | undefined {
-    const pauses = this.#reporters.flatMap(({ fleet }) => fleet.pause ?? []);
-    return pauses.sort((a, b) => b.endsAt - a.endsAt)[0];
+  /** The latest of the masters' pauses. An outage concerns only the slots of its master. */
+  get pause(): Pause {
+    const [last] = this.#reporters.map(({ fleet }) => fleet.pause).sort((a, b) => b.endsAt - a.endsAt);
+    return last === undefined ? this.#firstPause : { ...last, outSince: undefined };
   }
 
   partFor(nodeKey: string): Fleet | undefined {
@@ -269,7 +272,10 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   #slot(number: number): Slot {
     let slot = this.#slots.get(number);
     if (slot === undefined) {
-      slot = new Slot(number, this.#topology, this.#context);
+      // An outage is as old for a new slot as for its server (L10).
+      const owner = this.#topology.ownerOf(number);
+      const reporter = this.#reporters.find((each) => this.#topology.ownerOf(each.number) === owner);
+      slot = new Slot(number, this.#topology, this.#context, reporter?.fleet.pause ?? this.pause);
       this.#slots.set(number, slot);
     }
     return slot;

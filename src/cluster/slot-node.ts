@@ -12,6 +12,7 @@ import { type FleetTerms, RedisFleet } from "../fleet/fleet.ts";
 import type { ServerInfo } from "../fleet/guard/node-status.ts";
 import type { RedisNode } from "../fleet/redis-node.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
+import type { Pause } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import { type ProtocolContext, VotingProtocol } from "../quorum/lock-protocol.ts";
@@ -51,7 +52,7 @@ export class Slot implements LockNode {
   /** Until then the slot may have a lock of this client, or a release that the server has not confirmed. */
   #usedUntil: Instant = 0;
 
-  constructor(number: number, topology: Topology, context: ClusterContext) {
+  constructor(number: number, topology: Topology, context: ClusterContext, pause?: Pause) {
     const { terms, clock, background, keyPrefix } = context;
     const nodeTime = context.createNodeTime();
     const proposals = new Proposals(terms.safety.leadMs);
@@ -65,6 +66,7 @@ export class Slot implements LockNode {
       ...terms,
       ownKeys: ownKeysOf(tagOf(number)),
       learnFloor,
+      pause,
       beatShift: number / SLOT_COUNT,
     };
     this.fleet = new RedisFleet([connection], fleetTerms, background, nodeTime, this.events);

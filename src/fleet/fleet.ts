@@ -8,6 +8,7 @@ import type { SafetyTerms } from "../node/configuration.ts";
 import type { Fleet, FleetNodeState, Outlook, Pause } from "../node/fleet.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
 import { quorumOf } from "../node/majority.ts";
+import { bearsMs } from "../node/patience.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
 import type { Servers } from "../redis/servers.ts";
 import { Activity } from "./schedule/activity.ts";
@@ -21,9 +22,13 @@ import { type ListTerms, ListWatch } from "./lists/list-watch.ts";
 import { RedisNode, type RedisNodeEvents, type RedisNodeTerms } from "./redis-node.ts";
 import { Schedule } from "./schedule/schedule.ts";
 import { type WarningTerms, warnAbout } from "./guard/server-warnings.ts";
-import { pauseAfter, type Standing } from "./standing.ts";
+import { firstPause, pauseAfter, type Standing } from "./standing.ts";
 
-export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs" | "hiccupMs"> {
+export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs"> {
+  /** The age at which an outage counts as long (L10). */
+  readonly outageMs?: number;
+  /** What a cluster knows of the server of a new slot. */
+  readonly pause?: Pause | undefined;
   readonly safety: SafetyTerms;
   readonly learnFloor: (floor: number) => void;
   readonly times: ConnectionTimes;
@@ -65,7 +70,8 @@ export class RedisFleet implements Fleet {
   #reported: readonly FleetNodeState[] = [];
   /** The last run id that each node was admitted with. */
   #identities: readonly (string | undefined)[] = [];
-  #pause: Pause | undefined;
+  #pause: Pause;
+  #changedAt: Instant;
   #openedAt: Instant | undefined;
   #recovery: Promise<void> | undefined;
   #isJudging = false;
@@ -82,6 +88,8 @@ export class RedisFleet implements Fleet {
     this.#quorum = quorumOf(connections.length);
     this.#clock = clock;
     this.#events = events;
+    this.#changedAt = clock.coarseNow();
+    this.#pause = terms.pause ?? firstPause(this.#changedAt);
     this.activity = terms.activity ?? new Activity(clock);
     const changed = () => this.#changed();
     const nodeEvents: RedisNodeEvents = {
@@ -98,7 +106,6 @@ export class RedisFleet implements Fleet {
       nodeTime,
       forgetAfterMs,
       timers: terms.servers.clock(true),
-      hiccupMs: terms.hiccupMs,
     };
     this.nodes = connections.map(
       (connection, index) => new RedisNode(connection, { ...nodeTerms, index }, clock, nodeEvents),
@@ -157,15 +164,29 @@ export class RedisFleet implements Fleet {
   }
 
   get outlook(): Outlook {
-    if (this.#awaitsRecovery()) {
-      // A first connection has had its time by now.
-      if (this.#openedAt === undefined) return "out";
-      return this.#count(({ isSilent }) => isSilent === true) > 0 ? "silent" : "recovering";
-    }
-    return this.#count(isGranting) >= this.#quorum ? "votes" : "out";
+    // A first connection has had its time by now.
+    if (this.#openedAt !== undefined && this.#awaitsRecovery()) return "recovering";
+    const { pause } = this;
+    const outageMs = bearsMs(pause, this.#terms.outageMs ?? 0);
+    if (pause.outSince !== undefined)
+      return this.#clock.coarseNow() < pause.outSince + outageMs && !this.#needsOperator() ? "away" : "out";
+    const granting = this.nodes.filter((node) => isGranting(node.standing()));
+    const quarantined = this.#count(({ kind }) => kind === "quarantined");
+    if (granting.length < this.#quorum)
+      return granting.length + quarantined < this.#quorum ? "out" : "quarantined";
+    return outageMs > 0 && granting.filter(({ isSilent }) => !isSilent).length < this.#quorum
+      ? "away"
+      : "votes";
   }
 
-  get pause(): Pause | undefined {
+  /** Each failed dial and each check-up reports a change. Without either, this process was frozen, and the outage may be over. */
+  get pause(): Pause {
+    const now = this.#clock.coarseNow();
+    const wasFrozen = now - this.#changedAt > 2 * (CHANGE_MS + this.#terms.times.connectTimeoutMs);
+    if (wasFrozen && this.#pause.outSince !== undefined) {
+      this.#pause = { ...this.#pause, outSince: now };
+      this.#changedAt = now;
+    }
     return this.#pause;
   }
 
@@ -234,12 +255,8 @@ export class RedisFleet implements Fleet {
     return this.#closing.signal.aborted;
   }
 
-  /** A silent server keeps its state only while calls wait for it, since they fail at once in an outage that has been reported (L10). */
   #states(): FleetNodeState[] {
-    return this.nodes.map((node, index) => {
-      const isLeftOut = node.standing().isSilent === true && !this.#awaitsRecovery();
-      return node.state(isLeftOut ? "unreachable" : this.#reported[index]?.state);
-    });
+    return this.nodes.map((node, index) => node.state(this.#reported[index]?.state));
   }
 
   #standings(): Standing[] {
@@ -286,9 +303,7 @@ export class RedisFleet implements Fleet {
   }
 
   #isOpen(): boolean {
-    const known = this.#count(
-      (standing) => standing.kind !== "out" && standing.isSilent !== true && !isUndecided(standing),
-    );
+    const known = this.#count((standing) => standing.kind !== "out" && !isUndecided(standing));
     return known >= this.#quorum || this.#count(isUndecided) === 0 || this.#needsOperator();
   }
 
@@ -320,13 +335,15 @@ export class RedisFleet implements Fleet {
   #changed(reportsAll = false): void {
     if (this.#isJudging) return;
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
+    const now = this.#clock.coarseNow();
+    this.#pause = pauseAfter(this.pause, this.#standings(), now);
+    this.#changedAt = now;
     for (const each of this.#waiting) each.settle();
     if (this.#closed) return;
     // Each failed dial of a dead node comes here, and the old markers of a quiet locker still show its last lock (G13).
     if (this.#terms.safety.access === "writer" && this.activity.phase !== "quiet") this.notes?.consider();
     this.lists?.consider(this.activity.phase === "quiet");
     for (const node of this.nodes) warnAbout(node, this.#terms);
-    this.#pause = pauseAfter(this.#pause, this.#standings(), this.#clock.coarseNow());
     this.#reportStates(reportsAll);
   }
 
@@ -375,7 +392,7 @@ function hasReturned(
   return state === "admitted" || isNewProcess;
 }
 
-/** A request would be withheld now, and may be sent in a moment. Whether to wait for a silent server is up to each call. */
-function isUndecided({ kind, withholds, isSilent }: Standing): boolean {
-  return kind === "recovering" && withholds !== undefined && isSilent !== true;
+/** A request would be withheld now, and may be sent in a moment. */
+function isUndecided({ kind, withholds }: Standing): boolean {
+  return kind === "recovering" && withholds !== undefined;
 }

@@ -8,7 +8,7 @@
  * (docs/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
-import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
+import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { ReplyWatch } from "../clock/reply-watch.ts";
 import { MandateRenewal } from "../redis/mandate/renewal.ts";
@@ -59,8 +59,6 @@ export interface RedisNodeTerms extends NodeTerms {
   readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip">;
   /** The clock that all lockers of the process share, so that they need only one alarm to time their replies. */
   readonly timers?: Clock;
-  /** How long a silent server counts as stalled rather than unreachable. By default, only until its connection is dropped (L10). */
-  readonly hiccupMs?: number | undefined;
 }
 
 /** The queries that are sent together with the login, which saves the first lock a round trip (G12). */
@@ -99,7 +97,6 @@ export class RedisNode implements LockNode {
   #unsentInTurn = 0;
   /** From a request that found the server voting until the microtask that sends it. */
   #isGathering = false;
-  #hiccupEnd: Timer | undefined;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     const { safety, ownKeys } = terms;
@@ -171,9 +168,13 @@ export class RedisNode implements LockNode {
     return far && { cause: "too-far", detail: far.detail };
   }
 
+  /** It has a session, and owes a reply for longer than a node timeout. */
+  get isSilent(): boolean {
+    return this.#connection.server?.connection.health?.isSilent === true;
+  }
+
   get isHealthy(): boolean {
-    const isSilent = this.#connection.server?.connection.health?.isSilent === true;
-    return this.guard.status.kind === "admitted" && !isSilent;
+    return this.guard.status.kind === "admitted" && !this.isSilent;
   }
 
   get isQuarantined(): boolean {
@@ -240,16 +241,12 @@ export class RedisNode implements LockNode {
         this.guard.mandate.fault = undefined;
         void this.reread(first?.greeting === greeting ? first : undefined);
       },
-      down: ({ detail }) => {
-        this.guard.become({ kind: "unreachable", detail });
-        this.#reportHiccupEnd();
-      },
+      down: ({ detail }) => this.guard.become({ kind: "unreachable", detail }),
     });
   }
 
   async close(): Promise<void> {
     const { server } = this.#connection;
-    this.#hiccupEnd?.cancel();
     this.#pendingReleases.close((request) => server && this.#handReleaseTo(server, request));
     await this.#spent.close();
     this.#connection.server?.queue.drain(this.#sender);
@@ -402,7 +399,7 @@ export class RedisNode implements LockNode {
     return {
       phase,
       lastError,
-      isInHiccup: this.#hiccupLeftMs > 0,
+      silentSince: server?.connection.silentSince,
       hasLoggedIn: this.scripts.hasLoggedIn,
       heardAt: guard.watch.askedAt,
       status: guard.status,
@@ -424,21 +421,6 @@ export class RedisNode implements LockNode {
       rivalList: this.#events.lists()?.refusal,
       address: () => this.#primaryAddress ?? this.name,
     };
-  }
-
-  get #hiccupLeftMs(): number {
-    return (this.#terms.hiccupMs ?? 0) - (this.#connection.server?.connection.silentForMs ?? Infinity);
-  }
-
-  /** Sets a timer for the moment when a silent server begins to count as unreachable, since no event of the connection marks it. */
-  #reportHiccupEnd(): void {
-    const leftMs = this.#hiccupLeftMs;
-    this.#hiccupEnd?.cancel();
-    if (leftMs <= 0) return;
-    this.#hiccupEnd = this.#clock.at(this.#clock.coarseNow() + leftMs + 1, () => {
-      this.#events.changed();
-      this.#reportHiccupEnd();
-    });
   }
 
   /** Where the Sentinels have led the connection; undefined without Sentinels. */

@@ -24,8 +24,8 @@ export interface NodeFacts {
   readonly phase: ConnectionPhase;
   /** Why the last session ended, or the last dial failed. */
   readonly lastError: Trouble;
-  /** The server has no session, and has been silent for so short a time that it may only be stalled (L10). */
-  readonly isInHiccup?: boolean;
+  /** Since when it has not replied, if silence has ended its session. */
+  readonly silentSince?: Instant | undefined;
   /** Whether the server has accepted the credentials before. */
   readonly hasLoggedIn: boolean;
   /** When the server was last asked something that it has answered. */
@@ -73,8 +73,8 @@ export interface Standing {
   readonly cause?: Cause | undefined;
   /** The reason with which a request for a lock fails without being sent. Undefined if it is sent. */
   readonly withholds?: Faulted["reason"] | "quarantined";
-  /** It is `recovering` from what may be a hiccup. */
-  readonly isSilent?: boolean;
+  /** It is `out` for its silence, which began before the client knew that. */
+  readonly silentSince?: Instant | undefined;
   /** It is asked like any node that votes, but refuses each request as late. */
   readonly isTooFar?: boolean;
   /** Waiting will not help. */
@@ -131,18 +131,16 @@ export function standingOfConnection(
     phase,
     lastError,
     hasLoggedIn,
-    isInHiccup,
-  }: Pick<NodeFacts, "phase" | "lastError" | "hasLoggedIn" | "isInHiccup">,
+    silentSince,
+  }: Pick<NodeFacts, "phase" | "lastError" | "hasLoggedIn" | "silentSince">,
   wasIdle: boolean,
 ): Standing | undefined {
   if (phase === "connecting") return recovering("unreachable", { detail: lastError.detail }, "connecting");
   if (phase === "reconnecting")
     return recovering("unreachable", explained(lastError), wasIdle ? undefined : "unreachable");
-  if (phase === "down" && isInHiccup === true)
-    return { ...recovering("unreachable", explained(lastError)), isSilent: true };
   if (phase !== "down" && phase !== "closed") return undefined;
   const needsOperator = isLasting(lastError.cause, hasLoggedIn) && lastError.isOutdated?.() !== true;
-  return out("unreachable", "unreachable", explained(lastError), needsOperator);
+  return { ...out("unreachable", "unreachable", explained(lastError), needsOperator), silentSince };
 }
 
 /** Step 2: is the server fit, and has the restart guard admitted its incarnation (G1 to G3)? */
@@ -282,19 +280,24 @@ export function withheldVote(standing: Standing, now: Instant, nodeTime: Pick<No
 /** A later end within this margin is the same quarantine, measured again. */
 const SAME_END_MS = 1_000;
 
+/** Of a fleet that has yet to reach its servers. */
+export function firstPause(now: Instant): Pause {
+  return { noticedAt: now, endsAt: -Infinity, outSince: now };
+}
+
 /** The last pause of a fleet, brought up to date with its present standings. */
-export function pauseAfter(
-  last: Pause | undefined,
-  standings: readonly Standing[],
-  now: Instant,
-): Pause | undefined {
+export function pauseAfter(last: Pause, standings: readonly Standing[], now: Instant): Pause {
+  const quorum = quorumOf(standings.length);
   const votesAt = ({ quarantine, withholds }: Standing) =>
     quarantine?.endsAt ?? (withholds === undefined ? now : Infinity);
-  const endsAt = standings.map(votesAt).sort((a, b) => a - b)[quorumOf(standings.length) - 1] ?? Infinity;
-  if (endsAt === Infinity) return last;
-  // `init` can end a quarantine early.
-  if (endsAt <= now) return last !== undefined && last.endsAt > now ? { ...last, endsAt } : last;
-  if (last === undefined || endsAt > last.endsAt + SAME_END_MS) return { noticedAt: now, endsAt };
-  // Keeps the earlier end, or a quarantine that begins again every half second would add up to one long one.
-  return endsAt < last.endsAt ? { ...last, endsAt } : last;
+  const endsAt = standings.map(votesAt).sort((a, b) => a - b)[quorum - 1] ?? Infinity;
+  if (endsAt === Infinity) {
+    const heardAt = standings.map(({ silentSince = now }) => silentSince).sort((a, b) => b - a)[quorum - 1];
+    return { ...last, outSince: last.outSince ?? heardAt ?? now };
+  }
+  const { noticedAt, outSince } = last;
+  if (endsAt > Math.max(now, last.endsAt + SAME_END_MS)) return { noticedAt: now, endsAt };
+  if (outSince !== undefined && last.endsAt <= now) return { noticedAt: outSince, endsAt };
+  // Keeps the earlier end, or a quarantine that begins again every half second would add up to one long one. `init` ends one early.
+  return { noticedAt, endsAt: Math.min(endsAt, last.endsAt) };
 }

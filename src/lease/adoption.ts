@@ -1,7 +1,7 @@
 /** The rounds of `adopt`, which come before there is a lease (H1). */
 import { type Ends, Latch } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
-import { watchRead } from "../node/hiccups.ts";
+import { watchRead } from "../node/patience.ts";
 import type { Adoption } from "../quorum/contract.ts";
 import type { Tally } from "../quorum/tally.ts";
 import { prospectOfReading, prospectOfWinning } from "./prospect.ts";

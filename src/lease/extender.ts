@@ -129,8 +129,8 @@ export class Extender extends Rounds<Result> {
 
   prospectOf(goal: Goal, results: readonly Result[]): Prospect {
     const { lock } = this.control;
-    const { nodes } = votersOf(this.home.fleet, lock.nodeKeys);
-    const voting = { results, nodes, restores: lock.isRestorable ? "all" : "voters" } as const;
+    const { nodes, outlook } = votersOf(this.home.fleet, lock.nodeKeys);
+    const voting = { results, nodes, outlook, restores: lock.isRestorable ? "all" : "voters" } as const;
     return goal === "restore" ? prospectOfRestoring(voting) : prospectOfWinning(voting);
   }
 

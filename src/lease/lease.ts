@@ -147,9 +147,9 @@ export class Lease implements AsyncDisposable {
     const isValid = () => this.#control.isOpen && this.isHeld();
     if (!isValid()) return "lost";
     const { grantedUntil, lock, terms } = this.#control;
-    const finding = await terms.home.despiteHiccups({
+    const finding = await terms.home.despitePauses({
       nodeKeys: lock.nodeKeys,
-      until: grantedUntil,
+      withinMs: grantedUntil - terms.home.clock.now(),
       ask: () => lock.verify(),
       isDecided: (found) => found !== "unknown" || !isValid(),
     });

@@ -16,6 +16,7 @@ interface Voting {
   /** The rounds so far. */
   readonly results: readonly { readonly tally?: Tally | undefined }[];
   readonly nodes: readonly Pick<LockNode, "standing">[];
+  readonly outlook?: Outlook | undefined;
   /** Which servers get the lock back if they lack it. An adoption puts it on none. */
   readonly restores: "all" | "voters" | "none";
 }
@@ -45,16 +46,17 @@ export function prospectOfReading(
   results: readonly { readonly wasHindered?: boolean }[],
   outlook: Outlook = "votes",
 ): Prospect {
-  if (results.at(-1)?.wasHindered !== true || outlook === "out") return HOPELESS;
+  if (results.at(-1)?.wasHindered !== true || outlook === "out" || outlook === "quarantined") return HOPELESS;
   return { kind: outlook === "votes" ? "recovered" : "pending", repeats: results.length - 1 };
 }
 
-function read({ results, nodes, restores }: Voting) {
+function read({ results, nodes, outlook, restores }: Voting) {
   const tally = results.at(-1)?.tally;
   const repeats = results.filter((result) => haveSameReplies(result.tally, tally)).length - 1;
   const windowMs = tally?.context.rules.clockWindowMs ?? 0;
   const servers = (tally?.votes ?? []).map((vote, index) => {
-    const standing = nodes[index]?.standing?.().kind;
+    const kind = nodes[index]?.standing?.().kind;
+    const standing = kind === "out" && outlook === "away" ? "recovering" : kind; // The outage is young (L10).
     const isQuarantined = standing === "quarantined";
     const isRestored = restores === "all" || (restores === "voters" && !isQuarantined);
     return { isQuarantined, chance: chanceOf(vote, { standing, isRestored, repeats, windowMs }) };

@@ -3,7 +3,7 @@
  * gathers the facts and takes the step. No validity rests on this file, since each round is safe by itself.
  */
 import type { Instant } from "../clock/clock.ts";
-import { PATIENCE_MS, patienceAfterWait } from "../node/hiccups.ts";
+import { PATIENCE_MS, patienceAfterWait } from "../node/patience.ts";
 
 /** `renew` is the automatic extension. `end` is a release or a detach: it needs no round, and none follows it. */
 export type Goal = "extend" | "renew" | "downgrade" | "restore" | "adopt" | "end";

@@ -2,7 +2,7 @@
 import type { Clock } from "../clock/clock.ts";
 import type { Events } from "../events.ts";
 import type { Fleet } from "../node/fleet.ts";
-import type { Question, Timeouts } from "../node/hiccups.ts";
+import type { Question, Timeouts } from "../node/patience.ts";
 import type { ReleaseReport } from "../quorum/held-lock.ts";
 import type { Beats } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
@@ -36,7 +36,7 @@ export interface LeaseServices<Call> {
   readonly quorum: number;
   readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
   checkTtl(ttlMs: number): void;
-  despiteHiccups<T>(question: Question<T>): Promise<T>;
+  despitePauses<T>(question: Question<T>): Promise<T>;
   /** Never rejects. */
   releaseLock(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
   /** Removes the lease from `locker.leases()`; idempotent. */

@@ -10,7 +10,7 @@ import { FORGET_AFTER_MS } from "../fleet/schedule/spent-records.ts";
 import { clientName } from "../node/client-name.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
-import { hiccupMsOf } from "../node/hiccups.ts";
+import { outageMsOf } from "../node/patience.ts";
 import type { LockNode } from "../node/lock-node.ts";
 import { memoryFleet } from "../node/memory/memory-fleet.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
@@ -164,7 +164,7 @@ function fleetTermsOf({
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
   const warningTerms = { hasChosenGuard, warn };
-  const nodeTerms = { forgetAfterMs: keptMs, hiccupMs: hiccupMsOf(settings) };
+  const nodeTerms = { forgetAfterMs: keptMs, outageMs: outageMsOf(settings) };
   return { safety, servers: servers(), times, watchSchedule, ...nodeTerms, ...warningTerms };
 }
 

@@ -3,6 +3,7 @@ import { type AcquireCall, checkKey } from "../acquire/call.ts";
 import type { Instant } from "../clock/clock.ts";
 import { within } from "../clock/latch.ts";
 import { AcquireTimeoutError, DeadlockError, QuorumUnreachableError } from "../errors.ts";
+import { atMost } from "../node/patience.ts";
 import { checkFunction, namedOptions } from "../options/checks.ts";
 import type { ComputeOptions } from "../options/options.ts";
 import { checkBody } from "./deferred-work.ts";
@@ -38,6 +39,8 @@ export const MAX_HOLD_MS = 86_400_000;
 const DEADLOCK_MS = 1_000;
 /** With `withoutLock`, how often a waiting caller checks for an outage. */
 const OUTAGE_CHECK_MS = 1_000;
+/** With `withoutLock`, how long a call waits for servers. Not 0: one late reply would send every caller to the source. */
+const OUTAGE_MS = 500;
 
 export class Computations {
   readonly #parts: LockerParts;
@@ -59,14 +62,16 @@ export class Computations {
     checkKey(key, settings.nodePrefixes);
     // The default wait outlasts the lock of a crashed process.
     const { ttlMs = settings.ttlMs, waitMs = settings.waitMs + ttlMs, maxHoldMs = MAX_HOLD_MS } = options;
-    const call = kinds.work(LOCK_PREFIX + key, { ...options, waitMs, maxHoldMs });
+    const asked = kinds.work(LOCK_PREFIX + key, { ...options, waitMs, maxHoldMs });
+    const isBounded = options.waitMs !== undefined || settings.hasWait;
+    const call = { ...asked, isBounded: isBounded && waitMs > 0, outageMs: settings.defaultWaitMs };
     call.signal?.throwIfAborted();
     const cached = await lookUp(read);
     if (cached !== undefined) return cached.value as T;
 
     const [nodeKey = ""] = call.nodeKeys;
     const isNested = scopesOf(shards).some(({ nodeKeys }) => nodeKeys.includes(nodeKey));
-    const wait = { ...call, isDefaultWait: options.waitMs === undefined && !settings.hasWait };
+    const wait = { ...call, isBounded, once: false };
     const deadline = () => Math.min(shards.deadlineOf(wait), isNested ? call.began + DEADLOCK_MS : Infinity);
     const group = this.#groups.get(nodeKey) ?? { size: 0, isRetry: false };
     if (group.size++ === 0) this.#groups.set(nodeKey, group);
@@ -109,7 +114,7 @@ export class Computations {
 
   /** Undefined if another process holds the lock. */
   async #calculate(caller: Caller): Promise<Found> {
-    const { read, compute, withoutLock, call, deadline } = caller;
+    const { read, compute, withoutLock, call } = caller;
     const { clock, shards } = this.#parts;
     const calculate = async (run: () => unknown): Promise<Found> => {
       try {
@@ -121,7 +126,8 @@ export class Computations {
     };
     let lease;
     try {
-      lease = await shards.claim(call, withoutLock === undefined ? deadline : () => clock.now());
+      const quick = { ...call, ...atMost(OUTAGE_MS), began: clock.coarseNow() };
+      lease = await shards.claim(withoutLock === undefined ? call : quick);
     } catch (error) {
       if (withoutLock === undefined || !(error instanceof QuorumUnreachableError)) throw error;
       return calculate(withoutLock);

@@ -47,6 +47,8 @@ export interface Environment extends Embedding {
   readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
   readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;
+  /** False if `nodeTimeoutMs` is a default of holdfast/redlock, and so ends no call sooner (L10). */
+  readonly hasNodeTimeout?: boolean;
   /** Hears every event beside the locker's own observer. */
   readonly debugging?: () => Observer | undefined;
 }
@@ -85,6 +87,7 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
   const options = withDefaultGuard(given, environment.defaultGuard?.());
   const settings = {
     ...resolveOptions(options),
+    ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
     configuration: new LockerConfiguration(options, environment),
   };
   const events = new Events(settings.observer, environment.debugging?.());

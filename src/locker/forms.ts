@@ -9,7 +9,7 @@ const NO_BODY = {
 const ONE_TRY = "it never waits for a held key; acquire and using do";
 const NO_WAIT = {
   ...NO_BODY,
-  waitMs: `${ONE_TRY}. Here it only limits a wait for silent servers`,
+  waitMs: `${ONE_TRY}. Here it only limits the wait for servers`,
   retry: ONE_TRY,
 };
 const BY_TOKEN = "the token decides that";

@@ -114,7 +114,7 @@ export class Locker implements AsyncDisposable {
 
   /**
    * Waits for no holder, and bypasses this locker's queue. Resolves to the lease, or to undefined if a key is held. Rejects with
-   * `QuorumUnreachableError` if that is unknown. A split vote or a stall of up to 2 s only delays it.
+   * `QuorumUnreachableError` if that is unknown. A split vote, a short outage or a quarantine only delays it.
    *
    * @example
    * const lease = await locker.tryAcquire("report");
@@ -291,8 +291,8 @@ export class Locker implements AsyncDisposable {
    * after `ttlMs` (capped at half the period, but not below 2 s). If a second run is harmful, send `lease.fence` with every write and
    * record the period in the same transaction.
    *
-   * Without a quorum, the call retries for up to 5 % of the period, then rejects with `QuorumUnreachableError`. If a stall delays
-   * the job by more, its lock ends that much sooner, but lasts at least 0.5 s. A hung job loses its lock
+   * The call waits through a quarantine or a short outage, and rejects with `QuorumUnreachableError` in a long one. A late job's lock
+   * ends with the period in which it began, but lasts at least 0.5 s. A hung job loses its lock
    * after `maxHoldMs`, and its call rejects with `LeaseLostError` if the job ever ends.
    *
    * @example
@@ -365,7 +365,7 @@ export class Locker implements AsyncDisposable {
 
   /** The current leader of `key`, if any. Rejects with `QuorumUnreachableError` if too few nodes reply. */
   async leader(key: string): Promise<Leader | undefined> {
-    return leaderIn(await this.inspect(key));
+    return leaderIn(await this.#shards.inspect(key, {}));
   }
 
   /**
@@ -432,7 +432,7 @@ export class Locker implements AsyncDisposable {
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
     const { timeoutMs, signal } = readyTerms(options, this.#parts.settings);
-    const wait = { waitMs: timeoutMs, isDefaultWait: options.timeoutMs === undefined };
+    const wait = { waitMs: timeoutMs, isBounded: options.timeoutMs !== undefined };
     await this.#parts.awake(this.#shards.ready(wait, signal));
   }
 

@@ -25,9 +25,9 @@ const PERIOD_MS_MAX = 366 * 86_400_000;
 
 /** The share of the period that the lock covers. The rest allows for early timers, 23-hour days and 28-day months. */
 export const KEPT = 0.9;
-/** The share of the period for retries without a quorum. A lock that a stall makes later is kept less long, or it would skip the next period. */
+/** A lock that a pause of the servers makes later than this share of the period is kept less long, or it would skip the next period. */
 const LATE = 0.05;
-/** Such a lock still outlasts the tries of other processes that the same stall has delayed. */
+/** Such a lock still outlasts the tries of other processes that the same pause has delayed. */
 const LATE_HOLD_MS_MIN = 500;
 /** With a shorter ttl, a brief process pause would lose the lease. */
 const USUAL_TTL_MS_MIN = 2_000;
@@ -61,9 +61,13 @@ export async function oncePer<T>(
   const mostMs = Math.max(USUAL_TTL_MS_MIN, Math.floor(periodMs / 2));
   const ttlMs = Math.max(TTL_MS_MIN, Math.min(parts.settings.ttlMs, mostMs));
   const call = parts.kinds.work(key, { ttlMs, maxHoldMs, signal: options.signal });
-  const deadline = () => Math.min(parts.shards.deadlineOf(call), call.began + LATE * periodMs);
-  const holdMsAt = (now: number) => Math.max(LATE_HOLD_MS_MIN, call.began + (KEPT + LATE) * periodMs - now);
-  const lease = await parts.shards.claim({ ...call, holdAtLeastMs: KEPT * periodMs, holdMsAt }, deadline);
+  // A run that is later still counts for the period in which it begins, so that no period gets two.
+  const endsAt = call.began + (KEPT + LATE) * periodMs;
+  const holdMsAt = (now: number) =>
+    Math.max(LATE_HOLD_MS_MIN, now <= endsAt ? endsAt - now : periodMs - ((now - endsAt) % periodMs));
+  // A failover must skip no job, however short the user's `nodeTimeoutMs`.
+  const outageMs = parts.settings.defaultWaitMs;
+  const lease = await parts.shards.claim({ ...call, outageMs, holdAtLeastMs: KEPT * periodMs, holdMsAt });
   if (lease === undefined) return { ran: false };
   return { ran: true, value: await workUnder(lease, call.nodeKeys, () => job(lease)) };
 }

@@ -1,6 +1,5 @@
 /** One fleet with its acquirer, and the wait for its first connections. */
 import { Acquirer } from "../acquire/acquirer.ts";
-import { deadlineOf, type Wait } from "../acquire/deadline.ts";
 import { Failures } from "../acquire/failures.ts";
 import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
@@ -9,7 +8,7 @@ import { keepAliveDuring } from "../clock/unref.ts";
 import { doesRedisRun, QuorumUnreachableError } from "../errors.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
-import { contactMsOf } from "../node/hiccups.ts";
+import { contactMsOf, startOf, type Wait } from "../node/patience.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../quorum/report.ts";
 import { printable } from "../support/text.ts";
@@ -91,12 +90,14 @@ export class Shard {
   }
 
   /** Rejects with the signal's reason, except for `AbortSignal.timeout`, where a report on the nodes says more. */
-  async ready(limit: Pick<Wait, "waitMs" | "isDefaultWait">, signal?: AbortSignal): Promise<void> {
+  async ready(limit: Pick<Wait, "waitMs" | "isBounded">, signal?: AbortSignal): Promise<void> {
     const { clock, settings } = this.#context;
-    const wait = { ...limit, began: clock.now(), nodeKeys: [] };
+    const wait = { ...limit, began: clock.now() };
+    // It is how a program waits for its servers, so it goes on however old an outage is.
+    const deadlineNow = () => startOf(wait, this.fleet.pause, settings) + wait.waitMs;
     let deadline = -Infinity;
-    while (deadlineOf(wait, this.fleet, settings) > deadline) {
-      deadline = deadlineOf(wait, this.fleet, settings);
+    while (deadlineNow() > deadline) {
+      deadline = deadlineNow();
       if (await this.fleet.ready(deadline, signal)) return this.opened(deadline, signal);
     }
     const isGivenUp = signal?.aborted === true;

@@ -1,15 +1,15 @@
 /** Routes each call to the shard of its keys. Most lockers have one shard. */
 import { type AcquireCall, checkKeys, nodeKeyOf } from "../acquire/call.ts";
-import { deadlineOf, type Wait } from "../acquire/deadline.ts";
+import { deadlineOf } from "../acquire/deadline.ts";
 import type { AcquireFailure } from "../acquire/failures.ts";
 import type { Instant } from "../clock/clock.ts";
-import { sleep, within } from "../clock/latch.ts";
+import { within } from "../clock/latch.ts";
 import { ConfigError, LockerClosedError, OptionRangeError } from "../errors.ts";
 import { Lease, ownLease } from "../lease/lease.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
-import { despiteHiccups } from "../node/hiccups.ts";
+import { despitePauses, type Question, type Wait } from "../node/patience.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
 import type { LockNode, NodeSnapshot } from "../node/lock-node.ts";
 import { isHeldBy } from "../node/memory/readers.ts";
@@ -23,8 +23,8 @@ import { Shard } from "./shard.ts";
 
 type Verified = "held" | "gone" | "unknown";
 
-/** Between two attempts of `claim`. */
-const CLAIM_AGAIN_MS = 100;
+/** `inspect` is for diagnosis, so it bears a stall and then shows the outage. */
+const DIAGNOSIS = { withinMs: 2_500 };
 
 export class Shards {
   readonly all: Shard[] = [];
@@ -55,18 +55,13 @@ export class Shards {
     return this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
   }
 
-  /** Undefined if another holder has the lock. Retries without a quorum until the deadline, so that a failover skips no job. */
-  async claim(asked: AcquireCall, deadline: () => Instant): Promise<Lease | undefined> {
-    const { clock, closing } = this.#context;
-    for (;;) {
-      const call = { ...asked, began: clock.coarseNow() };
-      const result = await this.acquire(call);
-      if (result instanceof Lease) return ownLease(result, call);
-      const tried = await this.of(call.nodeKeys).failures.attempt(result, call);
-      if (tried.outcome === "held") return undefined;
-      if (clock.now() + CLAIM_AGAIN_MS >= deadline()) throw tried.error;
-      await sleep(clock, CLAIM_AGAIN_MS, [call.signal, closing]);
-    }
+  /** Undefined if another holder has the lock. */
+  async claim(call: AcquireCall): Promise<Lease | undefined> {
+    const result = await this.acquire(call);
+    if (result instanceof Lease) return ownLease(result, call);
+    const tried = await this.of(call.nodeKeys).failures.attempt(result, call);
+    if (tried.outcome === "held") return undefined;
+    throw tried.error;
   }
 
   async adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
@@ -75,7 +70,7 @@ export class Shards {
   }
 
   deadlineOf(wait: Wait): Instant {
-    return deadlineOf(wait, this.of(wait.nodeKeys).fleet, this.#context.settings);
+    return deadlineOf(wait, this.of(wait.nodeKeys).fleet, this.#context);
   }
 
   error(failure: AcquireFailure, call: AcquireCall): Promise<unknown> {
@@ -94,17 +89,23 @@ export class Shards {
     return shard;
   }
 
-  async inspect(key: string): Promise<Inspection> {
+  async inspect(
+    key: string,
+    limits: Pick<Question<never>, "withinMs" | "signal"> = DIAGNOSIS,
+  ): Promise<Inspection> {
     this.throwIfClosed();
     const { clock, settings } = this.#context;
     const nodeKey = nodeKeyOf(key, settings);
     const { quorum, fleetOf } = (await this.opened([nodeKey])).backend;
     const fleet = await fleetOf(nodeKey);
-    return despiteHiccups(this.#context, fleet, {
+    const found = await despitePauses(this.#context, fleet, {
+      ...limits,
       nodeKeys: [nodeKey],
       ask: () => inspectAll(key, nodeKey, fleet, quorum, settings.nodeTimeoutMs, clock),
       isDecided: ({ state }) => state !== "unknown",
     });
+    if (found.state === "unknown") this.throwIfClosed();
+    return found;
   }
 
   async verify(token: Pick<LeaseToken, "keys" | "holder">): Promise<Verified> {
@@ -116,7 +117,7 @@ export class Shards {
     const { nodeKeys } = new LockKeys(keys, {}, settings);
     const fleet = await (await this.opened(nodeKeys)).backend.fleetOf(nodeKeys[0] ?? "");
     const ask = () => this.#readHolder(fleet.nodes, nodeKeys, holder);
-    return despiteHiccups(this.#context, fleet, { nodeKeys, ask, isDecided: (found) => found !== "unknown" });
+    return despitePauses(this.#context, fleet, { nodeKeys, ask, isDecided: (found) => found !== "unknown" });
   }
 
   /** `held` and `gone` need a quorum. A reply counts only until its lock would expire (K8). */
@@ -154,7 +155,7 @@ export class Shards {
     return states;
   }
 
-  async ready(wait: Pick<Wait, "waitMs" | "isDefaultWait">, signal: AbortSignal | undefined): Promise<void> {
+  async ready(wait: Pick<Wait, "waitMs" | "isBounded">, signal: AbortSignal | undefined): Promise<void> {
     this.throwIfClosed();
     const { clock, closing } = this.#context;
     const ready = this.all.map((shard) => shard.ready(wait, signal));

@@ -6,7 +6,7 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { Latch, sleep } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
-import { despiteHiccups } from "../node/hiccups.ts";
+import { despitePauses } from "../node/patience.ts";
 import { holderOf } from "../node/holder.ts";
 import { isReservation, scoreOf } from "../node/memory/claims.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
@@ -66,13 +66,13 @@ export class FreeWaits {
     if (settings.readOnly) throw new ConfigError("whenFree needs a locker without the option readOnly");
     const nodeKey = nodeKeyOf(key, settings);
     signal?.throwIfAborted();
-    const isDefaultWait = options.waitMs === undefined && !settings.hasWait;
-    const wait = { began: clock.coarseNow(), waitMs, isDefaultWait, nodeKeys: [nodeKey] };
+    const [began, nodeKeys] = [clock.coarseNow(), [nodeKey]];
+    const isBounded = options.waitMs !== undefined || settings.hasWait;
+    const wait = { began, nodeKeys, waitMs, isBounded, once: false, outageMs: settings.defaultWaitMs };
     const ask = () => this.#stateBy(nodeKey, () => shards.deadlineOf(wait), signal);
-    // A positive `waitMs` is strict.
+    // With `waitMs: 0`, it asks again while it waits for the servers.
     const isDecided = (state: KeyState | undefined) => waitMs > 0 || state?.isKnown === true;
-    const { nodeKeys } = wait;
-    const state = await despiteHiccups(this.#parts, shards.of(nodeKeys).fleet, {
+    const state = await despitePauses(this.#parts, shards.of(nodeKeys).fleet, {
       nodeKeys,
       signal,
       ask,

@@ -29,10 +29,13 @@ export interface FleetActivity {
 }
 
 /**
- * Whether a quorum can vote. `recovering`: it depends on a new connection or a check that is under way. `silent`: it depends on a server that
- * has stopped replying, for no longer than a hiccup so far. `out`: it can't.
+ * Whether a quorum can vote (L10).
+ * - `recovering`: that depends on a new connection or a check that is under way.
+ * - `away`: servers are silent or out, and calls still wait for them.
+ * - `quarantined`: it can at a known time.
+ * - `out`: it can't, and no call waits for that.
  */
-export type Outlook = "votes" | "recovering" | "silent" | "out";
+export type Outlook = "votes" | "recovering" | "away" | "quarantined" | "out";
 
 export interface Fleet {
   readonly nodes: readonly LockNode[];
@@ -46,9 +49,9 @@ export interface Fleet {
   ready(deadline: Instant, signal?: AbortSignal): Promise<boolean>;
   /** Absent in memory, and for a whole cluster. */
   readonly outlook?: Outlook;
-  /** Undefined unless the outlook is `recovering` or `silent`. Otherwise settles when it no longer is, for better or worse. */
+  /** Undefined unless the outlook is `recovering`. Otherwise settles when it no longer is, for better or worse. */
   recovery?(): Promise<void> | undefined;
-  /** The last quarantine that left too few nodes to vote. */
+  /** The last time in which too few nodes could vote. */
   readonly pause?: Pause | undefined;
   /** In a cluster: the hash slot of this key, if this client has used it. */
   partFor?(nodeKey: string): Fleet | undefined;
@@ -77,11 +80,14 @@ export function votersOf<Whole extends Pick<Fleet, "partFor">>(
   return (nodeKey === undefined ? undefined : fleet.partFor?.(nodeKey)) ?? fleet;
 }
 
-/** A time in which quarantines keep a quorum from voting. */
+/** A time in which no quorum can vote: a quarantine, or an outage. */
 export interface Pause {
-  /** When this client learned of its end. */
+  /** When this client learned of the pause that ends at `endsAt`. */
   readonly noticedAt: Instant;
+  /** The last known end. -Infinity until the client has reached its servers. */
   readonly endsAt: Instant;
+  /** Set during an outage, whose end is unknown. */
+  readonly outSince?: Instant | undefined;
 }
 
 /** The state of one node, as a client knows it. */

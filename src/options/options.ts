@@ -12,7 +12,7 @@ interface CommonOptions {
   readonly maxTtlMs?: number | undefined;
   /**
    * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, clamped to 20 … 250. If you set it, a single try
-   * also fails after that much silence, and doesn't wait out a stall of up to 2 s.
+   * also fails after that much silence, and waits for no outage.
    */
   readonly nodeTimeoutMs?: number | undefined;
   /**
@@ -24,7 +24,7 @@ interface CommonOptions {
   readonly minValidityMs?: number | undefined;
   /**
    * How long `acquire` and `using` wait for a held lock or for nodes, not counting the first connection. At least 0; default 10 000, or a
-   * new fleet's quarantine plus 2 500 if that is longer (12 800 with the defaults). Only the default starts over when a quarantine ends.
+   * new fleet's quarantine plus 2 500 if that is longer (12 800 with the defaults). Without a positive value, a call also waits through a quarantine, and through an outage until that is as old as the default.
    */
   readonly waitMs?: number | undefined;
   /**
@@ -189,7 +189,7 @@ export interface AcquireOptions {
   readonly shared?: boolean | readonly string[] | undefined;
   /** The ttl of the lock. Integer, 500 … the locker's `maxTtlMs`; default the locker's option. */
   readonly ttlMs?: number | undefined;
-  /** How long to wait for a held key; in `tryAcquire`, only for silent servers. At least 0, which makes a single try; default the locker's option. */
+  /** How long to wait for a held key; in `tryAcquire`, only for servers. At least 0, which makes a single try; default the locker's option. */
   readonly waitMs?: number | undefined;
   /** Aborts the call with the signal's reason, leaving no lock behind, except that `adopt` leaves the token's lock. Default none. */
   readonly signal?: AbortSignal | undefined;
@@ -290,8 +290,8 @@ export interface ComputeOptions<T> {
   /** Calculates the value under the lease, stores it where `read` finds it, and returns it. */
   readonly compute: (lease: Lease) => T | Promise<T>;
   /**
-   * Calculates the value while there is no quorum, possibly in several processes at once. Default none: the call rejects with
-   * `QuorumUnreachableError` after `waitMs`.
+   * Calculates the value once there has been no quorum for 0.5 s, possibly in several processes at once. Default none: the call waits for
+   * the servers like any other.
    */
   readonly withoutLock?: (() => T | Promise<T>) | undefined;
   /** How long to wait for another caller's calculation. At least 0; default the locker's `waitMs` plus the ttl. */

@@ -10,7 +10,7 @@ import { shown } from "../support/text.ts";
 import type { Observer } from "../events.ts";
 import { MANDATE_MS } from "../redis/mandate/authority.ts";
 import type { Configured, SafetyValues } from "../node/configuration.ts";
-import { CONNECT_TIMEOUT_MS } from "../node/hiccups.ts";
+import { CONNECT_TIMEOUT_MS } from "../node/patience.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";
 import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
@@ -37,8 +37,10 @@ export interface Settings extends Filled, SafetyValues, Configured {
   readonly minValidityMs: number | undefined;
   /** Whether the user set `fenceTtlMs`, which then applies to every record, however many there are (N11). */
   readonly hasFenceTtl: boolean;
-  /** Whether the user set `waitMs`. The default wait starts over when a quarantine ends. */
+  /** Whether the user set `waitMs`. */
   readonly hasWait: boolean;
+  /** The default of `waitMs`, and the age at which an outage fails calls (L10). */
+  readonly defaultWaitMs: number;
   /** Whether the user set `nodeTimeoutMs`, which is then also how long a single try waits for silent nodes (L10). */
   readonly hasNodeTimeout: boolean;
   /** The longest ttl that the options name: `maxTtlMs`, or without it `ttlMs`. */
@@ -126,6 +128,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     nodePrefixes: nodePrefixesOf(shards, keyPrefix),
     owner: checkOwner(given.owner ?? `${hostname()}:${process.pid}`),
     hasFenceTtl: given.fenceTtlMs !== undefined,
+    defaultWaitMs: waitMs,
     hasWait: given.waitMs !== undefined,
     hasNodeTimeout: given.nodeTimeoutMs !== undefined,
     namedTtlMs: maxTtlMs,

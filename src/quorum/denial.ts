@@ -135,6 +135,8 @@ function hindranceOf({ votes, tauUs }: Tally, clockWindowMs: number, ageMs: numb
     const terms = termsOf(vote, true, clockWindowMs);
     if (canVote(terms) || AWAITS_ADMISSION.includes(terms.reason)) return true;
     if (vote?.kind === "faulted") return vote.reason === "unreachable" && vote.sent; // Its connection ended.
+    if (vote?.kind === "refused" && vote.reason === "quarantined")
+      return (vote.untilUs - vote.nowUs) / 1_000 <= lateMsMax;
     const offMs = isClockVote(vote)
       ? Math.abs(vote.nowUs - tauUs) / 1_000
       : outOfReachMs(vote, clockWindowMs);

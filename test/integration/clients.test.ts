@@ -161,7 +161,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const lease = await theirs.acquire("a");
     await server?.restoreSnapshot();
     const isRefused = async (): Promise<boolean> => {
-      expect((await mine.attempt("a")).outcome).toBe("unknown");
+      expect((await mine.attempt("a", { waitMs: 1 })).outcome).toBe("unknown");
       return mine.nodes()[0]?.state === "quarantined";
     };
     await waitFor(isRefused, { what: "the server is in quarantine" });

@@ -219,7 +219,7 @@ describe("cluster with restartGuard trust (the default)", () => {
     const [from, to] = [await ownerOf("a"), await ownerOf("b")];
     let waiting: Promise<number> | undefined;
     await cluster.moveSlot(slotOf("a"), to, async () => {
-      const outcome = await locker.attempt("a");
+      const outcome = await locker.attempt("a", { waitMs: 1 });
       expect(outcome).toMatchObject({ outcome: "unknown" });
       expect("error" in outcome ? outcome.error.message : "").toContain(
         "being moved to another server of the cluster",
@@ -236,8 +236,8 @@ describe("cluster with restartGuard trust (the default)", () => {
     await cluster.replicaOf(owner);
     const lease = await mine.acquire("a");
     await owner.kill();
-    let outcome = await theirs.attempt("a");
-    await waitFor(async () => (outcome = await theirs.attempt("a")).outcome !== "unknown", {
+    let outcome = await theirs.attempt("a", { waitMs: 1 });
+    await waitFor(async () => (outcome = await theirs.attempt("a", { waitMs: 1 })).outcome !== "unknown", {
       what: "another master answers",
     });
     expect(outcome).toMatchObject({ outcome: "held", owner: lease.owner });

@@ -64,7 +64,7 @@ describe.each([1, 3])("one attempt on %i nodes", (size) => {
       connectTimeoutMs: TTL_MS,
     });
     await Promise.all(cluster.nodes.map((node) => node.kill()));
-    expect((await locker.attempt("k")).outcome).toBe("unknown");
+    expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
   });
 });
 

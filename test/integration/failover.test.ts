@@ -68,7 +68,7 @@ async function site(): Promise<Site> {
 /** What a second client gets as soon as it reaches the new master. */
 async function contend(locker: Locker): Promise<"acquired" | "refused" | "quarantined"> {
   const finding = async () => {
-    const { outcome } = await locker.attempt("account");
+    const { outcome } = await locker.attempt("account", { waitMs: 1 });
     if (outcome !== "unknown") return outcome === "held" ? "refused" : outcome;
     return locker.nodes()[0]?.state === "quarantined" ? "quarantined" : undefined;
   };
@@ -108,7 +108,7 @@ describe("waitReplicas: 1", () => {
     const locker = await client({ waitReplicas: 1, nodeTimeoutMs: 400 });
     await (await locker.acquire("account")).release();
     way.hold("down");
-    const error = await failure(locker.acquire("account", { waitMs: 0 }));
+    const error = await failure(locker.tryAcquire("account", { waitMs: 1 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error.message).toMatch(/0 of 1 replicas have it|no answer within/);
     await waitFor(async () => (await master.cli("EXISTS", "account")) === 0, { what: "nothing is left" });

@@ -228,7 +228,7 @@ describe("nodes that die or hang", () => {
     await waitFor(() => locker.nodes().every(({ state }) => state === "quarantined"), {
       what: "all are back",
     });
-    const error = await failure(locker.acquire(KEY, { waitMs: 0 }));
+    const error = await failure(locker.tryAcquire(KEY, { waitMs: 1 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error.message).toContain("in quarantine");
   });
@@ -267,7 +267,7 @@ describe("nodes that lose their data", () => {
       }
       await cluster.nodes[0]?.restartEmpty();
       const isRefusedByQuarantine = async (): Promise<boolean> => {
-        const { nodes } = (await failure(theirs.acquire(KEY, { waitMs: 0 }))) as QuorumUnreachableError;
+        const { nodes } = (await failure(theirs.tryAcquire(KEY, { waitMs: 1 }))) as QuorumUnreachableError;
         expect(nodes[1]?.verdict, nodes[1]?.detail).not.toBe("granted");
         return nodes.slice(0, 2).every(({ reason }) => reason === "quarantined");
       };

@@ -83,7 +83,7 @@ async function onABareQuorum(cluster: Cluster): Promise<{ lease: Lease; contende
 }
 
 async function isShutOut(contender: Locker, lease: Lease): Promise<void> {
-  const outcome = await contender.attempt(KEY);
+  const outcome = await contender.attempt(KEY, { waitMs: 1 });
   expect(outcome.outcome).not.toBe("acquired");
   expect(lease.isHeld()).toBe(true);
 }
@@ -106,7 +106,9 @@ describe("N2: clients with different restart guards", () => {
       await isShutOut(contender, lease);
       // The client with the weaker guard behaves as configured.
       await reaches(weak, restartGuard === "trust" ? "admitted" : "quarantined");
-      expect((await weak.attempt("other")).outcome).toBe(restartGuard === "trust" ? "acquired" : "unknown");
+      expect((await weak.attempt("other", { waitMs: 1 })).outcome).toBe(
+        restartGuard === "trust" ? "acquired" : "unknown",
+      );
     },
   );
 
@@ -249,7 +251,7 @@ describe("G1: detecting a data loss", () => {
       await waitFor(() => replicates(node, "master_replid2:0000"), {
         what: "it is freed",
       });
-      expect((await client.attempt(KEY)).outcome).toBe("unknown");
+      expect((await client.attempt(KEY, { waitMs: 1 })).outcome).toBe("unknown");
       await reaches(client, "quarantined");
     },
   );
@@ -283,7 +285,7 @@ describe("G2: one server, one vote", () => {
     expect(mine.nodes()[1]?.detail).toContain("the same server as");
     nth(cluster, 2).pause();
     cleanUp(() => nth(cluster, 2).resume());
-    const outcome = await mine.attempt("lone");
+    const outcome = await mine.attempt("lone", { waitMs: 1 });
     expect(outcome.outcome).toBe("unknown");
     proxy.leadTo(nth(cluster, 1).port);
     await reaches(mine, "admitted", 1);
@@ -374,7 +376,7 @@ describe("G6: an address that switches servers and back", () => {
     await mine.init();
     await mine.using(KEY, () => {});
     stall(1_500);
-    expect((await mine.attempt(KEY)).outcome).toBe("unknown");
+    expect((await mine.attempt(KEY, { waitMs: 1 })).outcome).toBe("unknown");
     await reaches(mine, "quarantined");
   });
 });
@@ -433,10 +435,10 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     await waitFor(async () => Number(((await node.cli("TIME")) as string[])[0]) < Date.now() / 1_000 + 60, {
       what: "the server sees the right time",
     });
-    expect((await mine.attempt(KEY)).outcome).not.toBe("acquired");
+    expect((await mine.attempt(KEY, { waitMs: 1 })).outcome).not.toBe("acquired");
     expect((await mine.attempt("untouched")).outcome).toBe("acquired");
     await mine.init();
-    expect((await mine.attempt(KEY)).outcome).not.toBe("acquired");
+    expect((await mine.attempt(KEY, { waitMs: 1 })).outcome).not.toBe("acquired");
     await mine.init({ resetFences: true });
     const lease = await mine.acquire(KEY);
     expect(lease.fence).toBeLessThan(ahead);

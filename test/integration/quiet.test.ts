@@ -48,7 +48,7 @@ describe.concurrent("a quiet locker", () => {
     await node.restartEmpty();
     await waitFor(() => states.includes("quarantined"), { what: "the server is quarantined" });
     context.expect(states[0]).toBe("unreachable");
-    context.expect((await locker.attempt("k")).outcome).toBe("unknown");
+    context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
   });
 
   test("does not take a lock that a flush has deleted", async (context) => {
@@ -56,7 +56,7 @@ describe.concurrent("a quiet locker", () => {
     const { locker } = await quietLocker(context, options);
     await lockerFor(context, options).acquire("k");
     await node.cli("FLUSHALL");
-    context.expect((await locker.attempt("k")).outcome).toBe("unknown");
+    context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
   });
 
   test("gives back a lock from a server that may evict by now", async (context) => {
@@ -64,7 +64,7 @@ describe.concurrent("a quiet locker", () => {
     const { locker } = await quietLocker(context, options);
     await node.cli("CONFIG", "SET", "maxmemory", "100mb");
     await node.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
-    context.expect((await locker.attempt("k")).outcome).toBe("unknown");
+    context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
     await waitFor(async () => (await node.cli("EXISTS", "k")) === 0, { what: "the lock is released" });
   });
 

@@ -71,12 +71,13 @@ describe("a slow server", () => {
   test("acquire, extend and release wait for a server that stalls beyond the node timeout", async () => {
     const node = await server();
     const client = await connected(node);
-    const redlock = new Redlock([client], ONCE);
+    let hasTimedOut = false;
+    const observer = ({ type }: { type: string }) => void (hasTimedOut ||= type === "extension-failed");
+    const redlock = new Redlock([client], { ...ONCE, holdfast: { observer } });
     const [toExtend, toRelease] = [await redlock.acquire(["a"], HOUR), await redlock.acquire(["b"], HOUR)];
-    const ping = vi.spyOn(client, "ping");
     node.pause();
     const calls = Promise.all([redlock.acquire(["c"], HOUR), toExtend.extend(2 * HOUR), toRelease.release()]);
-    await waitFor(() => ping.mock.calls.length >= 3, { what: "all three calls have timed out" });
+    await waitFor(() => hasTimedOut, { what: "the first requests have timed out" });
     node.resume();
     const [acquired] = await calls;
     expect(await node.cli("MGET", "a", "b", "c")).toEqual([toExtend.value, null, acquired.value]);
@@ -92,7 +93,7 @@ describe("a slow server", () => {
     await (await lock.extend(HOUR)).release();
   });
 
-  test("the wait ends when the server dies", async () => {
+  test("the wait ends if the server stays dead", async () => {
     const node = await server();
     const redlock = new Redlock([await connected(node)], ONCE);
     await redlock.acquire(["a"], HOUR);
@@ -103,7 +104,7 @@ describe("a slow server", () => {
   });
 
   test.each([
-    ["the lock's duration", 500, {}],
+    ["the default wait", HOUR, {}],
     ["an explicit nodeTimeoutMs", HOUR, { holdfast: { nodeTimeoutMs: 50 } }],
   ])("%s limits the wait", async (_, duration, settings) => {
     const node = await server();

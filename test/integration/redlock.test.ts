@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import { describe, expect, test } from "vitest";
 
+import type { HoldfastEvent } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
@@ -360,20 +361,21 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
 describe("cases that redlock gets wrong", () => {
   test("holdfast/redlock allows no second holder when a majority restarts empty", async () => {
     const cluster = await servers(3);
-    const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3 })];
+    const states = new Map<string, string>();
+    const observer = (event: HoldfastEvent) =>
+      void (event.type === "node" && states.set(event.node, event.state));
+    const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3, holdfast: { observer } })];
     // A live holder would put the lock back, and the servers would refuse for that reason.
     await (await mine.acquire(["a"], LONG_MS)).lease.detach();
     await cluster.nodes[0]?.kill();
     await cluster.nodes[0]?.restartEmpty();
     await cluster.nodes[1]?.kill();
     await cluster.nodes[1]?.restartEmpty();
-    // Until the client has read both restarted servers, it fails for want of connections.
-    const isRefusedByQuarantine = async (): Promise<boolean> => {
-      const error = await failure(other.acquire(["a"], LONG_MS));
-      expect(error).toBeInstanceOf(ExecutionError);
-      return String(error.cause).match(/in quarantine for/g)?.length === 2;
-    };
-    await waitFor(isRefusedByQuarantine, { what: "both servers are in quarantine" });
+    const refused = failure(other.acquire(["a"], LONG_MS));
+    const isWaiting = () => [...states.values()].sort().join() === "admitted,quarantined,quarantined";
+    await waitFor(isWaiting, { what: "both servers are in quarantine" });
+    await other.quit();
+    expect(await refused).toBeInstanceOf(Error);
   });
 
   test("Redlock.using() aborts the signal before the lock expires if the quorum is lost", async () => {

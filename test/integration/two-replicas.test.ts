@@ -34,7 +34,7 @@ test("when one of two replicas is promoted, the old master grants no new lock bu
   const lease = await locker.acquire("account");
   await first.cli("REPLICAOF", "NO", "ONE");
   await waitFor(() => replicates(master, "connected_slaves:1"), { what: "the master has lost it" });
-  expect(await failure(locker.acquire("another", { waitMs: 0 }))).toMatchObject({
+  expect(await failure(locker.tryAcquire("another", { waitMs: 1 }))).toMatchObject({
     code: "QUORUM_UNREACHABLE",
   });
   await lease.extend();

@@ -176,7 +176,7 @@ describe("first-use on nodes that are in use", () => {
     const late = simulation.start("late", OPTIONS);
     await simulation.run(late.locker.acquire("another"));
     simulation.servers[0]?.flush();
-    expect((await simulation.run(late.locker.attempt("k"))).outcome).toBe("unknown");
+    expect((await simulation.run(late.locker.attempt("k", { waitMs: 50 }))).outcome).toBe("unknown");
     await simulation.pass(100);
     expect(states(late)).toEqual({ n1: "quarantined" });
   });

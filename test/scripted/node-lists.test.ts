@@ -27,7 +27,7 @@ async function world(seed: string, nodes: number): Promise<World> {
 }
 
 async function outcomeOf({ simulation }: World, { locker }: Client, key: string): Promise<string> {
-  return (await simulation.run(locker.attempt(key))).outcome;
+  return (await simulation.run(locker.attempt(key, { waitMs: 2_000 }))).outcome;
 }
 
 test.each([

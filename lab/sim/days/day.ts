@@ -152,7 +152,7 @@ export class Site {
   #planStalls(groups: readonly (readonly SimServer[])[], until: number): void {
     const { clock } = this.simulation;
     const prng = this.simulation.prng.fork("stalls");
-    // A late packet prolongs the silence that a client sees, and L10 covers 2 s of it.
+    // A late packet prolongs the silence that a client sees, and a day has at most 2 s of it.
     const mostMs = STALL_MS_MAX - (this.has("late packets") ? LATE_MS_MAX : 0);
     const gapMs = () => prng.between(1_000, 2_000);
     for (let window = clock.now() + gapMs(); window < until; window += STALL_MS_MAX + gapMs())

@@ -70,7 +70,7 @@ export class Operator {
     await sleep(this.#prng.between(TICK_MS, plan.ttlMs / 3));
     const meanwhile = [300, 8_000].map(async (withinMs) => {
       await sleep(this.#prng.between(0, withinMs));
-      await probes.round({ mustSucceed: spares });
+      await probes.round({ mustSucceed: spares, waitMs: this.#prng.chance(0.5) ? 0 : undefined });
     });
     await this.#run(operation);
     await Promise.all([...meanwhile, probeRecovery(operation.isHarmless)]);

@@ -5,6 +5,7 @@ import { LeaseLostError, LockerClosedError, OptionRangeError, QuorumUnreachableE
 import { controlOf, type Lease } from "../../lease/lease.ts";
 import type { Locker } from "../../locker/locker.ts";
 import { fenceIn } from "../../node/holder-parts.ts";
+import { quorumOf } from "../../node/majority.ts";
 import { isObject } from "../../options/checks.ts";
 import type { ReleaseReport } from "../../quorum/contract.ts";
 import { emitTo } from "./callbacks.ts";
@@ -21,7 +22,6 @@ import {
   type Version,
 } from "./errors.ts";
 import { Lock, origins } from "./lock.ts";
-import { Patience } from "./patience.ts";
 import type { Redlock } from "./redlock.ts";
 import { keysOf, listOf } from "./resources.ts";
 import { contextOf, type Routine, signalOf } from "./routine.ts";
@@ -42,8 +42,8 @@ interface Call extends Settings {
   readonly resources: string[];
 }
 
-/** Whether the user gave each of these settings, which turns off its warning or the wait for slow servers. */
-type ExplicitSettings = Readonly<Record<"db" | "allowEviction" | "nodeTimeoutMs", boolean>>;
+/** Whether the user gave each of these settings, which turns off its warning. */
+type ExplicitSettings = Readonly<Record<"db" | "allowEviction", boolean>>;
 
 export class Operations {
   readonly #redlock: Redlock;
@@ -52,7 +52,6 @@ export class Operations {
   /** The client of each node. */
   readonly #voters: readonly Client[];
   readonly #isMock: boolean;
-  readonly #patience: Patience;
   #hasQuit = false;
 
   constructor(redlock: Redlock, voters: readonly Client[], shared: SharedLocker, explicit: ExplicitSettings) {
@@ -61,13 +60,12 @@ export class Operations {
     this.#explicit = explicit;
     this.#voters = voters;
     this.#isMock = voters.every(isMock);
-    this.#patience = new Patience(voters, shared, !explicit.nodeTimeoutMs);
   }
 
   async acquire(version: Version, resources: unknown, duration: number, settings?: object): Promise<Lock> {
     const ttlMs = ttlOf(duration);
     const call = this.#callOf(version, resources, settings);
-    const lease = await this.#withLocker(call, "lock", duration, (locker, keys) =>
+    const lease = await this.#withLocker(call, "lock", (locker, keys) =>
       locker.acquire(keys, { ttlMs, ...waitingOf(call) }),
     );
     return this.#handOut(lease, duration, call);
@@ -90,7 +88,7 @@ export class Operations {
       const run = async (): Promise<T> => routine(signal, context);
       [outcome] = await Promise.allSettled([run()]);
     };
-    await this.#withLocker(call, "lock", duration, (locker, keys) =>
+    await this.#withLocker(call, "lock", (locker, keys) =>
       this.#shared.routines.during(locker.using(keys, options, body)),
     ).catch((error: unknown) => {
       // The routine's own error takes precedence.
@@ -141,7 +139,6 @@ export class Operations {
 
   async quit(): Promise<void> {
     this.#hasQuit = true;
-    this.#patience.end();
     await this.#shared.close();
     await Promise.all([...this.#redlock.clients].map(async (client) => client.quit?.()));
   }
@@ -165,14 +162,25 @@ export class Operations {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
       return locker.leases().find(isSame) ?? locker.adopt({ keys, holder, fence, proposal: fence, ttlMs });
     };
-    return this.#withLocker(call, step, ttlMs, find);
+    return this.#withLocker(call, step, find);
   }
 
+  /** redlock waits for the confirmation of a release that timed out, which the locker keeps sending. */
   async #release(lease: Lease): Promise<ReleaseReport> {
     const remainingMs = lease.remainingMs();
     const report = await lease.release();
     if (report.outcome !== "uncertain" || remainingMs === 0) return report;
-    return this.#patience.confirmed(controlOf(lease).lock, report, remainingMs);
+    const { lock, terms } = controlOf(lease);
+    const isDecided = ({ uncertain }: ReleaseReport) =>
+      lock.nodes.length - uncertain.length >= quorumOf(lock.nodes.length);
+    const ask = async () => lock.report(-Infinity, true);
+    const last = await terms.home.despitePauses({
+      nodeKeys: lock.nodeKeys,
+      withinMs: remainingMs,
+      ask,
+      isDecided,
+    });
+    return isDecided(last) ? last : report;
   }
 
   /** Returns the statistics of the failed attempts. */
@@ -180,7 +188,7 @@ export class Operations {
     const failed: ExecutionStats[] = [];
     for (let left = call.retryCount; ; left--) {
       try {
-        await this.#patience.repeating(lease.remainingMs(), () => lease.extend(ttlMs));
+        await lease.extend(ttlMs);
         return failed;
       } catch (error) {
         if (!isLockFailure(error)) throw error;
@@ -196,7 +204,6 @@ export class Operations {
   async #withLocker<T>(
     call: Call,
     step: Failure["step"],
-    duration: number,
     ask: (locker: Locker, keys: readonly string[]) => Promise<T>,
   ): Promise<T> {
     const keys = keysOf(call.resources, () => systemEntropy.unique());
@@ -204,7 +211,7 @@ export class Operations {
     return this.#shared.keepOpenDuring(async () => {
       try {
         if (this.#hasQuit) throw new LockerClosedError();
-        return await this.#patience.repeating(duration, () => ask(this.#shared.locker, keys));
+        return await ask(this.#shared.locker, keys);
       } catch (error) {
         if (!isLockFailure(error)) throw error;
         await untilUndone(this.#shared.openLocker, keys);

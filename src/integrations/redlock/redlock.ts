@@ -76,7 +76,8 @@ export class Redlock extends EventEmitter {
     const voters = votersAmong(given, db);
     const options = optionsOf(voters, terms, holdfast);
     const databases = voters.map((client) => db ?? databaseOf(client));
-    const shared = SharedLocker.over(given, settingsKey, { options, databases });
+    const hasNodeTimeout = holdfast?.nodeTimeoutMs !== undefined;
+    const shared = SharedLocker.over(given, settingsKey, { options, databases, hasNodeTimeout });
     warnOfSharedServers(given);
     // Only @sesamecare-oss/redlock has a default `db`, so comparisons with redlock's settings must not see it.
     this.settings =
@@ -84,7 +85,6 @@ export class Redlock extends EventEmitter {
     const explicit = {
       db: db !== undefined,
       allowEviction: holdfast?.allowEviction !== undefined,
-      nodeTimeoutMs: holdfast?.nodeTimeoutMs !== undefined,
     };
     this.#operations = new Operations(this, voters as Client[], shared, explicit);
     definePropertiesOf4(this, given);

@@ -5,6 +5,7 @@ import { type CallKind, type CallKinds, callKindsOf, withKeys } from "../../acqu
 import type { Clock } from "../../clock/clock.ts";
 import { checkSlots } from "../../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../../errors.ts";
+import { outageMsOf } from "../../node/patience.ts";
 import { mayHoldOwnData } from "../../node/reserved-names.ts";
 import type { Settings } from "../../options/settings.ts";
 import { shownName } from "../../support/text.ts";
@@ -42,7 +43,9 @@ export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
       const keys = given as readonly string[];
       checkNames(keys, settings);
       const call = kind(PLACEHOLDER, options);
-      return withKeys({ ...call, leavesQueue: !call.autoExtend }, keys, settings);
+      // redlock's retries concern holders, and only lengthen the wait for servers (L10).
+      const outageMs = Math.max(call.waitMs, outageMsOf(settings));
+      return withKeys({ ...call, isBounded: false, outageMs, leavesQueue: !call.autoExtend }, keys, settings);
     };
   const { acquire, attempt, using, work } = callKindsOf(settings, clock);
   return {

@@ -135,7 +135,7 @@ function isEndless(retryCount: number): boolean {
 
 /**
  * The slowest round trip that works without further settings. A longer one delays the recovery from a dead connection, which takes
- * four times as long. patience.ts waits for a server that stalls for longer.
+ * four times as long. A call still waits for a server that stalls for longer (L10).
  */
 const NODE_TIMEOUT_MS = 2_000;
 const CONNECT_TIMEOUT_MS_MIN = 1_000;

@@ -28,6 +28,7 @@ interface LockerSetup {
   readonly options: LockerOptions;
   /** The database of each node. */
   readonly databases: readonly number[];
+  readonly hasNodeTimeout: boolean;
 }
 
 /** Keyed by the first client. */
@@ -113,9 +114,9 @@ export class SharedLocker {
   }
 
   #createLocker(): Locker {
-    const { options, databases } = this.#setup;
+    const { options, ...setup } = this.#setup;
     const warn = (code: string, message: string) => machine.warn(code, withFacadeNames(message));
-    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, databases });
+    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, ...setup });
   }
 
   #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {

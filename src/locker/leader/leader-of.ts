@@ -43,7 +43,7 @@ export function changesOf(
   const ends = [signal, closing];
   const poll = async (): Promise<Leader | "unknown" | undefined> => {
     try {
-      return leaderIn(await shards.inspect(key));
+      return leaderIn(await shards.inspect(key, { signal }));
     } catch (error) {
       if (error instanceof QuorumUnreachableError || hasAborted(ends)) return "unknown";
       throw error;

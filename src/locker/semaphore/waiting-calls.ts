@@ -126,6 +126,7 @@ export class WaitingCalls {
       ...wanted,
       began: clock.coarseNow(),
       waitMs: Infinity,
+      isBounded: true,
       signal,
       retry: undefined,
       inCallerContext,

@@ -8,7 +8,7 @@ import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
-import { TIMED_OUT } from "../../node/hiccups.ts";
+import { TIMED_OUT } from "../../node/patience.ts";
 import { argumentsOf } from "../../node/wire/commands.ts";
 import type { Wire } from "../../node/wire/wire.ts";
 import {
@@ -124,9 +124,9 @@ export class DialledConnection {
     return dial?.isBroken === true || dial?.health.mayBeDropped === true ? "doubted" : this.#phase;
   }
 
-  /** Since the first dial, or the last reply of a session that ended in silence. Infinity with a session, or after a refusal. */
-  get silentForMs(): number {
-    return this.#current === undefined ? this.#clock.coarseNow() - this.#silentSince : Infinity;
+  /** The first dial, or the last reply of a session that ended in silence. Undefined with a session, or after a refusal. */
+  get silentSince(): Instant | undefined {
+    return this.#current === undefined && this.#silentSince > -Infinity ? this.#silentSince : undefined;
   }
 
   get health(): Health | undefined {

@@ -33,13 +33,14 @@ type Situation = Partial<CallTerms & CallFacts> & {
 const TERMS: CallTerms = {
   isSingleTry: false,
   patienceMs: 2_500,
-  bearsSilenceUntil: Infinity,
   contactMs: 4_000,
   followsQuietTime: false,
   retry: undefined,
 };
 const FACTS = {
   now: 0,
+  start: 0,
+  patientUntil: undefined,
   deadline: Infinity,
   isCancelled: false,
   outlook: "votes",
@@ -108,23 +109,20 @@ describe("a single try (C10, L10)", () => {
     ["doesn't repeat the fourth in a row", denied("slow"), { failures: 4 }, UNDECIDED],
     ["obeys the rate limit", split, { paceMs: 20 }, wait("timer", 20, 20)],
     ["ignores the retry strategy", split, { failures: 13, retry: () => undefined }, wait("timer", 32)],
-    ["asks silent nodes again", silent, {}, wait("timer", 10)],
-    ["doesn't if the user's timeout forbids it", silent, { bearsSilenceUntil: -Infinity }, UNDECIDED],
-    ["asks again if its connection ended", cutOff, { bearsSilenceUntil: -Infinity }, wait("timer", 10)],
+    ["asks silent nodes again", silent, { patientUntil: 900 }, wait("timer", 10)],
+    ["doesn't if it has no patience", silent, { patientUntil: 0 }, UNDECIDED],
+    ["asks again if its connection ended", cutOff, { patientUntil: 0 }, wait("timer", 10)],
+    ["waits for a new connection", out, { outlook: "recovering", patientUntil: 0 }, wait("reconnect", 4_000)],
+    ["waits in a young outage", out, { outlook: "away", patientUntil: 9_000 }, wait("quorum", 7_500)],
+    ["waits in a quarantine", out, { outlook: "quarantined", patientUntil: 9_000 }, wait("quorum", 7_500)],
     [
-      "waits for a new connection",
+      "asks a last time before its patience ends",
       out,
-      { outlook: "recovering", bearsSilenceUntil: -Infinity },
-      wait("reconnect", 4_000),
+      { outlook: "away", patientUntil: 70 },
+      wait("quorum", 66),
     ],
-    ["waits for a server in a hiccup", out, { outlook: "silent" }, wait("reconnect", 4_000)],
-    [
-      "waits for it only until a positive waitMs ends",
-      out,
-      { outlook: "silent", bearsSilenceUntil: 70 },
-      wait("reconnect", 70),
-    ],
-    ["fails at once in a known outage", silent, { outlook: "out" }, UNDECIDED],
+    ["fails at once in a long outage", silent, { outlook: "out", patientUntil: -1 }, UNDECIDED],
+    ["is repeated anew after a pause", split, { start: 9_000, now: 9_001 }, wait("timer", 1)],
     ["fails at once if the nodes would refuse again", out, {}, UNDECIDED],
     ["fails at once if the nodes need an operator", { ...cutOff, isLasting: true }, {}, UNDECIDED],
     ["isn't repeated without room for a round trip", split, { patienceMs: 1 }, UNDECIDED],
@@ -197,6 +195,12 @@ describe("a call that may wait", () => {
       wait("notice", 30),
     ],
     ["asks four round trips before the deadline", held, { deadline: 10 }, wait("timer", 6)],
+    [
+      "leaves half its time if its first reply was late",
+      { ...held, roundTripMs: 220 },
+      { deadline: 780 },
+      wait("timer", 390),
+    ],
     ["waits for a quorum during an outage", out, { outlook: "out" }, wait("quorum", 7_500)],
     [
       "follows the retry strategy during an outage",
@@ -221,9 +225,8 @@ describe("a call that may wait", () => {
         followsQuietTime: true,
         outlook: "recovering",
         failures: 2,
-        bearsSilenceUntil: -Infinity,
       },
-      wait("timer", 0),
+      UNDECIDED,
     ],
   ])("%s", (_, denial, more, step) => {
     expect(stepAfter(denial, more)).toEqual(step);
@@ -260,10 +263,17 @@ describe("a call that may wait", () => {
     ["asks if it was notified", queued, { now: 1, freed: ["k"] }, send(3, { isNotified: true })],
     ["asks if a quarantine has moved the deadline", queued, { deadline: 100 }, send(96)],
   ])("with no room for another attempt, waits out its deadline and %s", (_, denial, more, step) => {
-    const state = stateAfter(denial, { place: "asked", deadline: 4 });
+    const state = stateAfter(denial, { place: "asked", deadline: 4, failures: 2 });
     expect(state.step).toMatchObject({ do: "wait", afterMs: 4 });
     const event = { type: "woke", freed: more.freed ?? [] } as const;
     expect(advance(state, event, { now: 4, deadline: 4, ...more }).step).toEqual(step);
+  });
+
+  test("with no room for another attempt, doesn't end when its subscription is ready", () => {
+    const state = stateAfter(queued, { place: "asked", deadline: 4, failures: 2 });
+    expect(advance(state, { type: "woke", freed: [] }, { now: 1, deadline: 4 }).step).toEqual(
+      wait("timer", 3),
+    );
   });
 
   test.each<[RefusalKind, string]>([

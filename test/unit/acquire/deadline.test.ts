@@ -1,4 +1,4 @@
-/** L5: the default wait outlasts a quarantine, and an explicit one is obeyed. The production code on a virtual clock. */
+/** L5, L10: a call outlasts a quarantine, and an explicit wait is obeyed. The production code on a virtual clock. */
 import { describe, expect, test } from "vitest";
 
 import type { Locker } from "../../../src/index.ts";
@@ -83,8 +83,8 @@ describe.each<[SimLockerOptions, number]>([
 ])("after another program's lock for two minutes, with %j", (options, nodes) => {
   const LONG_MS = 120_000;
 
-  async function restarted(more: SimLockerOptions = {}) {
-    const here = await world("web", { ...options, ttlMs: 10_000, ...more }, nodes);
+  async function restarted() {
+    const here = await world("web", { ...options, ttlMs: 10_000 }, nodes);
     const { simulation } = here;
     const nightly = simulation.start("nightly", { ...options, ttlMs: LONG_MS }).locker;
     await simulation.run(nightly.using("nightly", work));
@@ -104,16 +104,15 @@ describe.each<[SimLockerOptions, number]>([
     ["ready", (locker) => locker.ready()],
     ["computeOnce", (locker) => locker.computeOnce("k", { read: () => undefined, compute: () => 1 })],
     ["oncePer", (locker) => locker.oncePer("day", "k", work)],
-  ])("%s fails after its default wait, and names the time left and the ttl", async (_, call) => {
+    ["tryAcquire", (locker) => locker.tryAcquire("k")],
+  ])("%s waits for the longer quarantine", async (_, call) => {
     const { here, locker } = await restarted();
-    const { value, tookMs } = await timed(here, reasonOf(call(locker)));
-    expect(tookMs).toBeLessThan(2 * WAIT_MS);
-    expect(value).toMatchObject({ code: "QUORUM_UNREACHABLE" });
-    expect(String(value)).toMatch(/ \d{5,6} ms.* a ttl of 120000 ms/);
+    expect((await timed(here, call(locker))).tookMs).toBeGreaterThan(LONG_MS - 10_000);
   });
 
-  test("a locker whose own maxTtlMs is as long waits", async () => {
-    const { here, locker } = await restarted({ maxTtlMs: LONG_MS, quarantineTtlMs: 10_000 });
-    expect((await timed(here, locker.using("k", work))).tookMs).toBeGreaterThan(LONG_MS - 10_000);
+  test("a bounded call names the time left and the ttl", async () => {
+    const { here, locker } = await restarted();
+    const { value } = await timed(here, reasonOf(locker.acquire("k", { waitMs: WAIT_MS })));
+    expect(String(value)).toMatch(/ \d{5,6} ms.* a ttl of 120000 ms/);
   });
 });

@@ -29,7 +29,7 @@ async function quietLocker(nodes: number, more: SimLockerOptions = {}, name?: st
   await simulation.pass(15_000);
   const { servers } = simulation;
   const commands = commandsTo([...servers, ...(set?.sentinels ?? [])]);
-  const tryOnce = async () => (await simulation.run(locker.attempt("k"))).outcome;
+  const tryOnce = async (waitMs?: number) => (await simulation.run(locker.attempt("k", { waitMs }))).outcome;
   return { simulation, servers, set, locker, start, commands, tryOnce, dropConnections };
 }
 
@@ -110,7 +110,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     const held = await simulation.run(start("holder").locker.acquire("k"));
     await simulation.pass(20);
     servers.forEach(lose);
-    expect(await tryOnce()).toBe("unknown");
+    expect(await tryOnce(1)).toBe("unknown");
     expect(held.isHeld()).toBe(true);
   });
 

@@ -1,8 +1,13 @@
 /** The one answer to "may this server vote?". */
 import { expect, test } from "vitest";
 
-import { type NodeFacts, pauseAfter, type Standing, standingOf } from "../../../src/fleet/standing.ts";
-import type { Pause } from "../../../src/node/fleet.ts";
+import {
+  firstPause,
+  type NodeFacts,
+  pauseAfter,
+  type Standing,
+  standingOf,
+} from "../../../src/fleet/standing.ts";
 import { troubleOf } from "../../../src/redis/trouble.ts";
 import { admittedAs, infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
@@ -96,21 +101,35 @@ test("a pause lasts until a quorum has left its quarantines", () => {
   const [votes, down] = [standing({}), standing({ phase: "down" })];
   const [soon, late] = [standing({ quarantineLeftMs: 500 }), standing({ quarantineLeftMs: 9_000 })];
   const pause = { noticedAt: 7, endsAt: NOW + 500 };
-  expect(pauseAfter(undefined, [votes, votes, late], NOW)).toBeUndefined();
-  expect(pauseAfter(undefined, [votes, late, soon], NOW)).toEqual({ noticedAt: NOW, endsAt: NOW + 500 });
+  const past = { noticedAt: -9_000, endsAt: -8_000 };
+  expect(pauseAfter(past, [votes, votes, late], NOW)).toEqual(past);
+  expect(pauseAfter(past, [votes, late, soon], NOW)).toEqual({ noticedAt: NOW, endsAt: NOW + 500 });
   expect(pauseAfter(pause, [votes, late, soon], NOW)).toEqual(pause);
-  expect(pauseAfter(pause, [down, down, soon], NOW)).toEqual(pause);
+  expect(pauseAfter(pause, [down, down, soon], NOW)).toEqual({ ...pause, outSince: NOW });
   expect(pauseAfter(pause, [down, late, soon], NOW)).toEqual({ noticedAt: NOW, endsAt: NOW + 9_000 });
   expect(pauseAfter(pause, [votes, votes, soon], NOW)).toEqual({ noticedAt: 7, endsAt: NOW });
 });
 
+test("an outage begins when a quorum was last heard, and ends when one votes (L10)", () => {
+  const [votes, down] = [standing({}), standing({ phase: "down" })];
+  const silent = (silentSince: number) => standing({ phase: "down", silentSince });
+  const past = { noticedAt: -9_000, endsAt: -8_000 };
+  expect(pauseAfter(past, [votes, silent(5), silent(9)], NOW).outSince).toBe(9);
+  expect(pauseAfter(past, [votes, silent(5), down], NOW).outSince).toBe(NOW);
+  expect(pauseAfter({ ...past, outSince: 3 }, [votes, down, down], NOW).outSince).toBe(3);
+  expect(pauseAfter({ ...past, outSince: 3 }, [votes, votes, down], NOW)).toEqual({
+    noticedAt: 3,
+    endsAt: NOW,
+  });
+});
+
 test("a quarantine that keeps beginning again never looks longer than it is", () => {
   const quarantined = (now: number) => standingOf({ ...HEALTHY, quarantineLeftMs: 9_000 }, now);
-  let pause: Pause | undefined;
+  let pause = firstPause(0);
   const lengths = Array.from({ length: 10 }, (_, turn) => {
     pause = pauseAfter(pause, [quarantined(NOW + 400 * turn)], NOW + 400 * turn);
-    return (pause?.endsAt ?? 0) - (pause?.noticedAt ?? 0);
+    return pause.endsAt - pause.noticedAt;
   });
   expect(new Set(lengths)).toEqual(new Set([9_000]));
-  expect(pause?.noticedAt).toBe(NOW + 3_600);
+  expect(pause.noticedAt).toBe(NOW + 3_600);
 });

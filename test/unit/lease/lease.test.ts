@@ -5,7 +5,7 @@ import type { Instant } from "../../../src/clock/clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { LeaseLostError } from "../../../src/errors.ts";
 import { Events } from "../../../src/events.ts";
-import type { Question } from "../../../src/node/hiccups.ts";
+import type { Question } from "../../../src/node/patience.ts";
 import type { Grant, ReleaseReport } from "../../../src/quorum/contract.ts";
 import type { Renewal } from "../../../src/quorum/extend.ts";
 import { Beats } from "../../../src/lease/beats.ts";
@@ -101,10 +101,16 @@ function leasedAt(
     clock,
     events: new Events(),
     beats: new Beats(clock, {}, 10_000),
-    settings: { nodeTimeoutMs: 250, connectTimeoutMs: 1_000, hasNodeTimeout: false, clockWindowMs: 0 },
+    settings: {
+      nodeTimeoutMs: 250,
+      connectTimeoutMs: 1_000,
+      hasNodeTimeout: false,
+      defaultWaitMs: 10_000,
+      clockWindowMs: 0,
+    },
     fleet: { nodes: lock.nodes as never },
     quorum: 1,
-    despiteHiccups: <T>({ ask }: Question<T>) => ask(),
+    despitePauses: <T>({ ask }: Question<T>) => ask(),
     checkTtl: () => {},
     releaseLock: async (_: unknown, control: LeaseControl) => {
       await control.lastRound();

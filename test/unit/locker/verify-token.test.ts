@@ -14,6 +14,7 @@ test("verify() reports 'held' or 'gone' only with a quorum, and 'unknown' otherw
   for (const { name } of simulation.servers.slice(1)) simulation.network.cut("resource", name);
   expect(await ask()).toBe("unknown");
   simulation.network.healAll();
+  await simulation.run(resource.locker.ready());
 
   client(here, 0).crash();
   for (const server of simulation.servers.slice(1)) {

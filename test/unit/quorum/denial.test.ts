@@ -139,14 +139,19 @@ describe("whether what left too few nodes to vote may pass (L10)", () => {
     ["g e n", "passing"],
     ["u u h", "passing"],
     ["g f n", undefined],
-    ["g q t", "silence"],
-    ["g q q", undefined],
     ["F F F", "passing"],
     ["c c c", "passing", 400, 300],
     ["c c c", undefined, 401, 300],
     ["c c c", undefined, -101, 0],
   ])("the votes '%s' mean %s (%s ms ahead of τ after %s ms)", (picture, hindrance, aheadMs, ageMs) => {
     expect(hindranceOf(votesOf(picture), aheadMs, ageMs)).toBe(hindrance);
+  });
+
+  test("a quarantine passes only if it is about to end", () => {
+    const quarantined = (leftMs: number) =>
+      ({ ...votesOf("q")[0], untilUs: NODE_US + 1_000 * leftMs }) as Vote;
+    const hindrances = [2, 9_000].map((leftMs) => hindranceOf([...votesOf("g n"), quarantined(leftMs)]));
+    expect(hindrances).toEqual(["passing", undefined]);
   });
 
   test("grants that are further apart than the window pass if the attempt took as much longer", () => {

@@ -57,7 +57,6 @@ export const PROGRESSING: readonly (readonly [string, History])[] = [
   ],
   ["a new process that cannot know of a failover", [HIDING, NEW_FIRST, probe(5_000, 15_000, true, idle)]],
   ["a call that waits out the quarantine", [FIT, probe(100, 15_000, true)]],
-  ["a single try that fails during the quarantine", [FIT, probe(5_000, 5_001, false, { waitMs: 0 })]],
   ["a call that fails after the next fault", [FIT, fault(25_000), probe(26_000, 36_000, false)]],
   ["a call that fails while the servers are unfit", [UNFIT, probe(26_000, 36_000, false)]],
   ["a call whose process crashed", [call, { ...FIT, at: 20 }, { at: 30, type: "crashed", client: "a" }]],
@@ -101,6 +100,7 @@ export const STALLED: readonly (readonly [string, History, ProgressProperty[]])[
     ["L6"],
   ],
   ["a call that fails during a routine operation", [probe(0, 12_000, false, { mustSucceed: true })], ["L5"]],
+  ["a single try that fails during the quarantine", [FIT, probe(5_000, 5_001, false, { waitMs: 0 })], ["L5"]],
   ["a default wait that ends before the quarantine", [FIT, probe(5_000, 17_000, false)], ["L5"]],
   ["a lock that comes after the documented time", [FIT, probe(100, 21_000, true)], ["L5"]],
   [

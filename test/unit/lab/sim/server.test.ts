@@ -105,7 +105,7 @@ describe("a simulated server", () => {
   test("waitReplicas succeeds on a simulated server only if it has enough replicas", async () => {
     const here = await holding("wait", { waitReplicas: 1 });
     here.server.replicas = 0;
-    const attempt = await here.simulation.run(here.a.locker.attempt("x"));
+    const attempt = await here.simulation.run(here.a.locker.attempt("x", { waitMs: 1 }));
     expect(attempt).toMatchObject({ outcome: "unknown" });
     here.server.replicas = 2;
     await here.simulation.pass(100); // G10: until the client checks the replicas again.

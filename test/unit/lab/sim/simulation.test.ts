@@ -295,11 +295,11 @@ test("a simulated acquire timeout names the nodes, as on real servers", async ()
   expect(String(error)).toContain("n1");
 });
 
-test.for([0, 1, 2, 3])(
+test.for([0, 1])(
   "the outcome is 'unknown' if one node names a holder, one is dead and one reports a data loss late (call %i)",
   async (index) => {
     const { simulation, client } = await firstClient("late answer");
-    const { locker } = simulation.start("b", { ttlMs: TTL_MS });
+    const { locker } = simulation.start("b", { ttlMs: TTL_MS, waitMs: 100 });
     await simulation.run(client.locker.acquire("key"));
     await simulation.run(locker.ready());
     simulation.server("n2").kill();

@@ -1,0 +1,157 @@
+/** The one rule by which calls wait for servers (L10): through a quarantine, and through an outage until that is as old as a default wait. */
+import type { Clock, Instant } from "../clock/clock.ts";
+import { hasAborted, sleep } from "../clock/latch.ts";
+import { type Fleet, type Outlook, type Pause, votersOf } from "./fleet.ts";
+
+/**
+ * How long a single try or an extension is repeated while the servers vote and leave it undecided. Stalls and late packets can follow one
+ * another, and each can cost an attempt and the release of its votes. With half of this, a single try failed on a simulated day.
+ */
+export const PATIENCE_MS: number = 10_000;
+/** The default of `connectTimeoutMs`. */
+export const CONNECT_TIMEOUT_MS = 1_000;
+/** Login, loading, INFO and admission may each take one connect timeout. */
+const CONTACT_STEPS = 4;
+/** A wrong address looks like a restart. More would delay its error, and less would fail more jobs that start during a restart. */
+const FIRST_CONTACT_MS = 4_000;
+/** A long ttl lengthens the default wait, but is no reason for a single try to bear a longer outage. */
+const OUTAGE_MS_MAX = 15_000;
+/** A call ignores a pause that begins later than this many waits after it, so that it settles even while a server keeps restarting. */
+const WAITS_MAX = 3;
+/** Between two reads. The least keeps a request that fails at once from becoming a busy loop. */
+const PAUSE_MS = { least: 10, most: 250 };
+/** What took this part of its timeout has met a silent server. Timers may be a little early. */
+export const TIMED_OUT = 0.9;
+
+export interface Timeouts {
+  readonly nodeTimeoutMs: number;
+  readonly connectTimeoutMs: number;
+  readonly hasNodeTimeout: boolean;
+  readonly defaultWaitMs: number;
+}
+
+export interface Wait {
+  readonly began: Instant;
+  readonly nodeKeys: readonly string[];
+  /** For holders. */
+  readonly waitMs: number;
+  /** The user has given a positive `waitMs`, which also bounds the wait for servers. */
+  readonly isBounded: boolean;
+  /** It waits for no holder, whatever its `waitMs`. */
+  readonly once: boolean;
+  /** The age at which an outage fails it. */
+  readonly outageMs: number;
+}
+
+type Limits = Pick<Wait, "waitMs" | "isBounded" | "outageMs">;
+
+/** For a call that has better things to do than to wait for servers. */
+export function atMost(ms: number): Limits {
+  return { waitMs: ms, isBounded: true, outageMs: ms };
+}
+
+/** Of a call that doesn't wait for holders. A user who has chosen a timeout wants to know sooner. */
+export function outageMsOf({ hasNodeTimeout, defaultWaitMs }: Timeouts): number {
+  return hasNodeTimeout ? 0 : Math.min(defaultWaitMs, OUTAGE_MS_MAX);
+}
+
+/** When the call began, or when the servers last became able to vote, which is in the future during a quarantine. */
+export function startOf(
+  { began, isBounded, waitMs }: Pick<Wait, "began" | "isBounded" | "waitMs">,
+  pause: Pause | undefined,
+  { defaultWaitMs }: Timeouts,
+): Instant {
+  if (isBounded || pause === undefined) return began;
+  const isIgnored = pause.noticedAt > began + WAITS_MAX * Math.max(defaultWaitMs, waitMs);
+  return isIgnored ? began : Math.max(began, pause.endsAt);
+}
+
+/** When a call gives up that finds too few servers to vote. `askedAt`: when it first found that. */
+export function patienceEnd(
+  wait: Wait,
+  { outlook, pause }: Pick<Fleet, "outlook" | "pause">,
+  settings: Timeouts,
+  askedAt: Instant,
+): Instant {
+  const { began, isBounded, once, outageMs, waitMs } = wait;
+  const bound = isBounded ? began + waitMs : Infinity;
+  if (isBounded && !once) return bound;
+  const holderMs = once ? 0 : waitMs;
+  const start = startOf({ began, waitMs: holderMs, isBounded: false }, pause, settings);
+  if (outlook === "quarantined")
+    return start < bound ? Math.min(bound, start + holderMs + settings.defaultWaitMs) : began;
+  const since = Math.min(pause?.outSince ?? Infinity, Math.max(askedAt, start + holderMs));
+  return Math.min(bound, since + bearsMs(pause, outageMs, holderMs));
+}
+
+/** For how long the present outage is waited for. */
+export function bearsMs(pause: Pause | undefined, outageMs: number, holderMs: number = 0): number {
+  return pause?.endsAt === -Infinity ? Math.min(outageMs, Math.max(FIRST_CONTACT_MS, holderMs)) : outageMs;
+}
+
+/** A wait that ends late shows a pause of this process, which uses up no patience. Timers are always a little late. */
+export function patienceAfterWait(instant: Instant, dueAt: Instant, now: Instant): Instant {
+  return instant + Math.max(0, now - dueAt - PAUSE_MS.least);
+}
+
+/** How long a call waits for a new connection. */
+export function contactMsOf({ nodeTimeoutMs, connectTimeoutMs }: Timeouts): number {
+  return Math.max(nodeTimeoutMs, CONTACT_STEPS * connectTimeoutMs);
+}
+
+interface ReadContext {
+  readonly clock: Clock;
+  readonly closing: AbortSignal;
+  readonly settings: Timeouts;
+}
+
+/** A read of the nodes. */
+export interface Question<T> {
+  readonly nodeKeys: readonly string[];
+  readonly ask: () => Promise<T>;
+  readonly isDecided: (result: T) => boolean;
+  readonly signal?: AbortSignal | undefined;
+  /** After this time, no answer would be of use. */
+  readonly withinMs?: number;
+}
+
+/** Repeats a question like a single try, while a pause of the servers leaves it undecided. Resolves to the last result. */
+export async function despitePauses<T>(
+  { clock, closing, settings }: ReadContext,
+  fleet: Pick<Fleet, "outlook" | "pause" | "partFor">,
+  { nodeKeys, ask, isDecided, signal, withinMs = Infinity }: Question<T>,
+): Promise<T> {
+  const [began, ends] = [clock.now(), [signal, closing]];
+  const outageMs = Math.min(withinMs, outageMsOf(settings));
+  const wait = { began, nodeKeys, once: true, ...atMost(withinMs), outageMs };
+  for (let askedAt = Infinity; ;) {
+    const wasHindered = watchRead({ clock, settings }, () => votersOf(fleet, nodeKeys).outlook);
+    const result = await ask();
+    if (isDecided(result)) return result;
+    const now = clock.now();
+    askedAt = Math.min(askedAt, now);
+    if (!wasHindered() || now >= patienceEnd(wait, votersOf(fleet, nodeKeys), settings, askedAt))
+      return result;
+    const pauseMs = Math.min(Math.max((now - began) / 16, PAUSE_MS.least), PAUSE_MS.most);
+    await sleep(clock, pauseMs, ends);
+    if (hasAborted(ends)) return result;
+    askedAt = patienceAfterWait(askedAt, now + pauseMs, clock.now());
+  }
+}
+
+/** Call before a read. The result tells afterwards whether it has met nodes that were silent, away or in quarantine, and may vote soon. */
+export function watchRead(
+  { clock, settings }: Omit<ReadContext, "closing">,
+  outlook: () => Outlook | undefined,
+): () => boolean {
+  const [askedAt, before = "votes"] = [clock.coarseNow(), outlook()];
+  return () => {
+    const after = outlook() ?? "votes";
+    if (settings.hasNodeTimeout || after === "out") return after === "quarantined";
+    return (
+      before !== "votes" ||
+      after !== "votes" ||
+      clock.coarseNow() - askedAt >= TIMED_OUT * settings.nodeTimeoutMs
+    );
+  };
+}
