@@ -12,7 +12,7 @@ export interface Wait extends Span {
 }
 
 /** Stands for the answer of a call whose client was killed, or that still waited at the end. */
-export const NEVER_ANSWERED = "never answered";
+const NEVER_ANSWERED = "never answered";
 
 /** In the order of their start. */
 export function waitsOf(history: History, end: number): Wait[] {
