@@ -3,6 +3,7 @@ import { loadConfig, type LockerOptions, type QuorumOptions } from "../src/index
 import { machine } from "../src/locker/environment.ts";
 import type { InitWatcher } from "../src/locker/init.ts";
 import { Locker } from "../src/locker/locker.ts";
+import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../src/options/default-guard.ts";
 import { asVariable, respelled, type Spelling } from "../src/options/respelled.ts";
 import { UNITS } from "../lab/usage.ts";
 import { leastFenceTtlMs } from "../src/options/safety-terms.ts";
@@ -94,7 +95,8 @@ export function lockerOptions(flags: NodeFlags): LockerOptions {
   if (config === undefined && names.every((name) => variable(name, env) === undefined))
     throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
   const sources = { file: config, env };
-  const options = ttlMs === undefined ? loadConfig(sources) : loadConfigWithTtl(sources, ttlMs);
+  const loaded = ttlMs === undefined ? loadConfig(sources) : loadConfigWithTtl(sources, ttlMs);
+  const options = withDefaultGuard(loaded, variable(DEFAULT_GUARD_VARIABLE));
   // An application's `unref` would let the command exit before its work is done.
   return options.unref === true ? { ...options, unref: false } : options;
 }
