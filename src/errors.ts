@@ -337,10 +337,10 @@ export class LeaseLostError extends HoldfastError {
     lossCause: LossCause,
     nodes: readonly NodeReport[] = [],
     options?: { readonly cause?: unknown },
-    /** Replaces the message if the lease is held but has too little validity left. */
-    shortfall?: string,
+    /** Replaces the usual description of the cause. */
+    description?: string,
   ) {
-    const what = shortfall ?? LOSS_DESCRIPTIONS[lossCause];
+    const what = description ?? LOSS_DESCRIPTIONS[lossCause];
     const message = `lease on ${quoted(lease.keys)} (fence ${lease.fence}) ${what}${listed(nodes)}`;
     super(withCode("LEASE_LOST", message), options);
     this.keys = lease.keys;

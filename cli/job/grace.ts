@@ -1,7 +1,7 @@
 /**
  * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
- * period in a row. With a restart guard it never exceeds `quarantineTtlMs`: after a data loss, other clients with these options wait no
- * longer (G3).
+ * period in a row. The command relies on all of it (K13). So it stays within a quarantine that the options set, or within a quorum's
+ * default, since other clients wait no longer after a data loss (G3). On one server, the default quarantine grows to the command's ttl.
  */
 import { guardMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
@@ -43,7 +43,8 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   const idealTtlMs = ttlCovering(() => graceMs + OUTAGE_FRACTION * askedTtlMs, askedTtlMs, settings);
   const isGuarded = settings.restartGuard !== "trust";
   const plan = (ttlMs: number) => ({ graceMs, ttlMs, limits: limitsFor(ttlMs, settings), notice: undefined });
-  if (!isGuarded && !limitsTtl(options)) return plan(idealTtlMs);
+  const sharesQuarantine = isGuarded && (settings.mode === "quorum" || "restartGuard" in options);
+  if (!sharesQuarantine && !limitsTtl(options)) return plan(idealTtlMs);
 
   const ttlMs = Math.min(idealTtlMs, settings.quarantineTtlMs);
   const availableMs = survivableOutageMs(ttlMs, settings);
@@ -73,15 +74,12 @@ function limitsTtl(options: LockerOptions): boolean {
   return ["ttlMs", "maxTtlMs", "quarantineTtlMs"].some((name) => given[name] !== undefined);
 }
 
-/** `quarantineTtlMs` would follow `maxTtlMs`, and other clients would report `mixed-options`. */
 function limitsFor(ttlMs: number, settings: Settings): GracePlan["limits"] {
-  if (ttlMs <= settings.namedTtlMs) return {};
+  // `quarantineTtlMs` would follow `maxTtlMs`, and other clients would report `mixed-options`.
+  if (ttlMs > settings.maxTtlMs) return { maxTtlMs: ttlMs, quarantineTtlMs: settings.quarantineTtlMs };
+  if (ttlMs <= settings.horizonMs) return {};
   const fenceTtlMs = Math.max(settings.fenceTtlMs, leastFenceTtlMs(ttlMs));
-  return {
-    maxTtlMs: ttlMs,
-    quarantineTtlMs: settings.quarantineTtlMs,
-    ...(settings.hasFenceTtl && { fenceTtlMs }),
-  };
+  return { quarantineTtlMs: ttlMs, ...(settings.hasFenceTtl && { fenceTtlMs }) };
 }
 
 /** Raises `minTtlMs` until a command has `neededMs(ttlMs)` between the start of an outage and SIGKILL. */

@@ -136,6 +136,7 @@ function termsOf(call: ValuesOf<typeof CALL>): ScriptTerms {
     fenceTtlMs: call.recordTtlMs - call.ttlMs,
     lingerMs: call.lockTtlMs - call.ttlMs,
     quarantineMs: call.silenceUs / 1_000,
+    horizonMs: call.horizonMs,
     provenUntilUs: call.provenUntilUs,
   };
 }

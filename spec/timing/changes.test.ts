@@ -46,8 +46,12 @@ test.each<Change>([
   ["extendsInQuarantine(nodes, terms, hasFailedOver)", "!hasFailedOver", "true"],
   ["NodeGuard.extendInQuarantine", "{ quarantine: it }", "undefined"],
   ["continuesLease", "_.isTopUp === true", "true"],
-  ["attempt(context)", "it + validityMs()", "context.clock.now()"],
-  ["renew(lock, tally, ttlMs, now)", "now >= lock.validUntil", "false"],
+  ["attempt(context)", "it + reliableMs()", "context.clock.now()"],
+  ["counts(lock, tally, now)", "now < lock.validUntil", "true"],
+  ["reliableMs", "Math.min", "Math.max"],
+  ["vouches", "_.quarantine === undefined", "true"],
+  ["reclaimRequest", "_ ? it : 0", "0"],
+  ["NodeGuard.#confirmed", "_.some(_.acquires) ? it : _", "0"],
   ["extend", "_.countsFromUs()", "undefined"],
   ["extendTogether", "{ validUntil: it() }", "Math.max"],
   ["adopt", "_a.largestProposal > _b.fence", "_a.largestProposal < _b.fence"],
@@ -91,7 +95,7 @@ test("a stricter formula gives no counterexample", async () => {
 
 test.each<readonly [...Change, RegExp]>([
   ["validityMs", "it - EXPIRY_GRID_MS", "it ** 1", /\.ts:\d+: .*the operator \*\* is unknown/],
-  ["attempt(context)", "it + validityMs()", "context.clock.coarseNow()", /\.ts:\d+: can't translate/],
+  ["attempt(context)", "it + reliableMs()", "context.clock.coarseNow()", /\.ts:\d+: can't translate/],
   ["withTopUps", "_.noteTopUp()", "", /withTopUps has 0 places/],
   ["lua:acquire", "_.put_back()", "while true do end", /\.lua:\d+: can't translate this statement/],
 ])("in %s, it is an error if `%s` becomes `%s`", async (signature, pattern, replacement, message) => {

@@ -25,7 +25,8 @@ export function checkedStart(start: string): Record<string, string> {
 }
 
 export const KNOWN_TTL = {
-  "the quarantine is for a TTL as long as Alice's (N3, G3)": "Math.max(quarantineTtl, forgottenTtl) >= aTtl",
+  "the quarantine is for as long as Alice relies on her lock (K13, N3, G3)":
+    "Math.max(quarantineTtl, forgottenTtl) >= aTtl",
 };
 
 const QUARANTINE = {
@@ -68,7 +69,7 @@ export const DATA_LOSS: Model = {
   },
   claims: [
     {
-      title: "S1, G3, G4: Bob's round counts on the new incarnation only after Alice's validity",
+      title: "S1, G3, G4, K13: Bob's round counts on the new incarnation only after Alice's validity",
       given: {
         ...BOB,
         ...ALICES_CLOCK,
@@ -98,7 +99,7 @@ export const DATA_LOSS: Model = {
     },
     {
       title:
-        "S10, G3: the quarantine outlasts the forgotten lock itself, on a clock that is ρ₀ faster and steps by 2 W",
+        "S10, G3: the quarantine outlasts that TTL itself, on a clock that is ρ₀ faster and steps by 2 W",
       given: { ...KNOWN_TTL },
       proves: "quarantineWith(0) >= aTtl * (1 + rho0) + 2 * W",
     },

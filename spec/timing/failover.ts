@@ -25,14 +25,14 @@ export const FAILOVER: Model = {
       },
     },
     "covers(askedClock, clock)": {
-      in: "Mandate.covers(runId, session, repliedAt)",
+      in: "Mandate.covers(runId, session, instant)",
       where: {
         "this.#held": "heldMandate(askedClock)",
         session: "1",
         runId: "1",
         "this.#record": "{ epoch: recordedEpoch }",
         "this.#namedAgainAt": "namedAgainClock",
-        repliedAt: "clock",
+        instant: "clock",
       },
     },
     /** Both are called with the reply, from a server that needs a mandate. */
@@ -49,6 +49,8 @@ export const FAILOVER: Model = {
       in: "NodeGuard.#confirmed(requests, votes, sent)",
       where: {
         "sent.mandated": "{ runId: 1 }",
+        "sent.askedAt": "writtenClock",
+        "requests.some(_.acquires)": "isNewLock",
         votes: "true",
         withoutLocks: "() => false",
         "this.#terms.waitReplicas": "0",
@@ -74,6 +76,7 @@ export const FAILOVER: Model = {
       where: {
         ...ACCEPT.where,
         "node.watch.quarantineMs() + _extraMs === 0": "false",
+        "marker.declared === 'init'": "isDeclared",
         "node.watch.oldEnoughAt": "() => anyClock",
       },
     },
@@ -94,12 +97,23 @@ export const FAILOVER: Model = {
   },
   claims: [
     {
-      title: "P1: a vote counts only if its reply comes within 2 s of the question for a mandate",
+      title: "P1: a new lock counts only if its reply comes within 2 s of the question for a mandate",
       given: {
+        "it is a new lock": "isNewLock",
         "a mandate covers it": "hasMandate(askedClock, repliedClock)",
         "the client's clock keeps pace": "keepsPace(askedAt, askedClock, repliedAt, repliedClock)",
       },
       proves: "isCovered(repliedAt)",
+    },
+    {
+      title: "P1: any vote counts only if its round began within 2 s of that question",
+      given: {
+        "a mandate covers it": "hasMandate(askedClock, repliedClock)",
+        "the round began before its request was written, and before its reply":
+          "sentClock <= Math.min(writtenClock, repliedClock)",
+        "the client's clock keeps pace": "keepsPace(askedAt, askedClock, sentAt, sentClock)",
+      },
+      proves: "isCovered(sentAt)",
     },
     {
       title:
@@ -128,8 +142,7 @@ export const FAILOVER: Model = {
         ...ALICES_CLOCK,
         ...KNOWN_TTL,
         ...checkedStart("recordedNow"),
-        "Alice's reply follows her request": "aSentAt <= aRepliedAt",
-        "her mandate covers it": "isCovered(aRepliedAt)",
+        "Alice's mandate covers her request": "isCovered(aSentAt)",
         "the check of τ follows the first mandate": "namedAt <= checkAt",
         "the quarantine waits for the other mandates": "outwaits(extra, recordedNow)",
         "the new primary grants Bob after its quarantine (N2)": "bNow >= since + quarantineWith(extra)",
@@ -149,7 +162,10 @@ export const FAILOVER: Model = {
     {
       title:
         "P5: a mandate covers a vote only under the record of its epoch, and none from before that record",
-      given: { "a mandate covers a reply": "hasMandate(askedClock, repliedClock)" },
+      given: {
+        "a mandate covers a reply": "hasMandate(askedClock, repliedClock)",
+        "which follows its request": "writtenClock <= repliedClock",
+      },
       proves: "recordedEpoch == heldMandate(askedClock).epoch && repliedClock >= namedAgainClock",
     },
   ],

@@ -19,10 +19,10 @@ export const BOB = {
   "and is within W of node i's time": "isBeside(bNow, hNow)",
 };
 
+/** `aTtl` is as much of her TTL as she relies on. Her lock lasts at least that long. */
 export const ALICES_CLOCK = {
   "Alice's clock keeps pace": "keepsPace(aSentAt, aSentClock, T, TClock)",
-  "her round gives her a lease":
-    "aSentClock < aUntil && aUntil == validUntil(aSentClock, aRepliedClock, aTtl)",
+  "her round gives her a lease": "aSentClock < aUntil && aUntil <= promisedUntil(aSentClock, aTtl)",
 };
 
 /** T may be the moment of any grant to Bob by a right clock, and unanimous.ts relies on that. */
@@ -53,6 +53,11 @@ export const MARGIN: Model = {
       in: "withTopUps",
       value: "_.noteTopUp(_, it)",
       where: { "topUpRequest()": "{ proposal: 1000 * proposal }" },
+    },
+    sentReclaimUs: {
+      in: "reclaimRequest(lock, extension, index)",
+      value: "_.noteTopUp(_, it)",
+      where: { index: "0", "lock.context.voters.nodes": "[{ firstFloor: 1000 * proposal - 1 }, {}]" },
     },
     ownBounds: "countsFromUs(true, noted(noted(anyEarlierUs, sentTopUpUs), anyLaterUs))",
     extensionBounds: {
@@ -95,9 +100,9 @@ export const MARGIN: Model = {
       },
     },
     largestAfterTopUpUs: {
-      in: "topUpRequest(lock)",
+      in: "topUpRequest(lock, extension, proposal)",
       value: "lock.largestProposal = it",
-      where: { "lock.largestProposal": "anyEarlierUs", "lock.context.proposals.next()": "1000 * proposal" },
+      where: { "lock.largestProposal": "anyEarlierUs", proposal: "1000 * proposal" },
     },
   },
   claims: [
@@ -149,6 +154,11 @@ export const MARGIN: Model = {
         "i's grant counts": "grantsWith(adoptionBounds, bNow) > 0",
       },
       proves: ONE_HOLDER,
+    },
+    {
+      title: "E5, K4: on several nodes, a reclaim has the bound of any top-up",
+      given: {},
+      proves: "sentReclaimUs == sentTopUpUs",
     },
     {
       title: "E2: an extension doesn't count a node that hasn't confirmed the lock",

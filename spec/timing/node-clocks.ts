@@ -59,10 +59,9 @@ export const NODE_CLOCKS: Model = {
       where: {
         ...ADMISSION.where,
         "node.status": "{ kind: 'unadmitted' }",
-        "this.#mayWrite": "() => true",
+        "this.#isClosed || this.#context.terms.access === 'reader'": "false",
         "this.#beginsOrDeclares()": "isBeginning",
         "node.isAdmitting": "false",
-        "init !== undefined || this.#wasUnused": "true",
         "init ? undefined : askForAdmission()": "undefined",
       },
     },

@@ -43,12 +43,12 @@ export const OUTLIVING: Model = {
       in: "IncarnationWatch.oldEnoughAt(ageMs)",
       where: { "this.#accepted": "takesNewReading ? newReading : earlierReading", ageMs: "ageMs" },
     },
-    "extendsFrom(extra, nodes, serverMode, staleAfterMs)": {
+    "extendsFrom(extra, nodes, staleAfterMs)": {
       ...ACCEPT,
       value: "{ extendsFrom: it }",
       where: {
         ...ACCEPT.where,
-        "this.#context": "{ nodes: { length: nodes }, terms: { serverMode, staleAfterMs } }",
+        "this.#context": "{ nodes: { length: nodes }, terms: { staleAfterMs } }",
         "node.watch.oldEnoughAt": "oldEnoughAt",
       },
     },
@@ -82,7 +82,7 @@ export const OUTLIVING: Model = {
           "earlierIncarnation != 1 || earlierSince != since || earlierExtra != extra",
         "the node's time isn't before its marker's": "since <= readNow",
         "it is sent, alone or in a batch": `isSentInQuarantine(
-          isInBatch ? batchRequest(aUntil) : extendRequest(aUntil), extendsFrom(extra, 1, 'standalone', 0))`,
+          isInBatch ? batchRequest(aUntil) : extendRequest(aUntil), extendsFrom(extra, 1, 0))`,
       },
       proves: "outlastsMandates",
     },
@@ -94,14 +94,14 @@ export const OUTLIVING: Model = {
         "the new primary records its first mandate no earlier than that is given": "recordedNow >= namedAt",
         "its quarantine waits for the other mandates": "outwaits(extra, recordedNow)",
 
-        "Alice's old validity is from her round": "aUntil == validUntil(aSentClock, aRepliedClock, aTtl)",
+        "Alice's old validity is from her round": "aUntil <= promisedUntil(aSentClock, aTtl)",
         "she reads the new primary after that round": "aSentAt <= readAt",
         "which read its clock before that reply": "readNow <= readAt",
         "the reply to her extension follows the reading": "readAt <= eRepliedAt",
         "her clock keeps pace until the reading": "keepsPace(aSentAt, aSentClock, readAt, readClock)",
         "and until that reply": "keepsPace(aSentAt, aSentClock, eRepliedAt, eRepliedClock)",
         "M ≤ V": "outlastsMandates",
-        "the extension counts (K3)": "extensionCounts(true, aUntil, eSentClock, eRepliedClock)",
+        "the extension counts (K3)": "extensionCounts(true, aUntil, eSentClock, eRepliedClock, false)",
 
         "another primary grants Bob after her old lock's end": "lasts(bAt, aSentAt, aTtl)",
         "his reply follows that grant": "bAt <= bRepliedAt",
@@ -110,12 +110,12 @@ export const OUTLIVING: Model = {
     },
     {
       title:
-        "E4: only an extension or a top-up is sent in a quarantine, outside a cluster, without staleAfterMs, to an odd list, and after a failover only to a lone server",
+        "E4: only an extension or a top-up is sent in a quarantine, without staleAfterMs, to an odd list, and after a failover only to a lone server",
       given: {
         "a request is sent":
-          "isSentInQuarantine({ op, isTopUp, validUntil: aUntil }, extendsFrom(extra, nodes, serverMode, staleAfter))",
+          "isSentInQuarantine({ op, isTopUp, validUntil: aUntil }, extendsFrom(extra, nodes, staleAfter))",
       },
-      proves: `(op == 'extend' || (op == 'acquire' && isTopUp)) && serverMode == 'standalone' && staleAfter == 0 &&
+      proves: `(op == 'extend' || (op == 'acquire' && isTopUp)) && staleAfter == 0 &&
         (nodes == 1 || (nodes % 2 == 1 && extra <= 0))`,
     },
   ],

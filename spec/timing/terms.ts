@@ -22,8 +22,8 @@ export interface Model {
   readonly claims: readonly Claim[];
 }
 
-/** What the options accept: ρ, W and `addressMoveMs`. */
-export const OPTIONS = "0 <= rho && rho <= 0.25 && W >= 0 && addressMove >= 0";
+/** What the options accept: ρ, W, H and `addressMoveMs`. */
+export const OPTIONS = "0 <= rho && rho <= 0.25 && W >= 0 && H > 0 && addressMove >= 0";
 
 export const TERMS: Definitions = {
   "implies(a, b)": "!a || b",
@@ -31,7 +31,10 @@ export const TERMS: Definitions = {
   rho0: "Math.min(rho, 0.01)",
   B: "W > 0 ? W : 1000",
   /** The options, as the source names them. */
-  options: "{ driftFactor: rho, clockWindowMs: W, addressMoveMs: addressMove }",
+  options: "{ driftFactor: rho, clockWindowMs: W, horizonMs: H, addressMoveMs: addressMove }",
+
+  /** As much of a TTL as its client relies on. */
+  "relied(ttl)": "Math.min(ttl, H)",
 
   /** A node's clock is right. Without a window, it is R. */
   "isRight(now, at)": "near(now, at, W / 2)",
@@ -51,7 +54,7 @@ export const TERMS: Definitions = {
   /** nodes.ts: a node accepts no proposal far ahead of its clock. */
   "isAcceptable(proposal, now)": "proposal <= now + B",
   /** failover.ts: a mandate lasts 2 s. Clients of the last release rely on that number too. */
-  "isCovered(repliedAt)": "repliedAt <= askedAt + 2000",
+  "isCovered(at)": "at <= askedAt + 2000",
   /** failover.ts: P4's addition to a quarantine reaches from the marker's start to 2 s and `move` after this time. */
   "outwaits(extra, from)": "since + extra >= from + 2000 + move",
   /** node-clocks.ts: a τ that q clocks confirm is not far behind. */

@@ -18,7 +18,7 @@ function sharesRightClock(sizes: readonly number[]): Claim {
     title: `E4: with up to ${servers - 1} nodes, one of Alice's has a right clock in Bob's round, even if his list differs by one node`,
     given: {
       "her list has such a size, and she asks in a quarantine": sizes
-        .map((nodes) => `(nodes == ${nodes} && extendsFrom(0, ${nodes}, 'standalone', 0) < Infinity)`)
+        .map((nodes) => `(nodes == ${nodes} && extendsFrom(0, ${nodes}, 0) < Infinity)`)
         .join(" || "),
       "his differs by one node at most":
         "bobs == nodes || bobs == nodes + 1 || (bobs == nodes - 1 && bobs > 0)",
@@ -51,8 +51,8 @@ export const UNANIMOUS: Model = {
       title: "S1, E4, K3: that node granted her extension before it granted him",
       given: {
         "by induction, it granted him after her old validity": "oldUntil <= hClock",
-        "her extension counts, in time or late": `extensionCounts(true, oldUntil, eSentClock, eRepliedClock) ||
-          lateExtensionCounts(grants, oldUntil, eRepliedClock)`,
+        "her extension counts, in time or late, and no quorum outside quarantine vouches for it": `extensionCounts(true, oldUntil, eSentClock, eRepliedClock, false) ||
+          lateExtensionCounts(grants, oldUntil, eRepliedClock, false)`,
         "the node granted it before her reply": "eAt <= eRepliedAt",
         "her clock keeps pace": "keepsPace(hAt, hClock, eRepliedAt, eRepliedClock)",
       },

@@ -160,7 +160,7 @@ export class Acquirer {
   /** Whether a call is in progress, a lease is held, or a kept lock still needs extensions. */
   get isBusy(): boolean {
     if (this.#parts.open.count > 0 || this.#kept.extending.count > 0) return true;
-    return this.#held.some(({ lease }) => lease?.isHeld() === true);
+    return this.#held.some(({ lease }) => lease !== undefined && controlOf(lease).isLive);
   }
 
   ownsLease(lease: Lease): boolean {

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
-import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
+import { reliableMs, STORED_TTL_MS, storedTtlMs, ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
@@ -15,7 +15,7 @@ import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
 import type { AcquireOptions, UsingOptions } from "../options/options.ts";
 import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
-import { checkTtl, limitAdvice, type Settings, TTL_MS_MIN } from "../options/settings.ts";
+import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptRequest } from "../quorum/contract.ts";
 import { shownName } from "../support/text.ts";
 
@@ -105,12 +105,14 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     throw new ConfigError(
       "within is an option of using and tryUsing; acquire always creates a lease of its own",
     );
-  const askedTtlMs = options.ttlMs ?? settings.ttlMs;
+  const askedTtlMs = options.ttlMs ?? settings.askedTtlMs;
   checkTtl(settings, askedTtlMs);
   const maxHoldMs = number("maxHoldMs", options.maxHoldMs, Infinity, AT_LEAST_1);
-  const minValidityMs = minValidityOf(options, { ttlMs: askedTtlMs, maxHoldMs }, terms, settings);
-  const ttlMs = ttlWithinMaxHold({ ttlMs: askedTtlMs, maxHoldMs }, minValidityMs, settings);
-  const lockDelayMs = lockDelayOf(options, askedTtlMs, settings);
+  const wanted = { ttlMs: storedTtlMs(askedTtlMs, settings), maxHoldMs };
+  const minValidityMs = minValidityOf(options, wanted, terms, settings);
+  const ttlMs = ttlWithinMaxHold(wanted, minValidityMs, settings);
+  const lockDelayMs = lockDelayOf(options, wanted.ttlMs, settings);
+  const autoExtend = options.autoExtend ?? terms.runsBody;
   const reserveMs = validityMs(ttlMs + lockDelayMs, settings) - validityMs(ttlMs, settings);
   const waitMs = number("waitMs", options.waitMs, settings.waitMs, AT_LEAST_0);
   return {
@@ -122,13 +124,15 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     note: checkNote(options.note),
     ttlMs: ttlMs + lockDelayMs,
     askedTtlMs,
-    minValidityMs: minValidityMs + reserveMs,
+    minValidityMs: minValidityMs + reliableMs(ttlMs + lockDelayMs, settings) - reliableMs(ttlMs, settings),
     lockDelayMs,
     reserveMs,
+    shortTtlMs: askedTtlMs < wanted.ttlMs && !autoExtend ? askedTtlMs : undefined,
+    cannotBeTold: false,
     waitMs,
     isBounded: waitMs > 0 && (options.waitMs !== undefined || settings.hasWait),
     outageMs: terms.once || waitMs === 0 ? outageMsOf(settings) : settings.defaultWaitMs,
-    autoExtend: options.autoExtend ?? terms.runsBody,
+    autoExtend,
     maxHoldMs,
     holdAtLeastMs: holdAtLeastOf(options, settings),
     once: terms.once,
@@ -196,7 +200,7 @@ function lockDelayOf({ lockDelayMs = 0 }: AcquireOptions, askedTtlMs: number, se
   const most = maxTtlMs - askedTtlMs;
   if (Number.isInteger(lockDelayMs) && lockDelayMs >= 0 && lockDelayMs <= most) return lockDelayMs;
   const rule = `be an integer from 0 to maxTtlMs − ttlMs (${maxTtlMs} − ${askedTtlMs} = ${most})`;
-  throw new OptionRangeError("lockDelayMs", rule, lockDelayMs, adviceOn(askedTtlMs + lockDelayMs, settings));
+  throw new OptionRangeError("lockDelayMs", rule, lockDelayMs);
 }
 
 /** No node keeps a lock for longer than `maxTtlMs` without an extension. */
@@ -204,16 +208,7 @@ function holdAtLeastOf({ holdAtLeastMs = 0 }: AcquireOptions, settings: Settings
   const { maxTtlMs } = settings;
   if (typeof holdAtLeastMs === "number" && holdAtLeastMs >= 0 && holdAtLeastMs <= maxTtlMs)
     return holdAtLeastMs;
-  throw new OptionRangeError(
-    "holdAtLeastMs",
-    `be a number from 0 to maxTtlMs (${maxTtlMs})`,
-    holdAtLeastMs,
-    adviceOn(holdAtLeastMs, settings),
-  );
-}
-
-function adviceOn(ttlMs: number, settings: Settings): string {
-  return Number.isInteger(ttlMs) && ttlMs > settings.maxTtlMs ? limitAdvice(settings, ttlMs) : "";
+  throw new OptionRangeError("holdAtLeastMs", `be a number from 0 to maxTtlMs (${maxTtlMs})`, holdAtLeastMs);
 }
 
 type Wanted = Pick<AcquireCall, "ttlMs" | "maxHoldMs">;
@@ -222,7 +217,7 @@ type Wanted = Pick<AcquireCall, "ttlMs" | "maxHoldMs">;
 function ttlWithinMaxHold({ ttlMs, maxHoldMs }: Wanted, minValidityMs: number, settings: Settings): number {
   if (maxHoldMs === Infinity) return ttlMs;
   const neededMs = Math.max(maxHoldMs, minValidityMs + votingMs(settings));
-  return Math.min(ttlMs, Math.max(TTL_MS_MIN, ttlForValidityMs(neededMs, settings)));
+  return Math.min(ttlMs, Math.max(STORED_TTL_MS.least, ttlForValidityMs(neededMs, settings)));
 }
 
 /** An attempt takes one node timeout at most; the rest is for a busy process. */
@@ -230,22 +225,24 @@ function votingMs({ nodeTimeoutMs }: Settings): number {
   return 2 * nodeTimeoutMs;
 }
 
-/** A body needs half the ttl, at most 90 % of the possible validity. A short `maxHoldMs` lowers that. */
+/** A body needs half the ttl or horizon, at most 90 % of the possible validity. A short `maxHoldMs` lowers that. */
 function minValidityOf(
   { minValidityMs }: AcquireOptions,
   { ttlMs, maxHoldMs }: Wanted,
   { runsBody }: CallTerms,
   settings: Settings,
 ): number {
-  const mostMs = validityMs(ttlMs, settings);
+  const mostMs = reliableMs(ttlMs, settings);
+  const [limit, limitMs] =
+    ttlMs > settings.horizonMs ? ["quarantineTtlMs", settings.horizonMs] : ["ttlMs", ttlMs];
   const given = minValidityMs ?? settings.minValidityMs;
   if (given === undefined) {
-    const usualMs = runsBody ? Math.min(ttlMs / 2, 0.9 * mostMs) : ttlMs / 10;
+    const usualMs = runsBody ? Math.min(limitMs / 2, 0.9 * mostMs) : limitMs / 10;
     return Math.min(usualMs, Math.max(maxHoldMs / 10, maxHoldMs - votingMs(settings)));
   }
   const asked = number("minValidityMs", given, 0, AT_LEAST_0);
   if (asked <= mostMs) return asked;
-  const rule = `be at most what a ttlMs of ${ttlMs} leaves as validity (${mostMs}), or nothing could be granted`;
+  const rule = `be at most what a ${limit} of ${limitMs} leaves as validity (${mostMs}), or nothing could be granted`;
   throw new OptionRangeError("minValidityMs", rule, asked);
 }
 

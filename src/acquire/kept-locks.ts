@@ -63,7 +63,7 @@ export class KeptLocks {
     const { call, handedOutAt } = acquisition;
     const until = handedOutAt + Math.min(call.holdAtLeastMs, call.holdMsAt?.(handedOutAt) ?? Infinity);
     const now = clock.now();
-    if (now >= until || now >= lock.validUntil) return free();
+    if (now >= until || now >= lock.endsAt) return free();
     // The lock of `oncePer` must not outlast a dead process by a whole period, even where any ttl is allowed.
     const stepMs = call.holdMsAt ? this.#parts.settings.namedTtlMs : Infinity;
     const extend = async (leftMs: number) => (await lock.extend(Math.min(Math.ceil(leftMs), stepMs))).kind;

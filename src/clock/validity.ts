@@ -39,12 +39,31 @@ export function validityMs(ttlMs: number, rules: ValidityRules): number {
   return ttlMs - EXPIRY_GRID_MS - Math.max(slew, steps);
 }
 
+export interface HorizonRules extends ValidityRules {
+  /** H: the ttl that a quarantine waits out. By default, and without a guard, a lock is relied on for its whole ttl. */
+  readonly horizonMs?: number;
+}
+
+/** How long one round lets a client rely on its lock. A server that loses a longer lock grants the key again after a quarantine (K13). */
+export function reliableMs(ttlMs: number, rules: HorizonRules): number {
+  return validityMs(Math.min(ttlMs, rules.horizonMs ?? Infinity), rules);
+}
+
 /** The inverse of `validityMs`, rounded up. */
 export function ttlForValidityMs(validMs: number, rules: ValidityRules): number {
   const leastMs = validMs + EXPIRY_GRID_MS + 1;
   const slewed = leastMs / (1 - rules.driftFactor);
   const stepped = (leastMs + MARGIN_WINDOWS * rules.clockWindowMs) / (1 - unslewed(rules));
   return Math.ceil(Math.max(slewed, stepped));
+}
+
+/** The bounds of the shortest ttl on a node. A shorter one would leave no time for a round; a longer one needs the user's own `ttlMs`. */
+export const STORED_TTL_MS = { least: 500, most: 1_000 } as const;
+
+/** The ttl of the lock for a lease of `ttlMs`. The margins would consume a very short one, so its client ends that lease itself (K14). */
+export function storedTtlMs(ttlMs: number, rules: ValidityRules): number {
+  const halvedMs = (EXPIRY_GRID_MS + 1 + MARGIN_WINDOWS * rules.clockWindowMs) / (0.5 - unslewed(rules));
+  return Math.max(ttlMs, STORED_TTL_MS.least, Math.min(Math.ceil(halvedMs), STORED_TTL_MS.most));
 }
 
 /** How early the loss is signalled, so that the holder can stop in time (K2). */
@@ -59,6 +78,11 @@ export function surelyExpiredMs(ttlMs: number, rules: ValidityRules): number {
 
 /** Longer ttls count as a day, so that a lock for weeks does not cause quarantines of weeks (N3). */
 export const QUARANTINE_TTL_MS_MAX = 86_400_000;
+
+/** What a marker records of a granted ttl: as much as its client relies on (N3). */
+export function notedTtlMs(ttlMs: number, { horizonMs = Infinity }: Pick<HorizonRules, "horizonMs">): number {
+  return Math.min(ttlMs, horizonMs, QUARANTINE_TTL_MS_MAX);
+}
 
 /** How long a node may not vote after a data loss (G3). It counts by the node's clock, like the ttls of the lost locks. */
 export function quarantineMs(maxTtlMs: number, rules: ValidityRules): number {

@@ -90,6 +90,14 @@ export class Slot implements LockNode {
     return this.#node.isHealthy;
   }
 
+  get isQuarantined(): boolean {
+    return this.#node.isQuarantined;
+  }
+
+  get firstFloor(): number | undefined {
+    return this.#node.firstFloor;
+  }
+
   get isFlushed(): boolean {
     return this.#node.isFlushed;
   }

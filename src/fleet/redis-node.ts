@@ -181,6 +181,10 @@ export class RedisNode implements LockNode {
     return this.standing().kind === "quarantined";
   }
 
+  get firstFloor(): number | undefined {
+    return this.guard.firstFloor;
+  }
+
   get isAskingAuthority(): boolean {
     return this.#renewal.isAsking;
   }

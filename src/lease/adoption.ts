@@ -45,7 +45,7 @@ export class AdoptionRounds extends Rounds<Result> {
     const { nodes, outlook } = votersOf(this.home.fleet, this.#nodeKeys);
     const reading = prospectOfReading(results, outlook);
     if (reading.kind !== "hopeless" || kind === "slow") return reading;
-    return prospectOfWinning({ results, nodes, restores: "none" });
+    return prospectOfWinning({ results, nodes, restores: false });
   }
 
   protected async send(): Promise<Result> {

@@ -69,9 +69,10 @@ export class Beats {
     for (const each of [...together, ...alone]) each.renewAlone();
   }
 
-  #isBatchable({ control: { lock, terms }, ttlMs, isInFlight }: Extender): boolean {
+  #isBatchable(extender: Extender): boolean {
+    const { lock, terms } = extender.control;
     const hasLimit = terms.call.maxHoldMs < Infinity || terms.call.lockDelayMs > 0;
-    return lock.isBatchable && ttlMs === this.#usualTtlMs && !hasLimit && !isInFlight;
+    return lock.isBatchable && !hasLimit && !extender.isInFlight && extender.isServedBy(this.#usualTtlMs);
   }
 
   #extendTogether(extenders: readonly Extender[]): void {

@@ -1,6 +1,7 @@
 /** What the rounds of a held lease send, and what their results mean to its holder. round-step.ts decides when they run. */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
+import { storedTtlMs, validityMs } from "../clock/validity.ts";
 import { QuorumUnreachableError } from "../errors.ts";
 import { votersOf } from "../node/fleet.ts";
 import type { Renewal } from "../quorum/extend.ts";
@@ -46,7 +47,19 @@ export class Extender extends Rounds<Result> {
 
   get remainingMs(): number {
     const { lock, terms } = this.control;
-    return lock.validUntil - terms.call.reserveMs - this.now;
+    const leftMs = lock.endsAt - terms.call.reserveMs - this.now;
+    // In doubt there is no validity left to hurry for.
+    return Math.min(leftMs, lock.validUntil > this.now ? lock.validUntil - this.now : lock.horizonMs);
+  }
+
+  /** Whether the next automatic round may be one that extends many locks by `ttlMs`, which leaves a later end alone (K3, K13). */
+  isServedBy(ttlMs: number): boolean {
+    const { lock, terms } = this.control;
+    if (terms.call.autoExtend && this.#lockTtlMs(this.ttlMs) === ttlMs) return true;
+    const renewsAt = terms.call.autoExtend ? lock.extendedAt + BEAT_FRACTION * lock.ttlMs : Infinity;
+    const isFarFromItsEnd =
+      this.now < renewsAt && this.now + 2 * validityMs(ttlMs, this.home.settings) < lock.endsAt;
+    return ttlMs >= lock.horizonMs && isFarFromItsEnd && lock.ttlMs >= this.ttlMs;
   }
 
   async extendBy(ttlMs: number = this.ttlMs): Promise<void> {
@@ -66,6 +79,8 @@ export class Extender extends Rounds<Result> {
     if (control.loss() !== undefined) control.throwIfEnded();
     if (result?.tally?.won === true) control.grant.tally = result.tally;
     this.ttlMs = Math.max(this.ttlMs, ttlMs);
+    control.prolongShort(control.lock.extendedAt, ttlMs);
+    if (this.beat === undefined && !control.terms.call.autoExtend) this.schedule();
   }
 
   async downgrade(): Promise<void> {
@@ -74,29 +89,30 @@ export class Extender extends Rounds<Result> {
     assert(this.isDecided(result), "a downgrade has given up under a valid lease");
   }
 
-  /** A read changes nothing, so it needs no turn among the rounds. If it is undecided, an extension decides. */
+  /** A read changes nothing, so it needs no turn among the rounds. Unless it finds the lock, an extension decides. */
   async refresh(): Promise<"extended" | "verified"> {
     const { control, home } = this;
     const ageMs = home.clock.now() - control.lock.extendedAt;
     if (ageMs < Math.max(this.ttlMs / 10, REFRESH_INTERVAL_MS_MIN)) {
       control.throwIfEnded();
       const finding = await control.lock.verify();
-      if (finding === "lost" && control.isHeld()) control.lose("gone");
       control.throwIfEnded();
       if (finding === "held") return "verified";
       // The read may have taken all the time that the user allows.
-      if (home.settings.hasNodeTimeout)
+      if (finding === "unknown" && home.settings.hasNodeTimeout)
         throw new QuorumUnreachableError(`${quoted(control.lease.keys)} not verified`, home.quorum, []);
     }
     await this.extendBy();
     return "extended";
   }
 
-  /** Plans the next automatic extension. */
+  /** Plans the next automatic extension, or the next confirmation of a lock that outlasts its validity (K13). */
   schedule(): void {
-    const { lock, terms } = this.control;
-    const ttlMs = lock.ttlMs - terms.call.lockDelayMs;
-    if (!this.hasEnded) this.home.beats.add(this, lock.extendedAt + BEAT_FRACTION * ttlMs, ttlMs);
+    const { endsAt, lock, terms } = this.control;
+    if (this.hasEnded || !(terms.call.autoExtend || lock.validUntil < endsAt)) return;
+    const ttlMs = Math.min(lock.ttlMs - terms.call.lockDelayMs, lock.horizonMs);
+    this.home.beats.remove(this);
+    this.home.beats.add(this, lock.confirmedAt + BEAT_FRACTION * ttlMs, ttlMs);
   }
 
   renewAlone(): void {
@@ -109,7 +125,7 @@ export class Extender extends Rounds<Result> {
 
   leaveBatch(beganAt: Instant): void {
     const { grant, isOpen, lock } = this.control;
-    if (isOpen && lock.extendedAt >= beganAt) {
+    if (isOpen && lock.confirmedAt >= beganAt) {
       grant.compact();
       this.#noteExtended(beganAt);
       this.schedule();
@@ -130,7 +146,7 @@ export class Extender extends Rounds<Result> {
   prospectOf(goal: Goal, results: readonly Result[]): Prospect {
     const { lock } = this.control;
     const { nodes, outlook } = votersOf(this.home.fleet, lock.nodeKeys);
-    const voting = { results, nodes, outlook, restores: lock.isRestorable ? "all" : "voters" } as const;
+    const voting = { results, nodes, outlook, restores: true };
     return goal === "restore" ? prospectOfRestoring(voting) : prospectOfWinning(voting);
   }
 
@@ -140,9 +156,10 @@ export class Extender extends Rounds<Result> {
     if (!control.isOpenAt(this.#beganAt)) return Promise.resolve({});
     if (goal === "restore") return control.lock.restore();
     if (goal === "downgrade") this.#share();
-    const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
+    const { autoExtend, maxHoldMs, reserveMs } = control.terms.call;
+    if (goal === "confirm" || (goal === "renew" && !autoExtend)) return control.lock.extend(0);
     const askedTtlMs = goal === "extend" ? ttlMs : this.ttlMs;
-    return control.lock.extend(askedTtlMs + lockDelayMs, control.acquiredAt + maxHoldMs + reserveMs);
+    return control.lock.extend(this.#lockTtlMs(askedTtlMs), control.acquiredAt + maxHoldMs + reserveMs);
   }
 
   protected override onResult(result: Result): void {
@@ -153,11 +170,18 @@ export class Extender extends Rounds<Result> {
   }
 
   protected override onReplies(): void {
-    if (this.control.lock.isGone) this.control.lose("gone");
+    const { lock, terms } = this.control;
+    // An exposed lock is put back first. One that nobody extends is put back until its end, for a holder that can't be told (E5).
+    const isGivenUp = lock.isExposed && lock.isRestored && (terms.call.autoExtend || this.isExtending);
+    if (lock.isGone || isGivenUp) this.control.lose("gone");
   }
 
   isDecided({ kind, tally }: Result = {}): boolean {
     return kind === "renewed" || (tally !== undefined && tally === this.#wonLate);
+  }
+
+  #lockTtlMs(askedTtlMs: number): number {
+    return storedTtlMs(askedTtlMs, this.home.settings) + this.control.terms.call.lockDelayMs;
   }
 
   #share(): void {
@@ -170,7 +194,7 @@ export class Extender extends Rounds<Result> {
 
   #noteExtended(beganAt: Instant): void {
     const { control, home } = this;
-    control.extensions++;
+    if (control.lock.extendedAt === control.lock.confirmedAt) control.extensions++;
     if (!home.events.isHeard) return;
     const { keys, fence } = control.lease;
     const durationMs = this.now - beganAt;

@@ -44,7 +44,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.terms = terms;
     this.grant = grant;
     assert(this.lease.fence === grant.lock.fence, "a lease would show another fence than its lock");
-    if (terms.call.autoExtend) this.extender.schedule();
+    if (terms.call.autoExtend || this.lock.validUntil < this.endsAt) this.extender.schedule();
   }
 
   get extender(): Extender {
@@ -75,8 +75,31 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     if (this.isReleased) throw new LeaseLostError(this.lease, "released");
   }
 
+  /** Whether the lease is held, or may be again once it is confirmed (E6). */
+  get isLive(): boolean {
+    return this.isHeld() || this.isInDoubt;
+  }
+
+  /** The time until the lease ends if the servers keep their data. */
+  lastsMs(): number {
+    return this.isLive ? Math.max(0, this.endsAt - this.clock.now()) : 0;
+  }
+
+  /** For a lease in doubt: settles once the nodes have confirmed it, or have failed to (E6). Undefined for any other lease. */
+  resolveDoubt(): Promise<unknown> | undefined {
+    if (!this.isInDoubt) return undefined;
+    return this.isOpen ? this.extender.pursue("confirm") : this.lock.extend(0);
+  }
+
+  /** Call before a check. It fails for a lease that another client may have interrupted, and a holder that is told keeps no lease (E5, E6). */
+  loseIfInDoubt(): void {
+    if (this.lock.isExposed) this.lose("gone");
+    else if (this.isInDoubt) this.lose("expired");
+  }
+
   /** The loss that invalidates work which ends now, if any. A closing locker is no such loss while validity is left (K10). */
   lossOfWork(): LeaseLostError | undefined {
+    this.loseIfInDoubt();
     const loss = this.loss();
     return loss?.lossCause === "closed" && this.isHeld() ? undefined : loss;
   }
@@ -99,16 +122,18 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   release(work: Work): Promise<ReleaseReport> {
     if (this.#report !== undefined) return this.#report;
     this.isReleased = true;
-    this.#report = this.#endAndRelease(work);
+    this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();
     return this.#report;
   }
 
   async detach(): Promise<LeaseToken> {
     const { extender, terms } = this;
+    if (this.isInDoubt) await this.resolveDoubt();
     // Waits for the round in flight: the adopter assumes that this client restores the lock nowhere once the token exists (H1).
     if (extender.isInFlight) await extender.pursue("end");
     extender.end();
+    this.loseIfInDoubt();
     this.throwIfEnded();
     this.onYield?.("release");
     this.end();
@@ -119,7 +144,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.onAborted();
     this.#stopNestedBodies();
     const { keys, holder, fence, shared } = this.lease;
-    const token = { keys, holder, fence, proposal: this.lock.largestProposal, ttlMs: extender.ttlMs };
+    const proposal = Math.max(this.lock.largestProposal, this.lock.provenFence);
+    const token = { keys, holder, fence, proposal, ttlMs: extender.ttlMs };
     return shared.length > 0 ? { ...token, shared } : token;
   }
 
@@ -136,14 +162,18 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   }
 
   protected reasonFor(cause: DetectedLoss): LeaseLostError {
-    return new LeaseLostError(this.lease, cause, reportsOfTally(this.lock.failure, this.lock.nodeKeys));
+    const { failure, nodeKeys, validUntil, confirmedAt, horizonMs } = this.lock;
+    const isUnconfirmed = cause === "expired" && validUntil < this.endsAt && this.clock.now() < this.endsAt;
+    const what = isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined;
+    return new LeaseLostError(this.lease, cause, reportsOfTally(failure, nodeKeys), undefined, what);
   }
 
   protected onLost(cause: DetectedLoss): void {
     const { keys, fence } = this.lease;
     this.#extender?.end();
-    // Releases at the limit, or a hung holder would block the key for the rest of the ttl (K9).
-    if (cause === "max-hold") this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
+    // Releases at the limit, or a hung holder would block the key for the rest of the ttl (K9, K14).
+    if (cause === "max-hold" || (cause === "expired" && this.isShort))
+      this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
     this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
   }
 
@@ -163,13 +193,14 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.onYield?.("release");
     const beganAt = events.isHeard ? clock.coarseNow() : undefined;
     // The lock reports by its own validity, which may be longer than that of the lease (K8).
-    const mayEndFirst = terms.call.maxHoldMs < Infinity || !this.isOpen;
+    const mayEndFirst =
+      terms.call.maxHoldMs < Infinity || terms.call.shortTtlMs !== undefined || !this.isOpen;
     const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
     this.end();
     this.#extender?.end();
     terms.home.unlist(terms);
     const reply = terms.home.releaseLock(terms, this, work);
-    const given = hasExpired ? reply.then(asExpired) : reply;
+    const given = hasExpired || this.lock.isExposed ? reply.then(asExpired) : reply;
     this.#onRelease?.(given);
     if (beganAt !== undefined)
       void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
@@ -190,6 +221,13 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 export function withCallersStack(loss: LeaseLostError): LeaseLostError {
   if (Object.isExtensible(loss)) Error.captureStackTrace(loss, withCallersStack);
   return loss;
+}
+
+function unconfirmedFor(ageMs: number, horizonMs: number): string {
+  return (
+    `lost: the servers last confirmed it ${Math.round(ageMs)} ms ago, and one that loses its data grants the key again after ${horizonMs} ms. ` +
+    "To outlast a longer pause or outage, raise quarantineTtlMs in all clients"
+  );
 }
 
 function asExpired(report: ReleaseReport): ReleaseReport {

@@ -1,10 +1,12 @@
 /**
  * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal by a local timer
- * before the validity ends (K2), and never revives a lease that is lost or released.
+ * before the validity ends (K2), and never revives a lease that is lost or released. A lease whose lock outlasts its validity is in
+ * doubt in between, unless its holder has been told (E6).
  * Kernel: mutual exclusion (S1) depends on this file, which decides `isHeld()` (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { patiently } from "../clock/patiently.ts";
 import { guardMs } from "../clock/validity.ts";
 import type { Configuration } from "../node/configuration.ts";
 import type { Grant, HeldLock, LockLease } from "../quorum/held-lock.ts";
@@ -22,7 +24,17 @@ export interface LeaseLimits {
   readonly lockDelayMs: number;
   /** The same, as a part of the validity. */
   readonly reserveMs: number;
+  /** The caller's ttl, if it is shorter than the lock's and nothing extends it by itself (K14). */
+  readonly shortTtlMs?: number | undefined;
+  /** The holder of a plain lock of holdfast/redlock has no signal, and works on whatever happens. */
+  readonly cannotBeTold?: boolean;
 }
+
+/**
+ * How much running time a process gets to confirm a lease after a pause. A shorter time would not cover a new connection; a longer one
+ * delays the signal of a holder that is cut off.
+ */
+const DOUBT_MS = 1_000;
 
 export abstract class LeaseState<Reason> implements LockLease {
   readonly lock: HeldLock;
@@ -35,6 +47,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   #allowsReaders = false;
   #abort: AbortController | undefined;
   #timer: Timer;
+  #shortUntil: Instant;
 
   constructor({ lock }: Grant, limits: LeaseLimits, clock: Clock) {
     assert(limits.asked.areLockedBy(lock) && limits.reserveMs >= 0, "a lease would exceed its grant");
@@ -42,6 +55,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.acquiredAt = lock.extendedAt;
     this.clock = clock;
     this.#limits = limits;
+    this.#shortUntil = this.acquiredAt + (limits.shortTtlMs ?? Infinity);
     lock.attach(this);
     this.#timer = this.#setGuardTimer();
   }
@@ -76,13 +90,36 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   get validUntil(): Instant {
-    return this.#loss?.until ?? this.grantedUntil;
+    return Math.min(this.#loss?.until ?? this.endsAt, this.lock.validUntil);
   }
 
   /** The end of the validity, ignoring a loss. */
   get grantedUntil(): Instant {
+    return Math.min(this.endsAt, this.lock.validUntil);
+  }
+
+  /** When the lease ends unless it is extended. Until then, a confirmation is enough to move the validity (K13). */
+  get endsAt(): Instant {
     const { maxHoldMs, reserveMs } = this.#limits;
-    return Math.min(this.lock.validUntil - reserveMs, this.acquiredAt + maxHoldMs);
+    return Math.min(this.lock.endsAt - reserveMs, this.acquiredAt + maxHoldMs, this.#shortUntil);
+  }
+
+  /** Whether the validity has ended, but a confirmation can still continue it (E6). */
+  get isInDoubt(): boolean {
+    const [{ validUntil }, endsAt] = [this.lock, this.#loss?.until ?? this.endsAt];
+    if (validUntil >= endsAt || this.#hasEnded) return false;
+    const now = this.clock.now();
+    return now >= validUntil && now < endsAt;
+  }
+
+  /** Whether a ttl that is shorter than its lock's ends the lease (K14). */
+  protected get isShort(): boolean {
+    return this.#shortUntil === this.endsAt;
+  }
+
+  /** Call after an extension that began at `t0`. */
+  prolongShort(t0: Instant, ttlMs: number): void {
+    if (this.isOpen) this.#shortUntil = Math.max(this.#shortUntil, t0 + ttlMs);
   }
 
   remainingMs(): number {
@@ -94,7 +131,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   isOpenAt(now: Instant): boolean {
-    if (now >= this.grantedUntil) this.#expire();
+    if (now >= this.endsAt) this.#expire();
     return this.isOpen;
   }
 
@@ -106,7 +143,12 @@ export abstract class LeaseState<Reason> implements LockLease {
 
   /** The controller is made on demand, since most holders never read the signal. */
   signal(Controller: new () => AbortController): AbortSignal {
+    const wasUnheard = this.#isUnheard;
     this.#abort ??= new Controller();
+    if (wasUnheard && this.isOpen) {
+      this.#timer.cancel();
+      this.#timer = this.#setGuardTimer();
+    }
     if (this.#loss !== undefined) this.#abort.abort(this.#loss.reason);
     return this.#abort.signal;
   }
@@ -114,7 +156,9 @@ export abstract class LeaseState<Reason> implements LockLease {
   lose(cause: DetectedLoss): void {
     if (!this.isOpen) return;
     const reason = this.reasonFor(cause);
-    this.#loss = { cause, reason, until: cause === "gone" ? -Infinity : this.grantedUntil };
+    // A closing locker still confirms the lease at the end of its work (K10).
+    const until = cause === "closed" ? this.endsAt : this.grantedUntil;
+    this.#loss = { cause, reason, until: cause === "gone" ? -Infinity : until };
     this.#timer.cancel();
     this.onLost(cause);
     this.#abort?.abort(reason);
@@ -133,23 +177,43 @@ export abstract class LeaseState<Reason> implements LockLease {
     (this.#abort ??= new AbortController()).abort(reason);
   }
 
-  /** For a lost lease: runs `run` when its validity ends, unless it is released first. */
+  /** For a lost lease: runs `run` when no confirmation can continue its validity, unless it is released first. */
   protected atExpiry(run: () => void): void {
-    this.#timer = this.clock.at(this.validUntil, run);
+    this.#timer = this.clock.at(this.#loss?.until ?? this.endsAt, run);
   }
 
   #expire(): void {
-    this.lose(this.lock.validUntil - this.#limits.reserveMs > this.grantedUntil ? "max-hold" : "expired");
+    const { maxHoldMs, reserveMs } = this.#limits;
+    const lockEndsAt = Math.min(this.lock.endsAt - reserveMs, this.#shortUntil);
+    this.lose(this.acquiredAt + maxHoldMs < lockEndsAt ? "max-hold" : "expired");
   }
 
   /** Aborts the signal shortly before the validity ends (K2). The timer is set again when it fires, so that an extension costs no timer. */
   #setGuardTimer(): Timer {
-    const { maxHoldMs, lockDelayMs } = this.#limits;
-    const guard = Math.min(guardMs(this.lock.ttlMs - lockDelayMs), maxHoldMs / 4);
-    const end = this.grantedUntil;
-    return this.clock.at(end - guard, () => {
-      if (this.grantedUntil > end) this.#timer = this.#setGuardTimer();
+    const { maxHoldMs, lockDelayMs, shortTtlMs = Infinity } = this.#limits;
+    const [{ endsAt }, { ttlMs, validUntil, horizonMs }] = [this, this.lock];
+    const abortsAt = endsAt - Math.min(guardMs(ttlMs - lockDelayMs), maxHoldMs / 4, shortTtlMs / 4);
+    const lapsesAt = validUntil < endsAt && !this.#isUnheard ? validUntil - guardMs(horizonMs) : Infinity;
+    if (lapsesAt < abortsAt) return this.clock.at(lapsesAt, () => this.#onUnconfirmed(validUntil));
+    return this.clock.at(abortsAt, () => {
+      if (this.endsAt > endsAt) this.#timer = this.#setGuardTimer();
       else this.#expire();
     });
+  }
+
+  get #isUnheard(): boolean {
+    return this.#limits.cannotBeTold === true && this.#abort === undefined;
+  }
+
+  /** Tells the holder at once if a confirmation has failed. Otherwise the process may have stood still, and gets the time for one (E6). */
+  #onUnconfirmed(validUntil: Instant): void {
+    const { clock, lock } = this;
+    const decide = (): void => {
+      if (lock.validUntil > validUntil) this.#timer = this.#setGuardTimer();
+      else this.lose("expired");
+    };
+    if (lock.validUntil > validUntil || (lock.failure?.t0 ?? -Infinity) > lock.confirmedAt) return decide();
+    const leftMs = validUntil - clock.now();
+    this.#timer = patiently(clock, leftMs > 0 ? leftMs / 2 : DOUBT_MS, decide);
   }
 }

@@ -115,12 +115,15 @@ export class Lease implements AsyncDisposable {
     return this.#control.signal(OwnAbort);
   }
 
-  /** Milliseconds of validity left, by the client's elapsed clock; 0 after its end, a proven loss, or the release. */
+  /**
+   * Milliseconds of validity left, by the client's elapsed clock; 0 after its end, a proven loss, or the release. No other client gets the
+   * keys in that time, even if servers lose their data. So it is less than `quarantineTtlMs`, and grows again as a longer lock is confirmed.
+   */
   remainingMs(): number {
     return this.#control.remainingMs();
   }
 
-  /** True while validity is left. After the signal has aborted, the holder must stop within the rest of the validity. */
+  /** True while validity is left. After a pause beyond `quarantineTtlMs`, false until the servers have confirmed a longer lock. After the signal has aborted, the holder must stop within the rest of the validity. */
   isHeld(): boolean {
     return this.#control.isHeld();
   }
@@ -134,17 +137,24 @@ export class Lease implements AsyncDisposable {
    */
   assertHeld(minMs = 0): void {
     if (!(minMs >= 0)) throw new OptionRangeError("minMs", "be a number of at least 0", minMs);
+    this.#control.loseIfInDoubt();
     this.#control.throwIfEnded();
     const remainingMs = this.remainingMs();
     if (remainingMs <= 0) throw new LeaseLostError(this, "expired");
     if (remainingMs >= minMs) return;
-    const shortfall = `is valid for ${Math.floor(remainingMs)} ms more, and ${minMs} ms were required`;
+    const { endsAt, validUntil } = this.#control;
+    const advice =
+      validUntil < endsAt
+        ? ". A lease is valid for less than quarantineTtlMs at a time, whatever its ttl"
+        : "";
+    const shortfall = `is valid for ${Math.floor(remainingMs)} ms more, and ${minMs} ms were required${advice}`;
     throw new LeaseLostError(this, "expired", [], undefined, shortfall);
   }
 
   /** Asks the nodes: a quorum of them (or the clock) proves `held` and `lost`; any other outcome is `unknown`. Changes nothing. */
   async verify(): Promise<"held" | "lost" | "unknown"> {
     const isValid = () => this.#control.isOpen && this.isHeld();
+    if (this.#control.isInDoubt) await this.#control.resolveDoubt();
     if (!isValid()) return "lost";
     const { grantedUntil, lock, terms } = this.#control;
     const finding = await terms.home.despitePauses({

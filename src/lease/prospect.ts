@@ -17,8 +17,8 @@ interface Voting {
   readonly results: readonly { readonly tally?: Tally | undefined }[];
   readonly nodes: readonly Pick<LockNode, "standing">[];
   readonly outlook?: Outlook | undefined;
-  /** Which servers get the lock back if they lack it. An adoption puts it on none. */
-  readonly restores: "all" | "voters" | "none";
+  /** Whether a server gets the lock back if it lacks it. An adoption puts it on none. */
+  readonly restores: boolean;
 }
 
 /** A round wins with a quorum outside quarantine, or with every server (E4). */
@@ -58,8 +58,7 @@ function read({ results, nodes, outlook, restores }: Voting) {
     const kind = nodes[index]?.standing?.().kind;
     const standing = kind === "out" && outlook === "away" ? "recovering" : kind; // The outage is young (L10).
     const isQuarantined = standing === "quarantined";
-    const isRestored = restores === "all" || (restores === "voters" && !isQuarantined);
-    return { isQuarantined, chance: chanceOf(vote, { standing, isRestored, repeats, windowMs }) };
+    return { isQuarantined, chance: chanceOf(vote, { standing, isRestored: restores, repeats, windowMs }) };
   });
   return { servers, repeats };
 }

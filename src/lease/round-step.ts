@@ -5,8 +5,8 @@
 import type { Instant } from "../clock/clock.ts";
 import { PATIENCE_MS, patienceAfterWait } from "../node/patience.ts";
 
-/** `renew` is the automatic extension. `end` is a release or a detach: it needs no round, and none follows it. */
-export type Goal = "extend" | "renew" | "downgrade" | "restore" | "adopt" | "end";
+/** `renew` is the automatic extension or confirmation, and `confirm` one that a caller awaits. `end` is a release or a detach: it needs no round, and none follows it. */
+export type Goal = "extend" | "renew" | "confirm" | "downgrade" | "restore" | "adopt" | "end";
 
 /** What another round could do for a goal, by the replies to the last one and the servers' present state. */
 export interface Prospect {

@@ -1,5 +1,6 @@
 /** What a lease needs from the rest of the library, and its public types. */
 import type { Clock } from "../clock/clock.ts";
+import type { ValidityRules } from "../clock/validity.ts";
 import type { Events } from "../events.ts";
 import type { Fleet } from "../node/fleet.ts";
 import type { Question, Timeouts } from "../node/patience.ts";
@@ -29,7 +30,7 @@ export interface LeaseTerms {
 
 export interface LeaseServices<Call> {
   readonly clock: Clock;
-  readonly settings: Timeouts & { readonly clockWindowMs: number };
+  readonly settings: Timeouts & ValidityRules;
   readonly fleet: Pick<Fleet, "nodes" | "outlook" | "partFor">;
   readonly events: Events;
   readonly beats: Beats;

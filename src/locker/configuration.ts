@@ -20,6 +20,8 @@ type Options = SafetyOptions & {
 export interface Embedding {
   /** The database of each node, if the databases of one server may each have a vote, as in holdfast/redlock (G2). */
   readonly databases?: readonly number[];
+  /** For holdfast/redlock on several servers, whose holders can't be told of a loss: its quarantines wait out every whole ttl (K13). */
+  readonly reliesOnWholeTtl?: boolean;
   /** For the command line: a `readOnly` locker decides as any other does, and computes what it would store. */
   readonly isDryRun?: boolean;
 }
@@ -41,10 +43,11 @@ export class LockerConfiguration implements Configuration {
   #inits = 0;
   #resets = 0;
 
-  constructor(options: Options, { databases, isDryRun = false }: Embedding = {}) {
+  constructor(options: Options, { databases, reliesOnWholeTtl, isDryRun = false }: Embedding = {}) {
     const readOnlyAccess = isDryRun ? "dry-run" : "reader";
     const access = options.readOnly === true ? readOnlyAccess : "writer";
-    this.terms = Object.freeze({ ...safetyValuesOf(options), access, databases, configuration: this });
+    const values = { ...safetyValuesOf(options), ...(reliesOnWholeTtl && { horizonMs: Infinity }) };
+    this.terms = Object.freeze({ ...values, access, databases, configuration: this });
     this.keyPrefix = options.keyPrefix ?? "";
     this.#isMemoryMode = options.mode === "memory";
     this.#shardOf = rendezvous(shardSizesOf(options));

@@ -1,6 +1,7 @@
 /** `init` declares the servers of all shards new (G4), unless one of them shows that locks are in use (G16). */
 import type { Clock } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
+import { notedTtlMs } from "../clock/validity.ts";
 import { readUse } from "../fleet/guard/signs-of-use.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
@@ -117,8 +118,11 @@ async function readAll(servers: readonly Server[], clock: Clock): Promise<Use & 
 
 /** The longest ttl of the shard's valid leases; 0 without one. */
 export function heldTtlMs({ acquirer }: Shard): number {
-  const held = acquirer.leases().filter((lease) => lease.isHeld());
-  return held.reduce((ms, lease) => Math.max(ms, controlOf(lease).lock.ttlMs), 0);
+  const held = acquirer.leases().filter((lease) => controlOf(lease).isLive);
+  return held.reduce(
+    (ms, lease) => Math.max(ms, notedTtlMs(controlOf(lease).lock.ttlMs, controlOf(lease).lock)),
+    0,
+  );
 }
 
 interface Server {

@@ -10,7 +10,7 @@ import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { assert } from "../support/assert.ts";
 import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
-import { Lease, ownLease } from "../lease/lease.ts";
+import { controlOf, Lease, ownLease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder-parts.ts";
@@ -391,7 +391,9 @@ export class Locker implements AsyncDisposable {
   /** The leases that this locker currently holds. */
   leases(): readonly Lease[] {
     // A paused process may still list a lease that has expired, so each one reads the clock (K8).
-    return this.#shards.all.flatMap(({ acquirer }) => acquirer.leases()).filter((lease) => lease.isHeld());
+    return this.#shards.all
+      .flatMap(({ acquirer }) => acquirer.leases())
+      .filter((lease) => controlOf(lease).isLive);
   }
 
   /** Each node's state and its holder of the key. For diagnosis, never for decisions. */

@@ -5,7 +5,7 @@
 import type { Attempt } from "../acquire/failures.ts";
 import { checkCalls, surplusOf, warnOfArgument } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
-import type { Lease } from "../lease/lease.ts";
+import { controlOf, type Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
 import { shown } from "../support/text.ts";
@@ -58,7 +58,7 @@ export class NamedLock {
 
   /** This instance's latest lease, while it is held. */
   get lease(): Lease | undefined {
-    return this.isHeld() ? this.#lease : undefined;
+    return this.#lease !== undefined && controlOf(this.#lease).isLive ? this.#lease : undefined;
   }
 
   /** As `locker.acquire`. */

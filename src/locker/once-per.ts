@@ -2,7 +2,6 @@
 import { OptionRangeError } from "../errors.ts";
 import { AT_LEAST_1, namedOptions, number } from "../options/checks.ts";
 import type { Period } from "../options/options.ts";
-import { TTL_MS_MIN } from "../options/settings.ts";
 import { checkBody } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import type { RunResult } from "./try-using.ts";
@@ -59,7 +58,7 @@ export async function oncePer<T>(
   checkBody("job", job);
   // If the process dies during the job, the lock must expire before the next period.
   const mostMs = Math.max(USUAL_TTL_MS_MIN, Math.floor(periodMs / 2));
-  const ttlMs = Math.max(TTL_MS_MIN, Math.min(parts.settings.ttlMs, mostMs));
+  const ttlMs = Math.min(parts.settings.ttlMs, mostMs);
   const call = parts.kinds.work(key, { ttlMs, maxHoldMs, signal: options.signal });
   // A run that is later still counts for the period in which it begins, so that no period gets two.
   const endsAt = call.began + (KEPT + LATE) * periodMs;

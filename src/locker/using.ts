@@ -56,6 +56,7 @@ export async function workUnder<T>(
   const run = watchBody === undefined ? body : () => watchBody(body);
   const outcome = lossBefore === undefined ? await runInScope(lease, nodeKeys, run) : { error: lossBefore };
   if ("value" in outcome) warnIfDeferred(outcome.value, lease);
+  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
   const { nestedBodies } = controlOf(lease);
   // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
   while (nestedBodies?.count) await nestedBodies.allEnded();
@@ -83,7 +84,10 @@ export async function workWithin<T>(
 ): Promise<T> {
   const nestedBodies = (controlOf(lease).nestedBodies ??= new OpenCalls());
   nestedBodies.begin();
-  const outcome = await runInScope(lease, nodeKeys, body);
+  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
+  const lossBefore = controlOf(lease).lossSinceGrant();
+  const outcome = lossBefore === undefined ? await runInScope(lease, nodeKeys, body) : { error: lossBefore };
+  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
   const loss =
     controlOf(lease).lossOfWork() ??
     (controlOf(lease).isReleased ? new LeaseLostError(lease, "released") : undefined);

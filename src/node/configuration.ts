@@ -13,6 +13,9 @@ export type RestartGuard = "strict" | "first-use" | "trust";
 export interface SafetyValues extends ValidityRules, KeptTerms {
   readonly ttlMs: number;
   readonly maxTtlMs: number;
+  /** H: for how long a round lets a client rely on its lock (K13). Infinity without a guard. */
+  readonly horizonMs: number;
+  readonly redlockClients: boolean;
   readonly nodeTimeoutMs: number;
   /** Never `first-use`, which is `strict` with a call of `init` (G4). */
   readonly restartGuard: RestartGuard;

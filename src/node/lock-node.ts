@@ -214,8 +214,10 @@ export interface LockNode extends Voter {
   readonly identity: string | undefined;
   /** Whether the node probably can vote. Affects only the order of requests. */
   readonly isHealthy: boolean;
-  /** Affects only for how many replies an adoption waits. */
+  /** Affects only what a read concludes, and how long it waits. */
   readonly isQuarantined?: boolean;
+  /** Above every fence from before the server's present term, and below every fence since (E5, E6). Undefined unless it is admitted. */
+  readonly firstFloor?: number | undefined;
   /** The last reply to any request, or the first request after being idle: tells a busy server from a dead one. */
   readonly heardAt?: Instant | undefined;
   /** Whether it is connected, and has passed all its requests to the connection (K5). Never affects a vote. */

@@ -2,7 +2,7 @@
  * The stored format of the marker, `holdfast:node`.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
-import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
+import { notedTtlMs } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
 import { quarantineEndUs } from "./memory/node-admission.ts";
 
@@ -48,13 +48,25 @@ export interface KnownNode {
 }
 
 /** Uses only the marker, and no time from a reply: the node's clock may have been wrong then. */
-export function knownNode(marker: Marker, terms: { quarantineMs: number; usualTtlMs: number }): KnownNode {
-  const isTtlNoted = marker.ttlMs >= Math.min(terms.usualTtlMs, QUARANTINE_TTL_MS_MAX);
+export function knownNode(
+  marker: Marker,
+  terms: { quarantineMs: number; usualTtlMs: number; horizonMs?: number },
+): KnownNode {
+  const isTtlNoted = marker.ttlMs >= notedTtlMs(terms.usualTtlMs, terms);
   return {
     marker: isTtlNoted ? markerText(marker) : marker.incarnation,
     floor: marker.floor,
     votesFromUs: quarantineEndUs(marker, terms.quarantineMs),
   };
+}
+
+/**
+ * No fence of an earlier incarnation is above this, and every fence of this one is (A2). The marker's floor may have risen since, so the
+ * time of the admission is taken from the incarnation's name.
+ */
+export function firstFloorOf({ incarnation, floor }: Marker, leadMs: number): number {
+  const admittedUs = Number(incarnation.slice(incarnation.lastIndexOf(":") + 1));
+  return Math.min(floor, admittedUs + leadMs * 1_000);
 }
 
 /** Undefined unless the text is a marker of another version. */

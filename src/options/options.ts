@@ -6,12 +6,12 @@ import type { RetryStrategy } from "./retry-strategies.ts";
 
 /** The options of all modes. Times are in milliseconds. */
 interface CommonOptions {
-  /** The lock expires on the nodes after this time unless it is extended. Integer, 500 … 86 400 000; default 10 000. */
+  /** The lock expires on the nodes after this time unless it is extended. It also sets the quarantine. Integer, 1 … 86 400 000; default 10 000. */
   readonly ttlMs?: number | undefined;
-  /** The longest ttl a call may request. Integer, `ttlMs` … 2^52; default `ttlMs` with a restart guard, whose quarantine lasts that long, and otherwise 2^52. */
+  /** The longest ttl a call may request. Integer, `ttlMs` … 2^52; default 2^52. If you set it, it is also the default of `quarantineTtlMs`. */
   readonly maxTtlMs?: number | undefined;
   /**
-   * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, clamped to 20 … 250. If you set it, a single try
+   * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, within 25 … 250. If you set it, a single try
    * also fails after that much silence, and waits for no outage.
    */
   readonly nodeTimeoutMs?: number | undefined;
@@ -54,7 +54,7 @@ interface CommonOptions {
   /** The readable part of the holder value. 1 … 128 printable characters without `#`; default `<host>:<process id>`. */
   readonly owner?: string | undefined;
   /**
-   * How long a node keeps an unused key's last fence. Integer, from twice `maxTtlMs` or `quarantineTtlMs` (2 days always suffice) to 366
+   * How long a node keeps an unused key's last fence. Integer, from twice `quarantineTtlMs` (2 days always suffice) to 366
    * days. Default an hour after a release; otherwise 24 h, or the lower bound if that is longer. Unless it is set, a server forgets ended
    * locks sooner once they take about 16 MB.
    */
@@ -80,9 +80,9 @@ interface RedisModeOptions extends CommonOptions {
    */
   readonly restartGuard?: RestartGuard | undefined;
   /**
-   * The ttl assumed for locks that a node has forgotten. Its quarantine covers this or the longest lock that other nodes report, up to a
-   * day. If too few nodes report, a strict quorum client assumes `maxTtlMs`. Lower it if long locks are rare. Integer, `ttlMs` …
-   * `maxTtlMs`, at most a day; default the maximum.
+   * How long a node that lost its data grants no lock, and so how long a lease is relied on after the nodes last confirmed it, whatever its
+   * ttl. Raise it in all clients to outlast longer pauses and outages. Integer, 500 … `maxTtlMs`, at most a day; default `maxTtlMs` if you
+   * set that, and otherwise `ttlMs`.
    */
   readonly quarantineTtlMs?: number | undefined;
   /**
@@ -106,7 +106,7 @@ interface RedisModeOptions extends CommonOptions {
   readonly waitReplicas?: number | undefined;
   /**
    * Set this if other Redlock libraries lock the same keys; otherwise a dead holder blocks them for `fenceTtlMs`. Redis then deletes locks
-   * when they expire, so a node's clock that jumps ahead and back can end a lock early. Default false.
+   * when they expire, so a node's clock that jumps ahead and back can end a lock early, and a lease ends if a quorum loses its data. Default false.
    */
   readonly redlockClients?: boolean | undefined;
   /** Whether nodes that may evict locks can vote. Redis then deletes expired locks, as with `redlockClients`. Default false. */
@@ -187,7 +187,7 @@ export interface AcquireOptions {
    * Default false.
    */
   readonly shared?: boolean | readonly string[] | undefined;
-  /** The ttl of the lock. Integer, 500 … the locker's `maxTtlMs`; default the locker's option. */
+  /** The ttl of the lock. Integer, 1 … the locker's `maxTtlMs`; default the locker's option. */
   readonly ttlMs?: number | undefined;
   /** How long to wait for a held key; in `tryAcquire`, only for servers. At least 0, which makes a single try; default the locker's option. */
   readonly waitMs?: number | undefined;

@@ -2,14 +2,10 @@
  * The defaults of the options that safety depends on (S1–S3). settings.ts only rejects values; it never changes one.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
-import { DRIFT_FACTOR, leadMs, QUARANTINE_TTL_MS_MAX, TTL_MS_MAX } from "../clock/validity.ts";
+import { DRIFT_FACTOR, leadMs, QUARANTINE_TTL_MS_MAX, storedTtlMs, TTL_MS_MAX } from "../clock/validity.ts";
 import type { RestartGuard, SafetyValues } from "../node/configuration.ts";
 
-export type SafetyOptions = {
-  readonly mode: string;
-  readonly redlockClients?: boolean | undefined;
-  readonly restartGuard?: RestartGuard | undefined;
-} & {
+export type SafetyOptions = { readonly mode: string; readonly restartGuard?: RestartGuard | undefined } & {
   readonly [Name in Exclude<keyof SafetyValues, "restartGuard">]?: SafetyValues[Name] | undefined;
 };
 
@@ -25,28 +21,32 @@ const ADDRESS_MOVE_MS = 5_000;
 
 // oxlint-disable-next-line complexity -- One default for each option reads best as one list.
 export function safetyValuesOf(given: SafetyOptions): SafetyValues {
-  const { mode, ttlMs = TTL_MS, maxTtlMs = ttlMs } = given;
-  const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs, given.quarantineTtlMs));
+  const { mode } = given;
   const clockWindowMs = given.clockWindowMs ?? (mode === "quorum" ? 100 : 0);
+  const driftFactor = given.driftFactor ?? (mode === "memory" ? 0.01 : DRIFT_FACTOR);
+  const ttlMs = storedTtlMs(given.ttlMs ?? TTL_MS, { clockWindowMs, driftFactor });
+  const quarantineTtlMs = given.quarantineTtlMs ?? Math.min(given.maxTtlMs ?? ttlMs, QUARANTINE_TTL_MS_MAX);
+  const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(quarantineTtlMs));
   const chosenGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
   const restartGuard = chosenGuard === "trust" ? "trust" : "strict";
   return {
     ttlMs,
-    // Only a quarantine needs a limit.
-    maxTtlMs: restartGuard === "trust" ? (given.maxTtlMs ?? TTL_MS_MAX) : maxTtlMs,
-    nodeTimeoutMs: given.nodeTimeoutMs ?? Math.max(20, Math.min(ttlMs / 20, 250)),
-    driftFactor: given.driftFactor ?? (mode === "memory" ? 0.01 : DRIFT_FACTOR),
+    maxTtlMs: given.maxTtlMs ?? TTL_MS_MAX,
+    horizonMs: restartGuard === "trust" ? Infinity : quarantineTtlMs,
+    nodeTimeoutMs: given.nodeTimeoutMs ?? Math.min(ttlMs / 20, quarantineTtlMs / 20, 250),
+    driftFactor,
     clockWindowMs,
     leadMs: leadMs(clockWindowMs),
     staleAfterMs: given.staleAfterMs ?? 0,
     reentrant: given.reentrant ?? false,
     restartGuard,
-    quarantineTtlMs: given.quarantineTtlMs ?? Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX),
+    quarantineTtlMs,
     addressMoveMs: given.addressMoveMs ?? ADDRESS_MOVE_MS,
     isAddressMovable: typeof given.addressMoveMs === "number",
     waitReplicas: given.waitReplicas ?? 0,
     infoInScripts: given.infoInScripts ?? true,
     allowEviction: given.allowEviction ?? false,
+    redlockClients: given.redlockClients ?? false,
     fenceTtlMs,
     // Redis must delete a lock at its end if other libraries wait for that, or if the record of that end may be evicted (N10).
     lingerMs: given.redlockClients || given.allowEviction ? 0 : fenceTtlMs,
@@ -55,6 +55,6 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
 }
 
 /** A fence must outlive its lock: a release may arrive before its acquire, and an unused key must keep its last fence. */
-export function leastFenceTtlMs(maxTtlMs: number, quarantineTtlMs: number = maxTtlMs): number {
-  return 2 * Math.min(maxTtlMs, quarantineTtlMs, DAY_MS);
+export function leastFenceTtlMs(quarantineTtlMs: number): number {
+  return 2 * Math.min(quarantineTtlMs, DAY_MS);
 }

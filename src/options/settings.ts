@@ -4,7 +4,13 @@
  */
 import { hostname } from "node:os";
 
-import { QUARANTINE_TTL_MS_MAX, quarantineMs, validityMs } from "../clock/validity.ts";
+import {
+  QUARANTINE_TTL_MS_MAX,
+  quarantineMs,
+  STORED_TTL_MS,
+  storedTtlMs,
+  validityMs,
+} from "../clock/validity.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../support/text.ts";
 import type { Observer } from "../events.ts";
@@ -25,8 +31,7 @@ import {
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
 /** Options that have no default, or another form in the settings. */
-type Other =
-  "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "redlockClients" | "restartGuard" | "retry";
+type Other = "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "restartGuard" | "retry";
 type Filled = { readonly [Name in Exclude<keyof QuorumOptions, Other>]-?: NonNullable<QuorumOptions[Name]> };
 
 /** For validation, messages and waiting. The kernel makes its own `SafetyTerms` from the options. */
@@ -43,6 +48,8 @@ export interface Settings extends Filled, SafetyValues, Configured {
   readonly defaultWaitMs: number;
   /** Whether the user set `nodeTimeoutMs`, which is then also how long a single try waits for silent nodes (L10). */
   readonly hasNodeTimeout: boolean;
+  /** The option `ttlMs`, which may be shorter than a lock on the nodes can be (K14). */
+  readonly askedTtlMs: number;
   /** The longest ttl that the options name: `maxTtlMs`, or without it `ttlMs`. */
   readonly namedTtlMs: number;
   readonly hasChosenGuard: boolean;
@@ -54,8 +61,6 @@ export interface Settings extends Filled, SafetyValues, Configured {
   readonly retry: (() => RetryFunction) | undefined;
 }
 
-/** The safety margins would consume a shorter ttl. */
-export const TTL_MS_MIN = 500;
 /** Clients write three heartbeats in this time. */
 const STALE_AFTER_MS_MIN = 1_000;
 const WAIT_MS = 10_000;
@@ -107,12 +112,10 @@ export function resolveOptions(options: LockerOptions): Settings {
   const mode = oneOf("mode", given.mode, ["quorum", "single", "cluster", "memory"]);
   if (given.observer !== undefined && typeof given.observer !== "function")
     throw new ConfigError(`observer must be a function, got ${shown(given.observer)}`);
-  const ttlMs = integer("ttlMs", given.ttlMs, TTL_MS, { least: TTL_MS_MIN, most: DAY_MS });
-  const fromTtl = { least: ttlMs, most: TTL_MS_MAX, leastName: "ttlMs" };
-  const maxTtlMs = integer("maxTtlMs", given.maxTtlMs, ttlMs, fromTtl);
+  const askedTtlMs = integer("ttlMs", given.ttlMs, TTL_MS, { least: 1, most: DAY_MS });
   const shards = checkShards(mode, given);
   const keyPrefix = text("keyPrefix", given.keyPrefix, "");
-  const guard = checkedSafetyValues(given, ttlMs, maxTtlMs);
+  const guard = checkedSafetyValues(given);
   const waitMs = Math.max(WAIT_MS, imposedQuarantineMs({ mode, ...guard }) + WAIT_MARGIN_MS);
   const settings: Settings = {
     mode,
@@ -122,7 +125,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     minValidityMs:
       given.minValidityMs === undefined
         ? undefined
-        : number("minValidityMs", given.minValidityMs, 0, { least: 0, most: maxTtlMs }),
+        : number("minValidityMs", given.minValidityMs, 0, { least: 0, most: guard.maxTtlMs }),
     waitMs: number("waitMs", given.waitMs, waitMs),
     keyPrefix,
     nodePrefixes: nodePrefixesOf(shards, keyPrefix),
@@ -131,7 +134,8 @@ export function resolveOptions(options: LockerOptions): Settings {
     defaultWaitMs: waitMs,
     hasWait: given.waitMs !== undefined,
     hasNodeTimeout: given.nodeTimeoutMs !== undefined,
-    namedTtlMs: maxTtlMs,
+    askedTtlMs,
+    namedTtlMs: given.maxTtlMs === undefined ? guard.ttlMs : guard.maxTtlMs,
     hasChosenGuard: given.restartGuard !== undefined,
     initsIfUnused: given.restartGuard === "first-use",
     unref: flag("unref", given.unref, false),
@@ -145,7 +149,8 @@ export function resolveOptions(options: LockerOptions): Settings {
     retry: given.retry === undefined ? undefined : retrying(given.retry),
     queueLengthMax: integer("queueLengthMax", given.queueLengthMax, 10_000, COUNT),
   };
-  checkTtl(settings, ttlMs);
+  checkTtl(settings, askedTtlMs);
+  checkValidity("quarantineTtlMs", settings.quarantineTtlMs, settings);
   checkStaleAfter(settings);
   checkInfoInScripts(settings);
   return settings;
@@ -158,21 +163,27 @@ export function imposedQuarantineMs(guard: SafetyValues & Pick<Settings, "mode">
   return quarantineMs(guard.quarantineTtlMs, guard) + (guard.mode === "cluster" ? MANDATE_MS : 0);
 }
 
-function checkedSafetyValues(given: Given, ttlMs: number, maxTtlMs: number): SafetyValues {
+function checkedSafetyValues(given: Given): SafetyValues {
+  number("driftFactor", given.driftFactor, 0, { least: 0, most: 0.25 });
+  number("clockWindowMs", given.clockWindowMs, 0, { least: 0, most: DAY_MS });
   const terms = safetyValuesOf(given as SafetyOptions);
+  const { ttlMs, maxTtlMs, quarantineTtlMs } = terms;
+  integer("maxTtlMs", given.maxTtlMs, ttlMs, { least: ttlMs, most: TTL_MS_MAX, leastName: "ttlMs" });
+  const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
+  integer("quarantineTtlMs", given.quarantineTtlMs, longestMs, {
+    least: STORED_TTL_MS.least,
+    most: longestMs,
+  });
   number("nodeTimeoutMs", given.nodeTimeoutMs, 1, AT_LEAST_1);
-  if (terms.nodeTimeoutMs >= ttlMs)
-    throw new OptionRangeError("nodeTimeoutMs", `be less than ttlMs (${ttlMs})`, given.nodeTimeoutMs);
+  const [limit, limitMs] = ttlMs <= quarantineTtlMs ? ["ttlMs", ttlMs] : ["quarantineTtlMs", quarantineTtlMs];
+  if (terms.nodeTimeoutMs >= limitMs)
+    throw new OptionRangeError("nodeTimeoutMs", `be less than ${limit} (${limitMs})`, given.nodeTimeoutMs);
   if (given.restartGuard !== undefined)
     oneOf("restartGuard", given.restartGuard, ["strict", "first-use", "trust"]);
-  const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
-  number("driftFactor", terms.driftFactor, 0, { least: 0, most: 0.25 });
-  number("clockWindowMs", terms.clockWindowMs, 0, { least: 0, most: DAY_MS });
   number("staleAfterMs", terms.staleAfterMs, 0, { least: 0, most: DAY_MS });
   integer("addressMoveMs", terms.addressMoveMs, 0, { least: 0, most: DAY_MS });
-  integer("quarantineTtlMs", terms.quarantineTtlMs, 0, { least: ttlMs, most: longestMs });
   integer("fenceTtlMs", terms.fenceTtlMs, 0, {
-    least: leastFenceTtlMs(maxTtlMs, terms.quarantineTtlMs),
+    least: leastFenceTtlMs(quarantineTtlMs),
     most: 366 * DAY_MS,
   });
   integer("waitReplicas", terms.waitReplicas, 0, { least: 0, most: REPLICAS_MAX });
@@ -204,32 +215,18 @@ function checkInfoInScripts({ infoInScripts, restartGuard, waitReplicas }: Setti
   );
 }
 
-const RENEWAL_ADVICE =
-  "A long job needs no long ttl: using renews its lock by itself, and so does acquire with autoExtend";
-
-/** What it costs to allow a lock of `ttlMs`. */
-export function limitAdvice(settings: Settings, ttlMs: number): string {
-  if (imposedQuarantineMs(settings) === 0)
-    return "With a larger maxTtlMs, a crashed holder can block its key for that long";
-  const quarantineTtlMs = Math.min(ttlMs, QUARANTINE_TTL_MS_MAX);
-  const seconds = Math.ceil(imposedQuarantineMs({ ...settings, quarantineTtlMs }) / 1_000);
-  return `With a maxTtlMs of ${ttlMs}, which all clients should share, a restarted server stays in quarantine for ${seconds} s`;
+export function checkTtl(settings: Settings, ttlMs: number): void {
+  if (!Number.isInteger(ttlMs) || ttlMs < 1)
+    throw new OptionRangeError("ttlMs", "be an integer of at least 1", ttlMs);
+  if (ttlMs > settings.maxTtlMs)
+    throw new OptionRangeError("ttlMs", `be at most maxTtlMs (${settings.maxTtlMs})`, ttlMs);
+  checkValidity("ttlMs", ttlMs, settings, storedTtlMs(ttlMs, settings));
 }
 
-export function checkTtl(settings: Settings, ttlMs: number): void {
-  if (!Number.isInteger(ttlMs) || ttlMs < TTL_MS_MIN)
-    throw new OptionRangeError("ttlMs", `be an integer of at least ${TTL_MS_MIN}`, ttlMs);
-  if (ttlMs > settings.maxTtlMs)
-    throw new OptionRangeError(
-      "ttlMs",
-      `be at most maxTtlMs (${settings.maxTtlMs})`,
-      ttlMs,
-      `${RENEWAL_ADVICE}. ${limitAdvice(settings, ttlMs)}`,
-    );
-  const validity = validityMs(ttlMs, settings);
-  if (validity < ttlMs / 2) {
-    const { clockWindowMs, driftFactor } = settings;
-    const rule = `leave at least half of itself as validity with clockWindowMs ${clockWindowMs} and driftFactor ${driftFactor} (leaves ${validity} ms)`;
-    throw new OptionRangeError("ttlMs", rule, ttlMs);
-  }
+function checkValidity(option: string, ttlMs: number, settings: Settings, lockMs = ttlMs): void {
+  const validity = validityMs(lockMs, settings);
+  if (validity >= lockMs / 2) return;
+  const { clockWindowMs, driftFactor } = settings;
+  const rule = `leave at least half of itself as validity with clockWindowMs ${clockWindowMs} and driftFactor ${driftFactor} (leaves ${validityMs(ttlMs, settings)} ms)`;
+  throw new OptionRangeError(option, rule, ttlMs);
 }

@@ -1,11 +1,11 @@
 /**
  * Takes over a lock that another process detached (H1). That process sends no more top-ups, so a quorum that
- * has the lock now has had it all along.
+ * has the lock now, and has lost no data since the detach, has had it all along (E6).
  * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
-import { leadMs, validityMs } from "../clock/validity.ts";
+import { leadMs, reliableMs } from "../clock/validity.ts";
 import type { KernelContext } from "./context.ts";
-import { extendRequest } from "./extend.ts";
+import { extendRequest, isVouchedFor } from "./extend.ts";
 import { Grant, type HeldLock, VotedLock } from "./held-lock.ts";
 import { Tally } from "./tally.ts";
 import { verify } from "./verify.ts";
@@ -24,6 +24,7 @@ export async function adopt(
   const { clock, proposals, rules, voters } = context;
   const lock = new VotedLock(context, detached, detached.holder, detached.fence);
   lock.largestProposal = detached.largestProposal;
+  lock.provenFence = detached.largestProposal;
   proposals.learn(lock.nodeKeys, lock.largestProposal);
   // The token doesn't say which nodes were sent a top-up (K4). One may still be on its way, so all of them will need the release.
   voters.nodes.forEach((_, index) => {
@@ -32,10 +33,16 @@ export async function adopt(
   });
   const waitMs = topUpAheadMs(lock);
   if (waitMs > 0) await new Promise<void>((resolve) => clock.at(clock.now() + waitMs, resolve));
-  const finding = await verify(lock, (index) => {
+  // Where a quarantine outlasts every lock, none comes back from before another holder's.
+  const needsVouching = lock.horizonMs < Infinity;
+  const finding = await verify(lock, (index, hasLock) => {
+    const { firstFloor = -Infinity, isQuarantined } = voters.nodes[index] ?? {};
+    if (!hasLock || (needsVouching && firstFloor >= lock.provenFence)) return "gone";
     lock.presence.set(index, "holds");
-    return voters.nodes[index]?.isQuarantined !== true;
+    return isQuarantined === true ? "held for now" : "held";
   });
+  // The top-ups on these nodes were sent under the detached lease.
+  lock.presence.renew();
 
   // Only the nodes that had the lock are asked, since only they show that it was held without a gap (E2).
   const heldBefore = lock.presence.holders();
@@ -43,14 +50,15 @@ export async function adopt(
   const request = extendRequest(lock, ttlMs, t0);
   const requestFor = (index: number) => (heldBefore[index] ? request : undefined);
   const tally = new Tally(context, t0, request.tauUs, requestFor, lock.presence.countsFromUs());
-  const patienceMs = validityMs(ttlMs, rules);
+  const patienceMs = reliableMs(ttlMs, rules);
   await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, patienceMs), patienceMs });
   lock.follow(tally, ttlMs);
 
-  const validUntil = t0 + validityMs(ttlMs, rules);
+  const validUntil = t0 + reliableMs(ttlMs, rules);
   const leftMs = validUntil - clock.now();
-  if (tally.won && leftMs > 0 && leftMs >= minValidityMs) return new Grant(lock, tally, ttlMs, validUntil);
-  if (tally.won || finding !== "lost") return { kind: tally.won ? "slow" : "unknown", tally };
+  const isWon = tally.won && (!needsVouching || isVouchedFor(lock, tally));
+  if (isWon && leftMs > 0 && leftMs >= minValidityMs) return new Grant(lock, tally, ttlMs, validUntil);
+  if (isWon || finding !== "lost") return { kind: isWon ? "slow" : "unknown", tally };
   lock.releaseEverywhere(true); // The remains on a minority of nodes would block other clients.
   return { kind: "lost", tally };
 }

@@ -2,7 +2,7 @@
  * The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md).
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
-import { validityMs } from "../clock/validity.ts";
+import { reliableMs } from "../clock/validity.ts";
 import { holderOf } from "../node/holder.ts";
 import type { AcquireRequest, SharedKeys, Waiter } from "../node/lock-node.ts";
 import type { KernelContext, Poll } from "./context.ts";
@@ -42,7 +42,7 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
     from?.followExchange(tally);
 
     // Read the clock again (C4). The validity counts from t0, so the round trip is already spent.
-    const validUntil = t0 + validityMs(call.ttlMs, rules);
+    const validUntil = t0 + reliableMs(call.ttlMs, rules);
     if (tally.won && validUntil - clock.now() >= call.minValidityMs)
       return new Grant(lock, tally, call.ttlMs, validUntil);
 

@@ -3,7 +3,7 @@
  * Kernel: mutual exclusion (S1) depends on this file, which limits what other code can do to a vote (docs/audit.md).
  */
 import type { Clock, Entropy, Instant } from "../clock/clock.ts";
-import type { ValidityRules } from "../clock/validity.ts";
+import type { HorizonRules } from "../clock/validity.ts";
 import type { Configured } from "../node/configuration.ts";
 import type { Faulted, LockNode, NodeSnapshot } from "../node/lock-node.ts";
 import type { HeldLock, ReleaseReport } from "./held-lock.ts";
@@ -33,7 +33,9 @@ export interface ClientContext {
   readonly voters: Voters;
   /** The name of the voters' shard; absent or empty if the locker has no named shards. */
   readonly shardName?: string;
-  readonly rules: ValidityRules & Configured & Readonly<{ nodeTimeoutMs: number; maxTtlMs: number }>;
+  readonly rules: HorizonRules &
+    Configured &
+    Readonly<{ nodeTimeoutMs: number; maxTtlMs: number; redlockClients?: boolean }>;
   readonly clock: Clock;
   readonly entropy: Entropy;
   /** The nodes check the estimated time and the proposal, so a wrong one only costs a round trip (C2, N7, N8). */

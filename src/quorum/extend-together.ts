@@ -8,7 +8,7 @@ import { extendRequest, extensionPoll, renew, renewLate } from "./extend.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { Tally } from "./tally.ts";
 
-/** A lock whose `extendedAt` has not moved afterwards must be extended alone. */
+/** A lock whose `confirmedAt` has not moved afterwards must be extended alone. */
 export async function extendTogether(due: readonly VotedLock[], ttlMs: number): Promise<{ tally?: Tally }> {
   // A batch restores no lock, so it takes only those that every node has (E2).
   const locks = due.filter((lock) => lock.isBatchable && lock.state === "open");
@@ -19,7 +19,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   const t0 = clock.now();
   const ends = locks.map(({ validUntil }) => validUntil);
   const remainingMs = Math.min(...ends) - t0;
-  // The ttl must cover every validity that was already promised.
+  // The ttl must cover every validity that was already promised. It only confirms a lock that ends later (K13).
   if (remainingMs <= 0 || Math.max(...ends) > t0 + validityMs(ttlMs, rules)) return {};
 
   const request = { ...extendRequest(first, ttlMs, t0), validUntil: Math.min(...ends), others: locks };
@@ -29,7 +29,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
     Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),
   );
   const tally = new Tally(first.context, t0, request.tauUs, request, countsFromUs);
-  await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
+  await voters.poll(tally, extensionPoll(rules, remainingMs));
   const now = clock.now();
   const isUniform = tally.votes.every((vote) => vote?.each === undefined);
   locks.forEach((lock, place) => {
@@ -39,7 +39,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   });
   tally.onLateVote((vote, index) =>
     locks.forEach((lock, place) => {
-      const isRenewed = lock.extendedAt >= t0;
+      const isRenewed = lock.confirmedAt >= t0;
       lock.presence.recordVote(index, vote.each?.[place] ?? vote, isRenewed);
       if (!isRenewed) renewLate(lock, tally.part(place), ttlMs);
     }),

@@ -1,12 +1,12 @@
 /**
- * Extends one lock (E2, K3, K4). No other file prolongs a validity.
+ * Extends one lock (E2, E5, E6, K3, K4, K13). No other file prolongs a validity.
  * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
-import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
-import type { AcquireRequest, ExtendRequest, Request } from "../node/lock-node.ts";
-import type { Poll } from "./context.ts";
+import { reliableMs, ttlForValidityMs } from "../clock/validity.ts";
+import type { AcquireRequest, ExtendRequest, Request, Vote } from "../node/lock-node.ts";
+import type { ClientContext, Poll } from "./context.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { quorumOf } from "../node/majority.ts";
 import { Tally } from "./tally.ts";
@@ -16,27 +16,31 @@ export type Renewal = { readonly tally?: Tally } & (
   { readonly kind: "renewed" | "unknown" } | { readonly kind: "lost"; readonly cause: "gone" | "expired" }
 );
 
+/** A ttl of 0 confirms the lock without moving its end (K13). */
 export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant): Promise<Renewal> {
   const { context, presence } = lock;
   const { clock, rules, voters } = context;
   // Late votes may have proved the loss (E2). A lost lock must not be put back.
   if (isGone(lock) || lock.state !== "open") return { kind: "lost", cause: "gone" };
   const t0 = clock.now();
-  const remainingMs = lock.validUntil - t0;
+  const remainingMs = lock.endsAt - t0;
   if (remainingMs <= 0) return { kind: "lost", cause: "expired" };
 
-  // The ttl must cover the validity that was already promised.
+  // The ttl must cover the end that was already promised.
   const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
   const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), rules.maxTtlMs);
+  const endsBy = askedTtlMs === 0 ? lock.endsAt : Infinity;
   const request = extendRequest(lock, ttlMs, t0);
   // Only nodes that had the lock before this round count, since a rival may have held it on the others (E2).
-  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), presence.countsFromUs());
-  await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request, t0), presence.countsFromUs());
+  await voters.poll(tally, extensionPoll(rules, remainingMs));
   lock.follow(tally, ttlMs);
   const now = clock.now();
-  if (renew(lock, tally, ttlMs, now)) return { kind: "renewed", tally };
-  tally.onLateVote(() => renewLate(lock, tally, ttlMs));
-  if (now >= lock.validUntil) return { kind: "lost", cause: "expired", tally };
+  // A busy process may read the votes after the validity that they give (K8).
+  if (renew(lock, tally, ttlMs, now, endsBy))
+    return { kind: now < lock.validUntil ? "renewed" : "unknown", tally };
+  tally.onLateVote(() => renewLate(lock, tally, ttlMs, endsBy));
+  if (now >= lock.endsAt) return { kind: "lost", cause: "expired", tally };
   return isGone(lock) ? { kind: "lost", cause: "gone", tally } : { kind: "unknown", tally };
 }
 
@@ -45,62 +49,93 @@ export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> 
   const { context, presence } = lock;
   const { clock, rules, voters } = context;
   const t0 = clock.now();
-  const remainingMs = lock.validUntil - t0;
+  const remainingMs = lock.endsAt - t0;
   if (isGone(lock) || lock.state !== "open" || remainingMs <= 0) return {};
 
   const ttlMs = Math.min(ttlForValidityMs(remainingMs, rules), rules.maxTtlMs);
   const request = extendRequest(lock, ttlMs, t0);
-  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), presence.countsFromUs());
-  await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request, t0), presence.countsFromUs());
+  await voters.poll(tally, extensionPoll(rules, remainingMs));
   lock.follow(tally, ttlMs);
-  if (tally.won && clock.now() < lock.validUntil) presence.renew();
+  if (tally.won && counts(lock, tally, clock.now())) noteCounted(lock, tally);
   else lock.failure = tally;
   return { tally };
 }
 
-/** By node: the extension, or a top-up if the node lacks the lock. */
-function withTopUps(lock: VotedLock, extension: ExtendRequest): (index: number) => Request {
-  const { presence } = lock;
-  // The nodes in quarantine may have restarted from a disk without the release (E4). A request without a validity isn't sent there.
-  const request = presence.mayBeReleased ? { ...extension, validUntil: undefined } : extension;
+/** By node: the extension, a reclaim if it has lost the lock with its data (E5), or a top-up if it lacks the lock otherwise (K4). */
+function withTopUps(lock: VotedLock, extension: ExtendRequest, t0: Instant): (index: number) => Request {
+  const { context, presence } = lock;
+  const isInDoubt = t0 >= lock.validUntil;
+  if (isInDoubt) lock.doubtedAt = t0;
+  // Only a request with a validity is sent to a node in quarantine (E4), which may have restarted from a disk without a forced release.
+  // In doubt, no vote from there counts. The lock still goes back, for a holder that can't be told.
+  const validUntil = presence.mayBeReleased ? undefined : isInDoubt ? lock.endsAt : lock.validUntil;
+  const request = { ...extension, validUntil };
   let topUp: AcquireRequest | undefined;
-  const requestFor = (index: number): Request => {
-    if (!presence.needsTopUp(index)) return request;
+  return (index) => {
+    if (presence.of(index) === "emptied") return reclaimRequest(lock, request, index) ?? request;
+    if (presence.mayHold(index) || isInDoubt) return request;
     presence.noteLacking(index);
-    topUp ??= topUpRequest(lock, request);
+    topUp ??= topUpRequest(lock, request, context.proposals.next(request.keys, request.tauUs));
     presence.noteTopUp(index, topUp.proposal);
     return topUp;
   };
-  return requestFor;
 }
 
-/** An extension counts only if a quorum confirmed it within the old validity (K3). */
-export function renew(lock: VotedLock, tally: Tally, ttlMs: number, now: Instant): boolean {
+/** Whether a round that has won shows that no other client has held the keys: by the old validity (K3), or by the nodes' word (E6). */
+function counts(lock: VotedLock, tally: Tally, now: Instant): boolean {
+  if (now >= lock.endsAt || lock.isExposed) return false;
+  return (now < lock.validUntil && tally.t0 > lock.doubtedAt) || isVouchedFor(lock, tally);
+}
+
+/** Whether a quorum has had the lock without a break since the last round that counted (E6). */
+export function isVouchedFor(lock: VotedLock, { votes }: Tally): boolean {
+  return votes.filter((vote, index) => vouches(lock, vote, index)).length >= quorumOf(votes.length);
+}
+
+function vouches(
+  { context, presence, provenFence }: VotedLock,
+  vote: Vote | undefined,
+  index: number,
+): boolean {
+  const isSameTerm = (context.voters.nodes[index]?.firstFloor ?? Infinity) < provenFence;
+  return vote?.kind === "granted" && vote.quarantine === undefined && isSameTerm && presence.isProven(index);
+}
+
+/** The lease has had no gap until now, so the nodes of this round can vouch for it from now on (E2, E6). */
+function noteCounted(lock: VotedLock, { votes }: Tally): void {
+  lock.presence.renew();
+  for (const [index, { firstFloor = 0 }] of lock.context.voters.nodes.entries())
+    if (votes[index]?.kind === "granted") lock.provenFence = Math.max(lock.provenFence, firstFloor + 1);
+}
+
+export function renew(lock: VotedLock, tally: Tally, ttlMs: number, now: Instant, endsBy?: Instant): boolean {
   lock.waiting = 0;
   for (const vote of tally.votes)
     if (vote?.kind === "granted") lock.waiting = Math.max(lock.waiting, vote.waiting ?? 0);
-  if (!tally.won || now >= lock.validUntil) {
+  if (!tally.won || !counts(lock, tally, now)) {
     lock.failure = tally;
     return false;
   }
   // A lease can expire before its lock (K8). It must be lost before the validity moves, or it would revive.
   lock.lease?.isOpenAt(now);
-  lock.presence.renew();
-  prolong(lock, tally.t0, ttlMs);
+  noteCounted(lock, tally);
+  prolong(lock, tally.t0, ttlMs, endsBy);
   return true;
 }
 
 /** Votes that arrive after the timeout still count, unless a quorum has lacked the lock since (K3, E2). */
-export function renewLate(lock: VotedLock, tally: Tally, ttlMs: number): void {
-  if (tally.t0 <= lock.extendedAt || isGone(lock) || tally.grants() < quorumOf(tally.votes.length)) return;
+export function renewLate(lock: VotedLock, tally: Tally, ttlMs: number, endsBy?: Instant): void {
+  if (tally.t0 <= lock.confirmedAt || isGone(lock) || tally.grants() < quorumOf(tally.votes.length)) return;
   const now = lock.context.clock.now();
-  if (now >= lock.validUntil || lock.lease?.isOpenAt(now) === false) return;
-  prolong(lock, tally.t0, ttlMs);
-  lock.lease?.onLateExtension(tally);
+  if (!counts(lock, tally, now) || lock.lease?.isOpenAt(now) === false) return;
+  prolong(lock, tally.t0, ttlMs, endsBy);
+  if (now < lock.validUntil) lock.lease?.onLateExtension(tally);
 }
 
-function prolong(lock: VotedLock, t0: Instant, ttlMs: number): void {
-  lock.setValidity(t0, ttlMs, Math.max(lock.validUntil, t0 + validityMs(ttlMs, lock.context.rules)));
+function prolong(lock: VotedLock, t0: Instant, ttlMs: number, endsBy: Instant = Infinity): void {
+  const validUntil = Math.min(t0 + reliableMs(ttlMs, lock.context.rules), endsBy);
+  lock.setValidity(t0, ttlMs, Math.max(lock.validUntil, validUntil), endsBy);
 }
 
 export function isGone({ presence, context }: VotedLock): boolean {
@@ -108,8 +143,14 @@ export function isGone({ presence, context }: VotedLock): boolean {
 }
 
 /** Waits for a busy node until the validity ends, since a second request would only queue behind this one (C3). */
-export function extensionPoll(nodeTimeoutMs: number, remainingMs: number): Poll {
-  return { timeoutMs: Math.min(nodeTimeoutMs, remainingMs / 2), patienceMs: remainingMs };
+export function extensionPoll(
+  { nodeTimeoutMs, horizonMs = Infinity }: ClientContext["rules"],
+  remainingMs: number,
+): Poll {
+  return {
+    timeoutMs: Math.min(nodeTimeoutMs, remainingMs / 2),
+    patienceMs: Math.min(remainingMs, horizonMs),
+  };
 }
 
 export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): ExtendRequest {
@@ -119,12 +160,26 @@ export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): Exte
   return { op: "extend", keys, holder, tauUs, ttlMs, shared, validUntil };
 }
 
-/** Puts the lock back on a node, by an ACQUIRE of the same holder with a fresh proposal (K4). */
+/** It has the smallest proposal of the incarnation, which the node refuses if any client has had a key since the data was lost (E5). */
+function reclaimRequest(
+  lock: VotedLock,
+  extension: ExtendRequest,
+  index: number,
+): AcquireRequest | undefined {
+  const { nodes } = lock.context.voters;
+  const firstFloor = nodes[index]?.firstFloor;
+  if (firstFloor === undefined) return undefined;
+  // The bound of K4 is for a wrong clock, and a lone node's is right by assumption.
+  lock.presence.noteTopUp(index, nodes.length > 1 ? firstFloor + 1 : 0);
+  return topUpRequest(lock, extension, firstFloor + 1);
+}
+
+/** Puts the lock back on a node, by an ACQUIRE of the same holder with another proposal (K4, E5). */
 function topUpRequest(
   lock: VotedLock,
   { keys, holder, tauUs, ttlMs, shared, validUntil }: ExtendRequest,
+  proposal: number,
 ): AcquireRequest {
-  const proposal = lock.context.proposals.next(keys, tauUs);
   lock.largestProposal = Math.max(lock.largestProposal, proposal);
   return { op: "acquire", keys, holder, proposal, tauUs, ttlMs, shared, validUntil, isTopUp: true };
 }

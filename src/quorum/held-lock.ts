@@ -5,7 +5,7 @@
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
-import { surelyExpiredMs } from "../clock/validity.ts";
+import { surelyExpiredMs, validityMs } from "../clock/validity.ts";
 import type { Configured } from "../node/configuration.ts";
 import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
 import type { AttemptRequest } from "./attempt.ts";
@@ -53,10 +53,19 @@ export class VotedLock implements Extended {
   sharedKeys: SharedKeys;
   /** The release raises the fence to this, so that the nodes refuse a late acquire or top-up of this lock (R2, K4). */
   largestProposal: number;
-  /** The ttl and t0 of the last successful acquire or extension. */
+  /** Above the first floor of every node in a round that has counted, and below that of every later incarnation (E6). */
+  provenFence: number;
+  /** The ttl and t0 of the last round that moved `endsAt`. */
   ttlMs = 0;
   extendedAt: Instant = -Infinity;
+  /** The nodes have the lock until then, unless they lose their data. */
+  endsAt: Instant = -Infinity;
+  /** The t0 of the last round that counted. */
+  confirmedAt: Instant = -Infinity;
+  /** No other client gets the keys until then, even if the nodes lose their data (K13). Between this and `endsAt`, the lock is in doubt. */
   validUntil: Instant = -Infinity;
+  /** The t0 of the last round that was sent in doubt (E6). */
+  doubtedAt: Instant = -Infinity;
   /** No request extends a lock that is not `open`. A `detached` one belongs to its adopter. */
   state: "open" | "ended" | "detached" = "open";
   lease: LockLease | undefined;
@@ -82,11 +91,15 @@ export class VotedLock implements Extended {
     this.nodeKeys = keys.nodeKeys;
     this.sharedKeys = keys.sharedKeys;
     this.holder = holder;
-    this.fence = this.largestProposal = fence;
+    this.fence = this.largestProposal = this.provenFence = fence;
   }
 
   get nodes(): readonly Pick<LockNode, "name" | "isFlushed">[] {
     return this.context.voters.nodes;
+  }
+
+  get horizonMs(): number {
+    return this.context.rules.horizonMs ?? Infinity;
   }
 
   /** One exclusive key that all nodes have, so it can be extended together with others (K3). */
@@ -94,7 +107,7 @@ export class VotedLock implements Extended {
     return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.presence.isOnAllNodes;
   }
 
-  /** Never rejects, and never shortens the validity. No validity is needed after `until`. */
+  /** Never rejects, and never shortens the validity. No validity is needed after `until`. A ttl of 0 only confirms the lock (K13). */
   extend(ttlMs: number, until: Instant = Infinity): Promise<Renewal> {
     return this.context.limitExtension(() => extend(this, ttlMs, until));
   }
@@ -104,9 +117,14 @@ export class VotedLock implements Extended {
     return this.context.limitExtension(() => restore(this));
   }
 
-  /** Whether a node that has lost the lock in its quarantine gets it back (E2). */
-  get isRestorable(): boolean {
-    return this.presence.isRestorable;
+  /** Whether another library, which knows no quarantine and leaves no fence, may have held the keys. No round counts any more (E5). */
+  get isExposed(): boolean {
+    return this.context.rules.redlockClients === true && this.presence.wasEmptied;
+  }
+
+  /** Whether no node awaits its reclaim (E5). */
+  get isRestored(): boolean {
+    return this.nodes.every((_, index) => this.presence.of(index) !== "emptied");
   }
 
   /** Whether a quorum has lacked the lock, so that another client may have held it (E2). */
@@ -137,7 +155,7 @@ export class VotedLock implements Extended {
     assert(lease.configuration === rules.configuration, "a lease would come from another locker");
     rules.configuration?.assertTerms(rules);
     rules.configuration?.assertVoters(shardName, voters.nodes, this.nodeKeys);
-    assert(this.ttlMs <= rules.maxTtlMs, "a lease would outlast the quarantine");
+    assert(this.validUntil <= this.confirmedAt + this.horizonMs, "a lease would outlast the quarantine");
     this.lease = lease;
   }
 
@@ -179,8 +197,7 @@ export class VotedLock implements Extended {
   }
 
   /** Records the votes so far on an acquire or extension. A silent node may still execute it. */
-  record({ t0, votes, asked, won }: Tally, ttlMs: number): void {
-    this.presence.lostRound = won ? undefined : votes;
+  record({ t0, votes, asked }: Tally, ttlMs: number): void {
     this.#askedAt = Math.max(this.#askedAt, t0);
     this.#longestTtlMs = Math.max(this.#longestTtlMs, ttlMs);
     for (let index = 0; index < votes.length; index++)
@@ -202,11 +219,16 @@ export class VotedLock implements Extended {
     tally.onLateVote(record);
   }
 
-  setValidity(t0: Instant, ttlMs: number, validUntil: Instant): void {
+  /** A round has counted. It moves the end no further than `endsBy`. */
+  setValidity(t0: Instant, ttlMs: number, validUntil: Instant, endsBy: Instant = Infinity): void {
     assert(validUntil >= this.validUntil, "a promised validity would shrink");
+    this.confirmedAt = t0;
+    this.validUntil = validUntil;
+    const endsAt = Math.min(t0 + validityMs(ttlMs, this.context.rules), endsBy);
+    if (endsAt <= this.endsAt) return;
+    this.endsAt = endsAt;
     this.extendedAt = t0;
     this.ttlMs = ttlMs;
-    this.validUntil = validUntil;
   }
 
   #recordVote(vote: Vote | undefined, index: number, isOutvoted?: boolean): void {

@@ -10,7 +10,7 @@ import { quorumOf } from "../node/majority.ts";
 export type Presence =
   | "holds" // The node confirmed the lock.
   | "unsure" // It was asked, and may have the lock now or later.
-  | "emptied" // It lacks the lock, but is in quarantine, so no other client has it there.
+  | "emptied" // It lacks the lock, but is in quarantine, so no guarded client has it there (E5).
   | "ended" // It reported the lock missing, but may keep other keys, or regain it if its clock steps back (N10).
   | "absent"; // It certainly has nothing.
 
@@ -20,8 +20,11 @@ export class LockPresence {
   #lacking: Set<number> | undefined;
   /** Whether a node outside quarantine reported the lock missing in a round that failed. It may then have been released by force (E4). */
   mayBeReleased = false;
-  /** The votes of the last round, late ones included, unless it was won. */
-  lostRound: readonly (Vote | undefined)[] | undefined;
+  /** Whether a quorum has lacked the lock between two successful rounds, counting the nodes in quarantine (E5). */
+  wasEmptied = false;
+  #emptied: Set<number> | undefined;
+  /** Nodes whose top-up no successful round has followed. It may have come after another holder (E6). */
+  #unproven: Set<number> | undefined;
   /** By node, the largest proposal of a top-up that it was sent, whatever became of it (K4). */
   #topUps: number[] | undefined;
   /** Nodes that were sent a top-up since their last silence. */
@@ -46,22 +49,8 @@ export class LockPresence {
     return this.of(index) !== "ended" && this.of(index) !== "absent";
   }
 
-  /**
-   * A top-up marks its node as having lacked the lock, and a quorum of such nodes ends the lease (E2). An emptied node needs none to keep
-   * rivals out, since it is in quarantine. So it gets one only if the emptied nodes, those that have lacked the lock, and those that did
-   * not confirm the last round are together fewer than a quorum.
-   */
-  needsTopUp(index: number): boolean {
-    if (this.of(index) !== "emptied") return !this.mayHold(index);
-    const { lostRound } = this;
-    return this.#isMinorityLacking(
-      (other) => lostRound !== undefined && lostRound[other]?.kind !== "granted",
-    );
-  }
-
-  /** Whether the nodes in quarantine will get their top-ups, if the others confirm the lock. */
-  get isRestorable(): boolean {
-    return this.#nodes.length > 1 && this.#isMinorityLacking(() => false);
+  isProven(index: number): boolean {
+    return this.#unproven?.has(index) !== true;
   }
 
   /** By node: whether it confirmed the lock. */
@@ -103,11 +92,8 @@ export class LockPresence {
       this.set(index, "ended");
       this.mayBeReleased ||= !isOutvoted;
       this.noteLacking(index);
-    } else if (vote.reason === "stale" && this.of(index) === "ended") {
-      // A top-up met either this lock or a larger fence. The next extension shows which.
-      this.set(index, "unsure");
-    } else if (["unadmitted", "quarantined"].includes(vote.reason)) {
-      this.#recordNewIncarnation(index, vote);
+    } else {
+      this.#recordRefusal(index, vote);
     }
   }
 
@@ -118,18 +104,21 @@ export class LockPresence {
 
   noteLacking(index: number): void {
     (this.#lacking ??= new Set()).add(index);
+    this.#checkEmptied();
   }
 
   noteTopUp(index: number, proposal: number): void {
     (this.#toppedUp ??= new Set()).add(index);
+    (this.#unproven ??= new Set()).add(index);
     this.#topUps ??= [];
     this.#topUps[index] = Math.max(this.#topUps[index] ?? 0, proposal);
   }
 
   /** A successful extension proves that no other client has had a quorum. */
   renew(): void {
-    this.#lacking = undefined;
+    this.#lacking = this.#emptied = undefined;
     this.mayBeReleased = false;
+    for (const index of this.#unproven ?? []) if (this.of(index) === "holds") this.#unproven?.delete(index);
   }
 
   set(index: number, onNode: Presence): void {
@@ -142,24 +131,38 @@ export class LockPresence {
     if (this.#toppedUp?.delete(index) === true || this.of(index) === "absent") this.doubt(index);
   }
 
-  #isMinorityLacking(mayLack: (index: number) => boolean): boolean {
-    const lacking = this.#nodes.filter(
-      (onNode, index) => onNode === "emptied" || this.#hasLacked(index) || mayLack(index),
-    );
-    return lacking.length < quorumOf(this.#nodes.length);
-  }
-
   #hasLacked(index: number): boolean {
     return !this.mayHold(index) || this.#lacking?.has(index) === true;
   }
 
-  /** The node may have lost its data, and must confirm the lock again before it counts (E1, E2). */
-  #recordNewIncarnation(index: number, vote: Refused): void {
-    // The quarantine has not kept another client out, such as one without a guard.
-    if (vote.reason === "quarantined" && vote.holder !== undefined) this.noteLacking(index);
-    // A lone node gets no top-up (K4), so it has the lock only if it never lacked it.
-    if (this.#nodes.length === 1) return;
-    if (vote.reason === "quarantined" && vote.reply === "missing") this.set(index, "emptied");
-    else if (this.of(index) === "holds") this.set(index, "unsure");
+  /** Any refusal but a MISSING outside quarantine. */
+  #recordRefusal(index: number, vote: Refused): void {
+    const reply = vote.reason === "quarantined" ? vote.reply : vote.reason;
+    const onNode = this.of(index);
+    const namesRival = vote.reason === "quarantined" && vote.holder !== undefined;
+    if (namesRival || (onNode === "emptied" && (reply === "stale" || reply === "held"))) {
+      // The quarantine has not kept another client out, such as one without a guard.
+      this.set(index, "ended");
+      this.noteLacking(index);
+    } else if (reply === "missing") {
+      this.set(index, "emptied");
+      (this.#emptied ??= new Set()).add(index);
+      this.#checkEmptied();
+    } else if (reply === "stale" && onNode === "ended") {
+      // A top-up met either this lock or a larger fence. The next extension shows which.
+      this.set(index, "unsure");
+    } else if (onNode === "holds" && this.#nodes.length > 1 && NEW_INCARNATION.includes(vote.reason)) {
+      // It must confirm the lock again before it counts (E1, E2). A lone node that has it has had it all along, or has had it reclaimed.
+      this.set(index, "unsure");
+    }
+  }
+
+  #checkEmptied(): void {
+    const open = this.#nodes.filter(
+      (_, index) => this.#emptied?.has(index) === true || this.#hasLacked(index),
+    );
+    this.wasEmptied ||= open.length >= quorumOf(this.#nodes.length);
   }
 }
+
+const NEW_INCARNATION: readonly Refused["reason"][] = ["unadmitted", "quarantined"];

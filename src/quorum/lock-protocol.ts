@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to report each node's reply to a read once, and as that node's, since an adoption relies on
  * it (docs/audit.md).
  */
-import { validityMs } from "../clock/validity.ts";
+import { reliableMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";
 import type { Waiter } from "../node/lock-node.ts";
 import { adopt, type Adoption, type DetachedLock } from "./adopt.ts";
@@ -119,7 +119,7 @@ class Plan implements AttemptPlan<Denial> {
 
   constructor(context: ProtocolContext, call: AttemptRequest, options?: AttemptOptions) {
     const { nodeTimeoutMs } = context.rules;
-    const validMs = validityMs(call.ttlMs, context.rules);
+    const validMs = reliableMs(call.ttlMs, context.rules);
     this.breaksTie = options?.breaksTie === true;
     this.patienceMs = validMs - call.minValidityMs;
     const longerMs = options?.timeoutsInARow ? attemptTimeoutMs(nodeTimeoutMs, options.timeoutsInARow) : 0;

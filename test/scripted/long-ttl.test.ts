@@ -1,4 +1,4 @@
-/** A ttl above the locker's own is granted unless a quarantine or the user limits it. */
+/** A ttl above the locker's own is granted unless the user limits it. */
 import { expect, test } from "vitest";
 
 import { KEY, Site } from "./support/site.ts";
@@ -26,10 +26,11 @@ test("the lock of oncePer still ends one ttl after its process", async () => {
   expect(site.servers[0].holderOf(KEY)).toBeUndefined();
 });
 
-test.each([
-  [{ restartGuard: "strict" }, /using renews its lock by itself.*in quarantine for 31 s/],
-  [{ maxTtlMs: 10_000 }, /using renews its lock by itself.*a crashed holder/],
-] as const)("with %j, the refusal names the renewal, and then the cost", async (options, message) => {
-  const site = new Site(1, UNGUARDED);
-  await expect(site.ask(site.start("alice", options), { ttlMs: 30_000 })).rejects.toThrow(message);
-});
+test.each(["strict", "trust"] as const)(
+  "under %s, a maxTtlMs that the user sets is a cap",
+  async (restartGuard) => {
+    const site = new Site(1, { ...UNGUARDED, restartGuard, maxTtlMs: 10_000 });
+    const call = site.ask(site.start("alice"), { ttlMs: 30_000 });
+    await expect(call).rejects.toThrow("ttlMs must be at most maxTtlMs (10000), got 30000");
+  },
+);

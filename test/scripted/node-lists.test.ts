@@ -73,9 +73,11 @@ test("a restarted node's quarantine covers a long lock of a client with a shorte
   const here = await world("three and four", 4);
   const { simulation, start } = here;
   const short = { quarantineTtlMs: 10_000 };
-  const old = await start("old", "n1 n2 n3", short);
+  // It relies on its whole ttl, and can't put its lock back.
+  const old = await start("old", "n1 n2 n3", { quarantineTtlMs: LONG_MS });
   simulation.network.cut("old", "n3");
   const lease = await simulation.run(old.locker.acquire("nightly", { ttlMs: LONG_MS }));
+  simulation.network.cut("old", "n1");
   simulation.server("n1").kill();
   simulation.server("n1").start("nothing");
   simulation.network.cut("young", "n2");

@@ -46,17 +46,14 @@ test("it extends no lease that ends while a rival still has a mandate for the ol
   expect(copiedHolder).toBe(lease.holder);
 });
 
-test("it extends no lease whose lock it lacks", async () => {
+test("E5: a lease reclaims the lock that it lacks, and goes on", async () => {
   const { site, n2, failOver } = behindSentinels(6_000);
   const alice = await site.open("alice");
   const lease = await site.take(alice);
-  const replies = new Set<string>();
-  n2.executed = ({ request, vote }) => void (request.op === "extend" && replies.add(vote.kind));
   failOver();
   void site.ask(site.start("bob"));
-  await site.watch(4_000, lease);
-  // A later extension would tell her that the lock is lost.
+  await site.watch(12_000, lease);
+  expect([lease.isHeld(), n2.holderOf(KEY)]).toEqual([true, lease.holder]);
   await site.watch(7_000);
   site.expectOneHolderAtATime();
-  expect([...replies]).toEqual(["refused"]);
 });

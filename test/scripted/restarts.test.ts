@@ -133,11 +133,6 @@ describe("a lease keeps its old validity, and gets no more,", () => {
     expect(lease.isHeld()).toBe(false);
   }
 
-  test("if a quorum loses its data at once", async () => {
-    const quorum = await quorumOf(3);
-    await expectToRunOut(quorum, () => quorum.restart(quorum.servers.slice(1), "nothing"));
-  });
-
   test("if one server is dead and another in quarantine", async () => {
     const quorum = await quorumOf(3);
     quorum.servers[0]?.kill();
@@ -243,10 +238,13 @@ test.each([4, 12])(
 );
 
 test("a lease is lost at its next round if servers in quarantine name another holder", async () => {
-  const { simulation, servers, holder, restart } = await quorumOf(3);
+  const { simulation, servers, holder } = await quorumOf(3);
   const lease = await simulation.run(holder.acquire("k"));
-  await restart(servers.slice(1), "nothing");
-  for (const server of servers.slice(1)) server.setIfAbsent("k", "a stranger", TTL_MS);
+  await simulation.pass(10);
+  for (const server of servers.slice(1)) {
+    server.flush();
+    server.setIfAbsent("k", "a stranger", TTL_MS);
+  }
   await expect(simulation.run(lease.extend())).rejects.toThrow(/no longer holds it.*held by a stranger/s);
   expect(lease.isHeld()).toBe(false);
 });

@@ -18,7 +18,7 @@ import { KEPT, MAX_HOLD_MS_MIN, PERIODS_MAX } from "../../src/locker/once-per.ts
 import { FOREIGN_SLOTS_MAX } from "../../src/locker/semaphore/waiting-calls.ts";
 import { KEYS_MAX } from "../../src/options/call-options.ts";
 import { NOTE_LENGTH_MAX } from "../../src/options/checks.ts";
-import { OPTIONS, resolveOptions, TTL_MS_MIN } from "../../src/options/settings.ts";
+import { OPTIONS, resolveOptions } from "../../src/options/settings.ts";
 import { PART_OF_TIMEOUT, START_MS_MAX } from "../../src/integrations/plugins/application.ts";
 import { QUARANTINE_TTL_MS as REDLOCK_QUARANTINE_TTL_MS } from "../../src/integrations/redlock/settings.ts";
 
@@ -167,12 +167,11 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "guides/cron.md": () => [`blocks the others for ${days(MAX_HOLD_MS_MIN)}`],
   "migrating.md": () => [
     `can wait ${days(DEFAULTS.single.lingerMs)}`,
-    `at least ${TTL_MS_MIN} ms`,
-    `sits out for ${REDLOCK_QUARANTINE_TTL_MS / 1_000} s`,
+    `sits out for ${REDLOCK_QUARANTINE_TTL_MS.severalServers / 1_000} s`,
     `up to ${days(QUARANTINE_TTL_MS_MAX)}`,
   ],
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
-  "options.md": () => [`at least ${TTL_MS_MIN} ms`, `Up to ${NOTE_LENGTH_MAX} characters`],
+  "options.md": () => [`Up to ${NOTE_LENGTH_MAX} characters`],
   "safety.md": () => [`within ${INCARNATION_CHECK_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
   "start.md": () => {
     const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);

@@ -131,7 +131,7 @@ test("the test locker rejects invalid input by name", () => {
   expect(() => locker.refuseNext("busy" as "held")).toThrow(
     /^as must be one of held, unreachable, got "busy"/,
   );
-  expect(() => testLocker({ ttlMs: 1 })).toThrow(/ttlMs/);
+  expect(() => testLocker({ ttlMs: 0 })).toThrow(/ttlMs/);
 });
 
 test("closing a test locker ends the leases from hold(), and rejects waiting calls", async () => {

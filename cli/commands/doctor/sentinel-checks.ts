@@ -74,8 +74,7 @@ const ENDS_ANYWAY: Check = {
 export function checkTtl({ downAfterMs }: SentinelReport, settings: Settings): Check[] {
   if (downAfterMs === undefined) return [];
   const { ttlMs, restartGuard } = settings;
-  if (restartGuard !== "trust" && !extendsInQuarantine(1, { ...settings, serverMode: "standalone" }, true))
-    return [ENDS_ANYWAY];
+  if (restartGuard !== "trust" && !extendsInQuarantine(1, settings, true)) return [ENDS_ANYWAY];
   const handOver = { handOverMs: restartGuard === "trust" ? 0 : handOverMs("sentinel", settings) };
   const planned = { ...handOver, outageMs: SENTINEL_OUTAGE_MS.planned };
   const crash = { ...handOver, outageMs: downAfterMs + SENTINEL_OUTAGE_MS.crash };

@@ -68,18 +68,17 @@ export function uncheckedQuarantineEndUs(status: NodeStatus): number {
 
 /**
  * Whether a lease may be extended on a node in quarantine, which is allowed only where it is proved safe (E4). That excludes:
- * - a cluster, where older clients check their mandate only before they send;
  * - a quorum's node after a failover, whose clock may be wrong about when the mandates for its predecessor end;
  * - an even number of nodes, which tolerates fewer wrong clocks than a rival's list with one more node;
  * - `staleAfterMs`, which relies on a server casting no vote at all in quarantine (G7).
  */
 export function extendsInQuarantine(
   nodes: number,
-  terms: Pick<SafetyValues, "serverMode" | "staleAfterMs">,
+  terms: Pick<SafetyValues, "staleAfterMs">,
   hasFailedOver: boolean,
 ): boolean {
   const isProved = nodes === 1 || (nodes % 2 === 1 && !hasFailedOver);
-  return isProved && terms.serverMode === "standalone" && terms.staleAfterMs === 0;
+  return isProved && terms.staleAfterMs === 0;
 }
 
 /** Until a strict client has read enough markers to know which ttls a node forgot, the quarantine must cover `maxTtlMs`, if there is such a limit (G3). */

@@ -29,8 +29,9 @@ import type {
   Request,
   Vote,
 } from "../../node/lock-node.ts";
-import { knownNode, parseMarker } from "../../node/marker-text.ts";
+import { firstFloorOf, knownNode, parseMarker } from "../../node/marker-text.ts";
 import type { AdmitReply, AdmitRequest } from "../../node/memory/node-admission.ts";
+import { READERS } from "../../node/memory/readers.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
@@ -91,13 +92,13 @@ export interface VoteCall {
 /** The state in which a call was sent. The connection and the server may change before its reply is judged. */
 interface Sent {
   readonly session: number;
+  readonly askedAt: Instant;
   /** The server, if its votes count only under a mandate. */
   readonly mandated: ServerInfo | undefined;
 }
 
 /** A call that was sent while the last INFO was too old, so that its grants must wait for a new one (G14). */
 interface SentEarly extends Sent {
-  readonly askedAt: Instant;
   readonly incarnation: string;
   readonly isAllowed: () => boolean;
 }
@@ -183,6 +184,14 @@ export class NodeGuard {
   /** Whether a failover could replace this server, judging by the last reading or a later marker. Its grants then need a mandate (P1). */
   get needsMandate(): boolean {
     return this.watch.needsMandate;
+  }
+
+  /** A new term begins with each incarnation, and each time that the Sentinels name it again (E5, E6). */
+  get firstFloor(): number | undefined {
+    const [{ status }, { leadMs }] = [this, this.#terms];
+    if (status.kind !== "admitted") return undefined;
+    const namedAgainUs = this.mandate.namedAgainUs(status.marker);
+    return Math.max(firstFloorOf(status.marker, leadMs), namedAgainUs && namedAgainUs + leadMs * 1_000);
   }
 
   become(status: NodeStatus): void {
@@ -381,10 +390,9 @@ export class NodeGuard {
         };
       const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
       onVotes?.(votes);
-      const sent = { session, mandated: needsMandate ? server : undefined };
+      const sent = { session, askedAt, mandated: needsMandate ? server : undefined };
       if (incarnation === undefined) this.#answer(requests, votes, sent, answer);
-      else
-        void this.#answerAfterReading(requests, votes, { ...sent, askedAt, incarnation, isAllowed }, answer);
+      else void this.#answerAfterReading(requests, votes, { ...sent, incarnation, isAllowed }, answer);
       return true;
     };
     return { wire, requests, answer, decode };
@@ -413,7 +421,7 @@ export class NodeGuard {
     // to overlap, and this client would quarantine a successor that others have long been using (G6).
     this.watch.heard(askedAt, this.#clock.coarseNow());
     const mandated = sent.mandated ?? (this.needsMandate ? this.server : undefined);
-    this.#answer(requests, votes, { session, mandated }, answer);
+    this.#answer(requests, votes, { session, askedAt, mandated }, answer);
   }
 
   #isConfirmedByReading({ session, askedAt, incarnation, isAllowed }: SentEarly): boolean {
@@ -442,22 +450,22 @@ export class NodeGuard {
   async #confirmed(
     requests: Requests,
     votes: readonly Vote[],
-    { session, mandated }: Sent,
+    { session, askedAt, mandated }: Sent,
   ): Promise<readonly Vote[]> {
+    const neededAt = requests.some(codec.acquires) ? this.#clock.now() : askedAt;
     const [fault, replicated] = await Promise.all([
-      mandated && this.#mandateFault(mandated.runId, session),
+      mandated && this.#mandateFault(mandated.runId, session, neededAt),
       this.#terms.waitReplicas > 0 ? this.#replicated(requests, votes, session) : votes,
     ]);
     return fault === undefined ? replicated : withoutLocks(requests, replicated, fault);
   }
 
   /**
-   * A replaced primary goes on granting locks, so a grant counts only if a mandate lasts until its reply, which has come by now. A mandate
-   * that is obtained after the reply also does (P1).
+   * A replaced primary goes on granting locks. So a new lock counts only if a mandate lasts until its reply, and an extension if one lasts
+   * until its request, from which its validity counts. A mandate that is obtained later also does (P1).
    */
-  async #mandateFault(runId: string, session: number): Promise<Faulted | undefined> {
-    const now = this.#clock.now();
-    const isCovered = () => this.mandate.covers(runId, session, now);
+  async #mandateFault(runId: string, session: number, neededAt: Instant): Promise<Faulted | undefined> {
+    const isCovered = () => this.mandate.covers(runId, session, neededAt);
     if (!isCovered()) await this.host.renewMandate();
     // That renewal may have been in flight since before a pause of this process, and be too old already.
     if (!isCovered() && this.mandate.fault === undefined) await this.host.renewMandate();
@@ -520,7 +528,9 @@ function continuesLease(request: Request): request is AcquireRequest | ExtendReq
 
 function withReply(refusal: Vote, reply: Refused): Vote {
   if (refusal.kind !== "refused" || refusal.reason !== "quarantined") return refusal;
-  return { ...refusal, reply: reply.reason, holder: reply.reason === "missing" ? reply.holder : undefined };
+  // Other readers may have reclaimed a shared key first (E5).
+  const holder = reply.reason === "missing" && reply.holder !== READERS ? reply.holder : undefined;
+  return { ...refusal, reply: reply.reason, holder };
 }
 
 /** Replaces each grant of an acquire or extension with `fault`. Other votes stand, since they give no client a lock. */

@@ -11,7 +11,7 @@ export function endAfter(lease: Lease, durationMs: number, isMock: boolean): voi
   cancelEnd(lease);
   const control = controlOf(lease);
   const { extensions, terms } = control;
-  if (terms.call.autoExtend || (!isMock && lease.remainingMs() <= durationMs)) return;
+  if (terms.call.autoExtend || (!isMock && control.lastsMs() <= durationMs)) return;
   const end = (): void => {
     const { isExtending, isInFlight } = control.extender;
     // The holder may have extended `lock.lease` directly.

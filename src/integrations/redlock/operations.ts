@@ -249,7 +249,7 @@ export class Operations {
       .allReports()
       .then((reports) => statsBy(votesIn(reports, resources.length)));
     const drift = Math.round(driftFactor * duration) + TIMER_RESOLUTION_MS;
-    const expiration = Math.floor(wallMs() + Math.min(lease.remainingMs(), duration - drift));
+    const expiration = Math.floor(wallMs() + Math.min(controlOf(lease).lastsMs(), duration - drift));
     const attempts = [...failed.map(async (stats) => stats), last];
     const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);
     if (version === 4) {

@@ -45,7 +45,8 @@ export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
       const call = kind(PLACEHOLDER, options);
       // redlock's retries concern holders, and only lengthen the wait for servers (L10).
       const outageMs = Math.max(call.waitMs, outageMsOf(settings));
-      return withKeys({ ...call, isBounded: false, outageMs, leavesQueue: !call.autoExtend }, keys, settings);
+      const plain = { leavesQueue: !call.autoExtend, cannotBeTold: !call.autoExtend };
+      return withKeys({ ...call, isBounded: false, outageMs, ...plain }, keys, settings);
     };
   const { acquire, attempt, using, work } = callKindsOf(settings, clock);
   return {

@@ -1,15 +1,21 @@
 /** Checks redlock's settings and durations, and translates them into locker options. */
+import { STORED_TTL_MS } from "../../clock/validity.ts";
 import { ConfigError, OptionRangeError } from "../../errors.ts";
 import { shown } from "../../support/text.ts";
 import type { AcquireOptions, LockerOptions, QuorumOptions } from "../../options/options.ts";
-import { TTL_MS_MAX } from "../../options/safety-terms.ts";
-import { TTL_MS_MIN } from "../../options/settings.ts";
-import { nodesOf, type RedlockClient } from "./clients.ts";
+import { TTL_MS, TTL_MS_MAX } from "../../options/safety-terms.ts";
+import { nodesOf, type RedlockClient, serverCountOf } from "./clients.ts";
 import { reworded } from "./errors.ts";
 import { warnOf } from "./warnings.ts";
 
-/** The longest duration that a restarted server sits out, unless `maxTtlMs` says otherwise. */
-export const QUARANTINE_TTL_MS = 60_000;
+/**
+ * The duration that a restarted server sits out, unless `maxTtlMs` says otherwise. One of several also sits out any longer lock that the
+ * others know, since the holder of a plain lock can't be told of its loss (K13).
+ */
+export const QUARANTINE_TTL_MS: Readonly<Record<"oneServer" | "severalServers", number>> = {
+  oneServer: TTL_MS,
+  severalServers: 60_000,
+};
 
 /** The settings of redlock. */
 export interface Settings {
@@ -50,6 +56,7 @@ export type HoldfastSettings = Partial<
     | "notify"
     | "observer"
     | "owner"
+    | "redlockClients"
     | "restartGuard"
     | "waitReplicas"
   >
@@ -107,7 +114,7 @@ export function refuseScripts(given: object): void {
 /** The ttl on the nodes. A lock's `expiration` still follows the requested duration. */
 export function ttlOf(duration: number): number {
   if (Number.isSafeInteger(duration) && duration >= 1)
-    return Math.min(Math.max(TTL_MS_MIN, duration), TTL_MS_MAX);
+    return Math.min(Math.max(STORED_TTL_MS.least, duration), TTL_MS_MAX);
   const rule = `be an integer from 1 to ${Number.MAX_SAFE_INTEGER} in milliseconds`;
   const error = new OptionRangeError("duration", rule, duration);
   if (Number.isInteger(duration) || Math.abs(duration) === Infinity) throw error;
@@ -144,14 +151,15 @@ const CONNECT_TIMEOUT_MS_MIN = 1_000;
 export function optionsOf(
   clients: readonly RedlockClient[],
   { driftFactor, db }: Settings,
-  { maxTtlMs: quarantineTtlMs = QUARANTINE_TTL_MS, allowEviction = true, ...extra }: HoldfastSettings = {},
+  { maxTtlMs, allowEviction = true, ...extra }: HoldfastSettings = {},
 ): LockerOptions {
-  const ttlMs = Math.min(10_000, quarantineTtlMs);
+  const quarantineTtlMs =
+    maxTtlMs ?? QUARANTINE_TTL_MS[serverCountOf(clients) > 1 ? "severalServers" : "oneServer"];
+  const ttlMs = Math.min(TTL_MS, quarantineTtlMs);
   const nodeTimeoutMs = extra.nodeTimeoutMs ?? Math.min(NODE_TIMEOUT_MS, ttlMs / 2);
   const terms = {
     ttlMs,
     connectTimeoutMs: nodeTimeoutMs > CONNECT_TIMEOUT_MS_MIN ? nodeTimeoutMs : CONNECT_TIMEOUT_MS_MIN,
-    maxTtlMs: TTL_MS_MAX,
     quarantineTtlMs,
     driftFactor,
     clockWindowMs: 0, // A window would consume the validity of short locks.

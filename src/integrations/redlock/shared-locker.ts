@@ -16,7 +16,7 @@ import { machine } from "../../locker/environment.ts";
 import { Locker } from "../../locker/locker.ts";
 import type { LockerOptions } from "../../options/options.ts";
 import { resolveOptions } from "../../options/settings.ts";
-import { isStub, type RedlockClient, statusOf } from "./clients.ts";
+import { isStub, type RedlockClient, serverCountOf, statusOf } from "./clients.ts";
 import { isOldNodeRedis } from "./old-node-redis.ts";
 import { unlimitedKinds } from "./resources.ts";
 import { withFacadeNames } from "./warnings.ts";
@@ -116,7 +116,8 @@ export class SharedLocker {
   #createLocker(): Locker {
     const { options, ...setup } = this.#setup;
     const warn = (code: string, message: string) => machine.warn(code, withFacadeNames(message));
-    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, ...setup });
+    const reliesOnWholeTtl = serverCountOf(this.#clients) > 1;
+    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, reliesOnWholeTtl, ...setup });
   }
 
   #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {

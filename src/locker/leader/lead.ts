@@ -66,13 +66,16 @@ async function serve<T>(
   if (hasAborted(sources)) resign();
   const { signal } = resignation;
   try {
+    controlOf(lease).loseIfInDoubt();
     if (controlOf(lease).loss() !== undefined) return undefined;
     const run = () => body({ term: lease.fence, value: lease.owner, signal, lease });
     const { watchBody } = controlOf(lease);
     const value = await (watchBody === undefined ? run() : watchBody(run));
     warnIfDeferred(value, lease);
+    await controlOf(lease).resolveDoubt();
     return controlOf(lease).lossOfWork() === undefined ? { value } : undefined;
   } catch (error) {
+    await controlOf(lease).resolveDoubt();
     // Most bodies throw when their signal aborts.
     if (controlOf(lease).lossOfWork() === undefined && !signal.aborted) throw error;
     return undefined;

@@ -35,7 +35,7 @@ export class Slots {
 
   isHeld(slot: number): boolean {
     const lease = this.#leases.get(slot);
-    return lease !== undefined && !controlOf(lease).isReleased && lease.isHeld();
+    return lease !== undefined && !controlOf(lease).isReleased && controlOf(lease).isLive;
   }
 
   noteLease(slot: number, lease: Lease): void {

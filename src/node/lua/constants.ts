@@ -10,7 +10,6 @@ import * as opcodes from "../wire/opcodes.ts";
 import { LIST_TTL_MS } from "../wire/upkeep-codec.ts";
 import { QUEUE_TTL_MS } from "../memory/wait-queue.ts";
 
-export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../memory/claims.ts";

@@ -89,15 +89,15 @@ local function read_admission(call)
 end
 
 --[[
-  Records a ttl that is longer than the marker's (N3). Call it after writing the lock, so that maxmemory can't
-  reject it.
+  Records a ttl, up to the client's horizon, if that is longer than the marker's (N3). Call it after writing
+  the lock, so that maxmemory can't reject it.
 
   Input   the call; the ttl that was granted
   Output  nothing
 ]]
 local function note_ttl(call, granted_ttl_ms)
   marker = marker or parse_marker(call.marker)
-  local ttl_ms = math.min(granted_ttl_ms + 0, QUARANTINE_TTL_MS_MAX)
+  local ttl_ms = math.min(granted_ttl_ms + 0, ARGV[CALL.horizonMs] + 0)
   if ttl_ms > marker.ttl_ms + 0 then
     marker.ttl_ms = ttl_ms
     write_field(call, MARKER.ttlMs, store.integer_text(ttl_ms))

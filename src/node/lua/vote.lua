@@ -22,10 +22,11 @@
     7   lockTtlMs      the Redis expiry of a lock with the usual ttl (N10)
     8   recordTtlMs    the Redis expiry of its record (N10)
     9   silenceUs      Z: the length of the quarantine (N2)
-    10  tauUs          τ: the client's estimate of the node's time (N8)
-    11  provenUntilUs  until this time, the incarnation needs no check by INFO (G11)
-    12  opcodes        the operation of each request, and its number of keys and fields (requests.lua)
-    13…                the fields of each request, such as holder and proposal
+    10  horizonMs      H: the longest ttl that the marker need record (N3)
+    11  tauUs          τ: the client's estimate of the node's time (N8)
+    12  provenUntilUs  until this time, the incarnation needs no check by INFO (G11)
+    13  opcodes        the operation of each request, and its number of keys and fields (requests.lua)
+    14…                the fields of each request, such as holder and proposal
 
   Reply
     If all requests were granted and the client's marker is current: the node's time in µs. Otherwise

@@ -4,7 +4,7 @@
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
-import { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
+import { notedTtlMs } from "../../clock/validity.ts";
 import { failed } from "../faults.ts";
 import type {
   AcquireRequest,
@@ -42,6 +42,8 @@ export interface ScriptTerms extends KeptTerms {
   readonly leadMs: number;
   /** The length of the quarantine; 0 if the client trusts restarts (N2). */
   readonly quarantineMs: number;
+  /** The longest ttl that the marker need record (N3). */
+  readonly horizonMs?: number;
   /** The incarnation is not checked again before this time (G11). */
   readonly provenUntilUs?: number;
 }
@@ -258,7 +260,7 @@ export class NodeState {
     if (!isInTime) return { reason: "clock" };
     if (this.refuses !== undefined) return UNWRITTEN;
     assert(proposal > fence, "a grant would not raise the fence");
-    this.#noteTtl(ttlMs);
+    this.#noteTtl(notedTtlMs(ttlMs, terms));
     for (const key of keys) {
       // The winner leaves the queue, and a waiter that it displaced returns there (Q2, Q9).
       waiters.beforeGrant(key, waiter);
@@ -303,7 +305,7 @@ export class NodeState {
       return { reason: "missing", key: keys.indexOf(missing), holder: missing.state.holder };
     if (!isInTime) return { reason: "clock" };
     if (this.refuses === "everything") return UNWRITTEN;
-    this.#noteTtl(ttlMs);
+    this.#noteTtl(notedTtlMs(ttlMs, terms));
     for (const key of keys) {
       if (!isShared(shared, key.name)) key.extend(ttlMs, terms);
       // After a downgrade, waiting readers may join (J6).
@@ -355,8 +357,7 @@ export class NodeState {
   }
 
   /** Lets other clients size the quarantine of a node that loses this lock (N3). */
-  #noteTtl(grantedMs: number): void {
-    const ttlMs = Math.min(grantedMs, QUARANTINE_TTL_MS_MAX);
+  #noteTtl(ttlMs: number): void {
     const marker = this.#marker;
     assert(marker !== undefined, "a node without a marker would grant a ttl");
     if (ttlMs > marker.ttlMs) this.#marker = { ...marker, ttlMs };

@@ -29,6 +29,8 @@ export const CALL_HEAD = {
   recordTtlMs: "number",
   /** The length of the quarantine (N2). */
   silenceUs: "number",
+  /** The longest ttl that the marker need record (N3). */
+  horizonMs: "number",
 } as const;
 
 /** The arguments of VOTE that change with every call. */

@@ -3,6 +3,7 @@
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
  */
 import { assert } from "../../support/assert.ts";
+import { notedTtlMs } from "../../clock/validity.ts";
 import type { Configured } from "../configuration.ts";
 import {
   FENCE_SUFFIX,
@@ -160,6 +161,7 @@ export function callHead(
     lockTtlMs: usualTtlMs + terms.lingerMs,
     recordTtlMs: usualTtlMs + terms.fenceTtlMs,
     silenceUs: terms.quarantineMs * 1_000,
+    horizonMs: notedTtlMs(Infinity, terms),
   });
 }
 

@@ -103,11 +103,11 @@ export class Mandate {
     return marker.declared !== "init" && this.#history.reachedUs < marker.sinceUs + youthMs * 1_000;
   }
 
-  /** Whether a vote counts whose reply came at this instant, on this session (P1). */
-  covers(runId: string, session: number, repliedAt: Instant): boolean {
+  /** Whether a mandate for this session lasts until this instant (P1). */
+  covers(runId: string, session: number, instant: Instant): boolean {
     const held = this.#held;
     if (held?.session !== session || held.runId !== runId || this.#isRecordOutdated) return false;
-    return repliedAt >= this.#namedAgainAt && repliedAt <= held.until;
+    return instant >= this.#namedAgainAt && instant <= held.until;
   }
 
   /** Asks the authority. True if it has confirmed this process, whose present marker is `marker`. */
@@ -132,6 +132,12 @@ export class Mandate {
   /** A cluster's quarantine counts from the admission, which therefore waits for this (D1). Undefined elsewhere, and without a guard. */
   confirmAdmission(incarnation: string): Promise<Confirmation> | undefined {
     return this.#isGuarded ? this.#connection.authority.confirmAdmission?.(incarnation) : undefined;
+  }
+
+  /** When the Sentinels named this incarnation again, by its clock; 0 if they never did. Another primary may have served until then (P5). */
+  namedAgainUs({ incarnation }: Marker): number {
+    const record = this.#record;
+    return record?.incarnation === incarnation && !record.isFirst ? record.sinceUs : 0;
   }
 
   /** Whether the incarnation must not be admitted before `record` has succeeded (P5). */

@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 import { DEFAULT_GUARD, guardsSeen, quarantineLeft } from "../../../cli/fleet/client-guards.ts";
 import { type ClientGuard, guardText, notesToKeep } from "../../../src/fleet/lists/client-notes.ts";
 import { KEPT_MS, type Note, NOTES_MAX, type Sighting } from "../../../src/fleet/lists/list-record.ts";
-import type { Marker } from "../../../src/node/lock-node.ts";
 import { safetyValuesOf } from "../../../src/options/safety-terms.ts";
+import type { Marker } from "../../../src/node/lock-node.ts";
 
 const NOW_US = 1_800_000_000_000_000;
 
@@ -43,8 +43,8 @@ function leftMs(
   return quarantineLeft(admitted, others, [{ ...DEFAULT_GUARD, ...guard }]).leftMs;
 }
 
-test("the guard that is assumed for --quarantine-ttl is a quorum's default", () => {
-  expect(safetyValuesOf({ mode: "quorum" })).toMatchObject(DEFAULT_GUARD);
+test("the guard that is assumed for --quarantine-ttl waits as long as a quorum's default", () => {
+  expect(safetyValuesOf({ mode: "quorum", maxTtlMs: 10_000 })).toMatchObject(DEFAULT_GUARD);
 });
 
 test("the wait covers a forgotten lock, and a strict client's maxTtlMs until that lock is known (G3)", () => {

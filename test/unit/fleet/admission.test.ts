@@ -397,7 +397,7 @@ test("G1: under trust, a server without a run id may vote alone, but not in a qu
 test.each<[number, Partial<SafetyTerms>, number]>([
   [1, {}, 0],
   [1, { staleAfterMs: 1_000 }, Infinity],
-  [1, { serverMode: "cluster" }, Infinity],
+  [1, { serverMode: "cluster" }, 0],
   [2, {}, Infinity],
   [3, {}, 0],
   [4, {}, Infinity],

@@ -29,7 +29,9 @@ class TestLock {
   readonly holder = "o#1";
   readonly fence = 7;
   readonly largestProposal = 7;
+  readonly provenFence = 7;
   readonly ttlMs = TTL_MS;
+  readonly horizonMs = TTL_MS;
   readonly clock: VirtualClock;
   extendedAt: Instant;
   answer: Renewal["kind"] | "gone" = "renewed";
@@ -51,6 +53,14 @@ class TestLock {
 
   get validUntil(): Instant {
     return this.extendedAt + TTL_MS;
+  }
+
+  get endsAt(): Instant {
+    return this.validUntil;
+  }
+
+  get confirmedAt(): Instant {
+    return this.extendedAt;
   }
 
   async extend(): Promise<Renewal> {
@@ -107,6 +117,7 @@ function leasedAt(
       hasNodeTimeout: false,
       defaultWaitMs: 10_000,
       clockWindowMs: 0,
+      driftFactor: 0,
     },
     fleet: { nodes: lock.nodes as never },
     quorum: 1,

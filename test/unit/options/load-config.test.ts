@@ -62,7 +62,7 @@ test.each([
   [{}, /no mode/],
   [{ HOLDFAST_MODE: "quorum" }, /nodes must be an array/],
   [{ HOLDFAST_MODE: "memory", HOLDFAST_TTL_MS: "ten" }, /HOLDFAST_TTL_MS must be a number, got "ten"/],
-  [{ HOLDFAST_MODE: "memory", HOLDFAST_TTL_MS: "1" }, /ttlMs must be an integer from 500/],
+  [{ HOLDFAST_MODE: "memory", HOLDFAST_TTL_MS: "0" }, /ttlMs must be an integer from 1 /],
   [{ HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: "redis://a:1" }, /HOLDFAST_SHARDS must be a list of name=URL/],
   [{ HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: "a=redis://a;a=redis://b" }, /names the shard "a" twice/],
   [{ HOLDFAST_CONFIG: "/nowhere/holdfast.json" }, /cannot be read/],

@@ -23,7 +23,7 @@ function message(options: unknown): string {
 test("fills in the defaults for quorum and single mode", () => {
   expect(resolveOptions(QUORUM)).toMatchObject({
     ttlMs: 10_000,
-    maxTtlMs: 10_000,
+    maxTtlMs: 2 ** 52,
     nodeTimeoutMs: 250,
     clockWindowMs: 100,
     driftFactor: 0.085,
@@ -103,9 +103,9 @@ test.each([
     { mode: "single", shards: { a: ["redis://a:1", "redis://b:1"] } },
     "OPTION_RANGE: shards.a must be exactly one in single mode, got 2",
   ],
-  [{ ...QUORUM, ttlMs: 499 }, "OPTION_RANGE: ttlMs must be an integer from 500 to 86400000, got 499"],
-  [{ ...QUORUM, ttlMs: Number.NaN }, "OPTION_RANGE: ttlMs must be an integer from 500 to 86400000, got NaN"],
-  [{ ...QUORUM, ttlMs: "10000" }, 'OPTION_RANGE: ttlMs must be an integer from 500 to 86400000, got "10000"'],
+  [{ ...QUORUM, ttlMs: 0 }, "OPTION_RANGE: ttlMs must be an integer from 1 to 86400000, got 0"],
+  [{ ...QUORUM, ttlMs: Number.NaN }, "OPTION_RANGE: ttlMs must be an integer from 1 to 86400000, got NaN"],
+  [{ ...QUORUM, ttlMs: "10000" }, 'OPTION_RANGE: ttlMs must be an integer from 1 to 86400000, got "10000"'],
   [
     { ...QUORUM, maxTtlMs: 9_999 },
     "OPTION_RANGE: maxTtlMs must be an integer from ttlMs (10000) to 4503599627370496, got 9999",
@@ -130,8 +130,8 @@ test.each([
   [{ ...QUORUM, TTL: 1 }, /^CONFIG_INVALID: unknown option "TTL"; valid names are .*; did you mean ttlMs\?$/],
   [{ ...QUORUM, xyzzy: 1 }, /^CONFIG_INVALID: unknown option "xyzzy"; valid names are [a-zA-Z, ]+$/],
   [
-    { ...QUORUM, ttlMs: 600 },
-    /^OPTION_RANGE: ttlMs must leave at least half of itself as validity with clockWindowMs 100 .*got 600$/,
+    { ...QUORUM, ttlMs: 600, clockWindowMs: 200 },
+    /^OPTION_RANGE: ttlMs must leave at least half of itself as validity with clockWindowMs 200 .*got 600$/,
   ],
 ])("rejects the options %j", (options, expected) => {
   if (typeof expected === "string") expect(message(options)).toBe(expected);
@@ -195,11 +195,7 @@ test.each<[string, unknown, string | RegExp]>([
   ["awaitRelease", { awaitRelease: "no" }, 'CONFIG_INVALID: awaitRelease must be true or false, got "no"'],
   ["waitMs", { waitMs: "5" }, 'OPTION_RANGE: waitMs must be a number of at least 0, got "5"'],
   ["maxHoldMs", { maxHoldMs: Number.NaN }, "OPTION_RANGE: maxHoldMs must be a number of at least 1, got NaN"],
-  [
-    "ttlMs",
-    { ttlMs: 20_000 },
-    /^OPTION_RANGE: ttlMs must be at most maxTtlMs \(10000\), got 20000\. A long job/,
-  ],
+  ["ttlMs", { ttlMs: 20_000 }, /^OPTION_RANGE: ttlMs must be at most maxTtlMs \(10000\), got 20000/],
   [
     "minValidityMs",
     { minValidityMs: 9_999 },

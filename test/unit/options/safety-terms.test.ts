@@ -8,7 +8,7 @@ test.each<[SafetyOptions, number, object]>([
   [{ mode: "cluster" }, 5_000, { restartGuard: "trust", serverMode: "cluster" }],
   [{ mode: "single", addressMoveMs: 0 }, 5_000, { addressMoveMs: 0, isAddressMovable: true }],
   [{ mode: "single", ttlMs: 1_000 }, 5_000, { ttlMs: 1_000, nodeTimeoutMs: 50 }],
-  [{ mode: "single", ttlMs: 100 }, 5_000, { nodeTimeoutMs: 20 }],
+  [{ mode: "single", ttlMs: 100 }, 5_000, { ttlMs: 500, nodeTimeoutMs: 25 }],
   [{ mode: "single", allowEviction: true }, 5_000, { lingerMs: 0 }],
   [{ mode: "single", redlockClients: true }, 5_000, { lingerMs: 0 }],
 ])("the options %j with maxTtlMs %d resolve to %j", (given, maxTtlMs, terms) => {
@@ -28,6 +28,8 @@ describe("defaults", () => {
       reentrant: false,
       maxTtlMs: 60_000,
       quarantineTtlMs: 60_000,
+      horizonMs: own.restartGuard === "strict" ? 60_000 : Infinity,
+      redlockClients: false,
       staleAfterMs: 0,
       ttlMs: 10_000,
       nodeTimeoutMs: 250,

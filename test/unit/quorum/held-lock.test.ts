@@ -95,10 +95,6 @@ test("a batched extension skips a multi-key lock (K3)", async () => {
   expect(lock.validUntil).toBe(validUntil);
 });
 
-test("a lease with a ttl above maxTtlMs is refused", async () => {
-  expect((await acquire({ ...REQUEST, ttlMs: 1e9 })).lease).toThrow("outlast");
-});
-
 test("a lease on another clock than its lock is refused", async () => {
   const { grant } = await acquire();
   const limits = { asked: keysOf(["k"]), maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };

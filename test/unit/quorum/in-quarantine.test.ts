@@ -55,7 +55,7 @@ describe("E4: an extension", () => {
     const servers = votes.split(" ").map((vote) => ({
       standing: () => ({ kind: /[A-Zq]/.test(vote) ? "quarantined" : "votes" }) as const,
     }));
-    expect(prospectOfWinning({ results, nodes: servers, restores: "all" }).kind).toBe(
+    expect(prospectOfWinning({ results, nodes: servers, restores: true }).kind).toBe(
       isWorth ? "corrected" : "hopeless",
     );
   });
@@ -67,56 +67,12 @@ describe("E4: an extension", () => {
     expect(reasons).toEqual(["quarantined", "granted", "error"]);
   });
 
-  test("tops up a node that lacks the lock, which counts from the round after", async () => {
-    const { nodes, extend, sent } = await held();
-    expect([await extend("M G G"), await extend("G G G"), sent()]).toEqual([
-      "unknown",
-      "unknown",
-      "acquire extend extend",
-    ]);
-    expect(nodes.latest[0]).toMatchObject({ isTopUp: true, validUntil: VALID_MS });
-    expect(await extend("G G G")).toBe("renewed");
-  });
-
-  test.each([
-    ["both in quarantine", ["M M G"]],
-    ["one after the other", ["M G G", "G M G"]],
-  ])("E2: tops up no second node that lacks the lock, %s, and keeps the lease", async (_, rounds) => {
-    const { lock, extend, sent } = await held();
-    for (const votes of rounds) await extend(votes);
-    expect([await extend("G M G"), sent()]).toEqual(["unknown", "extend extend extend"]);
-    expect(lock.validUntil).toBe(VALID_MS);
-  });
-
-  test.each(["M - G", "M f G"])(
-    "after %s, sends no top-up into the quarantine, which a MISSING from the other node would make fatal",
-    async (votes) => {
-      const { extend, sent } = await held();
-      await extend(votes);
-      expect([await extend("M m G"), sent()]).toEqual(["unknown", "extend extend extend"]);
-    },
-  );
-
-  test("sends that top-up once the other node's late reply confirms the lock", async () => {
-    const { nodes, extend, sent } = await held();
-    await extend("M - G");
-    await nodes.reply("- g -");
-    await extend("G g G");
-    expect(sent()).toBe("acquire extend extend");
-  });
-
   test.each([
     ["O O g", "lost"],
     ["O m g", "lost"],
     ["O M g", "unknown"],
   ])("with the votes %s, which name another holder in quarantine, is %s", async (votes, kind) => {
     expect(await (await held()).extend(votes)).toBe(kind);
-  });
-
-  test("E2: is lost if a node that was topped up in quarantine and one that votes have lacked the lock", async () => {
-    const { extend } = await held();
-    await extend("M G G");
-    expect(await extend("G m G")).toBe("lost");
   });
 
   test("E2: counts with a topped-up node that votes, beside one in quarantine that lacks the lock", async () => {
@@ -200,14 +156,6 @@ describe("K4: a round that restores a lock", () => {
     await happen(lease);
     const before = lease.nodes.requests.flat().length;
     expect([await lease.restore("g g g"), lease.nodes.requests.flat().length]).toEqual([{}, before]);
-  });
-
-  test("tells whether a node in quarantine may get the lock back", async () => {
-    const { lock, restore } = await held();
-    await restore("M g g");
-    expect(lock.isRestorable).toBe(true);
-    await restore("f M g");
-    expect(lock.isRestorable).toBe(false);
   });
 });
 

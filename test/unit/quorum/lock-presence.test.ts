@@ -88,7 +88,7 @@ test.each([undefined, voteOf("f")])("an unanswered extension leaves a MISSING in
   const presence = presenceOf("e");
   presence.noteTopUp(0, 1);
   for (const vote of [silence, MISSING, silence]) presence.recordVote(0, vote);
-  expect([pictureOf(presence, 1), presence.needsTopUp(0)]).toEqual(["e", true]);
+  expect([pictureOf(presence, 1), presence.mayHold(0)]).toEqual(["e", false]);
 });
 
 test("a vote changes only its own node's state", () => {
@@ -162,8 +162,4 @@ test.each([
   presence.set(0, "holds");
   presence.recordVote(0, { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 });
   expect(presence.of(0)).toBe(expected);
-});
-
-test("a lone node never gets its lock back, since no other could show that nobody had it", () => {
-  expect(["H", "HH"].map((picture) => presenceOf(picture).isRestorable)).toEqual([false, true]);
 });

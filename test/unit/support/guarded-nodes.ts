@@ -24,6 +24,8 @@ export function safetyOf(more: Partial<SafetyTerms> = {}): SafetyTerms {
   return {
     ttlMs: 1_000,
     maxTtlMs: 10_000,
+    horizonMs: 1_000,
+    redlockClients: false,
     nodeTimeoutMs: 50,
     driftFactor: 0,
     clockWindowMs: 0,

@@ -29,7 +29,7 @@ export class ScriptedNodes {
   readonly #replies: ((vote: Vote) => void)[][] = [[], [], []];
   #timeOut = () => {};
 
-  constructor() {
+  constructor(rules: Partial<KernelContext["rules"]> = {}) {
     let proposal = 100;
     this.context = {
       voters: {
@@ -37,7 +37,7 @@ export class ScriptedNodes {
         quorum: 2,
         poll: (tally, poll) => this.#poll(tally, poll),
       },
-      rules: { driftFactor: 0, clockWindowMs: 0, nodeTimeoutMs: 250, maxTtlMs: 100_000 },
+      rules: { driftFactor: 0, clockWindowMs: 0, nodeTimeoutMs: 250, maxTtlMs: 100_000, ...rules },
       clock: this.clock,
       entropy: { random: () => 0, unique: () => "unique" },
       nodeTime: { estimateUs: (now) => now * 1_000 },
@@ -60,6 +60,11 @@ export class ScriptedNodes {
         return Promise.resolve();
       },
     };
+  }
+
+  /** Gives the nodes these first floors, as new incarnations do. */
+  setFloors(...floors: (number | undefined)[]): void {
+    this.context.voters.nodes.forEach((node, index) => Object.assign(node, { firstFloor: floors[index] }));
   }
 
   /** The last request to each node. */

@@ -30,6 +30,8 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
   C: { ...QUARANTINED, reply: "clock" },
   M: { ...QUARANTINED, reply: "missing" },
   O: { ...QUARANTINED, reply: "missing", holder: "ann#1" },
+  H: { ...QUARANTINED, reply: "held" },
+  S: { ...QUARANTINED, reply: "stale" },
   m: { ...REFUSED, reason: "missing", key: 0, holder: undefined },
   f: FAULT,
   n: { kind: "faulted", reason: "unreachable", detail: "not connected", sent: false },
@@ -46,7 +48,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
  * - `r`: reserved for a waiter.
  * - `s`: stale. `F`: stale, with a fence too far ahead for any proposal.
  * - `c`: clock. `u`: unadmitted. `q`: quarantined. `m`: missing.
- * - `G`, `C`, `M`: granted, clock or missing, from a node in quarantine. `O`: missing there, since ann has it.
+ * - `G`, `C`, `M`, `H`, `S`: granted, clock, missing, held or stale, from a node in quarantine. `O`: missing there, since ann has it.
  * - `f`: faulted. `n`: faulted before the request was sent. `e`: its connection ended. `t`: timed out. `L`: faulted permanently.
  * - `-`: no reply yet.
  */

@@ -79,7 +79,6 @@ describe("a simulated server", () => {
     here.server.evict();
     expect(here.server.holderOf("k")).toBeUndefined();
     expect(here.server.facts.evictedKeys).toBe(1);
-    await here.simulation.pass(6_000);
     here.server.evict();
     expect(here.server.facts.evictedKeys).toBe(1);
   });

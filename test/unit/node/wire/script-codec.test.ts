@@ -112,7 +112,7 @@ describe("arguments of each call", () => {
   test("the call header has times in µs and expiries in ms", () => {
     const terms = { clockWindowMs: 1, leadMs: 2, quarantineMs: 3, lingerMs: 40, fenceTtlMs: 50 };
     expect(textOf(codec.callHead({ marker: "m", floor: 8, votesFromUs: 9 }, terms, 600))).toBe(
-      "m 8 9 1000 2000 600 640 650 3000",
+      "m 8 9 1000 2000 600 640 650 3000 86400000",
     );
   });
 
