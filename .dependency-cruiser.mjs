@@ -12,7 +12,7 @@ const LAYERS = [
   ["clock/", "events.ts", "call-forms.ts"],
   ["node/", "observe/"],
   ["quorum/", "redis/"],
-  ["single/", "fleet/", "lease/"],
+  ["single/", "fleet/", "lease/", "listing/"],
   ["options/", "cluster/"],
   ["acquire/"],
   ["locker/"],

@@ -22,6 +22,9 @@ export type {
 } from "./locker/semaphore/semaphore.ts";
 export type { ReleaseReport } from "./quorum/contract.ts";
 export type { Inspection, NodeInspection, Reader } from "./node/inspection.ts";
+export type { ListOptions } from "./listing/lock-filter.ts";
+export type { ListedLock } from "./locker/list.ts";
+export type { HeldBy } from "./locker/force-release.ts";
 export type { FleetNodeState } from "./node/fleet.ts";
 
 // Configuration

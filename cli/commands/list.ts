@@ -1,20 +1,13 @@
 /** `holdfast list`: every lock on the fleet. */
 import type { LockerOptions } from "../../src/index.ts";
+import { type ListOptions, matchesFilter } from "../../src/listing/lock-filter.ts";
 import { slotIn } from "../../src/node/slot-names.ts";
 import { counted, printableJson, shown } from "../../src/support/text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { lockerOptions, NODE_FLAGS, parsedFlags } from "../flags.ts";
 import { withReader } from "../fleet/fleet-reader.ts";
-import {
-  type FleetView,
-  matchesFilter,
-  type LockFilter,
-  type Order,
-  ORDERS,
-  fleetToJson,
-  sortLocks,
-} from "../fleet/fleet-view.ts";
+import { type FleetView, type Order, ORDERS, fleetToJson, sortLocks } from "../fleet/fleet-view.ts";
 import { printable, truncate, tableLines } from "../output/layout.ts";
 import {
   scanWarnings,
@@ -25,7 +18,7 @@ import {
   permitCells,
   permitRemarks,
 } from "../output/lock-rows.ts";
-import type { Progress } from "../fleet/node-reader.ts";
+import type { Progress } from "../fleet/watched-node.ts";
 import { describeFailover } from "../fleet/verdict.ts";
 import type { Terminal } from "../output/terminal.ts";
 
@@ -81,7 +74,7 @@ export function scanFleet(options: LockerOptions, out: Terminal): Promise<FleetV
   });
 }
 
-export function filterLocks(view: FleetView, filter: LockFilter): FleetView {
+export function filterLocks(view: FleetView, filter: ListOptions): FleetView {
   return { ...view, locks: view.locks.filter((lock) => matchesFilter(lock, filter)) };
 }
 
@@ -101,7 +94,10 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   const scanned = view.nodes.filter(({ isScanned }) => isScanned).length;
   const nodes = view.isComplete ? counted(all, "node") : `the ${scanned} of ${all} nodes that were scanned`;
   const where = `${nodes}${shards > 1 ? ` of ${shards} shards` : ""}`;
-  out.line(paint.dim(`${length === 0 ? "no locks" : counted(length, "lock")} on ${where}`));
+  const summary = `${length === 0 ? "no locks" : counted(length, "lock")} on ${where}`;
+  out.line(
+    paint.dim(scanned === 0 && length === 0 ? "the locks are unknown: no node could be scanned" : summary),
+  );
   const warnings = scanWarnings(view);
   for (const line of warnings) out.error(view.isComplete ? line : paint.bad(line));
   for (const failover of view.nodes.flatMap((node) => describeFailover(node) ?? []))

@@ -1,11 +1,13 @@
 /** `holdfast release`: releases locks that other clients hold. */
 import type { Locker, LockerOptions } from "../../src/index.ts";
+import { readersOwnedBy } from "../../src/listing/lock-filter.ts";
+import type { LockView } from "../../src/listing/lock-view.ts";
 import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
 import { counted, printableJson } from "../../src/support/text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { NODE_FLAGS, requireOneKey, parsedFlags, withLocker } from "../flags.ts";
-import { type FleetView, type LockView, lockToJson, readersOwnedBy, sortLocks } from "../fleet/fleet-view.ts";
+import { type FleetView, lockToJson, sortLocks } from "../fleet/fleet-view.ts";
 import { formatRemaining, whyUnknown } from "./inspect/inspect.ts";
 import { printableKey } from "../output/layout.ts";
 import { FILTER_FLAGS, lockTable, scanFleet, filterLocks } from "./list.ts";
@@ -61,11 +63,10 @@ export const releaseCommand: Command = {
     if (!values.force && !isDryRun)
       throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
     const work = async (locker: Locker, options: LockerOptions) => {
-      const { ttlMs = 10_000 } = options;
       const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, options, out };
-      if (key !== undefined) return releaseOne(key, locker, ttlMs, releaseOptions);
+      if (key !== undefined) return releaseOne(key, locker, releaseOptions);
       const view = filterLocks(await scanFleet(options, out), { prefix, owner });
-      return releaseMany(view, locker, ttlMs, releaseOptions);
+      return releaseMany(view, locker, releaseOptions);
     };
     return withLocker(values, work, isDryRun ? { readOnly: true } : {});
   },
@@ -84,7 +85,6 @@ interface ReleaseOptions {
 async function releaseOne(
   key: string,
   locker: Locker,
-  ttlMs: number,
   { isDryRun, yes, json, options, out }: ReleaseOptions,
 ): Promise<number> {
   const inspection = await inspectWithLateNodes(
@@ -93,7 +93,7 @@ async function releaseOne(
     () => locker.inspect(key),
     ({ state }) => state === "unknown",
   );
-  const { state, holder, remainingMs, largestFence } = inspection;
+  const { state, holder, remainingMs } = inspection;
   const readers = inspection.readers.map((reader) => reader.holder);
   const print = (outcome: string, by: string | undefined) =>
     out.line(
@@ -123,8 +123,8 @@ async function releaseOne(
     print("left as it is", holder);
     return EXIT.failed;
   }
-  const lock = { key, holder, readers, largestFence, endsAtMs, ttlMs };
-  const { outcome, isDone } = await forceRelease(locker, lock, options);
+  const lock = { key, holder, readers, endsAtMs };
+  const { outcome, isDone } = await forceRelease(locker, lock);
   print(outcome, holder);
   return isDone ? EXIT.ok : EXIT.failed;
 }
@@ -132,8 +132,7 @@ async function releaseOne(
 async function releaseMany(
   view: FleetView,
   locker: Locker,
-  ttlMs: number,
-  { owner, isDryRun, yes, json, options, out }: ReleaseOptions,
+  { owner, isDryRun, yes, json, out }: ReleaseOptions,
 ): Promise<number> {
   if (!view.isComplete) {
     for (const line of scanWarnings(view)) out.error(line);
@@ -153,7 +152,7 @@ async function releaseMany(
     out.error("Cancelled: nothing was released.");
     return EXIT.failed;
   }
-  return releaseAll(locks, locker, { ttlMs, shownAtMs, owner, json, options, out });
+  return releaseAll(locks, locker, { shownAtMs, owner, json, out });
 }
 
 /** With --owner, only that owner's readers of a shared lock are released. */
@@ -167,8 +166,7 @@ function selectReaders(
   return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
 }
 
-interface BatchOptions extends Pick<ReleaseOptions, "json" | "options" | "out" | "owner"> {
-  readonly ttlMs: number;
+interface BatchOptions extends Pick<ReleaseOptions, "json" | "out" | "owner"> {
   /** When the locks were listed, on this process's clock. */
   readonly shownAtMs: number;
 }
@@ -177,22 +175,17 @@ interface BatchOptions extends Pick<ReleaseOptions, "json" | "options" | "out" |
 async function releaseAll(
   locks: readonly LockView[],
   locker: Locker,
-  { ttlMs, shownAtMs, owner, json, options, out }: BatchOptions,
+  { shownAtMs, owner, json, out }: BatchOptions,
 ): Promise<number> {
   const results: { key: string; outcome: string; holder: string }[] = [];
   let failed = 0;
   for (const lock of locks) {
     const { key, holder } = lock;
-    const { outcome, isDone } = await forceRelease(
-      locker,
-      {
-        ...lock,
-        ...selectReaders(lock, owner),
-        ttlMs,
-        endsAtMs: shownAtMs + lock.remainingMs,
-      },
-      options,
-    );
+    const { outcome, isDone } = await forceRelease(locker, {
+      ...lock,
+      ...selectReaders(lock, owner),
+      endsAtMs: shownAtMs + lock.remainingMs,
+    });
     if (!isDone) failed++;
     results.push({ key, outcome, holder });
     if (!json) out.line(`${printableKey(key)}: ${outcome} (${describeOwner(lock)})`);

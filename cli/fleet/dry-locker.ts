@@ -14,6 +14,7 @@ import type { LockNode, Marker } from "../../src/node/lock-node.ts";
 import type { Settings } from "../../src/options/settings.ts";
 import type { Link } from "../../src/redis/link.ts";
 import { UsageError } from "../exit.ts";
+import { formatDuration } from "../flags.ts";
 import { READER } from "./onlookers.ts";
 import { pollOpening } from "./opening.ts";
 import { isRefusedAdmission, type NodeHealth } from "./verdict.ts";
@@ -141,6 +142,13 @@ function healthOf(state: FleetNodeState, voter: Voter | undefined): NodeHealth {
   const votes = state.state === "admitted";
   const isPending = (votes || state.quarantine !== undefined) && voter?.server.isAdmittedInDryRun === true;
   return isPending
-    ? { ...state, state: "unadmitted", detail: "waits for its admission", votes }
+    ? { ...state, state: "unadmitted", detail: describePending(state), votes }
     : { ...state, ...(state.cause && { cause: state.cause }), votes };
+}
+
+function describePending({ quarantine }: FleetNodeState): string {
+  const next = quarantine
+    ? `begins a quarantine of ${formatDuration(quarantine.remainingMs)}`
+    : "admits it, and it votes at once";
+  return `waits for its admission: the next client that uses it ${next}`;
 }

@@ -6,6 +6,7 @@ import type { SentinelReport } from "../../src/redis/sentinel/report.ts";
 import type { Member } from "./dry-locker.ts";
 import { type NoticeResult, NoticeTrial } from "./notice-trial.ts";
 import { buildOwnList } from "./own-list.ts";
+import { type KeySample, sampleKeys } from "./other-keys.ts";
 import { ServerLink } from "./server-link.ts";
 import { readServer, type ServerReport } from "./server-report.ts";
 import { Trial, trialLocker } from "./trial.ts";
@@ -15,6 +16,7 @@ export interface CheckedNode {
   readonly server: ServerReport;
   /** Undefined unless Sentinels name the server. */
   readonly sentinels: SentinelReport | undefined;
+  readonly keySample?: KeySample | undefined;
   readonly trial: NodeHealth;
   /** The one that the trial was about. The report may be of an earlier one. */
   readonly incarnation: string | undefined;
@@ -33,6 +35,7 @@ export interface Examination {
 interface Visit {
   readonly server: ServerReport;
   readonly sentinels: SentinelReport | undefined;
+  readonly keySample: KeySample | undefined;
   readonly noticeTrial: NoticeTrial | undefined;
 }
 
@@ -87,5 +90,11 @@ async function visitServer(link: ServerLink, triesNotices: boolean): Promise<Vis
     readServer(link),
     authority?.kind === "sentinel" ? authority.report() : undefined,
   ]);
-  return { server, sentinels, noticeTrial: triesNotices ? await NoticeTrial.subscribed(link) : undefined };
+  const keySample = server.trouble === undefined ? await sampleKeys(link) : undefined;
+  return {
+    server,
+    sentinels,
+    keySample,
+    noticeTrial: triesNotices ? await NoticeTrial.subscribed(link) : undefined,
+  };
 }

@@ -1,26 +1,17 @@
-/**
- * Reads the nodes and locks of a fleet, with read-only commands on its own connections. It finds locks by scanning for their
- * fence keys, one small page at a time per node, so other clients are not blocked. A silent node costs one timeout and is
- * reported.
- */
-import { DryLocker, type Member } from "./dry-locker.ts";
+/** Reads the nodes and locks of a fleet, with read-only commands on its own connections. A silent node costs one timeout and is reported. */
 import type { LockerOptions } from "../../src/index.ts";
-import { quorumOf } from "../../src/node/majority.ts";
 import {
-  type FleetView,
-  isComplete,
-  type KeyReading,
+  isInEveryQuorum,
   type LockView,
   lockView,
-  type NodeView,
-  clockSkews,
-} from "./fleet-view.ts";
-import { NodeReader, type ReaderSettings, type ScanOptions } from "./node-reader.ts";
+  type NodeState,
+  type Readings,
+} from "../../src/listing/lock-view.ts";
+import { DryLocker, type Member } from "./dry-locker.ts";
+import { clockSkews, type FleetView, isComplete, type NodeView, withWaitersOnce } from "./fleet-view.ts";
 import { TIMEOUT_MS } from "./server-link.ts";
 import { groupByShard, type NodeHealth } from "./verdict.ts";
-
-/** Keys per pipeline, at four short commands each. A larger batch blocks the server for longer. */
-const BATCH_KEYS = 100;
+import { type ScanOptions, WatchedNode } from "./watched-node.ts";
 
 /** The pause between two scans, as a multiple of the duration of the last one. */
 const PAUSE_FACTOR = 4;
@@ -30,6 +21,14 @@ const PAUSE_MAX_MS = 600_000;
 
 /** Names the servers and their states as a locker finds them: a `DryLocker`, or trials with one. */
 type Source = Pick<DryLocker, "settings" | "members" | "mapped" | "opened">;
+
+/** What the nodes that decide about a key say of it. */
+export interface KeyReport {
+  readonly key: string;
+  readonly shard: string;
+  readonly states: readonly NodeState[];
+  readonly readings: Readings;
+}
 
 /** Runs `work` with a reader that changes nothing on the servers. */
 export async function withReader<T>(
@@ -78,27 +77,36 @@ export class FleetReader implements AsyncDisposable {
 
   /** Reads the current state of the known locks. Skips nodes that do not reply to TIME within the timeout. */
   async poll(timeoutMs: number = TIMEOUT_MS): Promise<FleetView> {
-    this.#followSource();
-    await Promise.all(this.#nodeReaders().map((node) => node.readTimeWithin(timeoutMs)));
+    await this.ping(timeoutMs);
     // Read first: a scan that ends during this call finds locks that this view lacks.
     const wasScanned = isComplete(this.#nodes());
     const locks = await Promise.all(this.#followSource().map((shard) => shard.poll()));
     const nodes = this.#nodes();
-    return { atMs: Date.now(), nodes, locks: locks.flat(), isComplete: wasScanned && isComplete(nodes) };
+    return {
+      atMs: Date.now(),
+      nodes,
+      locks: withWaitersOnce(locks.flat()),
+      isComplete: wasScanned && isComplete(nodes),
+    };
   }
 
-  /** The state of one key on each node of its shard. */
-  async readKey(key: string, shard: string = ""): Promise<readonly (KeyReading | undefined)[]> {
-    // In a cluster, all masters are asked, and only the slot's owner replies.
+  /** Finds out which nodes answer. Reads skip the others. */
+  async ping(timeoutMs: number = TIMEOUT_MS): Promise<void> {
+    this.#followSource();
+    await Promise.all(this.#nodeReaders().map((node) => node.readTimeWithin(timeoutMs)));
+  }
+
+  /** Reads keys by name, also free ones. In a cluster, all masters are asked, and only a slot's owner replies. */
+  async readKeys(keys: readonly string[], shard: string = ""): Promise<KeyReport[]> {
     const isCluster = this.#source.settings.mode === "cluster";
     const shards = this.#followSource().filter(({ name }) => isCluster || name === shard);
-    const replies = shards.map((shardReader) =>
-      shardReader.nodes.map(async (node) => {
-        await node.readTime();
-        return (await node.readKeys([shardReader.nodeKey(key)]))?.[0];
-      }),
-    );
-    return Promise.all(replies.flat());
+    const replies = await Promise.all(shards.map((each) => each.read(keys)));
+    return keys.map((key, index) => {
+      const reports = replies.flatMap((each) => each[index] ?? []);
+      const unanswered = reports.find((report) => report.shard === shard) ?? reports[0];
+      const answered = reports.find(({ readings }) => readings.some(Boolean));
+      return answered ?? unanswered ?? { key, shard, states: [], readings: [] };
+    });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -123,7 +131,7 @@ export class FleetReader implements AsyncDisposable {
     });
   }
 
-  #nodeReaders(): NodeReader[] {
+  #nodeReaders(): WatchedNode[] {
     return [...this.#shards.values()].flatMap(({ nodes }) => nodes);
   }
 
@@ -134,20 +142,14 @@ export class FleetReader implements AsyncDisposable {
 
 class ShardReader {
   readonly name: string;
-  readonly nodes: readonly NodeReader[];
-  readonly #prefix: string;
+  readonly nodes: readonly WatchedNode[];
   /** Keys found so far, without the prefix. Some may be free by now. */
   readonly #known = new Set<string>();
   #healths: readonly NodeHealth[] = [];
 
-  constructor(
-    name: string,
-    members: readonly Member[],
-    settings: ReaderSettings & { readonly keyPrefix: string },
-  ) {
+  constructor(name: string, members: readonly Member[], settings: Source["settings"]) {
     this.name = name;
-    this.#prefix = settings.keyPrefix;
-    this.nodes = members.map(({ link }) => new NodeReader(link.input, settings));
+    this.nodes = members.map(({ link }) => new WatchedNode(link.input, settings));
   }
 
   follow(members: readonly Member[]): void {
@@ -162,18 +164,9 @@ class ShardReader {
     );
   }
 
-  nodeKey(key: string): string {
-    return this.#prefix + key;
-  }
-
   /** Whether every quorum includes a node whose feed reports all new locks. */
   get hasFullFeed(): boolean {
-    return this.#inEveryQuorum(({ hasFullFeed }) => hasFullFeed);
-  }
-
-  /** Whether every quorum includes a node that passes the test. */
-  #inEveryQuorum(test: (node: NodeReader, index: number) => boolean): boolean {
-    return this.nodes.filter((node, index) => !test(node, index)).length < quorumOf(this.nodes.length);
+    return isInEveryQuorum(this.nodes, ({ hasFullFeed }) => hasFullFeed);
   }
 
   async scan(options: ScanOptions): Promise<void> {
@@ -188,29 +181,26 @@ class ShardReader {
         known.add(key);
       },
     };
-    await Promise.all(this.nodes.map((node) => node.scan(this.#prefix, sink, options)));
+    await Promise.all(this.nodes.map((node) => node.scan(sink, options)));
     // Do not prune while the feed runs: it adds keys that the scan has already passed.
-    if (this.hasFullFeed || !this.#inEveryQuorum(({ isScanned }) => isScanned)) return;
+    if (this.hasFullFeed || !isInEveryQuorum(this.nodes, ({ isScanned }) => isScanned)) return;
     for (const key of known) if (!found.has(key)) known.delete(key);
   }
 
   async poll(): Promise<LockView[]> {
-    await Promise.all(this.nodes.map((node) => node.readFeed(this.#prefix, this.#known)));
-    const locks: LockView[] = [];
-    const keys = [...this.#known];
-    for (let start = 0; start < keys.length; start += BATCH_KEYS) {
-      const batch = keys.slice(start, start + BATCH_KEYS);
-      const nodeKeys = batch.map((key) => this.nodeKey(key));
-      const replies = await Promise.all(this.nodes.map((node) => node.readKeys(nodeKeys)));
-      batch.forEach((key, index) => {
-        const readings = replies.map((each) => each?.[index]);
-        const lock = lockView(key, this.name, this.#healths, readings);
-        if (lock !== undefined) locks.push(lock);
-        // The key is free, and the feed will report its next acquire.
-        else if (this.hasFullFeed && this.#inEveryQuorum((_, node) => readings[node] !== undefined))
-          this.#known.delete(key);
-      });
-    }
-    return locks;
+    await Promise.all(this.nodes.map((node) => node.readFeed(this.#known)));
+    return (await this.read([...this.#known])).flatMap(({ key, states, readings }) => {
+      const lock = lockView(key, this.name, states, readings);
+      // The key is free, and the feed will report its next acquire.
+      if (lock === undefined && this.hasFullFeed && isInEveryQuorum(readings, Boolean))
+        this.#known.delete(key);
+      return lock ?? [];
+    });
+  }
+
+  async read(keys: readonly string[]): Promise<KeyReport[]> {
+    const replies = await Promise.all(this.nodes.map((node) => node.readKeys(keys)));
+    const [shard, states] = [this.name, this.#healths];
+    return keys.map((key, index) => ({ key, shard, states, readings: replies.map((each) => each?.[index]) }));
   }
 }

@@ -6,9 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { FleetReader } from "./fleet-reader.ts";
 import type { FleetView } from "./fleet-view.ts";
+import { LastKnown } from "./last-known.ts";
 
 /** A slower node is shown as silent, and does not delay the next poll. */
-const TIMEOUT_MS = 500;
+export const POLL_TIMEOUT_MS = 500;
 
 /** The first view waits up to this time for the first scan. */
 const FIRST_VIEW_MS = 200;
@@ -64,9 +65,10 @@ export class FleetWatch {
   }
 
   async #pollLoop(): Promise<void> {
+    const lastKnown = new LastKnown(this.#reader);
     do {
       this.#wake = new AbortController();
-      const view = await this.#reader.poll(TIMEOUT_MS);
+      const view = await lastKnown.completed(await this.#reader.poll(POLL_TIMEOUT_MS));
       if (this.#stopped.signal.aborted) return;
       this.#onView(view);
       await this.#pause(this.#everyMs, this.#wake.signal);

@@ -56,7 +56,16 @@ class TrialRounds implements AsyncDisposable {
       ...member,
       health: { ...member.health, state: "connecting", votes: false },
     });
-    return this.#last ?? this.#locker.members().map(untried);
+    const current = this.#locker.members();
+    // A quarantine counts down between two rounds.
+    const counting = (member: Member): Member => {
+      const { state, detail, quarantine } =
+        current.find(({ health }) => health.node === member.health.node)?.health ?? {};
+      if (member.health.state !== "quarantined" || state !== "quarantined" || !detail || !quarantine)
+        return member;
+      return { ...member, health: { ...member.health, detail, quarantine } };
+    };
+    return this.#last?.map(counting) ?? current.map(untried);
   }
 
   mapped(): Promise<void> {

@@ -102,9 +102,16 @@ export function fleetVerdict(nodes: readonly ShardNodeHealth[]): {
 
 const UNTESTED = "Locks work, as far as a read-only user can tell.";
 
-function describeQuarantines(nodes: readonly NodeHealth[]): string {
+function describeQuarantines(nodes: readonly ShardNodeHealth[]): string {
   const failovers = nodes.flatMap((node) => describeFailover(node) ?? []);
-  return failovers.length > 0 ? failovers.join("; ") : "new or restarted servers are in quarantine";
+  if (failovers.length > 0) return failovers.join("; ");
+  // Only a client begins a quarantine, so on an idle fleet waiting alone ends nothing.
+  const running = nodes.filter(({ state, votes }) => votes === true || state === "quarantined");
+  return [...groupByShard(nodes)].every(
+    ([shard, { length }]) => running.filter((node) => node.shard === shard).length >= quorumOf(length),
+  )
+    ? "new or restarted servers are in quarantine"
+    : "the quarantine of new or restarted servers begins when the next client uses them";
 }
 
 /** The first sentence of each distinct refusal. */

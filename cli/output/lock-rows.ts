@@ -1,19 +1,22 @@
 /** Formats locks and nodes for display, and escapes the text that comes from keys, owners and servers. */
+import type { LockView } from "../../src/listing/lock-view.ts";
+import type { Waiter } from "../../src/listing/waiters.ts";
+import { noteIn, ownerIn } from "../../src/node/holder-parts.ts";
 import { slotIn } from "../../src/node/slot-names.ts";
 import { formatDuration } from "../flags.ts";
 import {
   disagreeingNodes,
   type FleetView,
-  type LockView,
   type NodeView,
-  type Waiter,
+  type SeenLock,
+  waitingCount,
 } from "../fleet/fleet-view.ts";
 import { type Column, printable } from "./layout.ts";
 import { counted } from "../../src/support/text.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** Further waiters are only counted. */
-const NAMED_WAITERS_MAX = 3;
+/** Further waiters and readers are only counted. */
+const NAMED_MAX = 3;
 /** A holder or waiter without an owner is shown by this many characters of its id. */
 const ID_LENGTH = 12;
 
@@ -28,16 +31,24 @@ export function lockColumns(paint: Terminal["paint"]): Column[] {
   ];
 }
 
-export function lockCells(lock: LockView): string[] {
-  const { ageMs, remainingMs, fence, waiting } = lock;
+export function lockCells(lock: SeenLock): string[] {
+  const { ageMs, fence, waiters } = lock;
   return [
     shownKey(lock),
     describeOwner(lock),
     ageMs === undefined ? "?" : formatDuration(ageMs),
-    Number.isFinite(remainingMs) ? formatDuration(remainingMs) : "no end",
+    describeRemaining(lock),
     fence === undefined ? "-" : String(fence),
-    waiting === 0 ? "" : String(waiting),
+    waiters.length === 0 ? "" : String(waiters.length),
   ];
+}
+
+export function describeRemaining({
+  remainingMs,
+  lastSeenMs,
+}: Pick<SeenLock, "remainingMs" | "lastSeenMs">): string {
+  if (lastSeenMs !== undefined) return "unknown";
+  return Number.isFinite(remainingMs) ? formatDuration(remainingMs) : "no end";
 }
 
 /** A permit is shown as its semaphore's name and its number. */
@@ -66,7 +77,7 @@ export function permitCells(permits: readonly LockView[]): string[] {
   const [first] = permits;
   const { key = "" } = slotIn(first?.key ?? "") ?? {};
   const ages = permits.flatMap(({ ageMs }) => (ageMs === undefined ? [] : [ageMs]));
-  const waiting = Math.max(...permits.map((permit) => permit.waiting));
+  const waiting = waitingCount(permits);
   return [
     printable(first === undefined || first.shard === "" ? key : `${first.shard}/${key}`),
     permits.length === 1 ? "1 permit" : `${permits.length} permits`,
@@ -77,53 +88,104 @@ export function permitCells(permits: readonly LockView[]): string[] {
   ];
 }
 
-/** The holder of each permit, and any anomalies. */
+/** The holder of each permit, any anomalies, and the waiters. */
 export function permitRemarks(permits: readonly LockView[]): ReturnType<typeof lockRemarks> {
-  return [...permits]
+  const holders = [...permits]
     .sort((a, b) => permitNumber(a) - permitNumber(b))
     .flatMap((lock) => {
       const [, owner = "", age = "", left = "", fence = ""] = lockCells(lock);
       const text = `permit ${permitNumber(lock)}: ${owner} for ${age}, ${left} left, fence ${fence}`;
       return [{ text, isBad: false }, ...lockRemarks(lock).filter(({ isBad }) => isBad)];
     });
+  return [...holders, ...waiterRemarks(permits.flatMap(({ waiters }) => waiters))];
 }
 
 function permitNumber({ key }: LockView): number {
   return slotIn(key)?.slot ?? 0;
 }
 
-export function describeOwner({ owner, holder, note }: Pick<LockView, "owner" | "holder" | "note">): string {
-  const name = owner ?? `${holder.slice(0, ID_LENGTH)}${holder.length > ID_LENGTH ? "…" : ""}`;
+/** Names the holder, or the readers of a shared lock. */
+export function describeOwner({ holder, readers }: Pick<LockView, "holder" | "readers">): string {
+  if (readers.length === 0) return holderName(holder);
+  return `${counted(readers.length, "reader")}: ${firstOf(readers, holderName)}`;
+}
+
+export function holderName(holder: string): string {
+  const name = ownerIn(holder) ?? `${holder.slice(0, ID_LENGTH)}${holder.length > ID_LENGTH ? "…" : ""}`;
+  const note = noteIn(holder);
   return printable(note === undefined ? name : `${name} (${note})`);
 }
 
-export function waiterName({ owner, waiter }: Waiter): string {
-  return printable(owner ?? waiter.slice(0, ID_LENGTH));
+export function waiterName({ owner, waiter, mayBeDead }: Waiter): string {
+  const doubt = mayBeDead ? " (may be dead: the server refuses PUBSUB CHANNELS)" : "";
+  return printable(owner ?? waiter.slice(0, ID_LENGTH)) + doubt;
 }
 
-/** The lines below a lock's row: anomalies and waiters. */
-export function lockRemarks(lock: LockView): { readonly text: string; readonly isBad: boolean }[] {
-  const { state, waiters, waiting } = lock;
-  const remarks: { text: string; isBad: boolean }[] = [];
-  if (state !== "held") remarks.push({ text: STATE_WORDS[state], isBad: true });
-  const dissent = disagreeingNodes(lock).map(({ node, holder }) =>
-    holder === undefined ? `${printable(node)} says free` : `${printable(node)} says ${printable(holder)}`,
+export function describeWaiter(waiter: Waiter): string {
+  return `${waiterName(waiter)} for ${formatDuration(waiter.waitedMs)}`;
+}
+
+function firstOf<T>(all: readonly T[], describe: (each: T) => string): string {
+  const more = all.length > NAMED_MAX ? ` and ${all.length - NAMED_MAX} more` : "";
+  return all.slice(0, NAMED_MAX).map(describe).join(", ") + more;
+}
+
+interface Remark {
+  readonly text: string;
+  readonly isBad: boolean;
+}
+
+/** The lines below a lock's row. */
+export function lockRemarks(lock: SeenLock): Remark[] {
+  return [...anomaliesOf(lock).map((text) => ({ text, isBad: true })), ...waiterRemarks(lock.waiters)];
+}
+
+function waiterRemarks(waiters: readonly Waiter[]): Remark[] {
+  return waiters.length === 0 ? [] : [{ text: `waits: ${firstOf(waiters, describeWaiter)}`, isBad: false }];
+}
+
+export function anomaliesOf(lock: SeenLock): string[] {
+  const { state, lastSeenMs } = lock;
+  if (lastSeenMs !== undefined) return [`old: last seen at ${clockTime(lastSeenMs)}`, STATE_WORDS.unknown];
+  const dissent = disagreeingNodes(lock).map(({ node, holder = "free" }) =>
+    printable(`${node} says ${holder}`),
   );
-  if (dissent.length > 0) remarks.push({ text: dissent.join("; "), isBad: true });
   const silent = lock.nodes.filter(({ answered }) => !answered).length;
-  if (state === "unknown" && silent > 0)
-    remarks.push({ text: `${counted(silent, "node")} did not answer`, isBad: true });
-  if (waiting > 0) {
-    const named = waiters
-      .slice(0, NAMED_WAITERS_MAX)
-      .map((each) => `${waiterName(each)} for ${formatDuration(each.waitedMs)}`);
-    const more = waiting - named.length;
-    remarks.push({
-      text: `waits: ${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`,
-      isBad: false,
-    });
+  return [
+    ...(state === "held" ? [] : [STATE_WORDS[state]]),
+    ...(dissent.length > 0 ? [dissent.join("; ")] : []),
+    ...(state === "unknown" && silent > 0 ? [`${counted(silent, "node")} did not answer`] : []),
+  ];
+}
+
+/** The locks and waiters of a live view. Without answers, it claims no number. */
+export function describeCounts({ locks, isComplete, silentShards }: FleetView): string[] {
+  const isSilent = (silentShards?.size ?? 0) > 0;
+  if (isSilent && locks.length === 0) return ["locks unknown"];
+  const old = locks.filter(({ lastSeenMs }) => lastSeenMs !== undefined).length;
+  const doubt =
+    old === locks.length && old > 0
+      ? " last known"
+      : `${isComplete ? "" : " or more"}${old > 0 ? ` (${old} old)` : ""}`;
+  return [counted(locks.length, "lock") + doubt, `${waitingCount(locks)} waiting`];
+}
+
+/** Undefined unless too few nodes of a shard answer, or a lock is only last known. */
+export function describeSilence({ locks, silentShards = new Map() }: FleetView): string | undefined {
+  if (silentShards.size === 0) {
+    const old = locks.filter(({ lastSeenMs }) => lastSeenMs !== undefined).length;
+    const why = "may still be held, on nodes that do not answer or have lost their data";
+    return old === 0 ? undefined : `OLD DATA: ${counted(old, "lock")} marked as old ${why}.`;
   }
-  return remarks;
+  const names = [...silentShards.keys()].filter((name) => name !== "");
+  const what = `Too few nodes answer${names.length > 0 ? ` for ${firstOf(names, printable)}` : ""}`;
+  const readAtMs = Math.min(...[...silentShards.values()].map((ms) => ms ?? Infinity));
+  if (readAtMs === Infinity) return `${what}: the locks are unknown.`;
+  return `OLD DATA from ${clockTime(readAtMs)}. ${what}, so these are the last known locks.`;
+}
+
+function clockTime(ms: number): string {
+  return `${new Date(ms).toISOString().slice(11, 19)} UTC`;
 }
 
 const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
@@ -135,7 +197,7 @@ const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
 export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
   const unscanned = nodes.filter(({ isScanned, answered }) => !isScanned || !answered);
   if (unscanned.length === 0) return [];
-  // `doctor` scans nothing, so it cannot explain a refused scan.
+  // `doctor` needs no scan, so it does not report a refused one.
   const areRefusals = unscanned.every(({ answered, trouble }) => answered && trouble !== undefined);
   return [
     ...unscanned.map((node) => `${printable(node.node)} was not scanned: ${describeProblem(node)}`),
@@ -147,4 +209,20 @@ export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
 
 export function describeProblem({ trouble, detail }: NodeView): string {
   return printable(trouble ?? detail);
+}
+
+/** Why a node does not vote or has no client yet, and what will happen next. Empty if there is nothing to say. */
+export function describeNode(node: NodeView): string {
+  if (node.votes === true) return node.state === "unadmitted" ? printable(node.detail) : "";
+  const next = nextStepOf(node);
+  return next === undefined ? describeProblem(node) : `${describeProblem(node).replace(/\.$/, "")}; ${next}`;
+}
+
+/** Undefined where the node's detail says it. */
+function nextStepOf({ state, quarantine, answered }: NodeView): string | undefined {
+  if (state === "connecting") return "a test lock follows once it answers";
+  if (state === "unreachable" && !answered)
+    return "clients keep reconnecting, and check whether it has lost data before it votes again";
+  if (state === "unreachable") return "it answers again, and a test lock follows";
+  return state === "excluded" || quarantine === undefined ? "it votes again once this has ended" : undefined;
 }

@@ -92,6 +92,7 @@ const sidebar = [
       { text: "Failover", link: "/docs/failover" },
       { text: "Servers", link: "/docs/servers" },
       { text: "Observability", link: "/docs/observability" },
+      { text: "List and release locks", link: "/docs/guides/list-and-release" },
       { text: "Older clients", link: "/docs/older-clients" },
     ],
   },

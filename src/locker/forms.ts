@@ -57,6 +57,8 @@ export const LOCKER_FORMS: CallForms<Omit<Locker, "lock">> = {
   depth: { takes: ["key"] },
   leader: { takes: ["key"] },
   inspect: { takes: ["key"] },
+  list: { takes: ["options"] },
+  forceRelease: { takes: ["lock"] },
   shardOf: { takes: ["key"] },
   workspace: { takes: ["name"] },
   init: { takes: ["options"] },

@@ -12,6 +12,7 @@ import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
 import { controlOf, Lease, ownLease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
+import type { ListOptions } from "../listing/lock-filter.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder-parts.ts";
 import type { Inspection } from "../node/inspection.ts";
@@ -34,9 +35,11 @@ import type {
 } from "../options/options.ts";
 import { Computations } from "./compute-once.ts";
 import { type Environment, type LockerParts, machine, partsOf } from "./environment.ts";
+import { forceRelease, type HeldBy } from "./force-release.ts";
 import { LOCKER_FORMS } from "./forms.ts";
 import { lead, type Term } from "./leader/lead.ts";
 import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
+import { type ListedLock, listLocks } from "./list.ts";
 import { misusedLock, NamedLock } from "./named-lock.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
@@ -72,6 +75,7 @@ export class Locker implements AsyncDisposable {
   readonly #computations: Computations;
   readonly #named = new WeakCache<NamedLock>();
   readonly #semaphores = new WeakCache<Semaphore>();
+  readonly #openUnguarded: () => Locker;
   #closed: Promise<void> | undefined;
 
   static {
@@ -83,6 +87,8 @@ export class Locker implements AsyncDisposable {
     setMaxListeners(0, this.#closing.signal, this.#closeTimeout.signal); // Every waiting call adds one.
     this.#parts = partsOf(options, environment, this.#closing.signal);
     this.#shards = this.#parts.shards;
+    const unguarded = { ...options, restartGuard: "trust", staleAfterMs: 0 } as LockerOptions;
+    this.#openUnguarded = () => new Locker(unguarded, environment);
     this.#waits = new FreeWaits(this.#parts);
     this.#computations = new Computations(this.#parts, this.#waits);
   }
@@ -399,6 +405,33 @@ export class Locker implements AsyncDisposable {
   /** Each node's state and its holder of the key. For diagnosis, never for decisions. */
   async inspect(key: string): Promise<Inspection> {
     return this.#shards.inspect(key);
+  }
+
+  /**
+   * The locks of all clients under this locker's `keyPrefix`, by key, as `holdfast list` finds them. Each reader and each permit has its own
+   * entry. It scans the whole database in small steps, so it is for diagnosis, never for decisions. Works with `readOnly`. Rejects with
+   * `QuorumUnreachableError` if too few nodes reply to rule out a missing lock.
+   *
+   * @example
+   * for (const { key, owner, ageMs } of await locker.list({ prefix: "invoice:" })) console.log(key, owner, ageMs);
+   */
+  list(options: ListOptions = {}): Promise<ListedLock[]> {
+    return this.#parts.awake(listLocks(this.#parts, options));
+  }
+
+  /**
+   * Takes a lock from its holder and notifies the next waiter, as `holdfast release --force` does. Use it only if the holder is certainly
+   * dead: a live one notices the loss at its next extension, and may write until then.
+   *
+   * Given a key, it releases the holder or all readers that it finds. Given an entry of `list`, it releases that holder and no later one.
+   * Resolves to false if there was none. Rejects with `QuorumUnreachableError` if too few nodes reply.
+   *
+   * @example
+   * for (const lock of await locker.list({ owner: "web-3:*" })) await locker.forceRelease(lock);
+   */
+  forceRelease(lock: string | HeldBy): Promise<boolean> {
+    const { settings, awake } = this.#parts;
+    return awake(forceRelease(lock, { locker: this, settings, openUnguarded: this.#openUnguarded }));
   }
 
   /** The name of the key's shard; undefined without named shards. */

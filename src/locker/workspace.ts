@@ -3,6 +3,7 @@ import { checkKey } from "../acquire/call.ts";
 import { checkCalls } from "../call-forms.ts";
 import { isObject } from "../options/checks.ts";
 import { LOCKER_FORMS } from "./forms.ts";
+import { listTerms } from "./list.ts";
 import type { Locker } from "./locker.ts";
 import { misusedLock, NamedLock } from "./named-lock.ts";
 import { WeakCache } from "./weak-cache.ts";
@@ -27,7 +28,10 @@ const KEYED_CALLS = [
 ] as const;
 
 /** The calls that lockers and workspaces share. For a fake or a wrapper, `Pick` the calls that your code makes. */
-export type Locks = Pick<Locker, (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace">;
+export type Locks = Pick<
+  Locker,
+  (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "list" | "forceRelease" | "workspace"
+>;
 
 /** The `Locks` of one tenant. */
 export type Workspace = Locks;
@@ -75,6 +79,18 @@ class PrefixedLocks {
 
   locks() {
     return this.#named.all();
+  }
+
+  async list(...[options = {}, ...rest]: Parameters<Locker["list"]>) {
+    const [terms, own] = [listTerms(options), `${this.#path}:`];
+    const locks = await this.#locker.list({ ...terms, prefix: own + terms.prefix }, ...rest);
+    return locks.map((lock) => ({ ...lock, key: lock.key.slice(own.length) }));
+  }
+
+  forceRelease(...[lock, ...rest]: Parameters<Locker["forceRelease"]>) {
+    const prefixed =
+      typeof lock === "object" ? { ...lock, key: this.#prefixed(lock?.key) } : this.#prefixed(lock);
+    return this.#locker.forceRelease(prefixed as typeof lock, ...rest);
   }
 
   workspace(name: string) {

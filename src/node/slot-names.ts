@@ -24,3 +24,8 @@ export function slotIn(name: string): { readonly key: string; readonly slot: num
   const key = [begin.slice(1, -1), begin].find((each) => each !== "" && slotKey(each, slot) === name);
   return key === undefined ? undefined : { key, slot };
 }
+
+/** The semaphore that has this slot or gate, if any. */
+export function semaphoreOf(name: string): string | undefined {
+  return slotIn(name.replace(/:permit:all$/, ":permit:0"))?.key;
+}

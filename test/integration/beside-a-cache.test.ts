@@ -138,3 +138,15 @@ describe.skipIf(!hasTmux)("top", () => {
     screen.type("q");
   });
 });
+
+test("doctor advises a database for the locks alone, and only where other keys share it", async () => {
+  const { url, locker, node } = await cache(0);
+  await locker.acquire("job");
+  await locker.acquire("catalog", { shared: true });
+  await locker.semaphore("api", { permits: 2 }).acquire();
+  const doctor = async (nodes: string) => (await startCli(cleanUp, ["doctor", "--nodes", nodes]).end()).out;
+  expect(await doctor(url)).not.toContain("database");
+  await node?.cli("EVAL", FILL, 0, 0);
+  expect(await doctor(url)).toMatch(/warn +database +shared with other programs[^]*a database of their own/);
+  expect(await doctor(`${url}/1`)).not.toContain("shared with other programs");
+});

@@ -344,3 +344,45 @@ test("inspect names the last holder of a free key, and of a free permit", async 
   expect(await inspect("api", "--permits", "1")).toContain("permit 0 was last held by billing-7");
   expect(await inspect("unused")).not.toContain("last");
 });
+
+test("list counts each living waiter once under its own name, and names readers", async () => {
+  const cluster = await fleet();
+  const { urls } = cluster;
+  const [web, pool] = [await lockerOf(urls, "web"), await lockerOf(urls, "pool")];
+  await web.acquire("job");
+  for (const owner of ["indexer", "backup"]) await web.acquire("catalog", { shared: true, owner });
+  for (let permit = 0; permit < 4; permit++) await web.semaphore("api", { permits: 4 }).acquire();
+  pool
+    .semaphore("api", { permits: 4 })
+    .acquire({ owner: "billing" })
+    .catch(() => {});
+  const doomed = startCli(cleanUp, ["hold", "job", "--wait", "10m"], { HOLDFAST_NODES: urls.join() }, "pipe");
+  const waiting = async () => (await listed(urls)).locks.reduce((sum, lock) => sum + lock.waiting, 0);
+  const queues = ["{job}:line", ...[0, 1, 2, 3].map((permit) => `{api}:permit:${permit}:line`)];
+  await untilOnAllNodes(cluster, ...queues);
+  expect(await waiting()).toBe(2);
+  doomed.child.kill("SIGKILL");
+  await waitFor(async () => (await waiting()) === 1, { what: "the killed waiter no longer counts" });
+  expect(await cluster.nodes[0]?.cli("ZCARD", "{job}:line")).toBe(1);
+  const { out } = await holdfast(urls, "list");
+  expect(out.match(/waits: .*/g)).toEqual([expect.stringMatching(/^waits: billing for [^,]*$/)]);
+  expect(out).toMatch(/2 readers: (indexer, backup|backup, indexer)/);
+  expect((await holdfast(urls, "inspect", "api", "--permits", "4")).out.match(/billing/g)).toHaveLength(1);
+});
+
+test("a program's list and forceRelease reject without a quorum, and work in a quarantine", async () => {
+  const cluster = await fleet();
+  const [web, operator] = [await lockerOf(cluster.urls, "web"), await lockerOf(cluster.urls, "operator")];
+  await (await web.acquire("job")).detach();
+  await untilOnAllNodes(cluster, "job");
+  const [first, second] = cluster.nodes;
+  await first?.cli("SAVE");
+  await Promise.all([first?.kill(), second?.kill()]);
+  await expect(operator.list()).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
+  await expect(operator.forceRelease("job")).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
+  await first?.restart();
+  await waitFor(() => operator.nodes()[0]?.state === "quarantined", { what: "it is back" });
+  expect(await operator.list()).toMatchObject([{ key: "job", state: "held" }]);
+  expect(await operator.forceRelease("job")).toBe(true);
+  expect(await operator.list()).toEqual([]);
+});

@@ -41,7 +41,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     // Many clients write the same value for each of their locks.
     const lock = () => onAll(cluster, "SET", KEY, "client-7", "NX", "PX", "600000");
     await lock();
-    const taking = { key: KEY, holder: "client-7", largestFence: 0, ttlMs: TTL_MS };
+    const taking = { key: KEY, holder: "client-7" };
     // On a busy machine a node may answer too late to be counted, and is asked again.
     await waitFor(async () => (await forceRelease(locker, taking)).isDone, {
       what: "all nodes have answered",
@@ -61,8 +61,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     pass(cluster, -HOUR_MS);
     const locker = await client(cluster, short);
     await locker.init({ resetFences: true });
-    const { largestFence } = await locker.inspect(KEY);
-    expect(await forceRelease(locker, { key: KEY, holder, largestFence, ttlMs: short.ttlMs })).toMatchObject({
+    expect(await forceRelease(locker, { key: KEY, holder })).toMatchObject({
       outcome: "released",
     });
     expect(await locker.acquire(KEY)).toBeDefined();
@@ -74,7 +73,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const { holder } = await (await locker.acquire(KEY)).detach();
     await untilOnAllNodes(cluster, KEY);
     await onAll(cluster, "DEL", `{${KEY}}:fence`);
-    expect(await forceRelease(locker, { key: KEY, holder, largestFence: 0, ttlMs: TTL_MS })).toMatchObject({
+    expect(await forceRelease(locker, { key: KEY, holder })).toMatchObject({
       outcome: "released",
     });
     expect(await locker.tryAcquire(KEY)).toBeDefined();

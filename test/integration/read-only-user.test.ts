@@ -10,7 +10,7 @@ import { startServers } from "../harness/fleet.ts";
 const cleanUp = afterEachTest();
 
 /** As in docs/operations.md. */
-const LEAST = "~* +@read +info +time +ping +select +client|setname";
+const LEAST = "~* +@read +info +time +ping +select +client|setname +pubsub|channels";
 
 test.for([
   ["single", 1, "~* &* +@all -@write", 6.2],

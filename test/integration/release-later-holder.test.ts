@@ -59,7 +59,7 @@ test("force-release keeps another library's lock that was re-acquired with the s
   const lock = () => Promise.all(cluster.nodes.map((node) => node.cli("SET", "job", "locked", "PX", 60_000)));
   await lock();
   const { remainingMs } = await operator.inspect("job");
-  const seen = { key: "job", holder: "locked", largestFence: 0, ttlMs: 10_000 };
+  const seen = { key: "job", holder: "locked" };
   // The lock was shown halfway through its ttl.
   const taking = { ...seen, endsAtMs: performance.now() + remainingMs / 2 };
   expect(await forceRelease(operator, taking)).toMatchObject({ isDone: false });

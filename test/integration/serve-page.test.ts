@@ -31,6 +31,10 @@ async function serve(nodes: readonly string[], token?: string, port = 0) {
   return { cli, url: cli.out.trim() };
 }
 
+function untilServed(url: string, what: string) {
+  return waitFor(async () => (await (await fetch(`${url}fleet.json`)).text()).includes(what), { what });
+}
+
 async function listening(server: Server): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   cleanUp(() => {
@@ -61,19 +65,135 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     const { cluster, locker } = await fleet();
     const lease = await locker.acquire("<b>job</b>", { owner: "billing-7", autoExtend: true });
     const { url } = await serve(cluster.urls);
-    const untilServed = (what: string) =>
-      waitFor(async () => (await (await fetch(`${url}fleet.json`)).text()).includes(what), { what });
-    await untilServed('"state":"held"');
+    await untilServed(url, '"state":"held"');
     await lease.release();
-    await untilServed("was held by");
+    await untilServed(url, "was held by");
     await cluster.nodes[0]?.kill();
-    await untilServed("does not answer");
+    await untilServed(url, "does not answer");
     await cluster.nodes[0]?.restart();
     const page = await tab();
     await page.goto(url);
     await page.locator("#events li").first().waitFor();
     expect(await page.locator("#events").textContent()).toContain("does not answer");
     expect(await page.locator("#holders").textContent()).toContain("<b>job</b> was held by billing-7");
+  });
+
+  test.each([1_100, 390])(
+    "at %i px, it keeps a scroll position, a selection and a click among 300 changing locks",
+    async (width) => {
+      const { cluster, locker } = await fleet();
+      const leases = await Promise.all(
+        Array.from({ length: 300 }, (_, index) => locker.acquire(`job:${index}`, { autoExtend: true })),
+      );
+      const { url } = await serve(cluster.urls);
+      const page = await tab();
+      await page.setViewportSize({ width, height: 800 });
+      await page.goto(url);
+      const rows = page.locator("#locks tbody");
+      await rows.nth(299).waitFor();
+      let made = 0;
+      /** Replaces the oldest locks, so that every row has to move. */
+      const change = async () => {
+        await Promise.all(leases.splice(0, 10).map((lease) => lease.release()));
+        for (let count = 0; count < 10; count++)
+          leases.push(await locker.acquire(`new:${++made}`, { autoExtend: true }));
+        await untilServed(url, `"new:${made}"`);
+      };
+      const shown = () => page.locator(`[data-id="new:${made}"]`).waitFor();
+      await page.locator('[data-id="job:90"] button').click();
+      await page.locator("pre").waitFor();
+      const target = page.locator('[data-id="job:200"]');
+      await target.scrollIntoViewIfNeeded();
+      const scrolled = await page.evaluate("scrollY");
+      await change();
+      await shown();
+      expect(await page.evaluate("scrollY")).toBe(scrolled);
+
+      await target.locator("button").hover();
+      await page.mouse.down();
+      await change();
+      await page.waitForResponse(async (response) => (await response.text()).includes(`"new:${made}"`));
+      await page.mouse.up();
+      await target.locator("pre").waitFor();
+
+      const fence = target.locator("[data-name=fence]");
+      await fence.selectText();
+      const selected = await fence.textContent();
+      await leases.find(({ key }) => key === "job:200")?.release();
+      await change();
+      await shown();
+      await target.and(page.locator(".gone")).waitFor();
+      expect(await page.evaluate("String(getSelection()).trim()")).toBe(selected);
+      await page.evaluate("getSelection().removeAllRanges()");
+      await target.waitFor({ state: "detached" });
+    },
+  );
+
+  test("while servers stall or are dead, it keeps the last known locks under a notice, and calls no holder a former one", async () => {
+    const { cluster, locker } = await fleet();
+    await Promise.all(
+      Array.from({ length: 100 }, (_, index) => locker.acquire(`job:${index}`, { autoExtend: true })),
+    );
+    const { url } = await serve(cluster.urls);
+    const page = await tab();
+    await page.goto(url);
+    await page.locator("#locks tbody").nth(99).scrollIntoViewIfNeeded();
+    const untilOld = async () => {
+      await page.locator("#summary", { hasText: "100 locks last known" }).waitFor();
+      expect(await page.locator("#locks tr.old").count()).toBe(100);
+      expect(await page.locator("#trouble").textContent()).toContain("OLD DATA");
+      const { y = -1 } = (await page.locator("#trouble").boundingBox()) ?? {};
+      expect(y > 0 && y < (page.viewportSize()?.height ?? 0)).toBe(true);
+      expect(await (await fetch(`${url}metrics`)).text()).toContain(
+        'holdfast_fleet_locks{state="unknown"} 100\n',
+      );
+      expect(await page.locator("#holders li").count()).toBe(0);
+    };
+    for (const node of cluster.nodes) node.pause();
+    await untilOld();
+    for (const node of cluster.nodes) node.resume();
+    await page.locator("#summary", { hasText: "100 locks, " }).waitFor();
+    expect(await page.locator("#trouble").isVisible()).toBe(false);
+    await locker.close({ withinMs: 0 });
+    await Promise.all(cluster.nodes.map((node) => node.kill()));
+    await untilOld();
+    await Promise.all(cluster.nodes.map((node) => node.restartEmpty()));
+    // No client is left to begin a quarantine.
+    await page.locator("#verdict", { hasText: "begins when the next client uses them" }).waitFor();
+    await page
+      .locator("#nodes td", { hasText: "the next client that uses it begins a quarantine of" })
+      .nth(2)
+      .waitFor();
+  });
+
+  test("the filter finds the last holder of a key that was free before serve started, and no cached value", async () => {
+    const { cluster, locker } = await fleet();
+    await (await locker.acquire("invoice:42", { owner: "billing-7" })).release();
+    for (const node of cluster.nodes) await node.cli("SET", "session:1", "a-secret");
+    const { url } = await serve(cluster.urls);
+    const page = await tab();
+    await page.goto(url);
+    await page.locator("#filter").fill(" invoice:42 ");
+    await page.locator("#none", { hasText: "invoice:42 is free, and was last held by billing-7" }).waitFor();
+    await page.locator("#filter").fill("session:1");
+    await page.locator("#none", { hasText: "No held lock matches" }).waitFor();
+    expect(await page.content()).not.toContain("a-secret");
+  });
+
+  test.each([
+    "a+b/c+d=0123456789==",
+    "a&b=c;d?e%41f%zz%2",
+    `#a"b'c<d>\\e%23f#g{0}#`,
+    "pässwörd-密码-à-0123456",
+  ])("the token %s works in the link, pasted or encoded", async (token) => {
+    const { url } = await serve(["redis://127.0.0.1:1"], token);
+    for (const written of [token, encodeURIComponent(token)]) {
+      const page = await tab();
+      expect((await page.goto(`${url}?token=x${encodeURIComponent(token)}`))?.status()).toBe(401);
+      await page.goto(`${url}?token=${written}`, { waitUntil: "commit" });
+      await page.locator("#summary", { hasText: "locks unknown" }).waitFor();
+      expect(page.url()).toBe(url);
+    }
   });
 
   test("a cross-site link opens the dashboard with its token or cookie, and two dashboards keep separate cookies", async () => {

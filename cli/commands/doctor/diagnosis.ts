@@ -22,7 +22,7 @@ import type { QuarantineCause } from "../../../src/node/lock-node.ts";
 import { DAY_MS, TTL_MS } from "../../../src/options/safety-terms.ts";
 import { imposedQuarantineMs, type Settings } from "../../../src/options/settings.ts";
 import { serverMode, type ServerReport } from "../../fleet/server-report.ts";
-import { lowerMedian } from "../../fleet/fleet-view.ts";
+import { lowerMedian } from "../../../src/listing/lock-view.ts";
 import { formatDuration } from "../../flags.ts";
 import type { CheckedNode, Examination } from "../../fleet/examination.ts";
 import { type Readiness, readinessOf, type StopVerdict, stopVerdict } from "../../fleet/stop-verdict.ts";
@@ -34,6 +34,7 @@ import {
   type NodeHealth,
   bestReason,
 } from "../../fleet/verdict.ts";
+import { checkDatabase } from "./database-check.ts";
 import type { Check, Finding } from "./finding.ts";
 import { checkSentinels, checkTtl } from "./sentinel-checks.ts";
 
@@ -138,7 +139,7 @@ function sentinelFindings({ server, sentinels, trial }: CheckedNode, settings: D
 }
 
 function checkNode(
-  { server, trial, notice }: CheckedNode,
+  { server, trial, notice, keySample }: CheckedNode,
   median: ClockReading,
   settings: DoctorSettings,
 ): Check[] {
@@ -158,6 +159,7 @@ function checkNode(
     weakness === undefined ? undefined : checkIdentity(weakness, info),
     checkEviction(info, settings),
     checkMemory(info),
+    checkDatabase(keySample, settings.mode),
     defeatsGuard ? undefined : checkPersistence(info, settings, allowsStrict),
     checkClock(server, median, settings),
     checkDistance(trial),
@@ -429,7 +431,7 @@ function checkAdmission(
     return {
       check: "admission",
       verdict: "warning",
-      detail: `in quarantine: ${failover}`,
+      detail: failover,
       advice: FAILOVER_ADVICE,
     };
   const shortcut = offersInit(settings) ? `; ${END_OF_QUARANTINE}` : "";

@@ -13,8 +13,9 @@ const HELP = `usage: holdfast doctor [--probe-prefix P] [--json] [--nodes ...]
 
 Reports whether a lock can be taken now, and what to fix if not. Checks of each
 node: reachability, role, independence of the others, safety of a failover,
-eviction policy, memory, persistence, clock, right to vote. Behind Sentinel: what
-each Sentinel names, and whether the ttl carries a lease through a failover.
+eviction policy, memory, other programs' keys, persistence, clock, right to vote.
+Behind Sentinel: what each Sentinel names, and whether the ttl carries a lease
+through a failover.
 Then acquires a test lock on each node, as your clients do, and releases it at
 once. Give it their options: the result depends on restartGuard and others.
 

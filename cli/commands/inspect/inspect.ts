@@ -11,12 +11,13 @@ import { counted, printableJson } from "../../../src/support/text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT } from "../../exit.ts";
 import { NODE_FLAGS, requireOneKey, parsedFlags, formatDuration, withLocker } from "../../flags.ts";
+import { waitersToJson } from "../../fleet/fleet-view.ts";
+import { describeLastHolder } from "../../fleet/last-holder.ts";
 import { inspectWithLateNodes } from "../../fleet/opening.ts";
 import { fits, printable, printableKey, table, wrapText } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { readKey, readLastHolders } from "./key-report.ts";
-import { describeLastHolder } from "./last-holder.ts";
-import { renderQueue, queueToJson } from "./wait-queue.ts";
+import { readKey, readPermits } from "./key-report.ts";
+import { renderQueue } from "./wait-queue.ts";
 
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
 
@@ -52,7 +53,7 @@ export const inspectCommand: Command = {
         () => semaphore.inspect(),
         ({ unknown }) => unknown > 0,
       );
-      const lastHolders = await readLastHolders(inspection, locker, options);
+      const { lastHolders, waiters } = await readPermits(inspection, locker, options);
       const slots = inspection.slots.map((slot, index) => ({
         ...inspectionToJson(slot),
         lastHolder: lastHolders[index],
@@ -60,17 +61,17 @@ export const inspectCommand: Command = {
       const past = lastHolders.flatMap((last, slot) =>
         last ? wrapText(`  permit ${slot} was ${describeLastHolder(last)}`, out.columns) : [],
       );
-      if (values.json) out.line(printableJson({ ...inspection, slots }));
-      else out.line([renderPermits(inspection, out), ...past].join("\n"));
+      if (values.json) out.line(printableJson({ ...inspection, slots, ...waitersToJson(waiters) }));
+      else out.line([renderPermits(inspection, out), ...past, ...renderQueue(waiters, out)].join("\n"));
       return inspection.unknown > 0 ? EXIT.unreachable : EXIT.ok;
     };
     const inspectKey = async (locker: Locker, options: LockerOptions) => {
-      const { inspection, queue, lastHolder } = await readKey(key, locker, options);
+      const { inspection, waiters, lastHolder } = await readKey(key, locker, options);
       const past = lastHolder ? [`  ${describeLastHolder(lastHolder)}`] : [];
       const text = (): string =>
-        [renderInspection(inspection, out, out.columns), ...past, ...renderQueue(queue, out)].join("\n");
+        [renderInspection(inspection, out, out.columns), ...past, ...renderQueue(waiters, out)].join("\n");
       if (values.json)
-        out.line(printableJson({ ...inspectionToJson(inspection), ...queueToJson(queue), lastHolder }));
+        out.line(printableJson({ ...inspectionToJson(inspection), ...waitersToJson(waiters), lastHolder }));
       else out.line(wrapText(text(), out.columns).join("\n"));
       return inspection.state === "unknown" ? EXIT.unreachable : EXIT.ok;
     };

@@ -1,6 +1,6 @@
 /** Formats the queue of one key for `inspect`. */
+import type { Waiter } from "../../../src/listing/waiters.ts";
 import { formatDuration } from "../../flags.ts";
-import { waiterToJson, type WaitQueue } from "../../fleet/fleet-view.ts";
 import { tableLines } from "../../output/layout.ts";
 import { waiterName } from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";
@@ -8,15 +8,11 @@ import type { Terminal } from "../../output/terminal.ts";
 /** Applies to the table only; --json lists more. */
 const SHOWN_MAX = 10;
 
-export function renderQueue({ waiting, waiters }: WaitQueue, { paint }: Terminal): string[] {
-  if (waiting === 0) return [];
+export function renderQueue(waiters: readonly Waiter[], { paint }: Terminal): string[] {
+  if (waiters.length === 0) return [];
   const shown = waiters.slice(0, SHOWN_MAX);
   const rows = shown.map((each) => [waiterName(each), formatDuration(each.waitedMs)]);
-  const more = waiting - shown.length;
+  const more = waiters.length - shown.length;
   const [head = "", ...lines] = tableLines([{ title: "waits" }, { title: "for" }], rows, Infinity, "  ");
   return [paint.dim(head), ...lines, ...(more > 0 ? [paint.dim(`  and ${more} more`)] : [])];
-}
-
-export function queueToJson({ waiting, waiters }: WaitQueue): object {
-  return { waiting, waiters: waiters.map(waiterToJson) };
 }

@@ -15,8 +15,8 @@ export interface GateRequest {
   readonly host: string | undefined;
   readonly authorization: string | undefined;
   readonly cookie: string | undefined;
-  /** From the query string. */
-  readonly token: string | undefined;
+  /** As it was sent, with its `?`. */
+  readonly query: string;
 }
 
 export type Verdict =
@@ -24,6 +24,8 @@ export type Verdict =
   /** The token came in the URL, and moves to a cookie to get it out of the address bar. */
   | { readonly kind: "cookie"; readonly cookie: string }
   | { readonly kind: "refused"; readonly status: number; readonly reason: string };
+
+export const TOKEN_NEEDED = "a token is needed: /?token=... in a browser, or Authorization: Bearer ...";
 
 /** Cookies ignore ports, so the name depends on the token to keep two servers on one host apart. */
 function cookieName(token: string): string {
@@ -37,16 +39,16 @@ export function checkAccess(request: GateRequest, { names, token }: Gate): Verdi
       421,
       "unknown host name: use the address, or start holdfast serve with --name for it (protects against DNS rebinding)",
     );
-  if (token === undefined || isToken(bearerToken(request.authorization), token)) return { kind: "welcome" };
+  if (token === undefined || isBearer(request.authorization, token)) return { kind: "welcome" };
   if (constantTimeEquals(readCookie(request.cookie, cookieName(token)), digest(token)))
     return { kind: "welcome" };
-  if (request.path === "/" && isToken(request.token, token))
+  if (request.path === "/" && isInLink(request.query, token))
     // Lax: links from a wiki or a chat work, but cross-site subrequests carry no cookie.
     return {
       kind: "cookie",
       cookie: `${cookieName(token)}=${digest(token)}; HttpOnly; SameSite=Lax; Path=/`,
     };
-  return refused(401, "a token is needed: /?token=... in a browser, or Authorization: Bearer ...");
+  return refused(401, TOKEN_NEEDED);
 }
 
 function refused(status: number, reason: string): Verdict {
@@ -65,8 +67,30 @@ function hostName(host: string): string {
   return bracketed ?? host.replace(/:\d+$/, "");
 }
 
-function bearerToken(authorization: string | undefined): string | undefined {
-  return /^Bearer (\S+)$/i.exec(authorization ?? "")?.[1];
+/** Node reads a header as Latin-1, and curl sends UTF-8. */
+function isBearer(authorization: string | undefined, token: string): boolean {
+  const given = /^Bearer ([^ ]+)$/i.exec(authorization ?? "")?.[1];
+  return isToken(given, token) || isToken(given, bytesOf(token));
+}
+
+/** The token may be pasted as it is, with `+`, `&` or `%` in it, or be percent-encoded. A browser encodes some of a pasted one. */
+function isInLink(query: string, token: string): boolean {
+  const rest = /[?&]token=(.*)/s.exec(query)?.[1];
+  if (rest === undefined) return false;
+  const readings = [rest, rest.split("&", 1).join("")].map(percentDecoded);
+  return [bytesOf(token), percentDecoded(token)].some((form) =>
+    readings.some((given) => isToken(given, form)),
+  );
+}
+
+/** One character for each byte of the text in UTF-8. */
+function bytesOf(text: string): string {
+  return Buffer.from(text).toString("latin1");
+}
+
+/** As `bytesOf` gives them. A `%` that begins no escape stays. */
+function percentDecoded(text: string): string {
+  return bytesOf(text).replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)));
 }
 
 function readCookie(cookies: string | undefined, name: string): string | undefined {

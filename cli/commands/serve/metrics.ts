@@ -1,6 +1,7 @@
 /** The fleet as Prometheus gauges. Keys are not used as labels, since there may be millions. */
 import { printable } from "../../../src/support/text.ts";
-import { type FleetView, LOCK_STATES, type LockView, type NodeView } from "../../fleet/fleet-view.ts";
+import { LOCK_STATES } from "../../../src/listing/lock-view.ts";
+import { type FleetView, type NodeView, type SeenLock, waitingCount } from "../../fleet/fleet-view.ts";
 import { groupByShard, lockVerdict } from "../../fleet/verdict.ts";
 
 interface Sample {
@@ -51,12 +52,22 @@ function nodeGauges({ nodes }: FleetView): string[] {
   ];
 }
 
-function lockGauges({ nodes, locks }: FleetView): string[] {
-  const shards = [...groupByShard(nodes).keys()].map((shard) => ({
-    shard,
-    members: locks.filter((lock) => lock.shard === shard),
-  }));
-  const samples = (valueOf: (members: readonly LockView[]) => number): Sample[] =>
+function lockGauges({ nodes, locks, atMs, silentShards }: FleetView): string[] {
+  const shards = [...groupByShard(nodes).keys()]
+    .map((shard) => ({ shard, members: locks.filter((lock) => lock.shard === shard) }))
+    // A shard that has never been read has no figures, rather than zeros.
+    .filter(
+      ({ shard, members }) =>
+        members.length > 0 || !silentShards?.has(shard) || silentShards.get(shard) !== undefined,
+    );
+  const ages = shards.map(({ shard, members }) => {
+    const readAtMs = members.reduce(
+      (oldest, { lastSeenMs = atMs }) => Math.min(oldest, lastSeenMs),
+      silentShards?.get(shard) ?? atMs,
+    );
+    return { labels: { shard }, value: (atMs - readAtMs) / 1_000 };
+  });
+  const samples = (valueOf: (members: readonly SeenLock[]) => number): Sample[] =>
     shards.map(({ shard, members }) => ({ labels: { shard }, value: valueOf(members) }));
   const counts = shards.flatMap(({ shard, members }) =>
     LOCK_STATES.map((state) => ({
@@ -67,13 +78,14 @@ function lockGauges({ nodes, locks }: FleetView): string[] {
   return [
     gauge(
       "locks",
-      "Locks on the nodes: held by a quorum, only on a minority (so not held), or unknown",
+      "Locks on the nodes: held by a quorum, only on a minority (so not held), or unknown, such as the last known ones of silent nodes",
       counts,
     ),
+    gauge("waiting", "Clients that wait for a lock", samples(waitingCount)),
     gauge(
-      "waiting",
-      "Clients that wait for a lock",
-      samples((members) => members.reduce((sum, { waiting }) => sum + waiting, 0)),
+      "stale_seconds",
+      "Age of the oldest reading in the figures on locks and waiters; 0 if all are current",
+      ages,
     ),
     gauge(
       "oldest_lock_seconds",

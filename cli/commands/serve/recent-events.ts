@@ -1,6 +1,8 @@
 /** What changed from one poll of `serve` to the next, so that the page still shows an incident after it has passed. */
-import type { FleetView, LockView, NodeView } from "../../fleet/fleet-view.ts";
+import { fenceIn } from "../../../src/node/holder-parts.ts";
+import type { FleetView, NodeView, SeenLock } from "../../fleet/fleet-view.ts";
 import { fleetVerdict } from "../../fleet/verdict.ts";
+import { holderName } from "../../output/lock-rows.ts";
 
 export interface RecentEvent {
   /** Of the poll that noticed it, as ISO 8601. */
@@ -18,6 +20,8 @@ export class RecentEvents {
   /** Newest first. */
   lists: Readonly<Record<"nodes" | "locks", readonly RecentEvent[]>> = { nodes: [], locks: [] };
   #last: FleetView | undefined;
+  /** Those that a quorum has named, and that are not known to have ended. */
+  #holdings = new Map<string, Holding>();
 
   add(view: FleetView): void {
     const last = this.#last;
@@ -26,9 +30,21 @@ export class RecentEvents {
       [...changes.map((change) => ({ time, ...change })), ...earlier].slice(0, EVENTS_MAX);
     this.lists = {
       nodes: joined([...verdictChanges(last, view), ...nodeChanges(last, view)], this.lists.nodes),
-      locks: joined(endedLocks(last, view), this.lists.locks),
+      locks: joined(this.#takeEnded(view).map(describeEnd), this.lists.locks),
     };
     this.#last = view;
+  }
+
+  /** A holder is a former one only once the nodes show it: while its key's state is unknown, it may still be at work. */
+  #takeEnded({ locks }: FleetView): Holding[] {
+    const unknown = new Set(locks.filter(({ state }) => state === "unknown").map(({ key }) => key));
+    const earlier = [...this.#holdings.values()];
+    const going = [
+      ...earlier.filter(({ key }) => unknown.has(key)),
+      ...locks.filter(({ state }) => state === "held").flatMap(holdingsIn),
+    ];
+    this.#holdings = new Map(going.map((each) => [idOf(each), each]));
+    return earlier.filter((each) => !this.#holdings.has(idOf(each)));
   }
 }
 
@@ -60,17 +76,27 @@ function standingOf({ node, address = node, answered, votes, state }: NodeView):
   return `${address === node ? "" : `at ${address} `}${votes === true ? "votes" : `does not vote (${state})`}`;
 }
 
-/** A lock also drops out of sight when its nodes stop answering, so the text claims no release. */
-function endedLocks(last: FleetView | undefined, view: FleetView): Change[] {
-  const idOf = ({ shard, key, holder }: LockView) => JSON.stringify([shard, key, holder]);
-  const isHeld = ({ state }: LockView) => state === "held";
-  const held = new Set(view.locks.filter(isHeld).map(idOf));
-  return (last?.locks ?? [])
-    .filter((lock) => isHeld(lock) && !held.has(idOf(lock)))
-    .map(({ shard, key, holder, owner = holder, note, fence }) => ({
-      level: "good",
-      text: `${inShard(shard, key)} was held by ${owner}${note ? ` (${note})` : ""}${fence ? `, fence ${fence}` : ""}`,
-    }));
+interface Holding {
+  readonly shard: string;
+  readonly key: string;
+  readonly holder: string;
+}
+
+/** Without the shard, whose name changes when a cluster fails over. */
+function idOf({ key, holder }: Holding): string {
+  return JSON.stringify([key, holder]);
+}
+
+function holdingsIn({ shard, key, holder, readers }: SeenLock): Holding[] {
+  return (readers.length > 0 ? readers : [holder]).map((each) => ({ shard, key, holder: each }));
+}
+
+function describeEnd({ shard, key, holder }: Holding): Change {
+  const fence = fenceIn(holder);
+  return {
+    level: "good",
+    text: `${inShard(shard, key)} was held by ${holderName(holder)}${fence ? `, fence ${fence}` : ""}`,
+  };
 }
 
 function inShard(shard: string, name: string): string {

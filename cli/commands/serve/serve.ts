@@ -3,28 +3,21 @@ import { randomBytes } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, isIP } from "node:net";
 
-import { messageOf, printable, shown } from "../../../src/support/text.ts";
+import { messageOf, shown } from "../../../src/support/text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
 import { parseDuration, lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
 import type { FleetReader } from "../../fleet/fleet-reader.ts";
-import {
-  type FleetView,
-  hasText,
-  isSearching,
-  type Order,
-  ORDERS,
-  fleetToJson,
-  sortLocks,
-} from "../../fleet/fleet-view.ts";
+import { type FleetView, fleetToJson } from "../../fleet/fleet-view.ts";
 import { FleetWatch } from "../../fleet/fleet-watch.ts";
-import { type Gate, isLoopback, checkAccess } from "./gate.ts";
-import { renderMetrics } from "./metrics.ts";
-import { renderPage } from "./page.ts";
-import { RecentEvents } from "./recent-events.ts";
-import type { Terminal } from "../../output/terminal.ts";
 import { withTrials } from "../../fleet/trial-rounds.ts";
-import { fleetVerdict } from "../../fleet/verdict.ts";
+import type { Terminal } from "../../output/terminal.ts";
+import { type Gate, isLoopback, checkAccess } from "./gate.ts";
+import { describeFreeKey } from "./key-lookup.ts";
+import { renderMetrics } from "./metrics.ts";
+import { renderPage, renderTokenPage } from "./page.ts";
+import { RecentEvents } from "./recent-events.ts";
+import { type LockQuery, parseLockQuery, renderSnapshot } from "./snapshot.ts";
 import { variable } from "../../../src/support/variables.ts";
 
 const HELP = `usage: holdfast serve [--port 7379] [--host 127.0.0.1] [--name NAME]
@@ -34,6 +27,7 @@ Shows nodes and locks live on a read-only web page. /fleet.json has the same as
 JSON, /metrics is for Prometheus. Takes a test lock on each node every 3 s. With
 a read-only user it takes none, and reports what it can read. Ctrl-C ends it.
 The page keeps the last 100 changes of nodes, and the last 100 former holders.
+While too few nodes answer, it keeps the last known locks, marked as old.
 
   --port 7379    port; 0 for any free one (default 7379)
   --host ADDR    address to listen on (default 127.0.0.1: only this machine)
@@ -75,7 +69,7 @@ export const serveCommand: Command = {
     };
     const everyMs = Math.max(EVERY_MS_MIN, parseDuration("--every", values.every));
     return withTrials(lockerOptions(values), (reader) =>
-      new FleetServer(gate, out).serve(reader, everyMs, host, port),
+      new FleetServer(gate, reader, out).serve(everyMs, host, port),
     );
   },
 };
@@ -98,33 +92,35 @@ function checkToken(host: string, token: string | undefined): string | undefined
       `other machines can connect to ${shownHost(host)}: give a token (HOLDFAST_SERVE_TOKEN or --token), or listen on 127.0.0.1`,
     );
   }
-  if (token.length < TOKEN_LENGTH_MIN || /\s/.test(token))
-    throw new UsageError(`the token must have ${TOKEN_LENGTH_MIN} characters or more, and no space`);
+  if (token.length < TOKEN_LENGTH_MIN || /[\s\p{Cc}]/u.test(token))
+    throw new UsageError(
+      `the token must have ${TOKEN_LENGTH_MIN} characters or more, and no space or control character`,
+    );
   return token;
 }
 
 /** Upper bound of open event streams. */
 const STREAMS_MAX = 100;
-/** Locks shown on the page. The count and the filter still cover all. */
-const LOCKS_MAX = 500;
 /** Responses cached until the next poll, so that tabs with the same filter share one. */
 const CACHED_RESPONSES_MAX = 100;
 
 class FleetServer {
   readonly #gate: Gate;
+  readonly #reader: FleetReader;
   readonly #out: Terminal;
   readonly #streams = new Set<ServerResponse>();
-  readonly #responseCache = new Map<string, string>();
+  readonly #responseCache = new Map<string, Promise<string>>();
   readonly #events = new RecentEvents();
   #view: FleetView | undefined;
   #everyMs = 0;
 
-  constructor(gate: Gate, out: Terminal) {
+  constructor(gate: Gate, reader: FleetReader, out: Terminal) {
+    this.#reader = reader;
     this.#gate = gate;
     this.#out = out;
   }
 
-  async serve(reader: FleetReader, everyMs: number, host: string, port: number): Promise<number> {
+  async serve(everyMs: number, host: string, port: number): Promise<number> {
     this.#everyMs = everyMs;
     const server = createServer((request, response) => this.#handle(request, response));
     try {
@@ -137,7 +133,7 @@ class FleetServer {
     }
     const { port: boundPort } = server.address() as AddressInfo;
     this.#out.line(`http://${host.includes(":") ? `[${host}]` : host}:${boundPort}/`);
-    const watch = new FleetWatch(reader, everyMs, (view) => this.#publish(view));
+    const watch = new FleetWatch(this.#reader, everyMs, (view) => this.#publish(view));
     const stop = (): void => watch.stop();
     for (const signal of SIGNALS) process.on(signal, stop);
     try {
@@ -164,14 +160,15 @@ class FleetServer {
     const url = parseUrl(request);
     const { host, authorization, cookie } = request.headers;
     const path = url.pathname;
-    const token = url.searchParams.get("token") ?? undefined;
+    const query = url.search;
     const verdict = checkAccess(
-      { method: request.method, path, host, authorization, cookie, token },
+      { method: request.method, path, host, authorization, cookie, query },
       this.#gate,
     );
     for (const [name, value] of HEADERS) response.setHeader(name, value);
     switch (verdict.kind) {
       case "refused":
+        if (verdict.status === 401 && path === "/") return sendPage(response, 401, renderTokenPage);
         return sendText(response, verdict.status, `${verdict.reason}\n`);
       case "cookie":
         response.setHeader("set-cookie", verdict.cookie);
@@ -179,14 +176,14 @@ class FleetServer {
         return;
       case "welcome":
         if (path === "/events" && request.headers.accept === JSON_TYPE)
-          return this.#sendSnapshot(url.searchParams, response);
+          return void this.#sendSnapshot(url.searchParams, response);
         return this.#route(path, response);
     }
   }
 
   #route(path: string, response: ServerResponse): void {
     const view = this.#view;
-    if (path === "/") return this.#sendPage(response);
+    if (path === "/") return sendPage(response, 200, renderPage);
     if (path === "/events") return this.#openStream(response);
     if (path !== "/fleet.json" && path !== "/metrics") return sendText(response, 404, "not found\n");
     if (view === undefined)
@@ -201,25 +198,20 @@ class FleetServer {
   }
 
   /** The page polls instead of streaming: a browser's six connections per host would allow only six tabs. */
-  #sendSnapshot(query: URLSearchParams, response: ServerResponse): void {
+  async #sendSnapshot(query: URLSearchParams, response: ServerResponse): Promise<void> {
     const view = this.#view;
     if (view === undefined) return void response.writeHead(204).end();
     const lockQuery = parseLockQuery(query);
     const name = JSON.stringify(lockQuery);
-    const answer =
-      this.#responseCache.get(name) ??
-      renderSnapshot(view, lockQuery, { everyMs: this.#everyMs, events: this.#events.lists });
+    const answer = this.#responseCache.get(name) ?? this.#snapshot(view, lockQuery);
     if (this.#responseCache.size < CACHED_RESPONSES_MAX) this.#responseCache.set(name, answer);
-    sendText(response, 200, answer, JSON_TYPE);
+    sendText(response, 200, await answer, JSON_TYPE);
   }
 
-  #sendPage(response: ServerResponse): void {
-    const nonce = randomBytes(16).toString("base64");
-    response.setHeader(
-      "content-security-policy",
-      `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
-    );
-    sendText(response, 200, renderPage(nonce), "text/html");
+  async #snapshot(view: FleetView, query: LockQuery): Promise<string> {
+    const events = this.#events.lists;
+    const freeKey = await describeFreeKey(query.filter, view, this.#reader);
+    return renderSnapshot(view, query, { everyMs: this.#everyMs, events, freeKey });
   }
 
   #openStream(response: ServerResponse): void {
@@ -248,6 +240,15 @@ function sendText(response: ServerResponse, status: number, body: string, type =
   response.writeHead(status, { "content-type": `${type}; charset=utf-8` }).end(body);
 }
 
+function sendPage(response: ServerResponse, status: number, render: (nonce: string) => string): void {
+  const nonce = randomBytes(16).toString("base64");
+  response.setHeader(
+    "content-security-policy",
+    `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
+  );
+  sendText(response, status, render(nonce), "text/html");
+}
+
 /** An invalid URL maps to a path that gives 404. */
 function parseUrl({ url = "" }: IncomingMessage): URL {
   try {
@@ -257,37 +258,8 @@ function parseUrl({ url = "" }: IncomingMessage): URL {
   }
 }
 
-interface LockQuery {
-  readonly filter: string;
-  readonly order: Order;
-}
-
-function parseLockQuery(query: URLSearchParams): LockQuery {
-  const order = ORDERS.find((each) => each === query.get("order")) ?? "age";
-  return { filter: query.get("filter") ?? "", order };
-}
-
 function renderEvent(view: FleetView): string {
   return `data: ${renderSnapshot(view, { filter: "", order: "age" })}\n\n`;
-}
-
-/** `matchCount` counts all matching locks, including those beyond `LOCKS_MAX`. */
-function renderSnapshot(view: FleetView, { filter, order }: LockQuery, extraFields: object = {}): string {
-  const matching = view.locks.filter((lock) => hasText(lock, filter));
-  const locks = sortLocks(matching, order).slice(0, LOCKS_MAX);
-  const snapshot = {
-    ...fleetToJson({ ...view, locks }),
-    lockCount: view.locks.length,
-    matchCount: matching.length,
-    waiting: view.locks.reduce((sum, lock) => sum + lock.waiting, 0),
-    searching: isSearching(view),
-    verdict: fleetVerdict(view.nodes),
-    ...extraFields,
-  };
-  // Escapes control characters for display. /fleet.json keeps the raw text.
-  return JSON.stringify(snapshot, (_, value: unknown) =>
-    typeof value === "string" ? printable(value) : value,
-  );
 }
 
 function listen(server: Server, host: string, port: number): Promise<void> {

@@ -1,11 +1,10 @@
 /** The rendering and key handling of `top`. Pure. A frame has exactly the terminal's height and at most its width. */
-import { counted } from "../../../src/support/text.ts";
 import { formatDuration } from "../../flags.ts";
 import {
   type FleetView,
   hasText,
   isSearching,
-  type LockView,
+  type SeenLock,
   type NodeView,
   type Order,
   ORDERS,
@@ -22,10 +21,13 @@ import {
 } from "../../output/layout.ts";
 import {
   lockCells,
-  lockRemarks,
+  anomaliesOf,
+  describeCounts,
+  describeNode,
   describeOwner,
-  describeProblem,
-  waiterName,
+  describeRemaining,
+  describeSilence,
+  describeWaiter,
 } from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { fleetVerdict } from "../../fleet/verdict.ts";
@@ -33,13 +35,13 @@ import { fleetVerdict } from "../../fleet/verdict.ts";
 export interface TopState {
   readonly view: FleetView | undefined;
   readonly order: Order;
-  /** Case-insensitive search text for keys, owners and holders. */
+  /** Case-insensitive search text for keys, owners and notes. */
   readonly filter: string;
   readonly mode: "list" | "filter" | "lock" | "confirm" | "help";
   /** The id of the selected lock. If that lock is gone, the first one is selected. */
   readonly selected: string | undefined;
   /** The lock as shown in the confirmation prompt, so that a later holder is not released. */
-  readonly lockToRelease: LockView | undefined;
+  readonly lockToRelease: SeenLock | undefined;
   /** The result of the last action. */
   readonly message: string;
 }
@@ -64,25 +66,25 @@ export interface KeyPress {
 type TopAction =
   | { readonly kind: "quit" }
   | { readonly kind: "refresh" }
-  | { readonly kind: "release"; readonly lock: LockView };
+  | { readonly kind: "release"; readonly lock: SeenLock };
 
 export interface Step {
   readonly state: TopState;
   readonly action?: TopAction;
 }
 
-export function shownLocks({ view, order, filter }: TopState): LockView[] {
+export function shownLocks({ view, order, filter }: TopState): SeenLock[] {
   return sortLocks(
     (view?.locks ?? []).filter((lock) => hasText(lock, filter)),
     order,
   );
 }
 
-function lockId({ shard, key }: LockView): string {
+function lockId({ shard, key }: SeenLock): string {
   return `${shard}\n${key}`;
 }
 
-function selectedIndex(state: TopState, locks: readonly LockView[]): number {
+function selectedIndex(state: TopState, locks: readonly SeenLock[]): number {
   return Math.max(
     0,
     locks.findIndex((lock) => lockId(lock) === state.selected),
@@ -121,7 +123,7 @@ export function handleKey(state: TopState, key: KeyPress, locksPerPage: number):
 function handleNavigationKey(
   state: TopState,
   { name, text }: KeyPress,
-  locks: readonly LockView[],
+  locks: readonly SeenLock[],
   locksPerPage: number,
 ): TopState {
   if (text === "/") return { ...state, mode: "filter", message: "" };
@@ -200,30 +202,27 @@ function renderBody(
   const locks = shownLocks(state);
   if (state.mode === "lock") {
     const lock = locks.find((each) => lockId(each) === state.selected);
-    return lock === undefined ? ["", "  it is free now"] : lockDetails(lock, columns, paint);
+    return lock === undefined
+      ? ["", view.isComplete ? "  it is free now" : "  its state is unknown"]
+      : lockDetails(lock, columns, paint);
   }
   return [
     ...nodeTable(view.nodes, columns, rows, paint),
-    "",
+    paint.bad(describeSilence(view) ?? ""),
     ...lockTable(state, locks, columns, rows, paint),
   ];
 }
 
-function headline(
-  { nodes, locks, atMs, isComplete }: FleetView,
-  { filter }: TopState,
-  { strong, bad }: Terminal["paint"],
-): string {
+function headline(view: FleetView, { filter }: TopState, { strong, bad }: Terminal["paint"]): string {
+  const { nodes, atMs } = view;
   const voters = nodes.filter(({ votes }) => votes).length;
-  const waiting = locks.reduce((sum, lock) => sum + lock.waiting, 0);
   const isQuorate = fleetVerdict(nodes).canLock;
   const parts = [
     strong("holdfast"),
     isQuorate
       ? `${voters} of ${nodes.length} nodes may vote`
       : bad(`NO QUORUM: ${voters} of ${nodes.length} nodes may vote`),
-    `${counted(locks.length, "lock")}${isComplete ? "" : " or more"}`,
-    `${waiting} waiting`,
+    ...describeCounts(view),
     new Date(atMs).toISOString().slice(11, 19),
     ...(filter === "" ? [] : [`/${printable(filter)}`]),
   ];
@@ -255,7 +254,7 @@ function nodeTable(
     node.state,
     node.latencyMs === undefined ? "-" : `${node.latencyMs.toFixed(1)} ms`,
     node.skewMs === undefined ? "-" : `${node.skewMs >= 0 ? "+" : ""}${node.skewMs.toFixed(1)} ms`,
-    isHealthy(node) ? printable(node.warning ?? "") : describeProblem(node),
+    describeNode(node) || printable(node.warning ?? ""),
   ]);
   const [head = "", ...lines] = tableLines(titles, cells, columns, "  ");
   return [
@@ -272,7 +271,7 @@ const FENCE_COLUMN_MIN_WIDTH = 100;
 
 function lockTable(
   state: TopState,
-  locks: readonly LockView[],
+  locks: readonly SeenLock[],
   columns: number,
   rows: number,
   paint: Terminal["paint"],
@@ -294,7 +293,7 @@ function lockTable(
   const shown = locks.slice(first, first + locksPerPage);
   const cells = shown.map((lock) => {
     const [key = "", owner = "", age = "", left = "", fence = "", waits = ""] = lockCells(lock);
-    return [key, owner, age, left, ...(hasFence ? [fence] : []), waits, firstAnomaly(lock)];
+    return [key, owner, age, left, ...(hasFence ? [fence] : []), waits, anomaliesOf(lock)[0] ?? ""];
   });
   const [head = "", ...lines] = tableLines(titles, cells, columns, "  ");
   return [
@@ -308,24 +307,22 @@ function lockTable(
 }
 
 function whyEmpty({ view, filter }: TopState): string {
+  if ((view?.silentShards?.size ?? 0) > 0) return "unknown: too few nodes answer";
   const isEarly = view !== undefined && isSearching(view);
   if (filter !== "") return `no key or owner matches${isEarly ? " yet" : ""}; Esc shows all`;
   return isEarly ? "no locks yet: the scan has not ended" : "no locks";
 }
 
-function firstAnomaly(lock: LockView): string {
-  const bad = lockRemarks(lock).filter(({ isBad }) => isBad);
-  return bad[0]?.text ?? "";
-}
-
-function lockDetails(lock: LockView, columns: number, paint: Terminal["paint"]): string[] {
-  const { key, holder, fence, largestFence, ageMs, remainingMs, nodes, waiters, waiting } = lock;
+function lockDetails(lock: SeenLock, columns: number, paint: Terminal["paint"]): string[] {
+  const { key, holder, fence, largestFence, ageMs, nodes, waiters, readers } = lock;
   const facts = [
     ["key", printable(key)],
-    ["holder", printable(holder)],
+    ...(readers.length > 0
+      ? readers.map((reader) => ["reader", printable(reader)])
+      : [["holder", printable(holder)]]),
     ["state", lock.state],
     ["age", ageMs === undefined ? "unknown" : formatDuration(ageMs)],
-    ["left", Number.isFinite(remainingMs) ? formatDuration(remainingMs) : "no end"],
+    ["left", describeRemaining(lock)],
     ["fence", fence === undefined ? "unknown: the holder's value has none" : String(fence)],
     ["largest seen", String(largestFence)],
   ];
@@ -335,20 +332,25 @@ function lockDetails(lock: LockView, columns: number, paint: Terminal["paint"]):
     node.holder === undefined || !Number.isFinite(node.remainingMs) ? "" : formatDuration(node.remainingMs),
     node.fence === 0 ? "" : String(node.fence),
   ]);
-  const titles = [{ title: "node" }, { title: "holder", minWidth: 12 }, { title: "for" }, { title: "fence" }];
+  const titles = [
+    { title: "node" },
+    { title: "holder", minWidth: 12 },
+    { title: "for" },
+    { title: "largest fence" },
+  ];
   const [head = "", ...table] = tableLines(titles, cells, columns, "  ");
   return [
     "",
     ...facts.map(([name = "", value = ""]) => `  ${padToWidth(name, 13)}${value}`),
-    ...lockRemarks(lock)
-      .filter(({ isBad }) => isBad)
-      .map(({ text }) => paint.bad(`  ${text}`)),
+    ...anomaliesOf(lock).map((text) => paint.bad(`  ${text}`)),
     "",
     paint.dim(head),
     ...table,
     "",
-    paint.dim(`  ${waiting === 0 ? "no client waits" : `${waiting} waiting, the longest first`}`),
-    ...waiters.map((each) => `  ${waiterName(each)} for ${formatDuration(each.waitedMs)}`),
+    paint.dim(
+      `  ${waiters.length === 0 ? "no client waits" : `${waiters.length} waiting, the longest first`}`,
+    ),
+    ...waiters.map((each) => `  ${describeWaiter(each)}`),
   ];
 }
 
@@ -382,7 +384,7 @@ function footer(state: TopState, columns: number, rows: number, paint: Terminal[
 }
 
 /** Fits any screen: if one line is too short, "y or n" gets the last row, and the key and the holder share the others. */
-function releasePrompt(lock: LockView, columns: number, rows: number): string[] {
+function releasePrompt(lock: SeenLock, columns: number, rows: number): string[] {
   const parts = [`Release ${printable(lock.key)},`, `held by ${describeOwner(lock)}?`];
   const whole = [...parts, ANSWERS].join(" ");
   if (widthOf(whole) <= columns) return [whole];

@@ -2,12 +2,12 @@
 import { emitKeypressEvents } from "node:readline";
 
 import type { Locker, LockerOptions } from "../../../src/index.ts";
+import type { LockView } from "../../../src/listing/lock-view.ts";
 import { messageOf, shown } from "../../../src/support/text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
 import { parseDuration, lockerOptions, NODE_FLAGS, openLocker, parsedFlags } from "../../flags.ts";
 import type { FleetReader } from "../../fleet/fleet-reader.ts";
-import type { LockView } from "../../fleet/fleet-view.ts";
 import { FleetWatch } from "../../fleet/fleet-watch.ts";
 import { printable } from "../../output/layout.ts";
 import { forceRelease } from "../../fleet/force-release.ts";
@@ -62,8 +62,7 @@ class Releaser implements AsyncDisposable {
 
   async release(lock: LockView): Promise<string> {
     this.#locker ??= openLocker({ ...this.#options, readOnly: false } as LockerOptions);
-    const { ttlMs = 10_000 } = this.#options;
-    return (await forceRelease(this.#locker, { ...lock, ttlMs }, this.#options)).outcome;
+    return (await forceRelease(this.#locker, lock)).outcome;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

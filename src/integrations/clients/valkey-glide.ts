@@ -114,7 +114,7 @@ function adapterTo<Configuration extends GlideConfiguration>(
       await bindToConnection(session, configuration);
       return {
         send: (args) =>
-          session.customCommand([...args]).catch((error: unknown) => failed(error, terms.ended)),
+          session.customCommand([...args]).then(flattened, (error: unknown) => failed(error, terms.ended)),
         subscribe: async (channel, listener) => {
           await connect(forNotices(channel, listener), terms);
           session.close();
@@ -173,6 +173,15 @@ async function bindToConnection(session: GlideSession, { credentials }: GlideCon
         `the user ${shownName(username)} needs a password on the server, or GLIDE could reconnect unnoticed`,
       ),
     );
+}
+
+/** GLIDE turns the flat reply of ZRANGE WITHSCORES into pairs, also in RESP 2. */
+function flattened(reply: unknown): unknown {
+  const isPair = (each: unknown): each is { key: unknown; value: unknown } =>
+    typeof each === "object" && each !== null && "key" in each;
+  return Array.isArray(reply) && reply.every(isPair)
+    ? reply.flatMap(({ key, value }) => [key, String(value)])
+    : reply;
 }
 
 /** Restores the server's error code, which the locker acts on. */

@@ -29,6 +29,16 @@ const ADMISSION: AdmitRequest = {
   options: "memory",
 };
 
+export interface MemoryListing {
+  readonly nowUs: number;
+  readonly keys: readonly {
+    readonly name: string;
+    readonly snapshot: NodeSnapshot["keys"][number];
+    readonly queue: readonly (readonly [waiter: string, sinceUs: number])[];
+  }[];
+  readonly listeners: readonly string[];
+}
+
 export class MemoryNode {
   readonly #listeners = new Map<string, (key: string) => void>();
   readonly #state = new NodeState(SERVER, undefined, (waiter, key) => this.#notify(waiter, key));
@@ -59,6 +69,14 @@ export class MemoryNode {
     nextMicrotask(() => reply(this.#state.inspect(keys, this.#nowUs())));
   }
 
+  list(): MemoryListing {
+    const nowUs = this.#nowUs();
+    const keys = this.#state
+      .keys(nowUs)
+      .map(({ name, snapshot, queue }) => ({ name, snapshot, queue: [...(queue ?? [])] }));
+    return { nowUs, keys, listeners: [...this.#listeners.keys()] };
+  }
+
   listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
     this.#listeners.set(waiter, heard);
     nextMicrotask(ready);
@@ -80,8 +98,9 @@ export class MemoryNode {
   }
 }
 
-/** Locker and node may come from different versions of this package, so these names must stay (process-memory.ts). */
-export type Memory = Pick<MemoryNode, "ask" | "inspect" | "listen" | "deafen">;
+/** Locker and node may come from different versions of this package, so these names must stay (process-memory.ts). That of 0.7.0 has no `list`. */
+export type Memory = Pick<MemoryNode, "ask" | "inspect" | "listen" | "deafen"> &
+  Partial<Pick<MemoryNode, "list">>;
 
 /** The memory as one locker's node. `onTime` gets the time of each vote. */
 export function memoryVoter(memory: Memory, onTime: (nowUs: number) => void): LockNode {

@@ -124,6 +124,11 @@ export class NodeState {
     return size;
   }
 
+  /** Every key that has been used, for `locker.list`. */
+  keys(nowUs: number): StoredKey[] {
+    return [...this.#keys.keys()].map((name) => this.#at(name, nowUs));
+  }
+
   /** Drops expired entries, and the oldest records of free keys beyond `recordsMax`. */
   sweep(nowUs: number, recordsMax: number = Infinity): void {
     const keys = this.#load([...this.#keys.keys()], nowUs);

@@ -1,9 +1,9 @@
 /** The note of a holder: people see it beside the owner, and text that could command a terminal stays text. */
 import { expect, test } from "vitest";
 
-import { lockView } from "../../../cli/fleet/fleet-view.ts";
 import { lockCells } from "../../../cli/output/lock-rows.ts";
 import { createLocker } from "../../../src/index.ts";
+import { lockView } from "../../../src/listing/lock-view.ts";
 import { fenceIn, noteIn, ownerIn, withoutNote } from "../../../src/node/holder-parts.ts";
 import { holderOf } from "../../../src/node/holder.ts";
 
@@ -30,8 +30,7 @@ test("inspect() and the CLI's lock table show the note", async () => {
     holder: holderOf("web-3", 1, "a", "b\u202Ec"),
     remainingMs: 1,
     fence: 1,
-    waiting: 0,
-    queue: [],
+    waiters: [],
   };
   const health = { node: "n", answered: true, state: "admitted", detail: "" } as never;
   const lock = lockView("report", "", [health], [seen]);

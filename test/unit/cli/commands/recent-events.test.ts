@@ -1,18 +1,14 @@
 import { expect, test } from "vitest";
 
 import { RecentEvents } from "../../../../cli/commands/serve/recent-events.ts";
-import { type FleetView, lockView, type NodeView } from "../../../../cli/fleet/fleet-view.ts";
+import type { FleetView, NodeView } from "../../../../cli/fleet/fleet-view.ts";
+import { lockView } from "../../../../src/listing/lock-view.ts";
 
 const UP = { node: "n1", shard: "", state: "admitted", answered: true, votes: true, detail: "" } as NodeView;
 const DOWN: NodeView = { ...UP, state: "unreachable", answered: false, votes: false, trouble: "refused" };
 
 function view(node: NodeView, holder?: string): FleetView {
-  const lock = lockView(
-    "k",
-    "",
-    [node],
-    [{ nowUs: 0, holder, remainingMs: 1, fence: 0, waiting: 0, queue: [] }],
-  );
+  const lock = lockView("k", "", [node], [{ nowUs: 0, holder, remainingMs: 1, fence: 0, waiters: [] }]);
   return { atMs: 0, nodes: [node], locks: lock ? [lock] : [], isComplete: true };
 }
 

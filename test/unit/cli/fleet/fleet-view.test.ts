@@ -2,14 +2,14 @@
 import { expect, test } from "vitest";
 
 import {
-  isComplete,
-  matchesFilter,
-  type KeyReading,
-  type LockView,
-  lockView,
   clockSkews,
+  hasText,
+  isComplete,
   sortLocks,
+  withWaitersOnce,
 } from "../../../../cli/fleet/fleet-view.ts";
+import { matchesFilter } from "../../../../src/listing/lock-filter.ts";
+import { type KeyReading, type LockView, lockView } from "../../../../src/listing/lock-view.ts";
 
 const NOW_US = 1_000_000_000_000;
 /** Five seconds before that. */
@@ -23,7 +23,7 @@ function nodes(picture: string, clocksMs: readonly number[] = []): (KeyReading |
     if (sign === "?") return undefined;
     const holder = "-!".includes(sign) ? undefined : (HOLDERS[sign] ?? `${sign}#${FENCE}.1`);
     const nowUs = NOW_US + (clocksMs[index] ?? 0) * 1_000;
-    return { nowUs, holder, remainingMs: 1_000 * (index + 1), fence: LARGEST, waiting: 0, queue: [] };
+    return { nowUs, holder, remainingMs: 1_000 * (index + 1), fence: LARGEST, waiters: [] };
   });
 }
 
@@ -71,15 +71,14 @@ test("takes a lock's fence from its value, and derives its age from the fence", 
 });
 
 test("counts a waiter queued on several nodes once, with its longest wait", () => {
-  const queue = (sinceMs: number) => [["w#1", NOW_US - sinceMs * 1_000] as const];
+  const queue = (waitedMs: number) => [{ waiter: "w#1", owner: "w", waitedMs }];
   const [a, b, c] = nodes("aaa") as KeyReading[];
   const seen = [
-    { ...(a as KeyReading), waiting: 1, queue: queue(300) },
-    { ...(b as KeyReading), waiting: 1, queue: queue(700) },
+    { ...(a as KeyReading), waiters: queue(300) },
+    { ...(b as KeyReading), waiters: queue(700) },
     c,
   ];
   expect(lockView("k", "", healths("aaa"), seen)).toMatchObject({
-    waiting: 1,
     waiters: [{ waiter: "w#1", owner: "w", waitedMs: 700 }],
   });
 });
@@ -87,7 +86,9 @@ test("counts a waiter queued on several nodes once, with its longest wait", () =
 test("a scan is complete if it missed less than a quorum in every shard", () => {
   const of = (scanned: string) =>
     isComplete(
-      scanned.split("").map((sign, index) => ({ isScanned: sign === "+", shard: index < 3 ? "a" : "b" })),
+      scanned
+        .split("")
+        .map((sign, index) => ({ answered: true, isScanned: sign === "+", shard: index < 3 ? "a" : "b" })),
     );
   expect([of("+++"), of("++-"), of("+--"), of("+++---"), of("++-+-+")]).toEqual([
     true,
@@ -104,7 +105,7 @@ test("measures clock skew against the median of the known clocks", () => {
 
 test("sorts locks deterministically, with unknown values last", () => {
   const lock = (key: string, ageMs: number | undefined, waiting = 0): LockView =>
-    ({ ...(view("aaa") as LockView), key, ageMs, waiting }) satisfies LockView;
+    ({ ...(view("aaa") as LockView), key, ageMs, waiters: Array(waiting) }) satisfies LockView;
   const all = [lock("b", undefined), lock("c", 10), lock("a", 99, 3), lock("d", 10)];
   expect(sortLocks(all, "age").map(({ key }) => key)).toEqual(["a", "c", "d", "b"]);
   expect(sortLocks(all, "key").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
@@ -121,4 +122,22 @@ test("the owner filter matches the whole name, with * as its only wildcard", () 
     false,
     true,
   ]);
+});
+
+test("the text filter is trimmed, searches what a row shows, and matches ids and fences only whole", () => {
+  const holder = "Web-3#1700042.a7864fb6 job #7".replace("#7", "%237");
+  const lock = { ...(view("aaa") as LockView), key: "invoice:9", holder, fence: 1_700_042 };
+  const shared = { ...lock, holder: "readers#shared", readers: [holder] };
+  for (const each of [lock, shared]) {
+    for (const text of [" INVOICE:9 ", "web-3", "job #7", "", holder, "1700042"])
+      expect(hasText(each, text)).toBe(true);
+    for (const text of ["42", "a786", "shared", "/"]) expect(hasText(each, text)).toBe(false);
+  }
+});
+
+test("a client that waits for a semaphore counts once, and once more for another key", () => {
+  const waiters = [{ waiter: "w#1", owner: "w", waitedMs: 1 }];
+  const keys = ["{api}:permit:1", "{api}:permit:0", "{api}:permit:all", "{db}:permit:0", "api"];
+  const locks = withWaitersOnce(keys.map((key) => ({ ...(view("aaa") as LockView), key, waiters })));
+  expect(locks.map((lock) => lock.waiters.length)).toEqual([0, 1, 0, 1, 1]);
 });

@@ -67,3 +67,9 @@ test.each([
   expect(fleetVerdict(all)).toEqual({ canLock, level, text });
   if (!signs.includes(" ")) expect(lockVerdict(all).canLock).toBe(canLock);
 });
+
+test("a quarantine that no client has begun is not called one", () => {
+  const quarantine = { cause: "data-loss", remainingMs: 10_000 } as const;
+  const { text } = fleetVerdict([{ node: "n", shard: "", state: "unadmitted", detail: "", quarantine }]);
+  expect(text).toContain("begins when the next client uses them");
+});

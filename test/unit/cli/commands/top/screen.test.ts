@@ -2,12 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import {
-  type FleetView,
-  type KeyReading,
-  type LockView,
-  lockView,
-} from "../../../../../cli/fleet/fleet-view.ts";
+import type { FleetView } from "../../../../../cli/fleet/fleet-view.ts";
 import { widthOf } from "../../../../../cli/output/layout.ts";
 import {
   frame,
@@ -16,6 +11,7 @@ import {
   INITIAL_STATE,
   type TopState,
 } from "../../../../../cli/commands/top/screen.ts";
+import { type KeyReading, type LockView, lockView } from "../../../../../src/listing/lock-view.ts";
 
 const same = (text: string): string => text;
 const PLAIN = { good: same, bad: same, dim: same, strong: same, chosen: same };
@@ -30,8 +26,7 @@ function lock(key: string, owner = "web-3:812", ageMs = 5_000): LockView {
     holder: `${owner}#${fence}.1`,
     remainingMs: 9_000,
     fence: NOW_US,
-    waiting: 1,
-    queue: [["w#1", NOW_US - 1_000_000]],
+    waiters: [{ waiter: "w#1", owner: "w", waitedMs: 1_000 }],
   };
   const healths = NODES.map((node) => ({ node, state: "admitted" as const }));
   return lockView(key, "", healths, [seen, seen, undefined]) as LockView;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { describeLastHolder, lastHolderOf } from "../../../../cli/commands/inspect/last-holder.ts";
+import { describeLastHolder, lastHolderOf } from "../../../../cli/fleet/last-holder.ts";
 import { READERS } from "../../../../src/node/memory/readers.ts";
 
 /** A sign for each node. `-`: no record · a letter: that owner's released lock, newer to the right · a capital: its expired lock · `r`: readers. */
