@@ -207,7 +207,6 @@ export class RedisFleet implements Fleet {
       decided: () => this.#allDecided(2 * this.#terms.times.connectTimeoutMs),
       declare: async ({ guard }, wanted) => {
         while (guard.isAdmitting) await this.#nextChange();
-        this.#admission.learnWhetherUsed(false);
         const declaration = wanted();
         if (declaration) await this.#admission.admit(guard, { ...declaration, resetsFloor: resetsFences });
       },
@@ -334,7 +333,6 @@ export class RedisFleet implements Fleet {
 
   #changed(reportsAll = false): void {
     if (this.#isJudging) return;
-    if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     const now = this.#clock.coarseNow();
     this.#pause = pauseAfter(this.pause, this.#standings(), now);
     this.#changedAt = now;

@@ -107,11 +107,6 @@ export class Admission {
     }
   }
 
-  /** Nothing is left to decide: fleet.ts can drop its calls. */
-  learnWhetherUsed(_mayWait?: boolean): boolean {
-    return false;
-  }
-
   /**
    * Writes or updates the node's marker. Its quarantine counts from the time that the node writes there, so a quorum of clocks must agree
    * with that time (G3).
