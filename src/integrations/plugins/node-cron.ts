@@ -1,10 +1,10 @@
 /** `holdfast/node-cron`: elects one process to run each occurrence of a distributed task. */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 
 import { warnOfSurplus } from "../../call-forms.ts";
-import { warn } from "../../support/callbacks.ts";
+import { ConfigError } from "../../errors.ts";
 import { maxHoldMsOf, type OncePerOptions } from "../../locker/once-per.ts";
 import { checkFunction } from "../../options/checks.ts";
 import { watchChildren } from "./cron-children.ts";
@@ -28,7 +28,8 @@ export interface RunCoordinator {
  * A second lock, `<name>:running`, keeps other processes out until the run ends, exceeds `maxHoldMs`, or its process has been dead for
  * `ttlMs`. To prevent overlap within one process, set `noOverlap: true`. A wrapper around the coordinator should forward `onComplete`.
  *
- * Throws `OptionRangeError` if the locker lacks `oncePer` or `whenFree`. Warns if the installed node-cron is older than 4.4, which ignores coordinators.
+ * Throws `OptionRangeError` if the locker lacks `oncePer` or `whenFree`. Throws `ConfigError` if the application's node-cron is
+ * older than 4.4, which ignores coordinators.
  *
  * @example
  * import { runCoordinator } from "holdfast/node-cron";
@@ -46,7 +47,7 @@ export function runCoordinator(
   checkFunction("locker.oncePer", locker?.oncePer);
   checkFunction("locker.whenFree", locker.whenFree);
   maxHoldMsOf(options ?? {}, PERIOD_MS_MIN); // Fails at startup instead of at the first run.
-  warnIfTooOld();
+  refuseOldVersion();
   watchChildren();
   const elections = new Elections(locker, options);
   const shouldRun = (key: string, ttlMs: number): Promise<boolean> =>
@@ -62,24 +63,24 @@ function isCalledByWrapper(entry: CallableFunction): boolean {
   return callers.findIndex((frame) => /\b(?:runCoordinated|handleShouldRun)\b/.test(frame)) > 0;
 }
 
-/** Only a warning: in a monorepo, the application may load another copy of node-cron than the one found here. */
-function warnIfTooOld(): void {
-  const version = installedVersion();
-  if (version === undefined || !/^(?:[0-3]|4\.[0-3])\./.test(version)) return;
-  warn(
-    `holdfast/node-cron needs node-cron 4.4 or later, but ${version} is installed. It ignores the coordinator, so EVERY process runs each task. ` +
+function refuseOldVersion(): void {
+  const manifest = manifestOfApplication();
+  if (manifest === undefined) return;
+  const { version } = JSON.parse(readFileSync(manifest, "utf8")) as { version?: string };
+  if (!/^(?:[0-3]|4\.[0-3])\./.test(String(version))) return;
+  throw new ConfigError(
+    `holdfast/node-cron needs node-cron 4.4 or later, but ${manifest} has ${version}. It ignores the coordinator, so every process would run each task. ` +
       "Upgrade node-cron, or call locker.oncePer inside the task",
-    "HOLDFAST_PEER_VERSION",
   );
 }
 
-/** Undefined in a bundle. node-cron 4 does not export its manifest, so `require` cannot load it. */
-function installedVersion(): string | undefined {
-  try {
-    const folders = createRequire(import.meta.url).resolve.paths("node-cron") ?? [];
-    const manifest = folders.map((folder) => join(folder, "node-cron", "package.json")).find(existsSync);
-    return manifest && (JSON.parse(readFileSync(manifest, "utf8")) as { version?: string }).version;
-  } catch {
-    return undefined;
-  }
+/**
+ * A monorepo may have several copies, so this is the one that the main script would load, or the working directory if a tool such as a test
+ * runner is the main script. Undefined in a bundle. node-cron 4 does not export its manifest, so `require` cannot load it.
+ */
+function manifestOfApplication(): string | undefined {
+  const [, script = "node_modules"] = process.argv;
+  const main = resolve(script.includes("node_modules") ? "main.js" : script);
+  const folders = createRequire(main).resolve.paths("node-cron") ?? [];
+  return folders.map((folder) => join(folder, "node-cron", "package.json")).find(existsSync);
 }
