@@ -266,13 +266,39 @@ describe("clients", () => {
     expect(await failure(stubbed.acquire(["a"], MINUTE))).toMatchObject({ code: "CONFIG_INVALID" });
   });
 
-  test("warns if the client has selected a database that differs from the db setting", async () => {
+  test("follows select(), whether it comes before the constructor, after it or unawaited", async () => {
+    const cluster = await servers(1);
+    const [[mine], [other]] = [clientsOf(cluster), clientsOf(cluster)] as [[Redis], [Redis]];
+    void mine.select(2);
+    const [facade, redlock] = [new ours.Redlock([mine]), new theirs.default([other])];
+    const locks = [];
+    for (const db of [2, 0, 3]) {
+      void mine.select(db);
+      const acquiring = facade.acquire(["own"], MINUTE);
+      await other.select(db);
+      locks.push(await acquiring);
+      expect((await failure(redlock.acquire(["own"], MINUTE, ONCE))).message).toBe(NO_QUORUM);
+      await redlock.acquire(["theirs"], MINUTE);
+      expect((await failure(facade.acquire(["theirs"], MINUTE, ONCE))).message).toBe(NO_QUORUM);
+    }
+    for (const lock of locks) await (await lock.extend(MINUTE)).release();
+    await other.select(2);
+    expect(await other.exists("own")).toBe(0);
+
+    // While it reconnects, ioredis shows the database of its options.
+    mine.disconnect(true);
+    await new Promise((resolve) => mine.once("connecting", resolve));
+    expect((await failure(facade.acquire(["theirs"], MINUTE, ONCE))).message).toBe(NO_QUORUM);
+    await facade.acquire(["late"], MINUTE);
+    await other.select(3);
+    expect(await other.exists("late")).toBe(1);
+  });
+
+  test("the setting db overrides select()", async () => {
     const clients = clientsOf(await servers(1));
     await clients[0]?.select(2);
-    const use = (settings: Settings) =>
-      new ours.Redlock(clients, settings).using(["a"], MINUTE, async () => {});
-    expect(await warningsDuring(() => use({ db: 2 }))).toEqual([]);
-    expect(await warningsDuring(() => use({}))).toEqual([expect.stringContaining("give the setting db: 2")]);
+    await new ours.Redlock(clients, { db: 0 }).acquire(["a"], MINUTE);
+    expect(await clients[0]?.exists("a")).toBe(0);
   });
 
   test("with an ioredis Cluster client, holdfast/redlock and redlock exclude each other", async () => {

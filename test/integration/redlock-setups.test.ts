@@ -17,6 +17,7 @@ import { onNewServers } from "../harness/redlock.ts";
 interface NodeRedis3 {
   eval(): unknown;
   auth(password: string): void;
+  select(db: number): void;
   end(flush: boolean): void;
 }
 interface BluebirdMethods {
@@ -224,6 +225,17 @@ describe("old clients exclude redlock", () => {
     const client = new Redis4.Cluster([...cluster.urls]);
     cleanUp(() => client.disconnect());
     await expectExclusion(new Redlock([client], FEW_RETRIES), new Redlock5([client], FEW_RETRIES));
+  });
+
+  test("node-redis 3, with a select that has no reply yet", async () => {
+    const node = await server();
+    const client = nodeRedis3.createClient({ host: "127.0.0.1", port: node.port });
+    cleanUp(() => client.end(false));
+    const redlock = new Redlock([client], FEW_RETRIES);
+    client.select(2);
+    await redlock.lock("early", 60_000);
+    await expect(new Redlock4([client], FEW_RETRIES).lock("early", 60_000)).rejects.toThrow("Exceeded");
+    await redlock.quit();
   });
 
   test("node-redis 3, with a database, a prefix and a later auth", async () => {

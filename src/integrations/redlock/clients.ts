@@ -8,7 +8,7 @@ import type { LockerOptions } from "../../options/options.ts";
 import { addressOf, type ServerOptions } from "../../redis/ioredis/client-options.ts";
 import { isClusterClient } from "../../redis/ioredis/cluster-client.ts";
 import type { NodeInput, RedisClient } from "../../redis/connection.ts";
-import { ioredisOptionsOf, ioredisStatusOf, isOldNodeRedis } from "./old-node-redis.ts";
+import { ioredisOptionsOf, ioredisStatusOf, isOldNodeRedis, selectedBy } from "./old-node-redis.ts";
 
 /** The part of an ioredis client that this facade uses. */
 export type RedlockClient = RedisClient & {
@@ -44,8 +44,9 @@ export function nodesOf(clients: readonly RedlockClient[], db: number | undefine
 }
 
 function nodeOf(client: RedlockClient, db: number | undefined): NodeInput {
-  if (isOldNodeRedis(client)) return ioredisOptionsOf(client, db ?? databaseOf(client));
-  return db === undefined ? client : inDatabase(client, db);
+  const used = db ?? databaseOf(client);
+  if (isOldNodeRedis(client)) return ioredisOptionsOf(client, used);
+  return used === configuredDatabaseOf(client) ? client : inDatabase(client, used);
 }
 
 /** Drops each client that leads to the same keys as an earlier one: in redlock, only one of them can get a vote. */
@@ -91,20 +92,22 @@ export function statusOf(client: RedlockClient): string | undefined {
   return isOldNodeRedis(client) ? ioredisStatusOf(client) : client.status;
 }
 
-/** The database in the client's options. */
-export function databaseOf(client: RedlockClient | undefined): number {
-  const options: { readonly db?: unknown } | undefined = client?.options;
-  return Number(options?.db ?? 0);
+/** The database of a command that the client got now, which `select()` may have changed. */
+export function databaseOf(client: RedlockClient): number {
+  // While ioredis reconnects, `condition` is back at its options.
+  const { prevCondition, condition } = client as Record<string, { select?: unknown } | undefined> &
+    RedlockClient;
+  const selected = isOldNodeRedis(client) ? selectedBy(client) : (prevCondition ?? condition)?.select;
+  return Number(selected ?? configuredDatabaseOf(client));
 }
 
-/** The database that the client uses now, which `select()` may have changed. */
-export function selectedDatabaseOf(client: RedlockClient): number {
-  const { condition } = client as { readonly condition?: { readonly select?: unknown } };
-  return Number((isOldNodeRedis(client) ? client.selected_db : condition?.select) ?? databaseOf(client));
+function configuredDatabaseOf({ options }: RedlockClient): number {
+  return Number((options as { readonly db?: unknown } | undefined)?.db ?? 0);
 }
 
 /** The same client, but its duplicates select another database. */
 function inDatabase(client: RedlockClient, db: number): RedlockClient {
   const duplicate = (override?: object): unknown => client.duplicate({ ...override, db });
-  return Object.create(client, { duplicate: { value: duplicate } }) as RedlockClient;
+  const options = { get: () => ({ ...client.options, db }) };
+  return Object.create(client, { duplicate: { value: duplicate }, options }) as RedlockClient;
 }

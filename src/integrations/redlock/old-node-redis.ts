@@ -7,8 +7,20 @@ export interface OldNodeRedis {
   readonly auth_user?: string;
   readonly auth_pass?: string;
   readonly selected_db?: number | string;
+  readonly command_queue?: CommandQueue;
+  readonly offline_queue?: CommandQueue;
   readonly ready: boolean;
   readonly closing: boolean;
+}
+
+interface CommandQueue {
+  toArray(): readonly { readonly command: string; readonly args: readonly unknown[] }[];
+}
+
+/** `selected_db` changes only with the reply, and a lock that is asked for now comes after a `select` that is still queued. */
+export function selectedBy({ selected_db, command_queue, offline_queue }: OldNodeRedis): unknown {
+  const queued = [command_queue, offline_queue].flatMap((queue) => queue?.toArray() ?? []);
+  return queued.findLast(({ command }) => command === "select")?.args[0] ?? selected_db;
 }
 
 export function isOldNodeRedis(client: object): client is OldNodeRedis {

@@ -28,7 +28,7 @@ import { contextOf, type Routine, signalOf } from "./routine.ts";
 import { attemptCountOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
 import type { SharedLocker } from "./shared-locker.ts";
 import { statsOf, type VoteOf, votesInError, votesIn, votesOnRelease } from "./votes.ts";
-import { warnOfRejectedServers, warnOfEviction, warnOfSelect } from "./warnings.ts";
+import { warnOfRejectedServers, warnOfEviction } from "./warnings.ts";
 
 /** redlock's margin for the servers' timer resolution. */
 const TIMER_RESOLUTION_MS = 2;
@@ -43,7 +43,7 @@ interface Call extends Settings {
 }
 
 /** Whether the user gave each of these settings, which turns off its warning. */
-type ExplicitSettings = Readonly<Record<"db" | "allowEviction", boolean>>;
+type ExplicitSettings = Readonly<Record<"allowEviction", boolean>>;
 
 export class Operations {
   readonly #redlock: Redlock;
@@ -137,10 +137,9 @@ export class Operations {
     return lock;
   }
 
-  async quit(): Promise<void> {
+  async close(): Promise<void> {
     this.#hasQuit = true;
     await this.#shared.close();
-    await Promise.all([...this.#redlock.clients].map(async (client) => client.quit?.()));
   }
 
   #callOf(version: Version, resources: unknown, settings?: object): Call {
@@ -207,7 +206,6 @@ export class Operations {
     ask: (locker: Locker, keys: readonly string[]) => Promise<T>,
   ): Promise<T> {
     const keys = keysOf(call.resources, () => systemEntropy.unique());
-    if (!this.#explicit.db) warnOfSelect(this.#redlock.clients);
     return this.#shared.keepOpenDuring(async () => {
       try {
         if (this.#hasQuit) throw new LockerClosedError();

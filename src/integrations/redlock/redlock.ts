@@ -51,7 +51,9 @@ export class Redlock extends EventEmitter {
   readonly settings: Settings;
   /** The Lua script of each operation. holdfast has one for all three. */
   readonly scripts: Readonly<Record<ScriptName, { value: string; hash: string }>> = SCRIPTS;
-  readonly #operations: Operations;
+  /** By the databases that the clients have used. Locks follow `select()`, as in redlock. */
+  readonly #byDatabases = new Map<string, Operations>();
+  readonly #current: () => Operations;
 
   /**
    * `clients`: ioredis or node-redis 3 clients of independent servers, or one Cluster client. Each is duplicated; the duplicates end with `quit()`, or when
@@ -71,23 +73,43 @@ export class Redlock extends EventEmitter {
     this.clients = new Set(given as Client[]);
     const terms = settingsOf(settings);
     const holdfast = settings?.holdfast;
-    const { driftFactor, db } = terms;
-    const settingsKey = holdfast === undefined ? JSON.stringify([driftFactor, db]) : undefined;
-    const voters = votersAmong(given, db);
-    const options = optionsOf(voters, terms, holdfast);
-    const databases = voters.map((client) => db ?? databaseOf(client));
-    const hasNodeTimeout = holdfast?.nodeTimeoutMs !== undefined;
-    const shared = SharedLocker.over(given, settingsKey, { options, databases, hasNodeTimeout });
+    const { db } = terms;
+    this.#current = () => {
+      const key = given.map((client) => db ?? databaseOf(client)).join();
+      const operations = this.#byDatabases.get(key) ?? this.#operationsOver(given, terms, holdfast);
+      this.#byDatabases.set(key, operations);
+      return operations;
+    };
+    this.#current();
     warnOfSharedServers(given);
     // Only @sesamecare-oss/redlock has a default `db`, so comparisons with redlock's settings must not see it.
     this.settings =
-      db === undefined ? Object.defineProperty({ ...terms }, "db", { value: databaseOf(given[0]) }) : terms;
-    const explicit = {
-      db: db !== undefined,
-      allowEviction: holdfast?.allowEviction !== undefined,
-    };
-    this.#operations = new Operations(this, voters as Client[], shared, explicit);
+      db === undefined
+        ? Object.defineProperty({ ...terms }, "db", { value: databaseOf(given[0] as RedlockClient) })
+        : terms;
     definePropertiesOf4(this, given);
+  }
+
+  #operationsOver(
+    clients: readonly RedlockClient[],
+    terms: Settings,
+    holdfast?: HoldfastSettings,
+  ): Operations {
+    const { driftFactor, db } = terms;
+    const voters = votersAmong(clients, db);
+    const options = optionsOf(voters, terms, holdfast);
+    const databases = voters.map((client) => db ?? databaseOf(client));
+    const settingsKey = holdfast === undefined ? JSON.stringify([driftFactor, databases]) : undefined;
+    const hasNodeTimeout = holdfast?.nodeTimeoutMs !== undefined;
+    const shared = SharedLocker.over(clients, settingsKey, { options, databases, hasNodeTimeout });
+    return new Operations(this, voters as Client[], shared, {
+      allowEviction: holdfast?.allowEviction !== undefined,
+    });
+  }
+
+  async #quit(): Promise<void> {
+    await Promise.all([...this.#byDatabases.values()].map((operations) => operations.close()));
+    await Promise.all([...this.clients].map(async (client) => client.quit?.()));
   }
 
   // Each method's last overload is that of redlock 5: `Parameters` and typed mocks see only the last.
@@ -97,7 +119,7 @@ export class Redlock extends EventEmitter {
   acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock>;
   acquire(resources: Keys, duration: number, settings?: object): Promise<Lock> {
     const version = versionOfCall(settings);
-    return resultOf(version, this.#operations.acquire(version, resources, duration, settings), settings);
+    return resultOf(version, this.#current().acquire(version, resources, duration, settings), settings);
   }
 
   /** Releases the lock. Rejects with `ExecutionError` if it had already expired or been released, or if no quorum confirms. */
@@ -105,7 +127,7 @@ export class Redlock extends EventEmitter {
   release(lock: Lock, settings?: Partial<Settings>): Promise<ExecutionResult>;
   release(lock: LockData, callback?: object): Promise<ExecutionResult> {
     const version = versionOfCall(callback, lock);
-    return resultOf(version, this.#operations.release(version, lock as Lock), callback);
+    return resultOf(version, this.#current().release(version, lock as Lock), callback);
   }
 
   /** Extends the lock to `duration` ms from now, and resolves to the lock that replaces it. Retries while there is no quorum. */
@@ -113,7 +135,7 @@ export class Redlock extends EventEmitter {
   extend(lock: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock>;
   extend(lock: LockData, duration: number, settings?: object): Promise<Lock> {
     const version = versionOfCall(settings, lock);
-    return resultOf(version, this.#operations.extend(version, lock as Lock, duration, settings), settings);
+    return resultOf(version, this.#current().extend(version, lock as Lock, duration, settings), settings);
   }
 
   /** Runs `routine` under an automatically extended lock. Rejects with its error, or with `ExecutionError` if the lock was lost. */
@@ -134,7 +156,7 @@ export class Redlock extends EventEmitter {
     const routine = last ?? settings;
     if (typeof routine !== "function")
       throw reworded(new OptionRangeError("routine", "be a function", routine), NO_ROUTINE);
-    return this.#operations.using(resources, duration, settings, routine as Routine<T>);
+    return this.#current().using(resources, duration, settings, routine as Routine<T>);
   }
 
   /**
@@ -142,12 +164,12 @@ export class Redlock extends EventEmitter {
    * unreleased locks from `acquire` are left to expire.
    */
   quit(callback?: Callback<void>): Promise<void> {
-    return resultOf4(this.#operations.quit(), callback);
+    return resultOf4(this.#quit(), callback);
   }
 
   /** redlock 4's `acquire`. Its errors have redlock 4's name and messages, and `extend` updates its lock. */
   lock(resource: Keys, ttl: number, callback?: Callback<Lock>): Promise<Lock> {
-    return resultOf4(this.#operations.acquire(4, resource, numeric(ttl)), callback);
+    return resultOf4(this.#current().acquire(4, resource, numeric(ttl)), callback);
   }
 
   /** redlock 4's `acquire` with settings. */
@@ -157,7 +179,7 @@ export class Redlock extends EventEmitter {
     options: Partial<Settings>,
     callback?: Callback<Lock>,
   ): Promise<Lock> {
-    return resultOf4(this.#operations.acquire(4, resource, numeric(ttl), options), callback ?? options);
+    return resultOf4(this.#current().acquire(4, resource, numeric(ttl), options), callback ?? options);
   }
 
   /** redlock 4's alias of `acquireWithOptions`. */
@@ -172,7 +194,7 @@ export class Redlock extends EventEmitter {
 
   /** redlock 4's `release`. */
   unlock(lock: LockData, callback?: Callback<Loose>): Promise<Loose> {
-    return resultOf4(this.#operations.release(4, lock as Lock), callback);
+    return resultOf4(this.#current().release(4, lock as Lock), callback);
   }
 
   /** redlock 4's lock for bluebird's `Promise.using`, which releases it. `onUnlockError` gets the error of that release. */

@@ -8,7 +8,7 @@ import { respelled } from "../../options/respelled.ts";
 import { AWAITS_ADMISSION } from "../../quorum/report.ts";
 import { counted, printable } from "../../support/text.ts";
 import { topicsOf, warnOnce } from "../../support/warn-once.ts";
-import { databaseOf, type RedlockClient, selectedDatabaseOf, serverCountOf } from "./clients.ts";
+import { type RedlockClient, serverCountOf } from "./clients.ts";
 
 const CODE = "HOLDFAST_REDLOCK";
 
@@ -63,18 +63,4 @@ export function warnOfRejectedServers(error: Error): void {
 
 function isRejected({ reason }: NodeReport): boolean {
   return ["excluded", "quarantined", "clock", ...AWAITS_ADMISSION].includes(reason);
-}
-
-/** redlock follows a client's `select()`. Our duplicates don't, because clients of holdfast 0.7.0 would lock in another database. */
-export function warnOfSelect(clients: Iterable<RedlockClient>): void {
-  for (const client of clients) {
-    const configured = databaseOf(client);
-    const selected = selectedDatabaseOf(client);
-    if (selected === configured) continue;
-    warnOf(
-      "select",
-      `a client has selected database ${selected}, but its locks are in database ${configured}, that of its options. ` +
-        `To exclude processes that still use redlock, give the setting db: ${selected}`,
-    );
-  }
 }
