@@ -59,8 +59,6 @@ export interface NodeFacts {
   readonly distance?: Pick<Distance, "tooFar" | "mayRefuseAll"> | undefined;
   /** Why the locker is refused, while another list of nodes is in its way (G17). */
   readonly rivalList?: string | undefined;
-  /** Set if the node's name leads to several servers. */
-  readonly severalServers?: string | undefined;
 }
 
 export interface Standing {
@@ -109,7 +107,7 @@ export function standingOf(facts: NodeFacts, now: Instant): Standing {
   if (unconnected === undefined && facts.rivalList !== undefined)
     return out("excluded", "excluded", { detail: facts.rivalList });
   const standing = unconnected ?? byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES;
-  return byList(standing, unconnected === undefined, facts);
+  return unconnected === undefined ? byDistance(standing, facts) : standing;
 }
 
 /** A server of a cluster whose slots are not known yet. `objection`: why it names none. */
@@ -191,18 +189,9 @@ function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
   return isBeingChecked(facts) ? CHECKING : undefined;
 }
 
-/** Step 4: does the server fit the user's list and options? This changes what is said of it, and never what is sent. */
-function byList(standing: Standing, isConnected: boolean, { distance, severalServers }: NodeFacts): Standing {
-  // A name that leads to several servers spends most of its time between two connections.
-  if (!isConnected)
-    return severalServers ? { ...standing, detail: `${standing.detail}; ${severalServers}` } : standing;
+/** Step 4: does the server fit the user's options? This changes what is said of it, and never what is sent. */
+function byDistance(standing: Standing, { distance }: NodeFacts): Standing {
   const isAsked = standing.withholds === undefined && standing.kind !== "out";
-  if (severalServers !== undefined && !isAsked)
-    return { ...standing, cause: "several-servers", detail: severalServers };
-  return byDistance(standing, isAsked, distance);
-}
-
-function byDistance(standing: Standing, isAsked: boolean, distance: NodeFacts["distance"]): Standing {
   const { tooFar, mayRefuseAll = false } = distance ?? {};
   if (tooFar === undefined) return isAsked && mayRefuseAll ? CHECKING : standing;
   const { detail, refusesAll } = tooFar;

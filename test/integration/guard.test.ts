@@ -95,7 +95,7 @@ describe("N2: clients with different restart guards", () => {
       const cluster = await servers(3);
       const { lease, contender } = await onABareQuorum(cluster);
       const first = nth(cluster, 0);
-      const weak = single(first.url, { restartGuard });
+      const weak = single(first.url, { restartGuard, keyPrefix: "weak:" });
       await weak.ready();
       await first.kill();
       await first.restart();

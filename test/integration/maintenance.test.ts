@@ -87,7 +87,7 @@ async function replace({ nodes, urls }: Cluster, heading: string, isDead: boolea
   let service = await deploy(urls.slice(0, -1));
   const retire = async (): Promise<void> => {
     costs.push(await service.exit());
-    listWarnings.push(...service.alarms.filter((text) => text.includes("fleet of")));
+    listWarnings.push(...service.alarms.filter((text) => text.includes("may not overlap")));
   };
   const rollOut = async (list: readonly string[]): Promise<void> => {
     const next = await deploy(list);
@@ -101,7 +101,7 @@ async function replace({ nodes, urls }: Cluster, heading: string, isDead: boolea
       );
     await retire();
     service = next;
-    await sleep(TIMES.ttlMs);
+    await sleep(TIMES.ttlMs + 17_000); // The manual's wait.
   };
   if (isDead) await nodes[0]?.kill();
   for (const step of stepsOf(heading)) {

@@ -108,10 +108,8 @@ test("an address that moves between the first two connections is used where it l
 
 test("an address that gains a second server is refused after the next change of server (G18)", async () => {
   const { nodes } = await servers(2);
-  let first: number | undefined;
-  const { locker, connections } = await balancer(
-    (n) => nodes[first === undefined ? 0 : (n - first + 1) % 2]?.port,
-  );
+  let first = Infinity;
+  const { locker, connections } = await balancer((n) => nodes[n < first ? 0 : (n - first + 1) % 2]?.port);
   await locker.using("k", () => {});
   expect(connections()).toBe(2);
   first = connections();

@@ -80,15 +80,6 @@ test.each<[string, Partial<NodeFacts>, boolean]>([
   expect(standing(facts).needsOperator).toBe(isNeeded);
 });
 
-test.each(["reconnecting", "down"] as const)(
-  "a node that is %s keeps its own error beside a name that leads to several servers",
-  (phase) => {
-    const { cause, detail } = standing({ phase, severalServers: "its name leads to several servers" });
-    expect(cause).toBe("nothing-listens");
-    expect(detail).toMatch(/ECONNREFUSED.*; its name leads to several servers$/);
-  },
-);
-
 test("a quarantine after a failover names the new primary and its end", () => {
   const status = admittedAs(server, marker, { cause: "failover" });
   expect(standing({ status, quarantineLeftMs: 500 })).toMatchObject({
