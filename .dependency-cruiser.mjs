@@ -19,7 +19,13 @@ const LAYERS = [
   ["index.ts", "integrations/"],
 ];
 const INTEGRATIONS = [["clients/", "plugins/", "redlock/", "testing/"]];
-const LAB_LAYERS = [["usage.ts"], ["history/", "make-folder.ts"], ["sim/"], ["chaos/"], ["demo/"]];
+const LAB_LAYERS = [
+  ["usage.ts", "folded.ts", "hide-secrets.ts"],
+  ["history/", "make-folder.ts"],
+  ["sim/"],
+  ["chaos/"],
+  ["demo/"],
+];
 
 const KERNEL = patterns("src/", kernelFiles());
 
