@@ -24,7 +24,7 @@ export class Registration {
   /** The rival that keeps our list out, if any. */
   prevailing: lists.Rival | undefined;
   /** Since when our list has been in use here without a break; Infinity if it isn't. */
-  sinceUs = Infinity;
+  sinceUs: number = Infinity;
   /** The renewal that is under way. */
   pending: Promise<void> | undefined;
   readonly #connection: Connection;
