@@ -34,7 +34,8 @@ with a restart guard. If the lock was deleted, the command gets SIGKILL at once.
                   together, or none of them
   --shared        take a read lock: many clients with --shared can hold it at
                   the same time, or one without
-  --wait 30s      longest wait if another client holds the lock (default 0)
+  --wait 30s      longest wait for the lock. With the default of 0, holdfast
+                  waits for no holder, only for a short outage or a quarantine
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into the ttl, holdfast raises
                   the ttl; with a restart guard, it shortens the grace

@@ -110,7 +110,7 @@ test("quarantines a master that was temporarily a replica, even after its backlo
   await replica.kill();
   await waitFor(() => replicates(owner, "master_replid2:0000"), { what: "it is freed", timeoutMs: 30_000 });
   expect(await owner.cli("GET", MARKER)).toBe(marker);
-  expect((await strict(cluster).attempt(KEY)).outcome).toBe("unknown");
+  expect((await strict(cluster).attempt(KEY, { waitMs: 1 })).outcome).toBe("unknown");
   expect(parseMarker(await owner.cli("GET", MARKER))?.incarnation).not.toBe(parseMarker(marker)?.incarnation);
 });
 

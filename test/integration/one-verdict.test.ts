@@ -279,7 +279,7 @@ test.for(Object.entries(TROUBLES))(
     await waitFor(isSaid, { what: "the page says it", timeoutMs: 20_000 }).catch(() => {});
     await using locker = createLocker(options);
     const tried = await locker
-      .attempt("k")
+      .attempt("k", { waitMs: 1 })
       .catch((error: unknown) => ({ outcome: "unknown", error }) as const);
     if (tried.outcome === "acquired") await tried.lease.release();
     if (tried.outcome === "unknown" && !works) {

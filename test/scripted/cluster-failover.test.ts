@@ -66,3 +66,21 @@ test("T1: a new process waits for a failover if the primary refuses its login, a
   const lease = await simulation.run(waiting);
   expect(simulation.server("n4").holderOf(KEY)).toBe(lease.holder);
 });
+
+test("L10: a slot's first call waits out a young outage of its primary, and only a dial in an old one", async () => {
+  const firstCall = async (afterMs: number, downMs: number) => {
+    const { site, simulation } = startCluster();
+    const { locker } = await site.open("alice");
+    for (const server of site.servers) server.resetConnections();
+    site.cut("alice", ...site.servers);
+    simulation.clock.at(simulation.clock.now() + downMs, () => simulation.network.healAll());
+    void locker.ready({ timeoutMs: afterMs }).catch(() => {});
+    await simulation.pass(afterMs);
+    const began = simulation.clock.now();
+    const { outcome } = await simulation.run(locker.attempt(KEY));
+    return { outcome, ms: simulation.clock.now() - began };
+  };
+  expect(await firstCall(500, 6_000)).toMatchObject({ outcome: "acquired" });
+  const { outcome, ms } = await firstCall(20_000, 60_000);
+  expect([outcome, ms <= 2_000]).toEqual(["unknown", true]);
+});
