@@ -93,7 +93,6 @@ const sidebar = [
       { text: "Servers", link: "/docs/servers" },
       { text: "Observability", link: "/docs/observability" },
       { text: "List and release locks", link: "/docs/guides/list-and-release" },
-      { text: "Older clients", link: "/docs/older-clients" },
     ],
   },
   {

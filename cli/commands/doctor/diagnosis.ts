@@ -238,7 +238,7 @@ const SENTINEL_AS_NODE: Check = {
   verdict: "bad",
   detail: "sentinel",
   advice:
-    "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/servers.md#sentinel",
+    "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/failover.md#sentinel",
 };
 
 /** A server can fail over if it has a replica. With Sentinels we assume that it can, since its replicas may only be down. */
@@ -261,8 +261,8 @@ function checkFailover(
     verdict: "warning",
     detail: `${topology}: after a failover, two processes can hold one lock (restartGuard: "trust")`,
     advice: allowsStrict
-      ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/servers.md#failover'
-      : "check fences; see docs/servers.md#failover",
+      ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/failover.md'
+      : "check fences; see docs/failover.md",
   };
 }
 
