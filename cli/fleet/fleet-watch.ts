@@ -9,7 +9,7 @@ import type { FleetView } from "./fleet-view.ts";
 import { LastKnown } from "./last-known.ts";
 
 /** A slower node is shown as silent, and does not delay the next poll. */
-export const POLL_TIMEOUT_MS = 500;
+const TIMEOUT_MS = 500;
 
 /** The first view waits up to this time for the first scan. */
 const FIRST_VIEW_MS = 200;
@@ -68,7 +68,7 @@ export class FleetWatch {
     const lastKnown = new LastKnown(this.#reader);
     do {
       this.#wake = new AbortController();
-      const view = await lastKnown.completed(await this.#reader.poll(POLL_TIMEOUT_MS));
+      const view = await lastKnown.completed(await this.#reader.poll(TIMEOUT_MS));
       if (this.#stopped.signal.aborted) return;
       this.#onView(view);
       await this.#pause(this.#everyMs, this.#wake.signal);

@@ -207,7 +207,7 @@ export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
   ];
 }
 
-export function describeProblem({ trouble, detail }: NodeView): string {
+function describeProblem({ trouble, detail }: NodeView): string {
   return printable(trouble ?? detail);
 }
 

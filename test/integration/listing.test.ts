@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { slotOf } from "../../src/cluster/slots.ts";
-import { createLocker, type LockerOptions, type NodeInput } from "../../src/index.ts";
+import { createLocker, type NodeInput } from "../../src/index.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
@@ -25,7 +25,7 @@ function lockerOf(nodes: readonly NodeInput[], more: object = {}) {
     restartGuard: "trust",
     ...PATIENT,
     ...more,
-  } as LockerOptions);
+  });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }
@@ -94,4 +94,16 @@ test("through a cluster's failover and a slot's move, serve keeps a lock and nam
   await cluster.moveSlot(slot, other);
   await untilOn(other);
   expect(await locker.list()).toMatchObject([{ key: "job", holder: lease.holder }]);
+});
+
+test("list and forceRelease cover every shard", async () => {
+  const { urls } = await servers(2);
+  const locker = lockerOf([], { nodes: undefined, shards: { a: urls.slice(0, 1), b: urls.slice(1) } });
+  const keys = ["0", "1", "2", "3", "4", "5", "6", "7"];
+  for (const key of keys) await (await locker.acquire(key)).detach();
+  expect(new Set(keys.map((key) => locker.shardOf(key))).size).toBe(2);
+  const locks = await locker.list();
+  expect(locks.map(({ key }) => key)).toEqual(keys);
+  for (const lock of locks) expect(await locker.forceRelease(lock)).toBe(true);
+  expect(await locker.list()).toEqual([]);
 });
