@@ -131,7 +131,7 @@ data:
 
     local longest_ms = 0
     local function count(guard, window_ms, ttl_ms, max_ttl_ms)
-      if guard ~= 'strict' and declared ~= '' then return end
+      if guard == 'trust' and declared ~= '' then return end
       local unknown_ms = guard == 'strict' and tonumber(max_ttl_ms) < 2 ^ 52 and math.min(max_ttl_ms, DAY_MS) or 0
       ttl_ms = math.max(math.min(ttl_ms, DAY_MS), forgot_ms or unknown_ms)
       longest_ms = math.max(longest_ms, math.ceil(ttl_ms * 1.01) + 2 * window_ms)

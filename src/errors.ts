@@ -294,7 +294,7 @@ export function doesRedisRun(nodes: readonly { readonly cause?: Cause | undefine
   return refused.length === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
 }
 
-/** Offers `init` only if all `nodes` look new. Beside one that votes or doesn't reply, a server that looks new has probably restarted. */
+/** Advises tests only if all `nodes` look new. Beside one that votes or doesn't reply, a server that looks new has probably restarted. */
 export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][], nodes: number): string {
   const wait =
     "Locks return by themselves. A call waits for them, unless a positive waitMs or its signal ends it first.";

@@ -57,14 +57,13 @@ export function quarantineLeft<Guard extends ClientGuard>(
   guards: readonly Guard[],
 ): QuarantineLeft<Guard> {
   const { forgotTtlMs, incarnation, sinceUs } = marker;
-  const declared = failoverMs > 0 ? undefined : marker.declared;
-  if (declared === "init") return { leftMs: -Infinity, guard: undefined };
+  if (failoverMs === 0 && marker.declared === "init") return { leftMs: -Infinity, guard: undefined };
   const notedMs = others.map((other) => (other.marker ? outstandingTtlMs(other.marker, other.nowUs) : 0));
   const lengthMs = (guard: Guard, ttlMs: number): number => {
     if (guard.restartGuard === "trust") return 0;
     const terms = termsOf(guard);
     const provisionalMs = provisionalQuarantineMs(forgotTtlMs !== undefined, others.length + 1, terms);
-    return Math.max(quarantineOf(declared, ttlMs, terms), provisionalMs) + failoverMs;
+    return Math.max(quarantineOf(ttlMs, terms), provisionalMs) + failoverMs;
   };
   const longestMs = Math.max(
     0,
@@ -81,5 +80,16 @@ export function quarantineLeft<Guard extends ClientGuard>(
 
 /** With the largest drift allowance that a quarantine can have. */
 function termsOf(guard: ClientGuard): GuardTerms {
-  return { ...guard, driftFactor: DRIFT_FACTOR, staleAfterMs: 0, allowEviction: false, infoInScripts: true };
+  // `first-use` assumed no `maxTtlMs` (G3).
+  const maxTtlMs = guard.restartGuard === "first-use" ? guard.quarantineTtlMs : guard.maxTtlMs;
+  const restartGuard = guard.restartGuard === "trust" ? "trust" : "strict";
+  return {
+    ...guard,
+    restartGuard,
+    maxTtlMs,
+    driftFactor: DRIFT_FACTOR,
+    staleAfterMs: 0,
+    allowEviction: false,
+    infoInScripts: true,
+  };
 }

@@ -8,6 +8,7 @@ import { Slot } from "../../src/cluster/slot-node.ts";
 import { RedisNode } from "../../src/fleet/redis-node.ts";
 import type { FleetNodeState, LockerOptions } from "../../src/index.ts";
 import { type LockerParts, machine, partsOf } from "../../src/locker/environment.ts";
+import { FirstUseShards } from "../../src/locker/first-use.ts";
 import { findUse, type Use } from "../../src/locker/init.ts";
 import type { Shard } from "../../src/locker/shard.ts";
 import type { LockNode, Marker } from "../../src/node/lock-node.ts";
@@ -90,6 +91,8 @@ export class CommandLocker implements AsyncDisposable {
 
   /** Resolves once each server has been judged, or has failed. */
   async opened(): Promise<void> {
+    const { shards } = this.#parts;
+    if (shards instanceof FirstUseShards) await shards.started();
     await this.until(isJudged);
     for (
       let turn = 0;

@@ -162,7 +162,7 @@ function unadmitted({ detail, server }: NodeStatus & { kind: "unadmitted" }, fac
     return recovering("not-admitted", { detail }, isFormality ? undefined : "unadmitted");
   }
   const cause = facts.admissionCause ?? facts.denialCause;
-  // The reading may be all that a new server's admission awaits: for its clock (G3), or as the second of `first-use` (G4).
+  // The reading may be all that a new server's admission awaits, for its clock (G3).
   if (facts.check === "reading" && !facts.wasAdmitted && server.marker === undefined && cause === undefined)
     return recovering("not-admitted", { detail }, "unadmitted");
   return out("unadmitted", "not-admitted", { detail, cause }, isLasting(cause, facts.wasAdmitted));

@@ -441,8 +441,8 @@ export class Locker implements AsyncDisposable {
 
   /**
    * Declares new servers, which ends their first quarantine, and resolves to each node's state. If any server shows that locks are in use,
-   * it changes nothing, and warns if a quarantine remains (`HOLDFAST_INIT`). It can't see a holder that has reached no server since they
-   * all lost their data, so call it once and not at every start.
+   * or was flushed, it changes nothing, and warns if a quarantine remains (`HOLDFAST_INIT`). It can't see a holder that has reached no server
+   * since they all restarted empty, so call it once and not at every start.
    *
    * If a server has just started, it first gives its clients up to 1.5 s to reconnect.
    * It repeats late declarations for up to 5 s. Check the states: a node isn't declared

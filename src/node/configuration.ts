@@ -17,8 +17,8 @@ export interface SafetyValues extends ValidityRules, KeptTerms {
   readonly horizonMs: number;
   readonly redlockClients: boolean;
   readonly nodeTimeoutMs: number;
-  /** Never `first-use`, which is `strict` with a call of `init` (G4). */
-  readonly restartGuard: RestartGuard;
+  /** `first-use` is `strict` here: it only adds a call of `init` (G4). */
+  readonly restartGuard: "strict" | "trust";
   readonly quarantineTtlMs: number;
   readonly staleAfterMs: number;
   readonly addressMoveMs: number;

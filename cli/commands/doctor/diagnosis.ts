@@ -376,15 +376,15 @@ function failingPersistence(info: ServerReport["info"]): "AOF" | "RDB" | undefin
 
 function checkRestartRisk(
   detail: string,
-  { restartGuard, mode: wanted }: DoctorSettings,
+  { restartGuard, initsIfUnused, mode: wanted }: DoctorSettings,
   allowsStrict: boolean,
 ): Check {
   // `first-use` admits a new fleet at once, and cannot tell it from a restarted single server.
-  if (restartGuard === "trust" || (restartGuard === "first-use" && wanted === "single"))
+  if (restartGuard === "trust" || (initsIfUnused && wanted === "single"))
     return {
       check: "persistence",
       verdict: "warning",
-      detail: `${detail} it votes at once, and may grant a held lock a second time (restartGuard: "${restartGuard}")`,
+      detail: `${detail} it votes at once, and may grant a held lock a second time (restartGuard: "${initsIfUnused ? "first-use" : restartGuard}")`,
       advice: allowsStrict
         ? 'set appendonly yes, or give restartGuard: "strict", which stops locks for a ttl after each restart'
         : "turn on the persistence of this server, and check fences",

@@ -1,9 +1,9 @@
 /** The part of the restart guard that cannot admit a node: events and explanations. */
 import type { ConfigError } from "../../errors.ts";
 import type { Events } from "../../events.ts";
+import type { RestartGuard, SafetyValues } from "../../node/configuration.ts";
 import { otherVersionDetail } from "../../node/marker-text.ts";
 import { clockDetail } from "../../quorum/report.ts";
-import type { GuardTerms } from "./admission-rules.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
 import { Duplicates } from "./duplicates.ts";
 import type { NodeGuard } from "./node-guard.ts";
@@ -84,7 +84,7 @@ function disagreement(
 
 /** The options on which all clients of a node should agree, as stored in its marker. */
 export function guardWords(
-  terms: Pick<GuardTerms, "restartGuard" | "clockWindowMs" | "quarantineTtlMs">,
+  terms: Pick<SafetyValues, "clockWindowMs" | "quarantineTtlMs"> & { readonly restartGuard: RestartGuard },
   nodes: number,
 ): string {
   const { restartGuard, clockWindowMs, quarantineTtlMs } = terms;

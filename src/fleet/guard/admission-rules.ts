@@ -48,11 +48,9 @@ export function reportedFacts(server: ServerInfo, old: Marker | undefined, terms
 }
 
 /** The length of the quarantine, given the longest ttl that the incarnation may have forgotten (N2, G3). */
-export function quarantineOf(declared: Marker["declared"], forgotTtlMs: number, terms: GuardTerms): number {
+export function quarantineOf(forgotTtlMs: number, terms: GuardTerms): number {
   const { restartGuard, quarantineTtlMs } = terms;
   if (restartGuard === "trust") return 0;
-  // Only for advice about clients of 0.7.0.
-  if (restartGuard === "first-use" && declared !== undefined) return 0;
   return quarantineMs(Math.max(quarantineTtlMs, forgotTtlMs), terms);
 }
 

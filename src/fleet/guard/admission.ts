@@ -230,7 +230,7 @@ export class Admission {
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt, extraMs);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
     this.#context.learnFloor(marker.floor);
-    const wantedMs = rules.quarantineOf(undefined, forgotTtlMs ?? this.#notedTtlMs(node), terms);
+    const wantedMs = rules.quarantineOf(forgotTtlMs ?? this.#notedTtlMs(node), terms);
     const isKnown = forgotTtlMs !== undefined || this.#hasReadQuorum(node);
     const provisionalMs = Math.max(
       rules.provisionalQuarantineMs(isKnown, nodes.length, terms),

@@ -4,7 +4,7 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
-import type { SafetyValues } from "../../node/configuration.ts";
+import type { RestartGuard, SafetyValues } from "../../node/configuration.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import type { Connection, Reading } from "../../redis/connection.ts";
 import { guardWords } from "../guard/admission-report.ts";
@@ -15,10 +15,10 @@ import { KEPT_MS, type Note, NOTES_MAX, type Sighting } from "./list-record.ts";
 import { admittedUsOf } from "./rival-lists.ts";
 
 /** The options that decide a client's quarantine. */
-export type ClientGuard = Pick<
-  SafetyValues,
-  "restartGuard" | "clockWindowMs" | "quarantineTtlMs" | "maxTtlMs"
->;
+export interface ClientGuard extends Pick<SafetyValues, "clockWindowMs" | "quarantineTtlMs" | "maxTtlMs"> {
+  /** Only clients of 0.7.0 record `first-use`. */
+  readonly restartGuard: RestartGuard;
+}
 
 /** Below the 5 s between check-ups, and above the time that the replies of one check-up take. */
 const ROUND_PAUSE_MS = 2_000;

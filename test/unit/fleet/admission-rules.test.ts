@@ -139,11 +139,11 @@ describe("the quarantine of an incarnation (N2, G3)", () => {
     [9_999, 10_000, "a shorter recorded TTL doesn't lower it"],
     [30_000, 30_000, "the longest TTL that other nodes recorded"],
   ])("with a recorded TTL of %d ms, the quarantine covers %d ms: %s", (notedMs, ttlMs) => {
-    expect(quarantineOf(undefined, notedMs, { ...TERMS, restartGuard: "strict" })).toBe(expectedMs(ttlMs));
+    expect(quarantineOf(notedMs, { ...TERMS, restartGuard: "strict" })).toBe(expectedMs(ttlMs));
   });
 
   test("there is no quarantine under trust", () => {
-    expect(quarantineOf(undefined, 30_000, { ...TERMS, restartGuard: "trust" })).toBe(0);
+    expect(quarantineOf(30_000, { ...TERMS, restartGuard: "trust" })).toBe(0);
   });
 });
 
