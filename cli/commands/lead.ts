@@ -34,10 +34,10 @@ ttl. If the leader loses its lock, it stops your command and waits again.
                   name and process id). holdfast inspect KEY shows it
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl; with a restart guard, it shortens the grace
+                  the ttl, or shortens the grace where a ttl is set or implied
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
-                  13.4s within maxTtlMs; with a restart guard, maxTtlMs is 10s
-                  unless you set it)
+                  13.4s within quarantineTtlMs; 10s on a quorum or with
+                  restartGuard "strict" in your config)
   --quiet         write only errors to stderr, and why no machine can lead if
                   that lasts for 10 s
   and --nodes, --mode, --config (see holdfast --help)

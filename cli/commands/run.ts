@@ -38,11 +38,11 @@ with a restart guard. If the lock was deleted, the command gets SIGKILL at once.
                   waits for no holder, only for a short outage or a quarantine
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl; with a restart guard, it shortens the grace
+                  the ttl, or shortens the grace where a ttl is set or implied
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
-                  ttlMs, or 21s within maxTtlMs; with a restart guard, maxTtlMs
-                  is 10s unless you set it). Guarded programs that lock the same
-                  key need a maxTtlMs of at least this ttl
+                  ttlMs, or 21s within quarantineTtlMs; 10s on a quorum or with
+                  restartGuard "strict" in your config). Programs that lock the
+                  same key need a quarantineTtlMs of at least this ttl
   --max 10m       stop the command after this time
   --hold-at-least 30s
                   keep the lock for this time after the acquire, even if the

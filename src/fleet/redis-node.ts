@@ -150,11 +150,6 @@ export class RedisNode implements LockNode {
     return this.#dryRun?.hasOwnIncarnation === true;
   }
 
-  /** Whether the server has replicas, or Sentinels that may replace it. */
-  get canFailOver(): boolean {
-    return this.#connection.authority.kind === "sentinel" || (this.guard.status.server?.replicas ?? 0) > 0;
-  }
-
   /** The server's weaker guarantee, unless `infoInScripts: false` has accepted it. */
   get weakness(): string | undefined {
     const { status } = this.guard;

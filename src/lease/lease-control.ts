@@ -3,8 +3,9 @@
  * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
-import type { Instant } from "../clock/clock.ts";
+import type { Instant, Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
+import { patiently } from "../clock/patiently.ts";
 import { LeaseLostError, type NodeReport } from "../errors.ts";
 import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
@@ -175,6 +176,10 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     if (cause === "max-hold" || (cause === "expired" && this.isShort))
       this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
     this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
+  }
+
+  protected afterRunningFor(ms: number, run: () => void): Timer {
+    return patiently(this.clock, ms, run);
   }
 
   protected onAborted(): void {

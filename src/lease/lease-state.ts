@@ -6,7 +6,6 @@
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
-import { patiently } from "../clock/patiently.ts";
 import { guardMs } from "../clock/validity.ts";
 import type { Configuration } from "../node/configuration.ts";
 import type { Grant, HeldLock, LockLease } from "../quorum/held-lock.ts";
@@ -65,6 +64,8 @@ export abstract class LeaseState<Reason> implements LockLease {
   /** Called before and after the signal aborts. */
   protected abstract onLost(cause: DetectedLoss): void;
   protected abstract onAborted(): void;
+  /** A timer that discounts the pauses of this process. Only a signal depends on it, and no validity. */
+  protected abstract afterRunningFor(ms: number, run: () => void): Timer;
 
   /** The keys of the call that this lease answers. */
   get asked(): LockKeys {
@@ -214,6 +215,6 @@ export abstract class LeaseState<Reason> implements LockLease {
     };
     if (lock.validUntil > validUntil || (lock.failure?.t0 ?? -Infinity) > lock.confirmedAt) return decide();
     const leftMs = validUntil - clock.now();
-    this.#timer = patiently(clock, leftMs > 0 ? leftMs / 2 : DOUBT_MS, decide);
+    this.#timer = this.afterRunningFor(leftMs > 0 ? leftMs / 2 : DOUBT_MS, decide);
   }
 }

@@ -158,14 +158,13 @@ function fleetTermsOf({
   warn,
   watchSchedule,
 }: ShardContext): Omit<FleetTerms, "learnFloor"> {
-  const { nodeTimeoutMs, connectTimeoutMs, owner, unref, hasChosenGuard } = settings;
+  const { nodeTimeoutMs, connectTimeoutMs, owner, unref } = settings;
   const silenceMs = Math.max(SILENCE_MS_MIN, 4 * nodeTimeoutMs);
   const isExclusive = settings.waitReplicas > 0;
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
-  const warningTerms = { hasChosenGuard, warn };
   const nodeTerms = { forgetAfterMs: keptMs, outageMs: outageMsOf(settings) };
-  return { safety, servers: servers(), times, watchSchedule, ...nodeTerms, ...warningTerms };
+  return { safety, servers: servers(), times, watchSchedule, ...nodeTerms, warn };
 }
 
 /** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */

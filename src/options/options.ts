@@ -23,8 +23,9 @@ interface CommonOptions {
   /** A lock granted with less validity is released again. 0 … `maxTtlMs`; default 10 % of the ttl, or about 50 % in `using`. */
   readonly minValidityMs?: number | undefined;
   /**
-   * How long `acquire` and `using` wait for a held lock or for nodes, not counting the first connection. At least 0; default 10 000, or a
-   * new fleet's quarantine plus 2 500 if that is longer (12 800 with the defaults). Without a positive value, a call also waits through a quarantine, and through an outage until that is as old as the default.
+   * How long `acquire` and `using` wait for a held lock or for nodes, not counting the first connection. At least 0; default 10 000, or on a
+   * quorum its quarantine plus 2 500 if that is longer (12 800 with the defaults). Without a positive value, a call also waits through a
+   * quarantine, and through an outage until that is as old as the default.
    */
   readonly waitMs?: number | undefined;
   /**
@@ -76,7 +77,7 @@ interface RedisModeOptions extends CommonOptions {
    * How to treat a node that lost its data. `strict` quarantines it until every lock it may have forgotten has expired, and stops
    * counting the votes of a primary that a failover has replaced. `trust` lets it vote immediately, which can break exclusion. `first-use` is
    * `strict` with an `init` at the start if every server is there and unused; exclusion can then break if all restart empty at once.
-   * Default `strict` in quorum mode, `trust` in single mode.
+   * Default `strict`.
    */
   readonly restartGuard?: RestartGuard | undefined;
   /**

@@ -27,8 +27,8 @@ export function safetyValuesOf(given: SafetyOptions): SafetyValues {
   const ttlMs = storedTtlMs(given.ttlMs ?? TTL_MS, { clockWindowMs, driftFactor });
   const quarantineTtlMs = given.quarantineTtlMs ?? Math.min(given.maxTtlMs ?? ttlMs, QUARANTINE_TTL_MS_MAX);
   const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(quarantineTtlMs));
-  const chosenGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
-  const restartGuard = chosenGuard === "trust" ? "trust" : "strict";
+  // Memory loses its locks only together with their holders.
+  const restartGuard = given.restartGuard === "trust" || mode === "memory" ? "trust" : "strict";
   return {
     ttlMs,
     maxTtlMs: given.maxTtlMs ?? TTL_MS_MAX,

@@ -52,7 +52,6 @@ export interface Settings extends Filled, SafetyValues, Configured {
   readonly askedTtlMs: number;
   /** The longest ttl that the options name: `maxTtlMs`, or without it `ttlMs`. */
   readonly namedTtlMs: number;
-  readonly hasChosenGuard: boolean;
   /** `restartGuard: "first-use"`: the locker calls `init` at its start if every server is there and unused (G4). */
   readonly initsIfUnused: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
@@ -116,7 +115,8 @@ export function resolveOptions(options: LockerOptions): Settings {
   const shards = checkShards(mode, given);
   const keyPrefix = text("keyPrefix", given.keyPrefix, "");
   const guard = checkedSafetyValues(given);
-  const waitMs = Math.max(WAIT_MS, imposedQuarantineMs({ mode, ...guard }) + WAIT_MARGIN_MS);
+  const quorumWaitMs = Math.max(WAIT_MS, imposedQuarantineMs({ mode, ...guard }) + WAIT_MARGIN_MS);
+  const waitMs = mode === "quorum" ? quorumWaitMs : WAIT_MS;
   const settings: Settings = {
     mode,
     shards,
@@ -136,7 +136,6 @@ export function resolveOptions(options: LockerOptions): Settings {
     hasNodeTimeout: given.nodeTimeoutMs !== undefined,
     askedTtlMs,
     namedTtlMs: given.maxTtlMs === undefined ? guard.ttlMs : guard.maxTtlMs,
-    hasChosenGuard: given.restartGuard !== undefined,
     initsIfUnused: given.restartGuard === "first-use",
     unref: flag("unref", given.unref, false),
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, CONNECT_TIMEOUT_MS, {

@@ -51,6 +51,21 @@ test("D1: the winner of an election grants no lock while no other primary has he
   expect(meanwhile).toEqual({ primaries: 2, isHeld: true });
 });
 
+test("E4: a lease outlives the failover of its slot, beside a rival", async () => {
+  const { site, cluster } = startCluster();
+  const alice = await site.open("alice", { ttlMs: 10_000 });
+  const lease = await site.take(alice, { autoExtend: true });
+  void site.ask(site.start("bob", { ttlMs: 10_000 }));
+  await site.watch(3_000);
+  cluster.failOver(site.servers[0]);
+  await site.watch(30_000);
+  expect([lease.isHeld(), site.servers[3].holderOf(KEY), site.leases.length]).toEqual([
+    true,
+    lease.holder,
+    1,
+  ]);
+});
+
 test("T1: a new process waits for a failover if the primary refuses its login, and the replica accepts it", async () => {
   const { site, simulation, cluster } = startCluster();
   const [n1] = site.servers;

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import type { Client } from "../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import type { Disk, SimServer } from "../../lab/sim/server.ts";
 import type { Lease } from "../../src/index.ts";
 import { KEY, Site } from "./support/site.ts";
@@ -291,4 +292,23 @@ describe.each([
       expect((await simulation.run(alice.locker.acquire("third"))).remainingMs()).toBeLessThan(100);
     });
   });
+});
+
+test("P1: behind Sentinel, a lease outlives synchronous steps that are longer than a mandate", async () => {
+  const site = new Site(3, { mode: "single", knows: [SimReplicaSet.BY_SENTINEL], ttlMs: 60_000 });
+  const { simulation } = site;
+  expect(new SimReplicaSet(simulation).sentinels).toHaveLength(3);
+  const alice = await site.open("alice");
+  const work = alice.locker.using(KEY, async (lease) => {
+    for (let step = 0; step < 20; step++) {
+      await alice.process.sleep(0.1);
+      await new Promise<void>((resolve) => {
+        alice.process.after(0, resolve);
+        alice.process.stop(15_000);
+      });
+      lease.assertHeld();
+    }
+    return "done";
+  });
+  expect(await simulation.run(work)).toBe("done");
 });

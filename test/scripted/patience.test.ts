@@ -57,7 +57,7 @@ const CALLS: Record<string, (locker: Locker, key: string, lease: Lease) => Promi
 };
 
 const STRICT = { restartGuard: "strict" } as const;
-const [WAIT_MS, QUARANTINE_MS] = [12_700, 10_200];
+const [WAIT_MS, QUARANTINE_MS] = [12_800, 10_200];
 const computing = { read: () => undefined, compute: () => true };
 
 /** The calls that need no lock from before the servers lost their data. */
@@ -124,7 +124,7 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
         here[fault](60_000);
         expect(await failureOf(job(locker, "a"))).toEqual({
           code: "QUORUM_UNREACHABLE",
-          ms: expect.closeTo(WAIT_MS, -3),
+          ms: expect.closeTo(mode === "quorum" ? WAIT_MS : 10_000, -3),
         });
         await simulation.pass(20_000);
         const { code, ms } = await failureOf(job(locker, "b"));
@@ -199,7 +199,7 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
   test("a long ttl doesn't make a single try bear a long outage", async () => {
     const { locker, restart, failureOf } = await start(mode, nodes, { ...STRICT, ttlMs: 600_000 });
     restart(60_000);
-    expect((await failureOf(locker.tryAcquire("k"))).ms).toBeCloseTo(15_000, -2);
+    expect((await failureOf(locker.tryAcquire("k"))).ms).toBeCloseTo(mode === "quorum" ? 15_000 : 10_000, -2);
   });
 
   test("leader waits through an outage, unless its locker closes", async () => {

@@ -17,6 +17,7 @@ async function site() {
   const states: string[] = [];
   const client = simulation.start("client", {
     mode: "single",
+    restartGuard: "trust",
     knows: ["primary"],
     ttlMs: 60_000,
     observer: (event) => void (event.type === "node" && states.push(event.state)),

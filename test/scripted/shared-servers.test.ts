@@ -19,7 +19,10 @@ async function twoLockers(options: SimLockerOptions = {}) {
   const events: HoldfastEvent[] = [];
   const first = add(options);
   const second = add({ observer: (event) => void events.push(event) });
-  await simulation.pass(100);
+  await simulation.pass(5_100);
+  // Begins right after a check-up of both, so that none falls into a test.
+  for (events.length = 0; events.length === 0;) await simulation.pass(10);
+  await simulation.pass(10);
   events.length = 0;
   const connections = () => mock.calls.filter(([{ signal }]) => !signal.aborted).length;
   /** For one ttl, each lock of `second` takes two round trips, a held lease survives, and only its own calls are reported. */

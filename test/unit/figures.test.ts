@@ -154,7 +154,7 @@ const HOUR_MS = 3_600_000;
 const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`);
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
-  "cli.md": () => [`uses up to ${RUN_TTL_MS / 1_000} s`],
+  "cli.md": () => [`, such as ${RUN_TTL_MS.toLocaleString("en-US")}`],
   "concepts.md": () => [`the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`],
   "guides/semaphores.md": () => [`more than ${FOREIGN_SLOTS_MAX} permits`, `up to ${KEYS_MAX} permits`],
   "guides/cache-stampedes.md": () => [`defaults to ${days(MAX_HOLD_MS)}`],

@@ -5,8 +5,6 @@ import type { RedisNode } from "../redis-node.ts";
 
 export interface WarningTerms {
   readonly safety: SafetyTerms;
-  /** Whether the user chose `restartGuard`. */
-  readonly hasChosenGuard: boolean;
   /** Warns once for each code. */
   readonly warn: (code: string, message: string) => void;
 }
@@ -30,15 +28,8 @@ export function warnAbout(node: RedisNode, terms: WarningTerms): void {
 }
 
 /** Risks that the user may not know of, because no option was needed to take them. */
-function warnOfDefaults(node: RedisNode, { evictionDoubt, lacks }: ServerInfo, terms: WarningTerms): void {
-  const { safety, hasChosenGuard, warn } = terms;
+function warnOfDefaults(node: RedisNode, { evictionDoubt }: ServerInfo, terms: WarningTerms): void {
+  const { safety, warn } = terms;
   if (evictionDoubt !== undefined && !safety.allowEviction)
     warn("HOLDFAST_EVICTION", `${node.name}: ${evictionDoubt}`);
-  // On other servers, `strict` would be bad advice: it grants no lock there.
-  const showsFailovers = node.weakness === undefined && lacks.length === 0;
-  if (!hasChosenGuard && safety.restartGuard === "trust" && node.canFailOver && showsFailovers)
-    warn(
-      "HOLDFAST_FAILOVER",
-      `${node.name} can fail over to a replica, and no restartGuard is set, so a failover can give a lock to a second holder. Set restartGuard: "strict" to prevent that: new locks then pause for about one ttl after a failover. Or set restartGuard: "trust" to accept the risk and end this warning.`,
-    );
 }

@@ -38,9 +38,7 @@ export function nodesOf(clients: readonly RedlockClient[], db: number | undefine
   const nodes = clients.map((client) => nodeOf(client, db));
   // Their `end` emits no event, so nothing would close the locker.
   const unref = clients.some(isOldNodeRedis);
-  if (clients.length === 1) return { mode: "single", nodes, unref };
-  // The databases of one server get the guard of one server.
-  return { mode: "quorum", nodes, unref, ...(serverCountOf(clients) === 1 && { restartGuard: "trust" }) };
+  return { mode: clients.length === 1 ? "single" : "quorum", nodes, unref };
 }
 
 function nodeOf(client: RedlockClient, db: number | undefined): NodeInput {

@@ -11,6 +11,7 @@ test("a first grant and a handover count as one attempt, and each denial adds on
     notify: false,
     observer: (event) => void (event.type === "acquired" && counts.push(event.attempts)),
   });
+  await simulation.run(locker.init());
   await simulation.run(Promise.all([1, 2].map(() => locker.using("k", () => {}))));
   await simulation.run(simulation.start("b", { mode: "single" }).locker.acquire("k", { ttlMs: 1_000 }));
   await simulation.run(locker.acquire("k", { retry: () => 600 }));

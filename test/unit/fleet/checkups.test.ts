@@ -186,7 +186,7 @@ test.each([BY_SENTINEL, BY_ADDRESS])(
 
 describe("G14: after the primary behind an address was demoted during a quiet time", () => {
   async function demoted() {
-    const { simulation, set, locker } = await quietLocker(1, {}, BY_ADDRESS);
+    const { simulation, set, locker } = await quietLocker(1, { restartGuard: "trust" }, BY_ADDRESS);
     if (set === undefined) throw new Error("there is no replica set");
     const promoted = simulation.server("n2");
     promoted.promote();

@@ -18,6 +18,8 @@ test.each([
   ["Behind Sentinel | A planned failover", "sentinel", planned],
   ["`down-after-milliseconds` 5,000", "sentinel", 5_000 + crash],
   ["`down-after-milliseconds` 30,000 (the default)", "sentinel", 30_000 + crash],
+  ["or a move of the slot", "cluster", planned],
+  ["`cluster-node-timeout` 15,000 (the default)", "cluster", 15_000 + crash],
   ["an outage of 2 s", "address", 2_000],
   ["an outage of 10 s", "address", 10_000],
 ] as const)("the manual gives the TTL that outlasts: %s", (row, source, outageMs) => {

@@ -34,7 +34,7 @@ test("fills in the defaults for quorum and single mode", () => {
   expect(resolveOptions({ mode: "single", nodes: ["redis://a:1"], ttlMs: 1_000 })).toMatchObject({
     nodeTimeoutMs: 50,
     clockWindowMs: 0,
-    restartGuard: "trust",
+    restartGuard: "strict",
   });
 });
 

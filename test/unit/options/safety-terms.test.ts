@@ -5,7 +5,7 @@ import { DAY_MS, type SafetyOptions, safetyValuesOf } from "../../../src/options
 test.each<[SafetyOptions, number, object]>([
   [{ mode: "quorum" }, 5_000, { restartGuard: "strict", quarantineTtlMs: 5_000, lingerMs: DAY_MS }],
   [{ mode: "quorum" }, 9 * DAY_MS, { quarantineTtlMs: DAY_MS, fenceTtlMs: 2 * DAY_MS }],
-  [{ mode: "cluster" }, 5_000, { restartGuard: "trust", serverMode: "cluster" }],
+  [{ mode: "cluster" }, 5_000, { restartGuard: "strict", serverMode: "cluster" }],
   [{ mode: "single", addressMoveMs: 0 }, 5_000, { addressMoveMs: 0, isAddressMovable: true }],
   [{ mode: "single", ttlMs: 1_000 }, 5_000, { ttlMs: 1_000, nodeTimeoutMs: 50 }],
   [{ mode: "single", ttlMs: 100 }, 5_000, { ttlMs: 500, nodeTimeoutMs: 25 }],
@@ -18,8 +18,8 @@ test.each<[SafetyOptions, number, object]>([
 describe("defaults", () => {
   test.each([
     ["quorum", { restartGuard: "strict", clockWindowMs: 100, driftFactor: 0.085 }],
-    ["single", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
-    ["cluster", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
+    ["single", { restartGuard: "strict", clockWindowMs: 0, driftFactor: 0.085 }],
+    ["cluster", { restartGuard: "strict", clockWindowMs: 0, driftFactor: 0.085 }],
     ["memory", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.01 }],
   ])("%s mode has the expected safety defaults", (mode, own) => {
     expect(safetyValuesOf({ mode, maxTtlMs: 60_000 })).toEqual({

@@ -4,7 +4,13 @@ import { inspect } from "node:util";
 import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { createLocker, loadConfig, type LockerOptions, logObserver } from "../../../src/index.ts";
+import {
+  createLocker,
+  loadConfig,
+  type LockerOptions,
+  type Observer,
+  logObserver,
+} from "../../../src/index.ts";
 import { OPTIONS } from "../../../src/options/settings.ts";
 import { VARIABLES } from "../../../src/options/variable-names.ts";
 import { shown, shownName } from "../../../src/support/text.ts";
@@ -22,7 +28,9 @@ async function saidAbout(optionsOf: () => unknown): Promise<string> {
   const log = logObserver({ all: true, write: (line) => said.push(line) });
   try {
     const options = optionsOf() as LockerOptions;
-    await using locker = createLocker({ observer: (event) => void said.push(event, log(event)), ...options });
+    const observer: Observer = (event) => void said.push(event, log(event));
+    // With a timeout of its own, a single try waits for no outage.
+    await using locker = createLocker({ observer, nodeTimeoutMs: 250, ...options });
     said.push(locker.nodes());
     await locker.using("k", { waitMs: 0 }, () => {});
   } catch (error) {

@@ -15,6 +15,9 @@ class BareLease extends LeaseState<DetectedLoss> {
   onLateExtension(): void {}
   protected onLost(): void {}
   protected onAborted(): void {}
+  protected afterRunningFor(ms: number, run: () => void) {
+    return this.clock.at(this.clock.now() + ms, run);
+  }
   protected reasonFor(cause: DetectedLoss): DetectedLoss {
     return cause;
   }

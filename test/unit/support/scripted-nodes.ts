@@ -141,6 +141,10 @@ export class ScriptedNodes {
 class RecordingLease extends LeaseState<DetectedLoss> {
   readonly events: string[] = [];
 
+  protected afterRunningFor(ms: number, run: () => void) {
+    return this.clock.at(this.clock.now() + ms, run);
+  }
+
   override end(): void {
     super.end();
   }

@@ -43,7 +43,19 @@ test.each(MODES)(
   },
 );
 
-test("without a restart guard, lead defaults to a TTL of 13.4 s", () => {
+test.each(["single", "cluster"])(
+  "by default, %s mode has a TTL of 21 s, and a quarantine that covers it",
+  (mode) => {
+    expect(termsOf({ mode })).toMatchObject({
+      ttlMs: 21_000,
+      graceMs: 5_000,
+      limits: { quarantineTtlMs: 21_000 },
+    });
+    expect(termsOf({ mode, quarantineTtlMs: 10_000 })).toMatchObject({ ttlMs: 10_000, limits: {} });
+  },
+);
+
+test("on one server, lead defaults to a TTL of 13.4 s", () => {
   const { ttlMs } = planGrace(optionsOf({ mode: "single" }), { graceMs: 5_000, isExplicit: false });
   expect(formatDuration(ttlMs)).toBe("13.4 s");
 });
@@ -60,7 +72,7 @@ test("the default grace period shrinks to fit a short TTL", () => {
 
 test("without a restart guard, an explicit grace period raises the TTL", () => {
   expect(termsOf({ mode: "single" }, 20_000)).toMatchObject({ graceMs: 20_000, notice: undefined });
-  expect(termsOf({ mode: "single", ttlMs: 5_000 }, 5_000)).toMatchObject({
+  expect(termsOf({ mode: "single", restartGuard: "trust", ttlMs: 5_000 }, 5_000)).toMatchObject({
     graceMs: 5_000,
     notice: expect.stringMatching(
       /^--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is \d+\.\d s$/,
@@ -99,8 +111,12 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
       };
       if (settingsOf(longer) !== undefined) expect(termsOf(longer, askedMs).graceMs).toBe(askedMs);
     }
-    checkTtl(resolveOptions(optionsOf({ ...options, ...raised })), ttlMs);
-    if (settings.restartGuard !== "trust") expect(ttlMs).toBeLessThanOrEqual(settings.quarantineTtlMs);
+    const own = resolveOptions(optionsOf({ ...options, ...raised }));
+    checkTtl(own, ttlMs);
+    expect(ttlMs).toBeLessThanOrEqual(own.horizonMs);
+    const isShared =
+      options.mode === "quorum" || (options.quarantineTtlMs ?? options.maxTtlMs ?? options.ttlMs);
+    if (isShared) expect(ttlMs).toBeLessThanOrEqual(settings.quarantineTtlMs);
     expect(graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs)).toBeLessThan(validityMs(ttlMs, settings));
   });
   fc.assert(property, { seed: 1, numRuns: 200 });
