@@ -38,10 +38,16 @@ export async function typeCheck(modules: Readonly<Record<string, string>>): Prom
 const END = "\nsetTimeout(() => process.exit(), 0);\n";
 
 export async function startManualServers() {
-  const [quorum, cluster] = await Promise.all([startFleet(3), startRedisCluster({ replicas: 0 })]);
+  // Clients of one server and of a quorum that includes it would refuse each other (G17).
+  const [single, quorum, cluster] = await Promise.all([
+    startFleet(1),
+    startFleet(3),
+    startRedisCluster({ replicas: 0 }),
+  ]);
   const addresses = [
-    ["redis://localhost:6379", quorum.urls[0] ?? ""] as const,
-    ['host: "localhost", port: 6379', `host: "127.0.0.1", port: ${quorum.nodes[0]?.port}`] as const,
+    ["redis://localhost:6379", single.urls[0] ?? ""] as const,
+    ['["redis://10.0.0.1:6379"]', JSON.stringify(single.urls)] as const,
+    ['host: "localhost", port: 6379', `host: "127.0.0.1", port: ${single.nodes[0]?.port}`] as const,
     ...quorum.urls.map((url, index) => [`redis://10.0.0.${index + 1}:6379`, url] as const),
     ...cluster.urls.map((url, index) => [`redis://10.1.0.${index + 1}:6379`, url] as const),
   ];
@@ -55,7 +61,7 @@ export async function startManualServers() {
         ? runScript(local)
         : runProgram(local + (code.includes('"node:test"') ? "" : END));
     },
-    stop: () => Promise.all([quorum.stop(), cluster.stop()]),
+    stop: () => Promise.all([single.stop(), quorum.stop(), cluster.stop()]),
   };
 }
 

@@ -1,6 +1,7 @@
 /** Today's clients take over a server on which a release has left its data. */
 import { readFileSync } from "node:fs";
 
+import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
 import { readRecord } from "../../src/fleet/lists/list-record.ts";
@@ -41,15 +42,23 @@ describe.concurrent.each(VERSIONS.flatMap((version) => MODES.map((mode) => [vers
         expect(Object.keys(keys)).toContain(`${key}:fence`);
     });
 
-    test("a strict client keeps the incarnation, respects the locks, and adopts their tokens", async () => {
+    test("a strict client keeps the incarnation, respects the locks, and adopts their tokens", async ({
+      onTestFinished,
+    }) => {
       await using server = await startServer(mode);
       const { keys, tokens, releasedFence } = await restore(sampleOf(version, mode), server);
+      // A waiter counts only while it is subscribed.
+      const waiter = new Redis(server.url);
+      onTestFinished(() => waiter.disconnect());
+      await waiter.subscribe(`holdfast:wake:${valuesOf(keys, /:line$/)[0]}`);
       const list = await runCli(["list", "--json", "--mode", mode, "--nodes", server.url]);
       expect((JSON.parse(list.out) as { locks: unknown }).locks).toContainEqual(
         expect.objectContaining({ key: "{t}:held", owner: "recorder", waiting: 1 }),
       );
 
       const events: string[] = [];
+      waiter.disconnect();
+
       await using locker = createLocker({
         ...optionsFor(mode, server),
         observer: ({ type }) => events.push(type),
