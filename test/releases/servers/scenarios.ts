@@ -127,11 +127,14 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await next.release();
   },
 
-  async "share servers with programs that use other node lists"({ mode, servers, key, start }) {
+  async "share servers with programs that use other node lists and prefixes"({ mode, servers, key, start }) {
     const held: Lease[] = [];
     for (const which of ["one", "other"] as const)
       for (const [index, list] of mode.lists.entries()) {
-        const locker = await start(which, { nodes: list.map((server) => servers.urls[server] ?? "") });
+        const locker = await start(which, {
+          nodes: list.map((server) => servers.urls[server] ?? ""),
+          keyPrefix: index === 0 ? "" : `list${index}:`,
+        });
         held.push(await locker.acquire(`${key}:${which}:${index}`, PATIENT));
       }
     for (const lease of held) await lease.extend();
