@@ -1,9 +1,10 @@
 /** Starts servers for each locker mode. */
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { type Cluster, type ClusterOptions, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { createLocker, type InitOptions, type Locker } from "../../src/index.ts";
 import type { Redlock } from "../../src/integrations/redlock/index.ts";
+import type { CleanUp } from "./clean-up.ts";
 
 type ServerMode = "memory" | "single" | "quorum" | "cluster";
 
@@ -20,11 +21,20 @@ export function keyFor(mode: ServerMode, name: string): string {
 }
 
 /** Servers that have been through `init`, and vote at once. */
-export async function startFleet(size: number): Promise<Cluster> {
-  const cluster = await startCluster(size);
+export async function startFleet(size: number, options?: ClusterOptions): Promise<Cluster> {
+  const cluster = await startCluster(size, options);
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
   await initialize(operator, { force: true });
   return cluster;
+}
+
+/** Such servers, which are stopped after the test. */
+export function fleetsFor(cleanUp: CleanUp): typeof startFleet {
+  return async (size, options) => {
+    const cluster = await startFleet(size, options);
+    cleanUp(() => cluster.stop());
+    return cluster;
+  };
 }
 
 /** A paused process may miss nodes, which `init` reports. Their quarantine would outlast a test with a long TTL. */
