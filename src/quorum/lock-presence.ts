@@ -139,8 +139,7 @@ export class LockPresence {
   #recordRefusal(index: number, vote: Refused): void {
     const reply = vote.reason === "quarantined" ? vote.reply : vote.reason;
     const onNode = this.of(index);
-    const namesRival = vote.reason === "quarantined" && vote.holder !== undefined;
-    if (namesRival || (onNode === "emptied" && (reply === "stale" || reply === "held"))) {
+    if (namesRival(vote) || (onNode === "emptied" && KEY_IN_USE.includes(reply))) {
       // The quarantine has not kept another client out, such as one without a guard.
       this.set(index, "ended");
       this.noteLacking(index);
@@ -165,4 +164,9 @@ export class LockPresence {
   }
 }
 
+function namesRival(vote: Refused): boolean {
+  return vote.reason === "quarantined" && vote.holder !== undefined;
+}
+
+const KEY_IN_USE: readonly (Refused["reason"] | undefined)[] = ["stale", "held"];
 const NEW_INCARNATION: readonly Refused["reason"][] = ["unadmitted", "quarantined"];

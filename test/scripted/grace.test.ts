@@ -124,7 +124,7 @@ describe.each([
   describe("E5: a valid lease", () => {
     test.each([
       ["an empty restart", (site: Site) => restart(site, "nothing", 3_000)],
-      ["a flush", (site: Site) => site.servers.forEach((server) => server.flush())],
+      ["a flush", async (site: Site) => site.servers.forEach((server) => server.flush())],
     ])("outlives %s of all its servers, again and again", async (_, lose) => {
       const { site, lease } = await holding({ autoExtend: true });
       void site.ask(site.start("bob"));
