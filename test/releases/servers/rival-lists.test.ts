@@ -18,7 +18,7 @@ async function fleet() {
     return locker;
   };
   const entries = async () =>
-    String(await cluster.nodes[0].cli("GET", LISTS_KEY)).split('"lastUs"').length - 1;
+    String(await cluster.nodes[0]?.cli("GET", LISTS_KEY)).split('"lastUs"').length - 1;
   const untilEntries = (count: number) =>
     waitFor(async () => (await entries()) === count, { what: `${count} lists are recorded` });
   return { start, untilEntries };
