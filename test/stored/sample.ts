@@ -84,6 +84,8 @@ function moved({ place: from, ...data }: Sample, to: Place): Sample {
       String(Number(time) + seconds * (time.length === 16 ? 1_000_000 : 1_000)),
     )
     .replaceAll(from.address, to.address)
+    // A list of nodes has its addresses, sorted, as its id.
+    .replaceAll(/(?<=\[\[)[^\]]+/g, (addresses) => addresses.split(",").toSorted().join())
     .replaceAll(from.runId, to.runId)
     .replaceAll(from.replicationId, to.replicationId);
   return { ...(JSON.parse(text) as Sample), place: to };
