@@ -65,7 +65,7 @@ test("a server that restarts empty doesn't vote, for a locker that saw the resta
 
 test("attempt() returns 'unknown' while a single server is down, and succeeds once it is back", async () => {
   const { servers, client } = await start("single", 1);
-  const locker = await client();
+  const locker = await client({ restartGuard: "trust" });
   const lease = await locker.acquire("agent");
   await servers.nodes[0]!.kill();
   const away = await locker.attempt("agent");

@@ -25,17 +25,20 @@ import { loadSlowly } from "../../lab/chaos/servers/commands.ts";
 import { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
 import { movingName } from "../harness/moving-name.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
 import { waiterChannels } from "../harness/waiters.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake, untilRefusedToSubscribe } from "../harness/notices.ts";
-import { untilOnAllNodes } from "../harness/fleet.ts";
+import { fleetsFor, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
+
+/** For tests with a failover or a restart, whose quarantine would last as long as the TTL. */
+const TRUST = { restartGuard: "trust" } as const;
 
 function locker(node: NodeInput, more: Partial<SingleOptions> = {}): Locker {
   const made = createLocker({ mode: "single", nodes: [node], ...PATIENT, ...more });
@@ -43,8 +46,8 @@ function locker(node: NodeInput, more: Partial<SingleOptions> = {}): Locker {
   return made;
 }
 
-async function server(...args: string[]): Promise<ServerNode> {
-  const { nodes } = await servers(1, { args });
+async function server(): Promise<ServerNode> {
+  const { nodes } = await servers(1);
   const [node] = nodes;
   if (node === undefined) throw new Error("one server was asked for");
   return node;
@@ -127,7 +130,7 @@ const CLIENTS: Readonly<Record<string, Reached>> = {
 describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_, reached) => {
   test("reconnects to the new primary when DNS moves and the old primary stays up as a replica", async () => {
     const { host, port, demote, moveName } = await site();
-    const made = locker(reached(host, port));
+    const made = locker(reached(host, port), TRUST);
     expect(await usable(made)).toBe("used");
     await demote();
     await expect(usable(made, 1_000)).rejects.toThrow(/READONLY|not a master/);
@@ -137,7 +140,7 @@ describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_
 
   test("a waiter resubscribes on the new primary after DNS moves, and is notified there", async () => {
     const { host, port, before, after, demote, moveName } = await site();
-    const [mine, theirs] = [locker(reached(host, port)), locker(reached(host, port))];
+    const [mine, theirs] = [locker(reached(host, port), TRUST), locker(reached(host, port), TRUST)];
     const lease = await mine.acquire("k", { autoExtend: true });
     const waiting = theirs.acquire("k", { waitMs: 120_000 }).catch(() => undefined);
     await waitFor(async () => (await waiterChannels(before)).length > 0, { what: "a client waits" });
@@ -154,21 +157,21 @@ describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_
 });
 
 describe("a demoted server", () => {
-  test("with restartGuard strict, reconnects to the new primary after DNS moves and quarantines it", async () => {
+  test("by default, reconnects to the new primary after DNS moves and quarantines it", async () => {
     const { host, port, demote, moveName } = await site();
-    const made = locker(`redis://${host}:${port}`, { restartGuard: "strict" });
+    const made = locker(`redis://${host}:${port}`);
     await made.init();
     await usable(made);
     await demote();
     moveName();
-    const isRefused = async () => (await usable(made, 0).catch(String)).includes("in quarantine");
+    const isRefused = async () => (await usable(made, 100).catch(String)).includes("in quarantine");
     await waitFor(isRefused, { what: "a call is refused by the quarantine" });
     expect(made.nodes()).toMatchObject([{ state: "quarantined" }]);
   });
 
   test("an idle client also reconnects to the new primary after DNS moves", async () => {
     const { host, port, demote, moveName } = await site();
-    const made = locker(`redis://${host}:${port}`);
+    const made = locker(`redis://${host}:${port}`, TRUST);
     await usable(made);
     await demote();
     await waitFor(() => made.nodes()[0]?.state === "excluded", { what: "it is excluded" });
@@ -203,7 +206,7 @@ describe("a demoted server", () => {
 
   test("a release refused by a demoted server is retried across reconnects until the server is writable", async () => {
     const node = await server();
-    const [mine, theirs] = [locker(node.url), locker(node.url)];
+    const [mine, theirs] = [locker(node.url, TRUST), locker(node.url, TRUST)];
     const lease = await mine.acquire("k");
     await node.cli("REPLICAOF", "127.0.0.1", 1);
     await lease.release();
@@ -233,7 +236,7 @@ test.each([
     const name = movingName("second.test", "127.0.0.1", moves);
     cleanUp(() => name.forget());
     const nodes = ["first.test", "second.test", "127.0.0.3"].map((host) => `redis://${host}:${port}`);
-    const quorum = createLocker({ mode: "quorum", nodes, ...PATIENT, restartGuard: "trust" });
+    const quorum = createLocker({ mode: "quorum", nodes, ...PATIENT, ...TRUST });
     cleanUp(() => quorum.close());
     const hasTwins = () => quorum.nodes().some(({ detail }) => detail.includes("the same server"));
     await waitFor(hasTwins, { what: "it is seen" });
@@ -248,7 +251,8 @@ describe("a server that refuses all clients, or only ours", () => {
   const USER = ["on", ">token1", "~*", "&*", "+@all"];
 
   test("reconnects once a wrong password is corrected in the client's options", async () => {
-    const node = await server("--requirepass", "secret");
+    const node = await server();
+    await node.cli("CONFIG", "SET", "requirepass", "secret");
     const client = disconnected(
       new Redis(node.port, { password: "wrong", lazyConnect: true, retryStrategy: () => null }),
     );
@@ -266,7 +270,9 @@ describe("a server that refuses all clients, or only ours", () => {
     await expect(usable(made, 300)).rejects.toThrow(/refused the first queries: NOPERM/);
     await node.cli("ACL", "SETUSER", "other", ...USER, "-evalsha", "-eval");
     options.username = "other";
-    await waitFor(() => /NOPERM.*eval/.test(made.nodes()[0]?.detail ?? ""), { what: "scripts are refused" });
+    await waitFor(async () => /NOPERM.*eval/.test(await usable(made, 0).catch(String)), {
+      what: "scripts are refused",
+    });
     await node.cli("ACL", "SETUSER", "third", ...USER);
     options.username = "third";
     await usableSoon(made);
@@ -300,7 +306,7 @@ describe("a server that refuses all clients, or only ours", () => {
 
   test("abandons a server stuck in LOADING when its host name moves to another server", async () => {
     const { host, port, before, after, moveName } = await site();
-    const made = locker(`redis://${host}:${port}`, { connectTimeoutMs: 300, nodeTimeoutMs: 250 });
+    const made = locker(`redis://${host}:${port}`, { ...TRUST, connectTimeoutMs: 300, nodeTimeoutMs: 250 });
     await usable(made);
     await after.cli("REPLICAOF", "NO", "ONE");
     const loading = loadSlowly(before, 120_000).catch(() => {});
@@ -333,9 +339,9 @@ describe("a server that refuses all clients, or only ours", () => {
 
 describe("a client library that gives up reconnecting", () => {
   /** Whether both the request and the notice connections are back. */
-  async function isBack(made: Locker, node: ServerNode): Promise<void> {
+  async function isBack(made: Locker, node: ServerNode, more?: Partial<SingleOptions>): Promise<void> {
     expect(await usable(made)).toBe("used");
-    const lease = await locker(node.url).acquire("k", { autoExtend: true });
+    const lease = await locker(node.url, more).acquire("k", { autoExtend: true });
     const waiting = made.acquire("k", { waitMs: 120_000 }).catch(() => undefined);
     await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens" });
     await lease.release();
@@ -378,7 +384,8 @@ describe("a client library that gives up reconnecting", () => {
         ],
         name: "m",
       },
-      { connectTimeoutMs: 1_000 },
+      // A strict client would need both Sentinels for its majority.
+      { ...TRUST, connectTimeoutMs: 1_000 },
     );
     expect(await usable(made)).toBe("used");
   });
@@ -426,12 +433,13 @@ describe("a client library that gives up reconnecting", () => {
       const node = await server();
       const made = locker(
         disconnected(new Client(node.port, "127.0.0.1", { lazyConnect: true, retryStrategy: () => null })),
+        TRUST,
       );
       await isBack(made, node);
       await node.kill();
       await expect(usable(made, 500)).rejects.toThrow(/not connected/);
       await node.restart();
-      await isBack(made, node);
+      await isBack(made, node, TRUST);
     },
   );
 });

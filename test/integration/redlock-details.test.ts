@@ -19,10 +19,10 @@ import Redlock, {
   Lock,
   ResourceLockedError,
 } from "../../src/integrations/redlock/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { HANG_MS, MUST_EXIT } from "../harness/program.ts";
-import { onNewServers } from "../harness/redlock.ts";
 
 type Settings = ConstructorParameters<typeof Redlock>[1];
 
@@ -30,7 +30,7 @@ type Settings = ConstructorParameters<typeof Redlock>[1];
 const LONG_MS = 500_000;
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 function clientsOf(cluster: Cluster, options: object = {}): Redis[] {
   const clients = cluster.urls.map((url) => new Redis(url, options));
@@ -40,7 +40,7 @@ function clientsOf(cluster: Cluster, options: object = {}): Redis[] {
 }
 
 function over(clients: Redis[], settings?: Settings): Redlock {
-  const redlock = new Redlock(clients, onNewServers(clients, settings));
+  const redlock = new Redlock(clients, settings);
   cleanUp(() => redlock.quit().catch(() => {}));
   return redlock;
 }
@@ -298,7 +298,7 @@ describe("client lifecycle", () => {
   });
 
   test("keeps a held lock and acquires new ones after an outage in which the user's clients gave up", async () => {
-    const cluster = await servers(1);
+    const cluster = await servers(1, { aof: true });
     const clients = clientsOf(cluster, { retryStrategy: () => null });
     const redlock = over(clients);
     await redlock.using(["held"], LONG_MS, async (signal) => {

@@ -1,10 +1,11 @@
 /** `holdfast/redlock`: a program that ends its client during an outage ends by itself, as with redlock. The client sends no event then. */
 import { expect, test } from "vitest";
 
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { runScript } from "../harness/program.ts";
 
-const servers = serversFor(afterEachTest());
+const servers = fleetsFor(afterEachTest());
 
 test.each(["redis.disconnect()", "await redis.quit()", "await redlock.quit()"])(
   "the process exits if %s is called during an outage",

@@ -9,7 +9,8 @@ import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import Redlock, { ExecutionError, type Lock } from "../../src/integrations/redlock/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { onNewServers } from "../harness/redlock.ts";
 
@@ -36,7 +37,7 @@ const bluebird = createRequire(require.resolve("redlock4"))("bluebird") as {
 };
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 const HOUR = 3_600_000;
 const ONCE = { retryCount: 0 };
@@ -157,12 +158,12 @@ describe("several clients of one server", () => {
   });
 });
 
-describe("after FLUSHALL, a single try gets the lock", () => {
+describe("under trust, a single try gets the lock after FLUSHALL", () => {
   test.each([[[0]], [[1, 2, 3]]])("in the databases %j of one server", async (databases) => {
     const node = await server();
     const redlock = new Redlock(
       databases.map((db) => clientOf(node, { db })),
-      ONCE,
+      { ...ONCE, holdfast: { restartGuard: "trust" } },
     );
     for (let round = 0; round < 3; round++) {
       await Promise.all((await redlock.acquire(["a"], HOUR)).attempts);
@@ -183,7 +184,7 @@ describe("under fake timers", () => {
     const node = await server();
     const client = await connected(node);
     const redlock = new Redlock([client], ONCE);
-    await redlock.acquire(["a"], HOUR);
+    await (await redlock.acquire(["a"], HOUR)).release();
     await client.flushall();
     fakeTimers();
     await (await redlock.acquire(["a"], HOUR)).release();

@@ -6,7 +6,7 @@ import { Redis as Redis5 } from "ioredis5";
 import { describe, expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import Redlock, {
@@ -17,10 +17,9 @@ import Redlock, {
   ResourceLockedError,
 } from "../../src/integrations/redlock/index.ts";
 import { failure, isSignalledInTime } from "../harness/failure.ts";
-import { untilAllGrant } from "../harness/fleet.ts";
+import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
-import { onNewServers } from "../harness/redlock.ts";
 
 interface TheirLock {
   readonly expiration: number;
@@ -40,7 +39,7 @@ const LONG_MS = 500_000;
 const EXTENDED_MS = 6_000;
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 /** Defaults to the ioredis major that redlock was written for. */
 function clientsOf<C extends { disconnect(): void; on(event: "error", heard: () => void): unknown }>(
@@ -54,7 +53,7 @@ function clientsOf<C extends { disconnect(): void; on(event: "error", heard: () 
 }
 
 function ours(cluster: Cluster, settings?: ConstructorParameters<typeof Redlock>[1]): Redlock {
-  const redlock = new Redlock(clientsOf(cluster, Redis5), onNewServers(cluster.urls, settings));
+  const redlock = new Redlock(clientsOf(cluster, Redis5), settings);
   cleanUp(() => redlock.quit().catch(() => {}));
   return redlock;
 }
@@ -400,7 +399,7 @@ describe("cases that redlock gets wrong", () => {
       import { Redis } from "ioredis";
       import Redlock from "holdfast/redlock";
       const clients = ${JSON.stringify(cluster.urls)}.map((url) => new Redis(url));
-      const redlock = new Redlock(clients, { holdfast: { restartGuard: "first-use" } });
+      const redlock = new Redlock(clients);
       const lock = await redlock.acquire(["exit"], ${LONG_MS});
       await lock.release();
       for (const client of clients) await client.quit();

@@ -8,11 +8,12 @@ import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
 import { isMendedByRedial, troubleOf } from "../../src/redis/trouble.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor, initialize } from "../harness/fleet.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 function lockerOf(options: LockerOptions) {
   const locker = createLocker(options);
@@ -76,6 +77,7 @@ test.each(["single", "cluster"] as const)(
     const natMap = { [`127.0.0.1:${server.port}`]: address };
     const node = { ...address, username: "old", password: "secret", natMap };
     const locker = lockerOf({ mode, nodes: [node] });
+    await initialize(locker);
     await locker.using("k", () => {});
     node.username = "new";
     await server.cli("ACL", "SETUSER", "old", "-@write");

@@ -7,11 +7,12 @@ import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker, type SingleOptions } from "../../src/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 /** Numbers that end in seven or more zeros get an exponent. */
 const WITH_EXPONENTS = `

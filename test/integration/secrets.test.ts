@@ -7,6 +7,7 @@ import { expect, test } from "vitest";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type HoldfastEvent } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { initialize } from "../harness/fleet.ts";
 import { runCli } from "../harness/cli.ts";
 import { extent } from "../harness/extent.ts";
 import { failure } from "../harness/failure.ts";
@@ -27,6 +28,7 @@ test("a password with URL special characters works unescaped, in the API and the
   const node = await oneServer("--requirepass", PASSWORD);
   const url = node.url.replace("//", `//default:${PASSWORD}@`);
   await using locker = createLocker({ mode: "single", nodes: [url] });
+  await initialize(locker);
   await using lease = await locker.acquire("k");
   expect(lease.isHeld()).toBe(true);
   const { code, out } = await runCli(["list", "--nodes", url, "--json"]);

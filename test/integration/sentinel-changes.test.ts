@@ -112,6 +112,7 @@ test.concurrent(
     const node = { name: "locks", sentinels: Object.values(natMap).slice(1), natMap };
     const locker = createLocker({ mode: "single", nodes: [node], ttlMs: 60_000, nodeTimeoutMs: 4_000 });
     cleanUp(() => locker.close({ withinMs: 0 }));
+    await locker.init();
     await locker.using("k", { waitMs: Infinity }, () => {});
     const isIdle = async () =>
       /name=holdfast\S* .*idle=[2-9]/.test(String(await primary.cli("CLIENT", "LIST")));

@@ -83,6 +83,7 @@ describe("a master behind a Sentinel", () => {
     const locker = await pioneer({
       mode: "single",
       nodes: [{ sentinels: [{ host: "127.0.0.1", port: sentinel.port }], name: "locks" }],
+      restartGuard: "trust", // The quarantine after the failover would last as long as the TTL.
     });
     expect(locker.nodes()[0]?.node).toBe("sentinel:locks");
     const before = await locker.acquire(KEY);

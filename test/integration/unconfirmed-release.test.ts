@@ -32,12 +32,14 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { HoldfastModule, Locked, Locker } from "../../src/integrations/plugins/nestjs.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
+const fleets = fleetsFor(cleanUp);
 
 const PATIENT = { ttlMs: 3_600_000, nodeTimeoutMs: 600_000, waitMs: Infinity, clockWindowMs: 60_000 };
 
@@ -478,7 +480,7 @@ describe("a process that freezes right after using() returns", () => {
 });
 
 test("an unawaited release reaches the server even if the process exits right after using()", async () => {
-  const { nodes, urls } = await servers(1);
+  const { nodes, urls } = await fleets(1);
 
   const output = await runScript(`
     import { createLocker, loadConfig } from "holdfast";

@@ -15,11 +15,12 @@ import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { fillMemory, freeMemory } from "../../lab/chaos/servers/commands.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker } from "../../src/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 /** A network that buffers requests, and delivers them after their connection has closed. */
 class SlowNetwork {

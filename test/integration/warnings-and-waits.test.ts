@@ -6,18 +6,19 @@ import { expect, onTestFinished, test, vi } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
-import { afterEachTest } from "../harness/clean-up.ts";
+import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 
 const cleanUp = afterEachTest();
+const servers = serversFor(cleanUp);
+const fleets = fleetsFor(cleanUp);
 
 async function primaryWithReplica() {
-  const fleet = await startCluster(2, { args: ["--repl-diskless-sync-delay", "0"] });
-  cleanUp(() => fleet.stop());
-  const [primary, replica] = [fleet.nodes[0]!, fleet.nodes[1]!];
+  const primary = (await fleets(1, { args: ["--repl-diskless-sync-delay", "0"] })).nodes[0]!;
+  const replica = (await servers(1)).nodes[0]!;
   await replica.cli("REPLICAOF", "127.0.0.1", primary.port);
   await waitFor(async () => String(await primary.cli("INFO", "replication")).includes("state=online"), {
     what: "the replica is online",
@@ -28,13 +29,18 @@ async function primaryWithReplica() {
 const JOB = ["--key", "job", "--", "echo", "ran"];
 
 test("a warning of the command line names a variable that ends it, and --quiet prints none", async () => {
-  const env = { HOLDFAST_NODES: (await primaryWithReplica()).primary.url };
-  const { err } = await runCli(["run", ...JOB], env);
-  const [, name = "", value = ""] = /(\w+)=(\w+) to accept the risk/.exec(err) ?? [];
-  expect(err).toContain("HOLDFAST_FAILOVER");
-  expect((await runCli(["run", ...JOB], { ...env, [name]: value })).err).not.toContain("Warning");
+  const onNewServer = async () => ({
+    HOLDFAST_NODES: (await servers(1)).urls.join(),
+    HOLDFAST_TTL_MS: "5000",
+  });
+  const { err } = await runCli(["run", ...JOB], await onNewServer());
+  const [, name = "", value = ""] = /skip the wait with (\w+)=(\w+)/.exec(err) ?? [];
+  expect(err).toContain("HOLDFAST_QUARANTINE");
+  const advised = await runCli(["run", ...JOB], { ...(await onNewServer()), [name]: value });
+  expect(advised).toMatchObject({ code: 0, err: expect.not.stringContaining("Warning") });
 
-  const misspelt = { ...env, HOLDFAST_TLL_MS: "5000" };
+  const env = await onNewServer();
+  const misspelt = { ...env, HOLDFAST_OWNR: "billing" };
   for (const [command = "", ...args] of [
     ["run", ...JOB],
     ["lead", ...JOB],
@@ -46,18 +52,15 @@ test("a warning of the command line names a variable that ends it, and --quiet p
 });
 
 test("a warning of holdfast/redlock names the setting that Redlock reads", async () => {
-  const { primary } = await primaryWithReplica();
   const warn = vi.spyOn(machine, "warn").mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const warningsWith = async (settings: ConstructorParameters<typeof Redlock>[1]) => {
-    const redlock = new Redlock([new Redis(primary.url)], settings);
+    const redlock = new Redlock([new Redis((await servers(1)).urls.join())], settings);
     await redlock.using(["k"], 5_000, () => setImmediate());
     await redlock.quit();
     return warn.mock.calls.splice(0).map(([, message]) => message);
   };
-  expect((await warningsWith({}))[0]).toMatch(
-    /holdfast: \{ restartGuard: "strict" \} to prevent.*holdfast: \{ restartGuard: "trust" \} to accept/,
-  );
+  expect((await warningsWith({}))[0]).toContain('skip the wait with holdfast: { restartGuard: "trust" }');
   expect(await warningsWith({ holdfast: { restartGuard: "trust" } })).toEqual([]);
 });
 

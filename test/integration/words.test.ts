@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure, wordsOf } from "../harness/failure.ts";
 import { DRIFT_FACTOR, validityMs } from "../../src/clock/validity.ts";
@@ -11,6 +12,7 @@ import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
+const fleets = fleetsFor(cleanUp);
 
 function locker(options: LockerOptions): Locker {
   const made = createLocker(options);
@@ -34,7 +36,7 @@ test("with two of three nodes dead, the error says that too few clocks are known
 });
 
 test("assertHeld() says whether the lease is too short, released, detached or expired", async () => {
-  const [url = ""] = (await servers(1)).urls;
+  const [url = ""] = (await fleets(1)).urls;
   const client = locker({ mode: "single", nodes: [url], ...PATIENT });
   const says = (ask: () => void): string => {
     try {
@@ -88,7 +90,7 @@ test("the error for a late grant blames too little validity, not a missing quoru
 });
 
 test("the timeout message of a locally queued call doesn't end in a dangling colon", async () => {
-  const [url = ""] = (await servers(1)).urls;
+  const [url = ""] = (await fleets(1)).urls;
   const client = locker({ mode: "single", nodes: [url] });
   const error = await failure(
     client.acquire("k", { waitMs: 0 }).then(() => client.acquire("k", { waitMs: 0 })),
@@ -97,7 +99,7 @@ test("the timeout message of a locally queued call doesn't end in a dangling col
 });
 
 test("inspect reports a lock without a TTL, and a key of the wrong type", async () => {
-  const cluster = await servers(1);
+  const cluster = await fleets(1);
   const [node] = cluster.nodes;
   const nodes = ["--nodes", cluster.urls.join(",")];
   await node?.cli("SET", "forever", "stranger");

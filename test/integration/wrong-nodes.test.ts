@@ -23,7 +23,7 @@ import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure, wordsOf } from "../harness/failure.ts";
-import { untilAllContacted } from "../harness/fleet.ts";
+import { fleetsFor, untilAllContacted } from "../harness/fleet.ts";
 import { startSentinel } from "../harness/sentinel.ts";
 import { PATIENT } from "../harness/patient.ts";
 
@@ -32,12 +32,17 @@ const SHORT = { ttlMs: 1_500, nodeTimeoutMs: 1_000 };
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
+const fleets = fleetsFor(cleanUp);
 
 function locker(nodes: readonly NodeInput[], more: Partial<LockerOptions> = {}): Locker {
   const mode = nodes.length === 1 ? "single" : "quorum";
   const made = createLocker({ mode, nodes, ...PATIENT, ...more } as LockerOptions);
   cleanUp(() => made.close({ withinMs: 0 }));
   return made;
+}
+
+async function admittedServer(): Promise<ServerNode> {
+  return (await fleets(1)).nodes[0] as ServerNode;
 }
 
 async function oneServer(...args: string[]): Promise<ServerNode> {
@@ -233,7 +238,7 @@ describe("temporary faults", () => {
 
   test("acquire waits for a demoted server to be promoted again", async () => {
     const node = await oneServer();
-    const patient = locker([node.url]);
+    const patient = locker([node.url], SHORT);
     await (await patient.acquire("k")).release();
     await node.cli("REPLICAOF", "127.0.0.1", await freePort());
     const waiting = patient.acquire("k", { waitMs: Infinity });
@@ -262,7 +267,7 @@ describe("temporary faults", () => {
   });
 
   test("an excluded server is readmitted once its eviction policy is fixed", async () => {
-    const node = await oneServer();
+    const node = await admittedServer();
     await evictionPolicy(node, "allkeys-lru", 100_000_000);
     const mended = locker([node.url]);
     await failure(mended.acquire("k", { waitMs: Infinity }));
@@ -274,7 +279,7 @@ describe("temporary faults", () => {
   });
 
   test("a later disconnect isn't reported with the error of an earlier failed login", async () => {
-    const node = await oneServer();
+    const node = await admittedServer();
     await node.cli("ACL", "SETUSER", "lock", "on", ">old", "~*", "&*", "+@all");
     const states: string[] = [];
     const late = locker([node.url.replace("//", "//lock:new@")], {
@@ -292,7 +297,7 @@ describe("temporary faults", () => {
   test("a call waits at a replica, as in a failover, and its error says what else to do", async () => {
     const node = await oneServer();
     await node.cli("REPLICAOF", "127.0.0.1", await freePort());
-    const early = locker([node.url]);
+    const early = locker([node.url], SHORT);
     const waiting = early.acquire("k", { waitMs: Infinity });
     const { message } = await failure(early.acquire("other", { waitMs: 100 }));
     expect(message).toMatch(
@@ -359,7 +364,7 @@ describe("ready", () => {
   });
 
   test("ready() times out if one shard is down, and rejects when the locker closes", async () => {
-    const cluster = await servers(1);
+    const cluster = await fleets(1);
     const sharded = createLocker({
       mode: "single",
       shards: { a: cluster.urls, b: [await dead()] },
