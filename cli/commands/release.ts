@@ -36,10 +36,6 @@ A lock that another client has acquired meanwhile stays. Of a shared lock, only
 the readers that held it at the start are released. A lock that all nodes have
 lost with their data counts as free, although its holder may still be working.
 
-In a cluster with strict clients, give their --config or
-HOLDFAST_RESTART_GUARD=strict: during a failover, a release without the guard
-can let two of them hold one key.
-
 exit codes: 0 the lock is released, or was free; ${EXIT.failed} some locks are not released;
 ${EXIT.unreachable} too few nodes answered, and nothing was released`;
 

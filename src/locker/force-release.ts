@@ -1,19 +1,24 @@
 /**
- * `locker.forceRelease`, on which `holdfast release` and `top` rest. It adopts the lock first, so that no request in flight can restore it.
+ * `locker.forceRelease`, on which `holdfast release` and `top` rest. It sends a plain release (R1), which a quarantine allows.
  * Only the holder that was named or seen is affected: a later holder keeps the lock (S7).
  */
-import { checkKey, PERMITS_MAX } from "../acquire/call.ts";
-import { ConfigError, LeaseLostError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
+import { checkKey, nodeKeyOf, PERMITS_MAX } from "../acquire/call.ts";
+import { Latch } from "../clock/latch.ts";
+import { patiently } from "../clock/patiently.ts";
+import { ConfigError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
+import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import { fenceIn } from "../node/holder-parts.ts";
 import type { Inspection } from "../node/inspection.ts";
+import type { ReleaseRequest } from "../node/lock-node.ts";
 import { quorumOf } from "../node/majority.ts";
 import { OTHER_TYPE } from "../node/memory/lock-record.ts";
 import { READERS } from "../node/memory/readers.ts";
+import { despitePauses } from "../node/patience.ts";
 import { slotKey } from "../node/slot-names.ts";
 import { integer, isObject } from "../options/checks.ts";
-import type { Settings } from "../options/settings.ts";
 import { reportsOfStates } from "../quorum/report.ts";
 import { quoted, shownName } from "../support/text.ts";
+import type { LockerParts } from "./environment.ts";
 import type { Locker } from "./locker.ts";
 
 /** One holder's lock, for `locker.forceRelease`. An entry of `locker.list` has these fields. */
@@ -26,37 +31,37 @@ export interface HeldBy {
   readonly permit?: number | undefined;
 }
 
-interface ReleaseContext {
-  readonly locker: Locker;
-  readonly settings: Settings;
-  /** A locker on the same nodes, without a restart guard. */
-  readonly openUnguarded: () => Locker;
-}
-
-export async function forceRelease(lock: string | HeldBy, context: ReleaseContext): Promise<boolean> {
-  const { locker, settings } = context;
-  if (settings.readOnly) throw new ConfigError("a locker with the option readOnly releases nothing");
+export async function forceRelease(
+  lock: string | HeldBy,
+  locker: Locker,
+  parts: LockerParts,
+): Promise<boolean> {
+  if (parts.settings.readOnly) throw new ConfigError("a locker with the option readOnly releases nothing");
   const { key, holder } = targetOf(lock);
   const inspection = await locker.inspect(key);
   const holders = holdersToRelease(inspection, holder);
   if (holders.length === 0 && inspection.state === "unknown")
-    throw unconfirmed(inspection, "its holder is unknown");
+    throw unconfirmed(key, inspection.nodes, "its holder is unknown");
   if (holders.includes(OTHER_TYPE))
     throw new ConfigError(
       `${shownName(key)} is not a string, so only the program that wrote it can release it`,
     );
-  const unguarded =
-    holders.length > 0 && needsUnguarded(inspection, settings) ? context.openUnguarded() : undefined;
-  try {
-    const releases = holders.map((each) => releaseHolder(unguarded ?? locker, each, inspection, settings));
-    await Promise.allSettled(releases);
-    // Otherwise a lease of this locker would keep its local waiters out until its next extension.
-    const own = locker.leases().filter((lease) => holders.includes(lease.holder));
-    await Promise.allSettled(own.map((lease) => lease.refresh()));
-    return (await Promise.all(releases)).includes(true);
-  } finally {
-    await unguarded?.close();
-  }
+  const releases = holders.map((each) => releaseHolder(each, inspection, parts));
+  await Promise.allSettled(releases);
+  // Otherwise a lease of this locker would keep its local waiters out until its next extension.
+  const own = locker.leases().filter((lease) => holders.includes(lease.holder));
+  await Promise.allSettled(own.map((lease) => lease.refresh()));
+  await Promise.all(releases);
+  return holders.some((each) => mayHold(each, inspection));
+}
+
+/** False for the remains of a lock on a minority of the nodes. */
+function mayHold(holder: string, inspection: Inspection): boolean {
+  return inspection.state === "unknown" || holdersOf(inspection).includes(holder);
+}
+
+function holdersOf({ holder, readers }: Inspection): string[] {
+  return holder === READERS ? readers.map((reader) => reader.holder) : holder === undefined ? [] : [holder];
 }
 
 /** An object must name its holder: one that had lost it on the way would release whoever holds the key now. */
@@ -71,12 +76,9 @@ function targetOf(lock: unknown): { key: string; holder?: string } {
 }
 
 /** A named holder is also removed from a minority of the nodes. */
-function holdersToRelease(
-  { holder, readers, nodes, largestFence }: Inspection,
-  named: string | undefined,
-): string[] {
-  const all =
-    holder === READERS ? readers.map((reader) => reader.holder) : holder === undefined ? [] : [holder];
+function holdersToRelease(inspection: Inspection, named: string | undefined): string[] {
+  const { holder, nodes, largestFence } = inspection;
+  const all = holdersOf(inspection);
   if (named === undefined || (named === READERS && holder === READERS)) return all;
   if (named === READERS) return [];
   const isOnANode = (value: string) => nodes.some((node) => node.holder === value);
@@ -85,40 +87,64 @@ function holdersToRelease(
   return all.includes(named) || isOnANode(named) || mayBeReader ? [named] : [];
 }
 
-/** A quarantine refuses an adoption, while the holder may still extend (E4). The adopted lease guards no work, so it needs no restart guard. */
-function needsUnguarded({ nodes }: Inspection, { mode }: Settings): boolean {
-  // A cluster lacks E4. And a locker without a guard would begin a slot's quarantine without its witnesses (D1).
-  return mode !== "cluster" && nodes.some(({ state }) => state === "quarantined" || state === "unadmitted");
-}
-
-/** False if the holder no longer had the lock. What was left of it is deleted. */
-async function releaseHolder(
-  locker: Locker,
-  holder: string,
-  inspection: Inspection,
-  { ttlMs }: Settings,
-): Promise<boolean> {
+/** Resolves once a quorum has confirmed the release. The other nodes are retried in the background. */
+async function releaseHolder(holder: string, inspection: Inspection, parts: LockerParts): Promise<void> {
   const { key, largestFence, nodes, readers } = inspection;
-  const fence = fenceIn(holder) ?? largestFence;
-  // The nodes' fences can be below the holder's after a reset or a deleted record.
-  const token = { keys: [key], holder, fence, proposal: Math.max(fence, largestFence), ttlMs };
+  const { shards, settings } = parts;
+  const nodeKey = nodeKeyOf(key, settings);
+  const keys = [nodeKey];
+  const { fleetOf, quorum } = shards.of(keys).backend;
+  const fleet = await fleetOf(nodeKey);
   const isReader =
     readers.some((each) => each.holder === holder) || nodes.every((node) => node.holder !== holder);
-  try {
-    const lease = await locker.adopt(
-      { ...token, ...(isReader && { shared: [key] }) },
-      { minValidityMs: 0, autoExtend: false },
-    );
-    const { outcome, uncertain } = await lease.release();
-    if (outcome === "released" || uncertain.length < quorumOf(nodes.length)) return true;
-    throw unconfirmed(inspection, `${uncertain.join(", ")} did not confirm it`);
-  } catch (error) {
-    if (error instanceof LeaseLostError) return false;
-    throw error;
-  }
+  const request: ReleaseRequest = {
+    op: "release",
+    keys,
+    holder,
+    // The nodes' fences can be below the holder's after a reset or a deleted record.
+    proposal: Math.max(fenceIn(holder) ?? 0, largestFence),
+    wakes: true,
+    shared: isReader ? keys : undefined,
+  };
+  const confirmed = await despitePauses(parts, fleet, {
+    nodeKeys: keys,
+    ask: () => releaseOn(fleet, quorum, request, parts),
+    isDecided: (count) => count >= quorum,
+  });
+  if (confirmed >= quorum) return;
+  shards.throwIfClosed();
+  throw unconfirmed(key, fleet.state(), "too few nodes confirmed it");
 }
 
-function unconfirmed({ key, nodes }: Inspection, why: string): QuorumUnreachableError {
+/** One round. Resolves to the number of confirmations that count. */
+async function releaseOn(
+  fleet: Fleet,
+  quorum: number,
+  request: ReleaseRequest,
+  { clock, settings: { nodeTimeoutMs, ttlMs } }: LockerParts,
+): Promise<number> {
+  const counts = fleet.state().map(speaksForTheKey);
+  if (counts.filter(Boolean).length < quorum) return 0;
+  const round = new Latch(clock, nodeTimeoutMs, [], patiently);
+  let [replies, confirmed] = [0, 0];
+  fleet.nodes.forEach((node, index) => {
+    // Otherwise a live holder would reclaim its lock from a node in quarantine (E5).
+    const proposal = Math.max(request.proposal, (node.firstFloor ?? 0) + 1);
+    node.ensureReleased({ ...request, proposal }, clock.now() + ttlMs, ({ kind }) => {
+      if (kind === "granted" && counts[index] === true) confirmed++;
+      if (++replies === fleet.nodes.length || confirmed >= quorum) round.settle();
+    });
+  });
+  await round.settled;
+  return confirmed;
+}
+
+/** Any other server may be a deposed or unannounced primary (P1, D1), or in a wrong list of nodes (G17). The lock would then live on. */
+function speaksForTheKey({ state, cause }: FleetNodeState): boolean {
+  return state === "admitted" || state === "quarantined" || cause === "out-of-memory";
+}
+
+function unconfirmed(key: string, nodes: readonly FleetNodeState[], why: string): QuorumUnreachableError {
   const what = `${quoted([key])} may not be released, since ${why}`;
   return new QuorumUnreachableError(what, quorumOf(nodes.length), reportsOfStates(nodes));
 }

@@ -75,7 +75,6 @@ export class Locker implements AsyncDisposable {
   readonly #computations: Computations;
   readonly #named = new WeakCache<NamedLock>();
   readonly #semaphores = new WeakCache<Semaphore>();
-  readonly #openUnguarded: () => Locker;
   #closed: Promise<void> | undefined;
 
   static {
@@ -87,8 +86,6 @@ export class Locker implements AsyncDisposable {
     setMaxListeners(0, this.#closing.signal, this.#closeTimeout.signal); // Every waiting call adds one.
     this.#parts = partsOf(options, environment, this.#closing.signal);
     this.#shards = this.#parts.shards;
-    const unguarded = { ...options, restartGuard: "trust", staleAfterMs: 0 } as LockerOptions;
-    this.#openUnguarded = () => new Locker(unguarded, environment);
     this.#waits = new FreeWaits(this.#parts);
     this.#computations = new Computations(this.#parts, this.#waits);
   }
@@ -430,8 +427,7 @@ export class Locker implements AsyncDisposable {
    * for (const lock of await locker.list({ owner: "web-3:*" })) await locker.forceRelease(lock);
    */
   forceRelease(lock: string | HeldBy): Promise<boolean> {
-    const { settings, awake } = this.#parts;
-    return awake(forceRelease(lock, { locker: this, settings, openUnguarded: this.#openUnguarded }));
+    return this.#parts.awake(forceRelease(lock, this, this.#parts));
   }
 
   /** The name of the key's shard; undefined without named shards. */

@@ -9,18 +9,18 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { runCli } from "../harness/cli.ts";
 
 const KEY = "b";
-const OPTIONS = { mode: "cluster", restartGuard: "strict" } as const;
+const OPTIONS = { mode: "cluster" } as const;
 /** Another program's lock in the same slot, which the operator releases. */
 const STUCK = "stuck:642";
 
 test("after a forced release, a half-announced winner grants no lock beside the old primary", async () => {
-  const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "strict" }, 16_000);
-  expect(out).toMatch(/: (not released: adoption not confirmed|unknown)/);
+  const { out, holders } = await afterForcedRelease({}, 16_000);
+  expect(out).toMatch(/: (not released: "stuck:642" may not be released|unknown)/);
   expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
 });
 
 test("the assumption of S1: after a forced release without the clients' guard, it does", async () => {
-  const { out, holders } = await afterForcedRelease({}, 45_000);
+  const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "trust" }, 45_000);
   expect(out).toMatch(/: released/);
   expect(holders).toHaveLength(2);
 });
