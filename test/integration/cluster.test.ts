@@ -8,7 +8,13 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis, nodeRedisCluster } from "../../src/integrations/clients/node-redis.ts";
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import { type ClusterOptions, createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
+import {
+  type ClusterOptions,
+  createLocker,
+  type Lease,
+  type Locker,
+  QuorumUnreachableError,
+} from "../../src/index.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
@@ -24,7 +30,7 @@ import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake } from "../harness/notices.ts";
 
 /** For contests, which wait out expiries and quarantines. A stall only costs them a turn. */
-const CONTENDER = { restartGuard: "strict", ttlMs: 1_500, nodeTimeoutMs: 300 } as const;
+const CONTENDER = { ttlMs: 1_500, nodeTimeoutMs: 300 } as const;
 /** For calls that fail only after a timeout, since their slot is never admitted. */
 const HASTY = { nodeTimeoutMs: 2_000, connectTimeoutMs: 2_000 };
 /** One on each master of a new cluster. */
@@ -40,8 +46,9 @@ interface NodeRedisPlan {
 const cleanUp = afterEachTest();
 let cluster: RedisCluster;
 
+/** For tests that share a cluster and its failovers, whose quarantines would outlast them. */
 function client(options: Partial<ClusterOptions> = {}): Promise<Locker> {
-  return readyLocker({ ...PATIENT, waitMs: Infinity, ...options });
+  return readyLocker({ ...PATIENT, restartGuard: "trust", waitMs: Infinity, ...options });
 }
 
 async function readyLocker(options: Partial<ClusterOptions>): Promise<Locker> {
@@ -87,6 +94,37 @@ describe("cluster with restartGuard strict", () => {
   afterEach(async () => {
     for (const node of cluster.nodes) if (node.state === "dead") await node.start();
     await cluster.healthy();
+  });
+
+  test("an automatically extended lease outlives the election of its slot's next primary, beside a waiting rival", async () => {
+    // The lease must bridge the election and the new primary's admission.
+    const options = { ttlMs: 20_000 };
+    const [mine, theirs] = [await readyLocker(options), await readyLocker(options)];
+    const old = await ownerOf("a");
+    const successor = await cluster.replicaOf(old);
+    await untilAllReplicasAreListed();
+    const lease = await mine.acquire("a", { autoExtend: true });
+    let next: Lease | undefined;
+    const rival = theirs.acquire("a", { waitMs: Infinity }).then((granted) => (next = granted));
+    rival.catch(() => {}); // If an expectation fails, closing the locker ends it.
+    await waitFor(async () => (await old.cli("ZCARD", "{a}:line")) === 1, { what: "the rival is queued" });
+
+    await old.kill();
+    // Only after the quarantine could the rival get a free key. That is later than the end of the old primary's last grant.
+    const states = new Set<string | undefined>();
+    const isPastQuarantine = async () => {
+      const state = (await theirs.inspect("a")).nodes[0]?.state;
+      lease.assertHeld();
+      states.add(state);
+      return states.has("quarantined") && state === "admitted";
+    };
+    await waitFor(isPastQuarantine, { what: "the quarantine ends", pollMs: 250, timeoutMs: 120_000 });
+    expect(await successor.cli("GET", "a")).toBe(lease.holder);
+    expect(await theirs.tryAcquire("a")).toBeUndefined();
+    expect([lease.isHeld(), lease.signal.aborted, next]).toEqual([true, false, undefined]);
+    expect(await lease.release()).toMatchObject({ outcome: "released" });
+    expect((await rival).fence).toBeGreaterThan(lease.fence);
+    await next?.release();
   });
 
   const FAULTS: readonly (readonly [string, (contest: Contest) => Promise<unknown>])[] = [
@@ -171,7 +209,7 @@ describe.skipIf(clockShimUnavailable())("cluster with restartGuard strict and se
   });
 });
 
-describe("cluster with restartGuard trust (the default)", () => {
+describe("cluster with restartGuard trust", () => {
   beforeAll(async () => void (cluster = await startRedisCluster()));
   afterAll(() => cluster.stop());
 
@@ -351,7 +389,7 @@ describe("cluster with restartGuard trust (the default)", () => {
 
   test("a wrong password ends a call with its remedy, and locks follow the repair", async () => {
     const nodes = cluster.urls.map((url) => url.replace("//", "//latecomer:secret@"));
-    await using locker = createLocker({ mode: "cluster", nodes });
+    await using locker = createLocker({ mode: "cluster", nodes, restartGuard: "trust" });
     const { message } = await failure(locker.acquire("late", { waitMs: Infinity }));
     expect(message).toMatch(/waiting will not help[^]*WRONGPASS.*check the username and the password/);
     for (const node of cluster.nodes)
@@ -479,7 +517,11 @@ describe("cluster with restartGuard trust (the default)", () => {
     await waitFor(async () => Number(await (await ownerOf("a")).cli("ZCARD", "{a}:line")) === 1, {
       what: "it is in the line",
     });
-    const env = { HOLDFAST_NODES: cluster.urls.join(","), HOLDFAST_MODE: "cluster" };
+    const env = {
+      HOLDFAST_NODES: cluster.urls.join(","),
+      HOLDFAST_MODE: "cluster",
+      HOLDFAST_RESTART_GUARD: "trust",
+    };
     const list = await runCli(["list", "--json", "--sort", "key"], env);
     expect([list.code, list.err]).toEqual([0, ""]);
     const { complete, nodes, locks } = JSON.parse(list.out) as {
