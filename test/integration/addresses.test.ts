@@ -25,7 +25,8 @@ import { withServerName } from "../../src/redis/address/server-name.ts";
 import { clientTls, serverTls } from "../harness/certificates.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
-import { type Cluster, type ServerNode, startCluster } from "../harness/index.ts";
+import { initialize, startFleet } from "../harness/fleet.ts";
+import type { Cluster, ServerNode } from "../harness/index.ts";
 import { type Sentinel, startSentinel } from "../harness/sentinel.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 
@@ -36,7 +37,7 @@ let server: ServerNode;
 
 beforeAll(async () => {
   // Redis 5 has no HELLO.
-  cluster = await startCluster(1, { args: ["--rename-command", "HELLO", ""] });
+  cluster = await startFleet(1, { args: ["--rename-command", "HELLO", ""] });
   server = cluster.nodes[0] as ServerNode;
 });
 afterAll(() => cluster.stop());
@@ -182,7 +183,9 @@ test.each(["rediss", "valkeys"])(
 );
 
 test("treats valkey:// URLs like redis:// URLs", async () => {
-  await using _lease = await lockerOn(`valkey://127.0.0.1:${server.port}/3`).acquire("both");
+  const locker = lockerOn(`valkey://127.0.0.1:${server.port}/3`);
+  await initialize(locker, { force: true }); // Each database has its own marker.
+  await using _lease = await locker.acquire("both");
   expect(await lockerOn(`redis://127.0.0.1:${server.port}/3`).tryAcquire("both")).toBeUndefined();
 });
 

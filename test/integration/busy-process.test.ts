@@ -80,7 +80,7 @@ test.each(["url", "node-redis 5", "node-redis 6"])(
     cleanUp(() => unsubscribe("net.client.socket", watch as ChannelListener));
     const locker = createLocker({ mode: "single", nodes: [CLIENTS[name]!(`${node?.url}/1`)], ...PATIENT });
     cleanUp(() => locker.close({ withinMs: 0 }));
-    await locker.ready();
+    await locker.inspect("k");
     expect(writes[0]).toMatch(/^the same turn: .*SELECT.*INFO.*MGET/is);
   },
 );

@@ -73,8 +73,8 @@ test("the documented migration from single to quorum and back keeps one holder a
     err: "",
   });
 
-  for (const [nodes, more] of [[ab], [abc], [ab], [a, { restartGuard: "strict" }]] as const) {
-    const next = client(nodes, more);
+  for (const nodes of [ab, abc, ab, a]) {
+    const next = client(nodes);
     clients.push(next);
     const lockers = [old.locker, next.locker];
     const contest = startContest(lockers, ["invoice"]);

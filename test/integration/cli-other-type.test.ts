@@ -1,10 +1,11 @@
 /** The commands and a lock that another library keeps as a hash, as Redisson does. */
 import { expect, test } from "vitest";
 
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 
-const startServers = serversFor(afterEachTest());
+const startServers = fleetsFor(afterEachTest());
 
 test("list shows a hash under a lock's name as held, and release leaves it", async () => {
   const {

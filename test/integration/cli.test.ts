@@ -73,7 +73,7 @@ describe("holdfast", () => {
       [["inspect", "a", "--nodes", "http://x"], /nodes must be URLs/],
       [["inspect", "a", "--colour"], /Unknown option '--colour'/],
       [["inspect", "a", "--ttl", "5"], /--ttl must be a duration such as 500ms, 30s or 5m, got "5"/],
-      [["inspect", "a", "--ttl", "1ms"], /ttlMs must be an integer from 500/],
+      [["inspect", "a", "--ttl", "0"], /ttlMs must be an integer from 1 /],
       [["run", "--key", "a"], /no command/],
       [["run", "--", "ls"], /no key/],
       [["release", "a"], /--force/],

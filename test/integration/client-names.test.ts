@@ -9,12 +9,13 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type Locker, type LockerOptions, type NodeInput } from "../../src/index.ts";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake } from "../harness/notices.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 function locker(options: LockerOptions): Locker {
   const made = createLocker(options);
@@ -90,14 +91,18 @@ test("turns any owner into a valid connection name and a readable queue entry", 
     await waitFor(async () => (await line()).length === 1, { what: "it is in line" });
     const [waiter = ""] = await line();
     expect(waiter.slice(0, waiter.lastIndexOf("#"))).toBe(place);
-    expect(await node.cli("PUBSUB", "CHANNELS")).toEqual([`holdfast:wake:${waiter}`]);
+    // A label shows the tools an owner that the entry cuts short.
+    const channels = [`holdfast:wake:${waiter}`];
+    if (place !== owner) channels.push(`holdfast:wake:${JSON.stringify([0, waiter, owner, "held"])}`);
+    const subscribed = async () => (await node.cli("PUBSUB", "CHANNELS")) as string[];
+    await waitFor(async () => (await subscribed()).length >= channels.length, { what: "it has subscribed" });
+    expect(new Set(await subscribed())).toEqual(new Set(channels));
   }
 });
 
 test("a release notification reaches a waiter whose owner contains special characters", async () => {
   const cluster = await servers(3);
   const holder = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
-  await holder.init();
   const lease = await holder.acquire("k");
   const waiter = locker({
     mode: "quorum",

@@ -29,7 +29,7 @@ import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilOnlyNoticesWake } from "../harness/notices.ts";
-import { initialize, untilAllVote } from "../harness/fleet.ts";
+import { fleetsFor, initialize, untilAllVote } from "../harness/fleet.ts";
 
 /** GLIDE notices a broken connection only when a request times out, and a release waits that long for a hung node. */
 const HASTY = { nodeTimeoutMs: 500, connectTimeoutMs: 1_000 };
@@ -224,6 +224,7 @@ test("valkey-glide discovers all cluster masters from one seed, and follows fail
   const [url = ""] = cluster.urls;
   const locker = createLocker({ mode: "cluster", nodes: [CLIENTS["valkey-glide"]?.(url) ?? url] });
   cleanUp(() => locker.close({ withinMs: 0 }));
+  await initialize(locker);
   // One on each master.
   const useAll = () =>
     Promise.all(["a", "b", "c"].map((key) => locker.using(key, { waitMs: Infinity }, ({ fence }) => fence)));
@@ -234,7 +235,7 @@ test("valkey-glide discovers all cluster masters from one seed, and follows fail
 });
 
 test("valkey-glide accepts a user with a password, but rejects a nopass user because GLIDE would reconnect silently", async () => {
-  const cluster = await servers(1);
+  const cluster = await fleetsFor(cleanUp)(1);
   const all = ["on", "~*", "&*", "+@all"];
   await cluster.nodes[0]?.cli("ACL", "SETUSER", "guarded", ">secret", ...all);
   await cluster.nodes[0]?.cli("ACL", "SETUSER", "open", "nopass", ...all);

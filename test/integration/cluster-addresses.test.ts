@@ -16,6 +16,7 @@ import type { ClientAdapter } from "../../src/redis/connection.ts";
 import { removeWhenWeExit } from "../../lab/chaos/machine/mortality.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { initialize } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 let cluster: RedisCluster;
@@ -28,6 +29,8 @@ beforeAll(async () => {
   cluster = await startRedisCluster({ masters: 2, replicas: 0, args: ["--unixsocket", "s"] });
   path = join(short, "s");
   symlinkSync(join(cluster.nodes[0]?.dataFolder ?? "", "s"), path);
+  await using operator = createLocker({ mode: "cluster", nodes: cluster.urls });
+  await initialize(operator, { force: true });
 });
 afterAll(() => cluster.stop());
 afterAll(removeWhenWeExit(short));

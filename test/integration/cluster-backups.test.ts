@@ -26,7 +26,7 @@ async function clusterOf(masters: number, replicas: number): Promise<RedisCluste
 }
 
 function strict({ urls }: RedisCluster): Locker {
-  const locker = createLocker({ mode: "cluster", nodes: urls, restartGuard: "strict", ...TIMES });
+  const locker = createLocker({ mode: "cluster", nodes: urls, ...TIMES });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }

@@ -6,6 +6,7 @@ import { createLocker, type Observer } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { failure } from "../harness/failure.ts";
+import { initialize } from "../harness/fleet.ts";
 
 /** More than a locker may have in flight (C8). */
 const CALLS = 300;
@@ -20,6 +21,7 @@ test("calls for a primary without its replica don't poll, hold up no other, and 
     if (event.type === "acquire-failed") ({ attempts } = event);
   };
   await using locker = createLocker({ mode: "cluster", nodes: cluster.urls, waitReplicas: 1, observer });
+  await initialize(locker, { force: true });
   const lock = (key: string, waitMs = Infinity) => locker.using(key, { waitMs }, () => {});
   await Promise.all([lock("a"), lock("b")]);
 

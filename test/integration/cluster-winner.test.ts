@@ -7,7 +7,7 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 
 const KEY = "b";
-const OPTIONS = { mode: "cluster", restartGuard: "strict", ttlMs: 6_000 } as const;
+const OPTIONS = { mode: "cluster", ttlMs: 6_000 } as const;
 /** Longer than the quarantine of a new primary. */
 const UNANNOUNCED_MS = 10_000;
 

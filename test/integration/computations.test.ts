@@ -2,21 +2,21 @@
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { waitFor } from "../harness/index.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
 
 function client(nodes: readonly string[]): Locker {
-  const locker = createLocker({ mode: "quorum", nodes, ...PATIENT, restartGuard: "trust" });
+  const locker = createLocker({ mode: "quorum", nodes, ...PATIENT });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }
 
 test("computeOnce falls back to withoutLock if the servers are down at startup, later or while it waits", async () => {
-  const cluster = await servers(3);
+  const cluster = await fleetsFor(cleanUp)(3);
   const [before, holder, waiter] = [client(cluster.urls), client(cluster.urls), client(cluster.urls)];
   await before.ready();
   const cache = new Map<string, string>();
@@ -49,7 +49,7 @@ test("computeOnce falls back to withoutLock if the servers are down at startup, 
   hangs("late");
   expect(await stuck).toBe("late");
   await expect(
-    before.computeOnce("fast", { read: () => undefined, compute: () => 1, waitMs: 0 }),
+    before.computeOnce("fast", { read: () => undefined, compute: () => 1, waitMs: 100 }),
   ).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
   const hung = { read: () => undefined, compute: () => 1, withoutLock: () => new Promise<number>(() => {}) };
   void before.computeOnce("hung", hung);

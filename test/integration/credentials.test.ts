@@ -32,7 +32,7 @@ test.each<[string, (port: number, credentials: Fetch) => NodeInput]>([
   await rotate();
   const node = input(primary.port, async () => (calls++, { username: "app", password }));
   const patient = { ttlMs: 600_000, nodeTimeoutMs: 60_000, connectTimeoutMs: 60_000, waitMs: Infinity };
-  const locker = createLocker({ mode: "single", restartGuard: "strict", nodes: [node], ...patient });
+  const locker = createLocker({ mode: "single", nodes: [node], ...patient });
   cleanUp(() => locker.close({ withinMs: 0 }));
   const logins = async () =>
     Number(/cmdstat_auth:calls=(\d+)/.exec(String(await primary.cli("INFO", "commandstats")))?.[1]);

@@ -19,7 +19,7 @@ async function examined(nodes: string, env: Readonly<Record<string, string>> = {
   return { code, on: (name: string) => shards[0].findings.find(({ check }) => check === name) };
 }
 
-test("doctor warns about a primary with a replica, unless restartGuard is strict or waitReplicas is set", async () => {
+test("doctor warns about a primary with a replica only under restartGuard trust, unless waitReplicas is set", async () => {
   const {
     nodes,
     urls: [url = ""],
@@ -29,8 +29,9 @@ test("doctor warns about a primary with a replica, unless restartGuard is strict
   await follow(replica, primary);
 
   const advice = expect.stringContaining('restartGuard: "strict"') as string;
-  expect((await examined(url)).on("failover")).toMatchObject({ verdict: "warning", advice });
-  for (const env of [{ HOLDFAST_RESTART_GUARD: "strict" }, { HOLDFAST_WAIT_REPLICAS: "1" }])
+  const trust = { HOLDFAST_RESTART_GUARD: "trust" };
+  expect((await examined(url, trust)).on("failover")).toMatchObject({ verdict: "warning", advice });
+  for (const env of [{}, { ...trust, HOLDFAST_WAIT_REPLICAS: "1" }])
     expect((await examined(url, env)).on("failover")).toMatchObject({ verdict: "good" });
 });
 
@@ -39,10 +40,11 @@ test("doctor shows the primary's address for a Sentinel URL, and rejects a Senti
   const sentinel = await startSentinel("locks", primary, NO_FAILOVER_MS);
   cleanUp(() => sentinel.stop());
   const url = `redis+sentinel://127.0.0.1:${sentinel.port}/locks`;
+  expect(await runCli(["init", "--yes", "--nodes", url])).toMatchObject({ code: 0 });
 
   const through = await examined(url);
   expect(through.code).toBe(0);
-  expect(through.on("failover")).toMatchObject({ node: `127.0.0.1:${primary.port}`, verdict: "warning" });
+  expect(through.on("failover")).toMatchObject({ node: `127.0.0.1:${primary.port}`, verdict: "good" });
   expect(await runCli(["run", "--key", "job", "--nodes", url, "--", "true"])).toMatchObject({ code: 0 });
   expect(await runCli(["list", "--nodes", url])).toMatchObject({ code: 0 });
 

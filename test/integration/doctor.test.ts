@@ -55,10 +55,10 @@ async function fleet(size: number): Promise<Cluster> {
   return cluster;
 }
 
-/** Whether a client with the same options gets a lock on its first attempt. */
+/** Whether a client with the same options gets a lock without a wait for a quarantine. */
 async function clientHasLock(urls: readonly string[]): Promise<boolean> {
   await using locker = createLocker({ mode: "quorum", nodes: urls });
-  const attempt = await locker.attempt("proof");
+  const attempt = await locker.attempt("proof", { waitMs: 2_000 });
   // Otherwise the locker would close only after the TTL.
   if (attempt.outcome === "acquired") await attempt.lease.release();
   return attempt.outcome === "acquired";
@@ -121,9 +121,12 @@ test("doctor finds a quorum with two of three nodes admitted, but not with one",
   expect(await clientHasLock(cluster.urls)).toBe(false);
 });
 
-test("doctor passes a new single node under restartGuard trust", async () => {
+test("doctor finds no lock on a new single node, except under restartGuard trust", async () => {
   const { urls } = await startServers(1);
-  expect(await examined(urls)).toMatchObject({ code: 0, canLock: true, voters: 1 });
+  expect(await examined(urls)).toMatchObject({ code: 1, canLock: false, voters: 0 });
+  const trust = { HOLDFAST_NODES: urls.join(), HOLDFAST_RESTART_GUARD: "trust" };
+  const { code, out } = await runCli(["doctor", "--json"], trust);
+  expect([code, JSON.parse(out)]).toMatchObject([0, { shards: [{ canLock: true, voters: 1 }] }]);
 });
 
 test("doctor shows the remaining quarantine, and nothing once it has ended", async () => {

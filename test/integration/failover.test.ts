@@ -78,7 +78,7 @@ async function contend(locker: Locker): Promise<"acquired" | "refused" | "quaran
 describe("a failover that loses the lock", () => {
   test("with restartGuard trust, a failover that loses the lock admits a second holder with a larger fence", async () => {
     const { way, client, failOver } = await site();
-    const [mine, theirs] = [await client(), await client()];
+    const [mine, theirs] = [await client({ restartGuard: "trust" }), await client({ restartGuard: "trust" })];
     way.hold("down");
     const lease = await mine.acquire("account");
     await failOver();
@@ -88,12 +88,9 @@ describe("a failover that loses the lock", () => {
     expect(second?.fence).toBeGreaterThan(lease.fence);
   });
 
-  test("with restartGuard strict, the new master is quarantined while a lock lost in the failover is still valid", async () => {
+  test("by default, the new master is quarantined while a lock lost in the failover is still valid", async () => {
     const { way, client, failOver } = await site();
-    const [mine, theirs] = [
-      await client({ restartGuard: "strict" }),
-      await client({ restartGuard: "strict" }),
-    ];
+    const [mine, theirs] = [await client(), await client()];
     way.hold("down");
     const lease = await mine.acquire("account");
     await failOver();
@@ -120,7 +117,8 @@ describe("waitReplicas: 1", () => {
 
   test("with waitReplicas, a lock survives a Sentinel failover", async () => {
     const { client, failOver } = await site();
-    const [mine, theirs] = [await client({ waitReplicas: 1 }), await client()];
+    // A guarded rival would meet the quarantine, whether or not the lock is there.
+    const [mine, theirs] = [await client({ waitReplicas: 1 }), await client({ restartGuard: "trust" })];
     const lease = await mine.acquire("account");
     await failOver();
     expect(await contend(theirs)).toBe("refused");

@@ -298,7 +298,7 @@ describe("nodes that lose their data", () => {
 
   test("with restartGuard trust, a restarted node grants locks at once, and the fence still increases", async () => {
     const cluster = await servers(1);
-    const locker = createLocker({ mode: "single", nodes: cluster.urls, ...PATIENT });
+    const locker = createLocker({ mode: "single", nodes: cluster.urls, ...PATIENT, restartGuard: "trust" });
     cleanUp(() => locker.close({ withinMs: 0 }));
     const lease = await (await locker.acquire(KEY)).detach();
     await cluster.nodes[0]?.restartEmpty();

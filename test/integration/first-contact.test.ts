@@ -5,12 +5,13 @@ import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
+import { fleetsFor, initialize } from "../harness/fleet.ts";
 import { stall } from "../harness/stall.ts";
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 const NODE_TIMEOUT_MS = 1_000;
 /** Long enough that connecting never times out on a slow machine. */
@@ -71,6 +72,8 @@ async function busy(taskMs: number): Promise<void> {
 test("acquire with waitMs 0 waits for a slow first connection to a cluster", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
   cleanUp(() => cluster.stop());
+  await using operator = createLocker({ mode: "cluster", nodes: cluster.urls });
+  await initialize(operator, { force: true });
   const port = cluster.nodes[0]?.port ?? 0;
   const { proxy, isOver } = await slowAtFirst(port);
   const natMap = { [`127.0.0.1:${port}`]: { host: "127.0.0.1", port: proxy.port } };

@@ -63,7 +63,7 @@ test("Fastify starts despite quarantined or dead servers, and logs a warning abo
 });
 
 test("a Fastify app that fails to start leaves no Redis connection open", async () => {
-  await using cluster = await startCluster(1);
+  await using cluster = await startFleet(1);
   for (const node of cluster.nodes) await requirePassword(node, "right");
   const [app] = await application({ mode: "single", nodes: cluster.urls });
   await expect(startOf(app)).rejects.toThrow(/waiting will not help[^]*NOAUTH/);
