@@ -7,7 +7,7 @@ export const MODES = ["quorum", "cluster"] as const;
 export type Mode = (typeof MODES)[number];
 
 /** Outlasts every test. It is also the quarantine of a client that doesn't recognize the marker. */
-export const TTL_MS = 600_000;
+const TTL_MS = 600_000;
 
 /** The stored data names its server and its time. */
 interface Place {
