@@ -14,13 +14,13 @@ export async function runsThroughFailover(timeline: Timeline, servers: ReplicaSe
   timeline.say("servers", "a primary with a replica, and three Sentinels");
   let extensions = 0;
   const observer = ({ type }: HoldfastEvent): void => void (type === "extended" && extensions++);
-  const options = { mode: "single", restartGuard: "strict", nodes: [sentinels.options], observer } as const;
+  const options = { mode: "single", nodes: [sentinels.options], observer } as const;
   await using locker = createLocker(options);
   await using contender = createLocker(options);
   await locker.init({ force: true }); // The demo has just started these servers.
   await using lease = await locker.acquire(KEY, { autoExtend: true });
   const { fence } = lease;
-  timeline.say("job", `acquires "${KEY}" with restartGuard "strict": fence ${fence}`);
+  timeline.say("job", `acquires "${KEY}": fence ${fence}`);
 
   await servers.failOverTo(replica);
   timeline.say("operator", "orders SENTINEL FAILOVER: the replica is now the primary");
