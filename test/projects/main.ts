@@ -121,12 +121,15 @@ async function main(asked: readonly string[]): Promise<void> {
     throw new RangeError(`there is no project ${unknown}, only ${Object.keys(PROJECTS).join(", ")}`);
   const packed = makeScratch("packed");
   await using cluster = await startCluster(3);
-  await beginFleet(cluster);
+  // On a node of the quorum, single mode would be refused as a rival list (G17).
+  await using single = await startCluster(1);
   await using redisCluster = await startRedisCluster({ replicas: 0 });
+  await Promise.all([init("quorum", cluster), init("single", single), init("cluster", redisCluster)]);
   shell("npm run --silent build", root);
   const file = shell(`npm pack --silent --ignore-scripts --pack-destination "${packed.folder}"`, root).trim();
   const env = {
     REDIS_URLS: cluster.urls.join(","),
+    SINGLE_URL: single.urls[0] ?? "",
     CLUSTER_URL: redisCluster.urls[0] ?? "",
     CI: "1",
     NEXT_TELEMETRY_DISABLED: "1",
@@ -141,8 +144,8 @@ async function main(asked: readonly string[]): Promise<void> {
   packed.remove();
 }
 
-async function beginFleet({ urls }: Cluster): Promise<void> {
-  const locker = createLocker({ mode: "quorum", nodes: urls });
+async function init(mode: "single" | "quorum" | "cluster", { urls }: Pick<Cluster, "urls">): Promise<void> {
+  const locker = createLocker({ mode, nodes: urls });
   await locker.init();
   await locker.close();
 }

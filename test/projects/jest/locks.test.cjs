@@ -6,7 +6,7 @@ const nodes = process.env.REDIS_URLS.split(",");
 
 test.each([
   ["memory", { mode: "memory" }],
-  ["single", { mode: "single", nodes: nodes.slice(0, 1) }],
+  ["single", { mode: "single", nodes: [process.env.SINGLE_URL] }],
   ["quorum", { mode: "quorum", nodes }],
 ])("under Jest, %s mode locks and throws errors that pass instanceof", async (_, options) => {
   const locker = createLocker(options);

@@ -4,7 +4,7 @@ async function main() {
   const nodes = process.env.REDIS_URLS.split(",");
   for (const options of [
     { mode: "memory" },
-    { mode: "single", nodes: [nodes[0]] },
+    { mode: "single", nodes: [process.env.SINGLE_URL] },
     { mode: "quorum", nodes },
     { mode: "cluster", nodes: [process.env.CLUSTER_URL] },
   ]) {

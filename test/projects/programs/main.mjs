@@ -3,7 +3,7 @@ import { createLocker } from "holdfast";
 const nodes = process.env.REDIS_URLS.split(",");
 for (const options of [
   { mode: "memory" },
-  { mode: "single", nodes: [nodes[0]] },
+  { mode: "single", nodes: [process.env.SINGLE_URL] },
   { mode: "quorum", nodes },
   { mode: "cluster", nodes: [process.env.CLUSTER_URL] },
 ]) {

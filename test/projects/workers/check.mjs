@@ -11,6 +11,7 @@ import { createServer } from "node:tls";
 import workerd from "workerd";
 
 const nodes = process.env.REDIS_URLS.split(",");
+const url = process.env.SINGLE_URL;
 
 // Hosted databases need TLS. workerd.capnp trusts this certificate.
 execSync(
@@ -18,7 +19,7 @@ execSync(
   { stdio: "ignore" },
 );
 const tls = createServer({ key: readFileSync("key.pem"), cert: readFileSync("cert.pem") }, (socket) =>
-  pipeline(socket, connect(new URL(nodes[0]).port, "127.0.0.1"), socket, () => {}),
+  pipeline(socket, connect(new URL(url).port, "127.0.0.1"), socket, () => {}),
 );
 await once(tls.listen(0, "127.0.0.1").unref(), "listening");
 
@@ -50,14 +51,15 @@ async function closedPort() {
   return port;
 }
 
-const single = { mode: "single", nodes: [nodes[0]] };
+const single = { mode: "single", nodes: [url] };
 const SETUPS = {
   "one server": single,
-  "one strict server": { ...single, restartGuard: "strict" },
-  "a host name": { ...single, nodes: [nodes[0].replace("127.0.0.1", "localhost")] },
+  "one trusted server": { ...single, restartGuard: "trust" },
+  "a host name": { ...single, nodes: [url.replace("127.0.0.1", "localhost")] },
   TLS: { ...single, nodes: [`rediss://localhost:${tls.address().port}`] },
   "a quorum with a dead server": {
     mode: "quorum",
+    keyPrefix: "dead:", // Another list of nodes than the next quorum's (G17).
     nodes: [nodes[0], nodes[1], `redis://127.0.0.1:${await closedPort()}`],
   },
   "a quorum": { mode: "quorum", nodes },
