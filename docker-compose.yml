@@ -1,7 +1,8 @@
 # Five independent Redis nodes to play with: `docker compose up -d --wait`, then
 #   HOLDFAST_NODES=redis://127.0.0.1:7101,redis://127.0.0.1:7102,redis://127.0.0.1:7103,redis://127.0.0.1:7104,redis://127.0.0.1:7105
+# The first lock on new servers waits for a quarantine of about 10 s, unless you run `holdfast init` first.
 # With `--profile sentinel` also a master with a replica and a Sentinel, for single mode and its failovers:
-#   createLocker({ mode: "single", restartGuard: "strict", nodes: [{ sentinels: [{ host: "127.0.0.1", port: 27001 }], name: "locks" }] })
+#   createLocker({ mode: "single", nodes: [{ sentinels: [{ host: "127.0.0.1", port: 27001 }], name: "locks" }] })
 # With `--profile cluster` also a Redis Cluster of three masters with a replica each:
 #   createLocker({ mode: "cluster", nodes: ["redis://127.0.0.1:7301"] })
 # The last two use the host's network, since their servers tell clients addresses, and those must be true outside, too.

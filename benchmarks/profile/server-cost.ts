@@ -24,6 +24,7 @@ export async function serverCosts(): Promise<string> {
     ttlMs: TTL_MS,
     nodeTimeoutMs: 3_000,
   });
+  await locker.init();
   const redis = new Redis(cluster.urls[0] ?? "");
   const empty = String(await redis.script("LOAD", "return 1"));
   const rounds: Record<string, number[]> = {};

@@ -117,12 +117,10 @@ test.concurrent(
 );
 
 test.concurrent(
-  "an app finds its primary through Sentinel, and survives a failover with restartGuard strict",
+  "an app finds its primary through Sentinel, and survives a failover with default options",
   async () => {
     const args = "--topology sentinel --only failover-loses-a-lock -- node app.js";
-    const { code, said } = await chaos(project({ "app.js": LOOP }), args, {
-      HOLDFAST_RESTART_GUARD: "strict",
-    });
+    const { code, said } = await chaos(project({ "app.js": LOOP }), args);
     expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
   },
 );
@@ -150,11 +148,10 @@ test.concurrent(
       },
     ]);
     const folder = project({ "app.js": LOOP, "chaos.json": scenarios });
-    const { code, said } = await chaos(
-      folder,
-      "--topology cluster --scenarios chaos.json -- node app.js",
-      LONG_TTL,
-    );
+    const { code, said } = await chaos(folder, "--topology cluster --scenarios chaos.json -- node app.js", {
+      ...LONG_TTL,
+      HOLDFAST_RESTART_GUARD: "trust",
+    });
     expect([code, said]).toEqual([1, expect.stringContaining("S1 violated")]);
   },
 );

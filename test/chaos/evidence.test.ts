@@ -56,7 +56,7 @@ async function depositUnderChaos(change: (service: string) => string) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   const folder = project({
     "db.js": (await transform("db.ts", read("examples/once/db.ts") + WARM_UP)).code,
-    "wallet.js": change(block("wallet.js").replace("restartGuard", "ttlMs: 2_000, restartGuard")),
+    "wallet.js": change(block("wallet.js").replace("nodes:", "ttlMs: 2_000, nodes:")),
     "balances.mjs": block("balances.mjs"),
     "pauses.json": PAUSES,
   });

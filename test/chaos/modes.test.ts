@@ -71,7 +71,7 @@ test("the output, the report and the summary say that a scenario's guard is not 
   const scenario = {
     name: "mine",
     title: "Mine.",
-    locker: { mode: "single" },
+    locker: { mode: "single", restartGuard: "trust" },
     work: { kind: "mutex" },
     steps: [],
     expect: {},

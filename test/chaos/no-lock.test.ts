@@ -110,5 +110,6 @@ test.concurrent("a release with the server's newest command for it gives no seco
       if (await redis.set("a", token, "NX", "PX", 3_000).catch(() => {})) await sleep(20), await redis.call(...release(token)).catch(() => {});
     }`;
   const { code, said } = await run(app, "--only holder-cut-off");
-  expect([code, said]).toEqual([0, expect.not.stringContaining("two holders")]);
+  expect([code, said]).toEqual([0, expect.stringContaining("Passed: no key had two holders")]);
+  expect(said).not.toMatch(/(?<!no key had )two holders/);
 });

@@ -55,7 +55,7 @@ export class Application {
         : []),
       ...(mayFailOver && restartGuard === "trust"
         ? [
-            'Under "trust", the default, a failover can give two holders, which fails the run; "strict" prevents it.',
+            'Under "trust", a failover can give two holders, which fails the run; "strict", the default, prevents it.',
           ]
         : []),
     ];

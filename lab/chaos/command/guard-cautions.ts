@@ -21,6 +21,6 @@ function cautionFor(scenario: OwnScenario, env: NodeJS.ProcessEnv): string | und
   const configured = (own as LockerPlan | undefined)?.restartGuard;
   const usual = configured ?? withLibraryDefaults({ mode }).restartGuard;
   if (usual === restartGuard) return undefined;
-  const source = configured === undefined ? `by default in ${mode} mode` : "with your config";
+  const source = configured === undefined ? "by default" : "with your config";
   return `tested with restartGuard "${restartGuard}", but createLocker uses "${usual}" ${source}. A scenario's locker.restartGuard sets its guard.`;
 }

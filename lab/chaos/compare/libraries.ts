@@ -64,7 +64,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
     packages: ["holdfast"],
     can: ["extend", "keep", "loss", "fence", "sentinel"],
     binding: "single",
-    settings: 'defaults, single mode: one server, and restartGuard: "trust"',
+    settings: 'defaults, single mode; restartGuard: "trust" in the failover scenarios',
     settingsFrom: "README.md",
     promise: "one holder, while the server keeps its data; fences; a signal in time",
     promiseFrom: "docs/safety.md",
@@ -150,7 +150,7 @@ const FOR_FAILOVER = {
   socketTimeout: FAILOVER_TTL_MS / 2,
 } as const;
 
-/** `strict` is what the manual recommends for a failover. The proxy moves the address for all clients at once. */
+/** Both use one primary in a failover, so they differ by their guard. The proxy moves the address for all clients at once. */
 function holdfastOptions(mode: "quorum" | "single", urls: readonly string[], { failover }: OpenOptions) {
   if (failover === undefined) return { mode, nodes: mode === "single" ? urls.slice(0, 1) : [...urls] };
   const { sentinel, ttlMs = FAILOVER_TTL_MS } = failover;

@@ -51,7 +51,7 @@ export interface LockerPlan {
   /** Default 50. */
   readonly clockWindowMs?: number;
   readonly nodeTimeoutMs?: number;
-  /** Default `strict` in every mode, although `createLocker` defaults to `trust` in `single` and `cluster` mode. A `program` keeps its own. */
+  /** Default `strict`. A `program` keeps its own. */
   readonly restartGuard?: "strict" | "trust";
   /** Default that of the library. A scenario's address moves for all clients at once, so 0 is safe. */
   readonly addressMoveMs?: number;

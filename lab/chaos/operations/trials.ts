@@ -39,7 +39,7 @@ export const LOCKS: Readonly<Record<string, LibraryName>> = {
   "redis-semaphore": "redis-semaphore",
 };
 
-/** A quorum is strict by default, and has no use for `trust`. */
+/** A quorum has no use for `trust`. */
 function locksIn({ isQuorum }: Operation): string[] {
   return Object.keys(LOCKS).filter((lock) => isQuorum !== true || lock !== "trust");
 }
