@@ -35,11 +35,12 @@ test(
           true,
         ]);
         expect(written(folder, "calls.svg")).toContain("redlock on 3");
-        // Its quarantine outlasts the lease and the user's wait, but not the default wait.
-        for (const { measured = {} } of scenarios.filter((each) => each.name === "empty-restart/single"))
-          expect(Math.min(Number(measured["lost leases"]), Number(measured["failed calls"]))).toBeGreaterThan(
-            0,
-          );
+        // Its quarantine outlasts the user's wait, but not the default wait. The job reclaims its lock (E5).
+        const emptied = scenarios.filter((each) => each.name === "empty-restart/single");
+        for (const { measured = {}, isStalled } of emptied) {
+          expect(Number(measured["failed calls"])).toBeGreaterThan(0);
+          if (isStalled !== true) expect(measured["lost leases"]).toBe(0);
+        }
         return undefined;
       });
     expect(await verdicts.missing()).toEqual({});
