@@ -4,12 +4,13 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { startCli } from "../harness/cli.ts";
 import { notRun, withoutLinux } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
-const startServers = serversFor(cleanUp);
+const startServers = fleetsFor(cleanUp);
 
 const COMMAND = `for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => console.log(name));
 process.on("SIGHUP", () => setImmediate(() => process.exit(0)));

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { startProxy } from "../../lab/chaos/network/proxy.ts";
+import { proxied, startProxy } from "../../lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
@@ -36,7 +36,8 @@ interface Scene {
 /** One command that writes; it can be cut off from its server. */
 async function start(
   script: string,
-  ...flags: readonly string[]
+  flags: readonly string[] = [],
+  env: Readonly<Record<string, string>> = {},
 ): Promise<Scene & { next: () => Promise<void> }> {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
@@ -51,6 +52,7 @@ async function start(
       BOOK: book,
       HOLDFAST_NODES: cluster.urls[0] ?? "",
       HOLDFAST_NODE_TIMEOUT_MS: "1500",
+      ...env,
     });
   const fences = () => readFileSync(book, "utf8").trim().split("\n").map(Number);
   const first = run(`redis://127.0.0.1:${proxy.port}`, ...flags, "--", "sh", "-c", script);
@@ -83,7 +85,7 @@ test.concurrent.each([
     `${process.execPath} ${CLI_MAIN} run --key second -- sh -c 'trap "" TERM; ${WRITES}'`,
   ],
 ])("when run loses its servers, it stops a command that %s before the lock expires", async (_, script) => {
-  const { first, cutOff, next, fences } = await start(script, "--grace", "1s");
+  const { first, cutOff, next, fences } = await start(script, ["--grace", "1s"]);
   cutOff();
   await next();
   expectOneAfterTheOther(fences());
@@ -91,7 +93,7 @@ test.concurrent.each([
 });
 
 test.concurrent(
-  "without a restart guard, run keeps its command alive through a 10 s server pause",
+  "by default, run on one server keeps its command alive through a 10 s server pause",
   async () => {
     const cluster = await startFleet(1);
     cleanUp(() => cluster.stop());
@@ -108,18 +110,36 @@ test.concurrent(
   },
 );
 
+test.concurrent("by default, run keeps its lock and its command through a total data loss (E5)", async () => {
+  const cluster = await startFleet(3);
+  cleanUp(() => cluster.stop());
+  const flags = ["--key", "job", "--nodes", cluster.urls.join()];
+  const script = "echo $HOLDFAST_HOLDER; exec sleep 600";
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", script]);
+  await waitFor(() => cli.out !== "", { what: "the command runs" });
+  await Promise.all(cluster.nodes.map((node) => node.cli("FLUSHALL")));
+  await using application = createLocker({ mode: "quorum", nodes: cluster.urls });
+  expect(await application.attempt("job")).toMatchObject({ outcome: "held", holder: cli.out.trim() });
+  cli.child.kill("SIGTERM");
+  expect((await cli.end()).code).toBe(128 + 15);
+});
+
 test.concurrent(
-  "by default, run stops its command before another client's quarantine ends after a total data loss",
+  "by default, a run that is cut off stops its command before another client's quarantine ends after a total data loss",
   async () => {
     const cluster = await startFleet(3);
     cleanUp(() => cluster.stop());
-    const flags = ["--key", "job", "--nodes", cluster.urls.join()];
-    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
-    await new Promise((resolve) => cli.child.stdout?.once("data", resolve));
+    const proxies = await proxied(cluster);
+    for (const proxy of proxies) cleanUp(() => proxy.close());
+    const flags = ["--key", "job", "--nodes", proxies.map(({ url }) => url).join()];
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo $$; exec sleep 600"]);
+    await waitFor(() => cli.out !== "", { what: "the command runs" });
+    for (const proxy of proxies) proxy.blackhole(true);
     await Promise.all(cluster.nodes.map((node) => node.cli("FLUSHALL")));
     await using application = createLocker({ mode: "quorum", nodes: cluster.urls });
     await using _lease = await application.acquire("job", { waitMs: 60_000 });
-    expect(cli.child.exitCode).toBe(74);
+    expect(() => process.kill(Number(cli.out), 0)).toThrow("ESRCH");
+    expect((await cli.end()).code).toBe(74);
   },
 );
 
@@ -156,29 +176,36 @@ test.concurrent.each(["run", "lead"])(
   },
 );
 
-test.concurrent(
-  "run raises a TTL that is too short for --grace, and the command stops before the lock expires",
-  async () => {
+test.concurrent.each([
+  ["by default, run shortens the grace", "grace", {}],
+  ["under trust, run raises the TTL", "ttl", { HOLDFAST_RESTART_GUARD: "trust" }],
+])(
+  "%s if --grace doesn't fit into --ttl, and the command stops before the lock expires",
+  async (_, changed, env) => {
     const tidyUp = `sleep 0.5; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
-    const { first, cutOff, next, fences } = await start(`trap '${tidyUp}' TERM; ${WRITES}`, "--grace", "5s");
+    const { first, cutOff, next, fences } = await start(
+      `trap '${tidyUp}' TERM; ${WRITES}`,
+      ["--grace", "5s"],
+      env,
+    );
     cutOff();
     await next();
     expectOneAfterTheOther(fences());
     expect(await first.end()).toMatchObject({
       code: 74,
       out: "tidied up\n",
-      err: expect.stringContaining("--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is"),
+      err: expect.stringContaining(`--grace 5.0 s does not fit into a ttl of 5.0 s, so the ${changed} is`),
     });
   },
 );
 
 test.concurrent.each(["run", "lead"])(
-  "with a restart guard, %s shortens a --grace that would outlast the quarantine, and runs the command",
+  "with restartGuard strict in its config, %s shortens a --grace that would outlast the quarantine, and runs the command",
   async (command) => {
     await using fleet = await startFleet(1);
     const flags = ["--key", "job", "--grace", "20s", "--nodes", ...fleet.urls];
     const ended = await runCli([command, ...flags, "--", "echo", "ran"], {
-      HOLDFAST_RESTART_GUARD: "first-use",
+      HOLDFAST_RESTART_GUARD: "strict",
     });
     expect(ended).toMatchObject({
       code: 0,
@@ -191,7 +218,7 @@ test.concurrent.each(["run", "lead"])(
 test.concurrent.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
   "if holdfast run gets %s, its command still stops before the lock expires",
   async (signal) => {
-    const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, "--grace", "1s");
+    const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, ["--grace", "1s"]);
     first.child.kill(signal);
     await next();
     expectOneAfterTheOther(fences());
@@ -248,7 +275,7 @@ test.concurrent(
 
 test("Ctrl-Z suspends the command of run, and a prompt fg resumes it", async () => {
   skipFor(withoutLinux);
-  const { first, fences } = await start(WRITES, "--grace", "20s");
+  const { first, fences } = await start(WRITES, ["--grace", "20s"]);
   first.child.kill("SIGTSTP");
   const isStopped = () => readFileSync(`/proc/${first.child.pid}/stat`, "utf8").includes(") T ");
   await waitFor(isStopped, { what: "holdfast stands still" });
@@ -277,7 +304,7 @@ test.concurrent(
 );
 
 test.concurrent("run --max stops the command, and keeps the lock until it has exited", async () => {
-  const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, "--grace", "1s", "--max", "1s");
+  const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, ["--grace", "1s", "--max", "1s"]);
   await next();
   expectOneAfterTheOther(fences());
   expect(await first.end()).toMatchObject({ code: 74, err: expect.stringContaining("--max") });

@@ -11,10 +11,12 @@ import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { fleetsFor } from "../harness/fleet.ts";
 import { skipFor } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
+const fleets = fleetsFor(cleanUp);
 
 test.each([
   ["", async () => {}],
@@ -61,6 +63,8 @@ test("a server whose clock alone is ahead drops no record, and votes after the c
 const PATIENT = { ttlMs: 600_000, nodeTimeoutMs: 60_000, connectTimeoutMs: 60_000, waitMs: 120_000 };
 /** A quarter of it has room for about 600 of the keys of `orders`. */
 const MAXMEMORY = "8mb";
+/** `init` would fill that memory with the markers of all slots. */
+const SMALL_CLUSTER = { mode: "cluster", restartGuard: "trust", ...PATIENT } as const;
 
 /** Locks 1,000 new keys with long names. */
 async function orders(prefix: string, lock: (key: string) => Promise<unknown>): Promise<void> {
@@ -70,17 +74,20 @@ async function orders(prefix: string, lock: (key: string) => Promise<unknown>): 
 
 const orderKey = (prefix: string, index: number) => `${prefix}:${index}`.padEnd(1_000, "x");
 
+/** Optional in the manual. Every client tries them, so the ACL log would show their absence. */
+const IDLE_LIST_RIGHTS = ["+client|id", "+client|list"];
+
 /** A small server whose clock can step. `lockerOf` logs in as the manual's ACL user, for keys with one prefix. */
 async function smallServer() {
   skipFor(clockShimUnavailable());
-  const cluster = await servers(1, { clockShim: true });
+  const cluster = await fleets(1, { clockShim: true });
   const node = cluster.nodes[0]!;
   await node.cli("CONFIG", "SET", "maxmemory", MAXMEMORY);
   const [, rights = ""] =
     /ACL SETUSER holdfast ([^`]+)```/.exec(readFileSync("docs/operations.md", "utf8")) ?? [];
   const lockerOf = async (prefix: string) => {
     const own = rights.replace("~*", `~${prefix}:* ~{${prefix}:*}:* ~holdfast:*`);
-    await node.cli("ACL", "SETUSER", prefix, ...own.trim().split(/\s+/));
+    await node.cli("ACL", "SETUSER", prefix, ...own.trim().split(/\s+/), ...IDLE_LIST_RIGHTS);
     const locker = createLocker({
       mode: "single",
       nodes: [node.url.replace("//", `//${prefix}:secret@`)],
@@ -118,7 +125,7 @@ test("the records of another ACL user don't keep a locker from dropping its own"
 });
 
 test("a user whose ACL lacks the list of records gets a lock at the first try", async () => {
-  const [node] = (await servers(1)).nodes;
+  const [node] = (await fleets(1)).nodes;
   await node?.cli("ACL", "SETUSER", "default", "resetkeys", "~holdfast:node", "~holdfast:waiting", "~*job*");
   await using locker = createLocker({ mode: "single", nodes: [node?.url ?? ""], ...PATIENT });
   expect(await locker.using("job", { waitMs: 0 }, () => "locked")).toBe("locked");
@@ -127,7 +134,7 @@ test("a user whose ACL lacks the list of records gets a lock at the first try", 
 test("in a cluster, the hash slots of a server share its budget", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0, args: ["--maxmemory", MAXMEMORY] });
   cleanUp(() => cluster.stop());
-  await using locker = createLocker({ mode: "cluster", nodes: cluster.urls, ...PATIENT });
+  await using locker = createLocker({ nodes: cluster.urls, ...SMALL_CLUSTER });
   let turn = 0;
   await orders("", (key) => locker.using(`{${turn++ % 10}}${key}`, () => {}));
   const isSwept = async () => Number(await cluster.nodes[0]?.cli("DBSIZE")) < 650;
@@ -137,7 +144,7 @@ test("in a cluster, the hash slots of a server share its budget", async () => {
 test("in a cluster, a locker drops the records that another left in a slot that it doesn't use", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0, args: ["--maxmemory", MAXMEMORY] });
   cleanUp(() => cluster.stop());
-  const options = { mode: "cluster", nodes: cluster.urls, ...PATIENT } as const;
+  const options = { nodes: cluster.urls, ...SMALL_CLUSTER };
   const gone = createLocker(options);
   await orders("{left}", (key) => gone.using(key, () => {}));
   await gone.close();
@@ -156,7 +163,7 @@ test.each([
   [24, {}],
   [1, { fenceTtlMs: 3_600_000 }],
 ])("holdfast/redlock keeps a record for at most %i h with %j", async (hours, holdfast) => {
-  const redis = new Redis((await servers(1)).urls[0] ?? "");
+  const redis = new Redis((await fleets(1)).urls[0] ?? "");
   const redlock = new Redlock([redis], { holdfast });
   cleanUp(() => redlock.quit());
   await (await redlock.acquire(["k"], 60_000)).release();

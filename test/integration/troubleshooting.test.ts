@@ -64,7 +64,7 @@ const CASES: Readonly<Record<HoldfastErrorCode, (url: string) => Promise<Error>>
     return failure(locker.acquire("report"));
   },
   CONFIG_INVALID: () => failure(Promise.resolve().then(() => createLocker({ mode: "quorum" } as never))),
-  OPTION_RANGE: () => failure(Promise.resolve().then(() => memory({ ttlMs: 5 }))),
+  OPTION_RANGE: () => failure(Promise.resolve().then(() => memory({ ttlMs: 0 }))),
   EXECUTION_FAILED: async (url) => (await refusedByRedlock(url)).error,
   RESOURCE_LOCKED: async (url) => (await refusedByRedlock(url)).vote,
 };

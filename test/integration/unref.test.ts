@@ -71,9 +71,9 @@ test("with unref, a local hand-over and a pending close() keep the process alive
 });
 
 test("unref lets the process exit in cluster mode and with every client library", async () => {
-  const masters = await startRedisCluster({ masters: 3 });
-  onTestFinished(() => masters.stop());
-  const [url = ""] = cluster.urls;
+  const [masters, single] = await Promise.all([startRedisCluster({ masters: 3 }), startFleet(1)]);
+  onTestFinished(async () => void (await Promise.all([masters.stop(), single.stop()])));
+  const [url = ""] = single.urls;
   const outputs = [
     `{ mode: "cluster", nodes: ${JSON.stringify(masters.urls)} }`,
     `{ mode: "single", nodes: [nodeRedis(createClient({ url: "${url}" }))] }`,
