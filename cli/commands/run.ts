@@ -28,7 +28,8 @@ Acquires the lock, runs your command, extends the lock meanwhile, and releases
 it afterwards. If the lock cannot be extended, because too few nodes answer, the
 command gets SIGTERM, and SIGKILL after the grace, both before the lock expires.
 With the defaults, the servers may be silent for 10 s before that, or for 2.6 s
-with a restart guard. If the lock was deleted, the command gets SIGKILL at once.
+on a quorum or with restartGuard "strict" in your config. If the lock was
+deleted, the command gets SIGKILL at once.
 
   --key KEY       the key to lock. Several (--key A --key B) are locked
                   together, or none of them
