@@ -21,7 +21,7 @@ export interface NodeReport {
   /** That holder's remaining ttl, in ms; Infinity for another program's lock without a ttl. */
   readonly remainingMs?: number;
   /** Why the node is in quarantine, if it is and the client knows: see `FleetNodeState`. */
-  readonly quarantineCause?: "failover" | "data-loss" | "new";
+  readonly quarantineCause?: "failover" | "data-loss" | "eviction" | "new";
 }
 
 /** The codes of all errors. docs/troubleshooting.md has a section for each. */
@@ -298,6 +298,8 @@ export function doesRedisRun(nodes: readonly { readonly cause?: Cause | undefine
 export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][], nodes: number): string {
   const wait =
     "Locks return by themselves. A call waits for them, unless a positive waitMs or its signal ends it first.";
+  if (causes.includes("eviction"))
+    return "An eviction may delete a held lock, so a node grants new locks only once it has evicted nothing for a whole quarantine. Give it more memory or maxmemory-policy noeviction, or accept a second holder with allowEviction: true.";
   if (causes.includes("failover"))
     return `After a failover, the new primary grants no lock until those of the old primary have expired. ${wait}`;
   if (causes.includes("data-loss") || causes.length < nodes)

@@ -85,11 +85,11 @@ export class Trial {
     if (health.state === "admitted") {
       const tried = await this.#takeTestLock(member, voter, key);
       expireFence(member, key);
-      return { ...tried, weakness: voter.server.weakness };
+      return tried;
     }
     // A server that has paused writes would block the round.
     const fault = await orSilent(admissionFault(voter, key));
-    return fault === undefined ? { ...health, weakness: voter.server.weakness } : excluded(member, fault);
+    return fault === undefined ? health : excluded(member, fault);
   }
 
   /** Acquires and releases a lock. With a notice trial, also queues its waiter. */

@@ -13,8 +13,6 @@ export interface NodeHealth extends FleetNodeState {
   readonly warning?: string | undefined;
   /** Set if the server is too far for the options. */
   readonly tooFar?: string | undefined;
-  /** The server's weaker guarantee, if the trial found one. */
-  readonly weakness?: string | undefined;
 }
 
 export interface LockVerdict {

@@ -87,7 +87,7 @@ export const FAILOVER: Model = {
     },
     "keepsGrant(status, now)": {
       in: "NodeGuard.#call(requests, head, fromUs)",
-      value: "this.#answer(_, it)",
+      value: "this.#checkAndAnswer(_, it)",
       where: {
         fromUs: "countsFromUsOf(status)",
         "decodeVotes()": "{ nowUs: 1000 * now, votes: true }",

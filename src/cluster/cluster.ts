@@ -224,12 +224,12 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   #admittedMasters(): AdmittedMaster[] {
-    return this.#reporters.flatMap(({ number, server }) => {
+    return this.#reporters.flatMap(({ number, server, guard }) => {
       const link = this.#topology.ownerOf(number);
       if (server === undefined || link === undefined) return [];
       const confirmAdmission = (slot: number) =>
         this.#topology.confirmAdmission(slot, link, incarnationOf(server));
-      return [{ connection: link, server, slots: this.#topology.slotsOf(link), confirmAdmission }];
+      return [{ connection: link, server, guard, slots: this.#topology.slotsOf(link), confirmAdmission }];
     });
   }
 
@@ -244,16 +244,12 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.#topology.servers.map((link) => stateOf(link));
   }
 
-  /** A server without cluster mode can never become one of a cluster, and a service never shows its elections. */
+  /** A server without cluster mode can never become one of a cluster. */
   misconfigured(): ConfigError | undefined {
     for (const { name, refusal } of this.#topology.servers) {
       if (refusal?.cause === "no-cluster")
         return new ConfigError(
           `nodes: ${name} does not run in cluster mode; for one server give mode: "single"`,
-        );
-      if (refusal?.cause === "hides-elections")
-        return new ConfigError(
-          `restartGuard: ${name}: ${refusal.detail}, so "strict" cannot keep its promise: give restartGuard: "trust", and fence your writes; see docs/servers.md`,
         );
     }
     return undefined;

@@ -8,6 +8,7 @@ import { faultOf, mayHaveRun } from "../fleet/faults.ts";
 import { guardWords } from "../fleet/guard/admission-report.ts";
 import { namesIncarnationOf, reportedFacts } from "../fleet/guard/admission-rules.ts";
 import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
+import type { NodeGuard } from "../fleet/guard/node-guard.ts";
 import { incarnationOf, type ServerInfo } from "../fleet/guard/node-status.ts";
 import type { Confirmation } from "../redis/mandate/authority.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
@@ -30,6 +31,8 @@ const PAUSE_MS_MAX = 2_000;
 export interface AdmittedMaster {
   readonly connection: Connection;
   readonly server: ServerInfo;
+  /** That of the slot which reports the master. */
+  readonly guard: Pick<NodeGuard, "skipsInfo" | "status" | "mayVote">;
   readonly slots: readonly number[];
   readonly confirmAdmission: (slot: number) => Promise<Confirmation>;
 }
@@ -59,6 +62,7 @@ export class UnusedSlots {
 
   startWalks(): void {
     for (const master of this.#masters()) {
+      if (mayStillEvict(master)) continue;
       const key = walkKeyOf(master);
       if (this.#walks.has(key) || this.#unchecked(master).length === 0) continue;
       const walk: Walk = { key, pauseMs: 0, next: undefined };
@@ -89,7 +93,7 @@ export class UnusedSlots {
     const admit = admitting(master, terms.safety);
     let admitted = 0;
     const refused = await admitInBatches(turn, master, async (slot, marker) => {
-      if (isPresent(master, marker)) return;
+      if (isPresent(master, marker, terms.safety)) return;
       // The quarantine may begin only once the cluster names this master, or the former one could grant locks that outlast it (D1).
       const reply = await master.confirmAdmission(slot);
       if ("fault" in reply) throw new Error(reply.fault);
@@ -113,9 +117,15 @@ export class UnusedSlots {
   }
 }
 
-/** Once this client has noted the server's history in one marker (G1), the others may lack it. */
+/** An eviction ends the incarnations of all slots (G2). Once this client has noted the server's history in one marker (G1), the others may lack it. */
 function walkKeyOf({ server }: AdmittedMaster): string {
-  return `${incarnationOf(server)} ${server.marker?.history === "" ? "unknown" : "known"}`;
+  const { history, evictedKeys } = server.marker ?? {};
+  return `${incarnationOf(server)} ${evictedKeys} ${history === "" ? "unknown" : "known"}`;
+}
+
+/** A full cache evicts all the time, and each eviction would start another walk. So the walk waits for one quarantine without any. */
+function mayStillEvict({ guard }: AdmittedMaster): boolean {
+  return guard.status.kind === "admitted" && guard.status.cause === "eviction" && !guard.mayVote();
 }
 
 /** Declares all slots of a master new (G4). Returns those whose declaration can't have run. */
@@ -154,13 +164,14 @@ async function admitInBatches(
 }
 
 /** A stored marker may lack the history, and is renewed if the server reports one (G1). */
-function isPresent({ server }: AdmittedMaster, marker: Marker | undefined): boolean {
+function isPresent({ server }: AdmittedMaster, marker: Marker | undefined, terms: SafetyTerms): boolean {
+  if (!terms.allowEviction && (marker?.evictedKeys ?? 0) < (server.marker?.evictedKeys ?? 0)) return false;
   return namesIncarnationOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
 }
 
 /** Admits slots of one master. */
 function admitting(
-  { connection, server }: AdmittedMaster,
+  { connection, server, guard }: AdmittedMaster,
   terms: SafetyTerms,
   declared?: Pick<AdmitRequest, "declared" | "resetsFloor">,
 ): (slot: number, marker: Marker | undefined) => Promise<unknown> {
@@ -177,7 +188,7 @@ function admitting(
   // Thousands of slots have only two different sets of facts.
   const wires = new Map<string, Wire>();
   return (slot, marker) => {
-    const facts = reportedFacts(server, marker, terms);
+    const facts = reportedFacts(server, marker, guard.skipsInfo);
     const key = JSON.stringify(facts);
     const wire = wires.get(key) ?? admissionWire(request, node, facts);
     wires.set(key, wire);

@@ -9,6 +9,7 @@ import type { NodeTime } from "../clock/node-time.ts";
 import { surelyExpiredMs } from "../clock/validity.ts";
 import { Events, type HoldfastEvent } from "../events.ts";
 import { type FleetTerms, RedisFleet } from "../fleet/fleet.ts";
+import type { NodeGuard } from "../fleet/guard/node-guard.ts";
 import type { ServerInfo } from "../fleet/guard/node-status.ts";
 import type { RedisNode } from "../fleet/redis-node.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
@@ -104,6 +105,10 @@ export class Slot implements LockNode {
 
   get heardAt(): Instant {
     return this.#node.heardAt;
+  }
+
+  get guard(): NodeGuard {
+    return this.#node.guard;
   }
 
   /** Undefined until admitted. */

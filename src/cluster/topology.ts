@@ -9,7 +9,7 @@ import { messageOf } from "../support/text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { atAddress } from "../redis/address/other-address.ts";
 import { hasRemedy } from "../redis/remedies.ts";
-import { otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/trouble.ts";
+import { otherTrouble, type Trouble, troubleOf } from "../redis/trouble.ts";
 import { isOfService } from "../fleet/guard/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
@@ -49,11 +49,6 @@ export interface SlotUser {
   up(): void;
   down(trouble: Trouble): void;
 }
-
-const HIDES_ELECTIONS: Trouble = {
-  cause: "hides-elections",
-  detail: "it is a service that hides its failovers (no epochs in CLUSTER INFO)",
-};
 
 /** How often the servers are polled. */
 const POLL_MS = 5_000;
@@ -292,35 +287,36 @@ export class Topology {
         link.call("CLUSTER", "INFO"),
         withMap && link.call("CLUSTER", "SLOTS").catch(() => undefined),
       ]);
-      const view = viewIn(info, this.#isGuarded);
-      if (view === undefined && viewIn(info, false) !== undefined) throw new TroubleError(HIDES_ELECTIONS);
+      const view = viewIn(info);
       if (view === undefined || this.#isClosed) return;
       link.refusal = undefined;
       link.view = view;
       this.#noteEpoch(view.epoch);
       if (withMap) this.#noteMap(link, readMapOf(rangesIn(slots, hostOf(link)), askedAt));
     } catch (error) {
-      await this.#onRefusal(link, troubleOf(error));
+      await this.#onRefusal(link, troubleOf(error), askedAt);
     }
     if (link.isReady) link.polledAt = askedAt;
     for (const [latch, isDone] of this.#waits) if (isDone()) latch.settle();
   }
 
-  /** A service that hides its shards behind one address refuses CLUSTER. It reports no elections, so no guard can use it (D1). */
-  async #onRefusal(link: Member, refusal: Trouble): Promise<void> {
+  /** A service that hides its shards behind one address refuses CLUSTER. It counts as a cluster of one shard (D1). */
+  async #onRefusal(link: Member, refusal: Trouble, askedAt: Instant): Promise<void> {
     const isService = await link.call("INFO").then(isOfService, () => false);
     if (!link.isReady || this.#isClosed) return;
-    if (isService && !this.#isGuarded) return this.#assignAllSlots(link);
-    link.refusal = isService && hasRemedy(refusal.cause) ? HIDES_ELECTIONS : refusal;
+    if (isService) return this.#assignAllSlots(link, askedAt);
+    link.refusal = refusal;
     this.#changed();
   }
 
-  #assignAllSlots(link: Member): void {
+  #assignAllSlots(link: Member, askedAt: Instant): void {
     this.#isStale = false;
-    if (this.masters.length > 0) return;
+    // A service that has named its shards once has only failed to reply.
+    if (this.masters.length > 0 && this.#map.signature !== link.name) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
     const all = { first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port), id: link.name };
-    this.#tryToApplyMap({ ranges: [{ ...all, replicas: [] }], signature: link.name }, link);
+    link.map = { ranges: [{ ...all, replicas: [] }], signature: link.name, askedAt };
+    if (this.masters.length === 0) this.#tryToApplyMap(link.map, link);
   }
 
   /** The voters learn of an election before its winner has announced itself. */

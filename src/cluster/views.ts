@@ -20,14 +20,14 @@ export interface Polled {
   readonly map: ReadMap | undefined;
 }
 
-/** Some services report no epochs. They hide their failovers, which only a guard must see. */
-export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | undefined {
+/** Some services report no epochs. The mandate needs none (D1). */
+export function viewIn(answer: unknown): ClusterView | undefined {
   const text = typeof answer === "string" ? answer : "";
   const number = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(text)?.[1] ?? NaN);
   const [epoch, ownEpoch] = [number("cluster_current_epoch"), number("cluster_my_epoch")];
   const isOk = /^cluster_state:ok/m.test(text);
   if (Number.isSafeInteger(epoch)) return { epoch, ownEpoch, isOk };
-  return isOk && !needsEpochs ? { epoch: 0, ownEpoch: 0, isOk } : undefined;
+  return isOk ? { epoch: 0, ownEpoch: 0, isOk } : undefined;
 }
 
 /** Sorted, so that the masters have one order whichever server answered. */

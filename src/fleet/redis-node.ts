@@ -36,7 +36,7 @@ import { PendingReleases, RETRIES_MAX } from "./schedule/pending-releases.ts";
 import { longQuarantineTtlMs } from "./guard/quarantine-ttl.ts";
 import { ScriptCalls } from "./scripts/script-calls.ts";
 import { writeUnlessPremature } from "./scripts/stored-mandate.ts";
-import { isUnchanged, weaknessOf } from "./guard/server-info.ts";
+import { isUnchanged } from "./guard/server-info.ts";
 import { ServerReadings } from "./guard/server-readings.ts";
 import { SpentRecords } from "./schedule/spent-records.ts";
 import { type NodeFacts, type Standing, standingOf, withheldVote } from "./standing.ts";
@@ -148,14 +148,6 @@ export class RedisNode implements LockNode {
   /** Whether a dry run has admitted an incarnation that the server does not store. */
   get isAdmittedInDryRun(): boolean {
     return this.#dryRun?.hasOwnIncarnation === true;
-  }
-
-  /** The server's weaker guarantee, unless `infoInScripts: false` has accepted it. */
-  get weakness(): string | undefined {
-    const { status } = this.guard;
-    const isCandidate = status.kind === "admitted" || status.kind === "unadmitted";
-    if (!isCandidate || !this.#terms.safety.infoInScripts) return undefined;
-    return weaknessOf(status.server, this.scripts.refusesInfo);
   }
 
   get obstacle(): LockNode["obstacle"] {
@@ -480,12 +472,9 @@ export class RedisNode implements LockNode {
     return answeredAt < status.server.answeredAt && marker?.incarnation !== status.marker.incarnation;
   }
 
-  #onReading(read: ServerInfo): void {
-    if (this.#predatesAdmission(read)) return;
+  #onReading(server: ServerInfo): void {
+    if (this.#predatesAdmission(server)) return;
     const { guard, scripts } = this;
-    guard.noteInfo(scripts.refusesInfo || read.lacks.length > 0);
-    // Scripts that skip INFO store no evictions in the marker. The reading must match, or it would look like a data loss.
-    const server = guard.skipsInfo ? { ...read, evictedKeys: 0 } : read;
     if (guard.server !== undefined && guard.server.runId !== server.runId) scripts.forgetRefusal();
     guard.noteReading(server);
     scripts.memory.noteReading(server);

@@ -1,5 +1,5 @@
 /** What a locker knows of a server's memory: whether it is full, and how much of it records may take (N11). No grant rests on this file. */
-import { mayEvict, type ServerInfo } from "./guard/node-status.ts";
+import { evictsWhenFull, type ServerInfo } from "./guard/node-status.ts";
 import type { Keyspace } from "./guard/server-info.ts";
 
 /** About 25,000 keys. More would let clocks step back further without blocking a busy server's other keys. */
@@ -45,7 +45,7 @@ export class ServerMemory {
     this.#used = usedMemory;
     this.#databases = server.databases || 1;
     // A server that evicts lives at its limit, so only its refusals tell.
-    if (usedMemory === undefined || mayEvict(server)) this.#isFull &&= this.#hasRefusedSinceReading;
+    if (usedMemory === undefined || evictsWhenFull(server)) this.#isFull &&= this.#hasRefusedSinceReading;
     else this.#isFull = usedMemory > this.#limit - (this.#isFull ? ROOM_BYTES : 0);
     this.#hasRefusedSinceReading = false;
   }

@@ -11,7 +11,7 @@ import type { MandateState } from "../redis/mandate/authority.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { Faulted, QuarantineCause, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/majority.ts";
-import { prolongedBy, sinceFailover } from "../quorum/report.ts";
+import { prolongedBy, sinceCause } from "../quorum/report.ts";
 import type { ConnectionPhase } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";
@@ -240,7 +240,7 @@ function quarantined(cause: QuarantineCause, facts: NodeFacts, now: Instant): St
   return {
     kind: "quarantined",
     state: "quarantined",
-    detail: `may vote in ${quarantineLeftMs} ms${sinceFailover(cause, primary)}${prolongedBy(ttlMs)}`,
+    detail: `may vote in ${quarantineLeftMs} ms${sinceCause(cause, primary)}${prolongedBy(ttlMs)}`,
     withholds: "quarantined",
     quarantine: { cause, endsAt: now + quarantineLeftMs, leftMs: quarantineLeftMs, primary, ttlMs },
   };

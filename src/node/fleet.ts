@@ -108,10 +108,11 @@ export interface FleetNodeState {
   /** While the node is `quarantined`. */
   readonly quarantine?: {
     /**
-     * `failover`: it was promoted. `data-loss`: it has been in use, and was restarted or flushed. `new`: nothing shows that it has been in
+     * `failover`: it was promoted. `data-loss`: it has been in use, and was restarted or flushed.
+     * `eviction`: it has been in use, and has evicted keys. `new`: nothing shows that it has been in
      * use, though it may have been.
      */
-    readonly cause: "failover" | "data-loss" | "new";
+    readonly cause: "failover" | "data-loss" | "eviction" | "new";
     /** The time until it may vote, in ms. */
     readonly remainingMs: number;
   };

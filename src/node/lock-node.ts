@@ -116,9 +116,10 @@ export type Refused = { readonly kind: "refused" } & Reply & Refusal;
 
 /**
  * Why a node is in quarantine. `failover`: it was promoted. `data-loss`: it has been in use, and was restarted or flushed.
+ * `eviction`: it has been in use, and has evicted keys.
  * `new`: nothing shows that it has been in use, though it may have been.
  */
-export type QuarantineCause = "failover" | "data-loss" | "new";
+export type QuarantineCause = "failover" | "data-loss" | "eviction" | "new";
 
 export type Refusal =
   /** Another holder has `keys[key]` (N6). `fence` is the largest fence accepted so far. */
@@ -150,6 +151,8 @@ export type Refusal =
       readonly reply?: Refusal["reason"];
       /** The other holder that this reply names. */
       readonly holder?: string | undefined;
+      /** The server has evicted keys, so a client that ignores evictions may have had this one before the quarantine began (E5). */
+      readonly hasEvicted?: true;
     }
   /** `keys[key]` is free, or has another `holder` (E1, E2). */
   | { readonly reason: "missing"; readonly key: number; readonly holder: string | undefined };

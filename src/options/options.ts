@@ -110,11 +110,14 @@ interface RedisModeOptions extends CommonOptions {
    * when they expire, so a node's clock that jumps ahead and back can end a lock early, and a lease ends if a quorum loses its data. Default false.
    */
   readonly redlockClients?: boolean | undefined;
-  /** Whether nodes that may evict locks can vote. Redis then deletes expired locks, as with `redlockClients`. Default false. */
+  /**
+   * Whether to go on granting locks after a node has evicted keys, although an evicted lock then gets a second holder. Otherwise each
+   * eviction starts a quarantine. Redis then deletes expired locks, as with `redlockClients`. Default false.
+   */
   readonly allowEviction?: boolean | undefined;
   /**
-   * Whether the servers allow INFO in scripts; Redis Enterprise does not. With false, a failover goes unnoticed for up to 5 s, so it
-   * requires `restartGuard: "trust"` or `waitReplicas` of at least 1. Default true.
+   * Whether scripts call INFO. They stop by themselves on a server that refuses it, such as Redis Enterprise. With false, the restart
+   * guard needs one more round trip for each lock. Default true.
    */
   readonly infoInScripts?: boolean | undefined;
   /** How long a connection attempt may take. 1 … 86 400 000; default 1 000. */

@@ -151,7 +151,6 @@ export function resolveOptions(options: LockerOptions): Settings {
   checkTtl(settings, askedTtlMs);
   checkValidity("quarantineTtlMs", settings.quarantineTtlMs, settings);
   checkStaleAfter(settings);
-  checkInfoInScripts(settings);
   return settings;
 }
 
@@ -204,14 +203,6 @@ function checkStaleAfter(settings: Settings): void {
     throw new ConfigError(
       `staleAfterMs ${staleAfterMs} needs restartGuard "strict" or "first-use", got "trust"`,
     );
-}
-
-/** Without INFO, scripts cannot detect a promotion. */
-function checkInfoInScripts({ infoInScripts, restartGuard, waitReplicas }: Settings): void {
-  if (infoInScripts || restartGuard === "trust" || waitReplicas > 0) return;
-  throw new ConfigError(
-    `infoInScripts false needs restartGuard "trust" or waitReplicas of at least 1, got ${shown(restartGuard)} and ${waitReplicas}`,
-  );
 }
 
 export function checkTtl(settings: Settings, ttlMs: number): void {

@@ -117,9 +117,13 @@ export class VotedLock implements Extended {
     return this.context.limitExtension(() => restore(this));
   }
 
-  /** Whether another library, which knows no quarantine and leaves no fence, may have held the keys. No round counts any more (E5). */
+  /**
+   * Whether another library, which knows no quarantine and leaves no fence, may have held the keys, or a client that ignores evictions.
+   * No round counts any more (E5).
+   */
   get isExposed(): boolean {
-    return this.context.rules.redlockClients === true && this.presence.wasEmptied;
+    const { wasEmptied, mayBeEvicted } = this.presence;
+    return wasEmptied && (this.context.rules.redlockClients === true || mayBeEvicted);
   }
 
   /** Whether no node awaits its reclaim (E5). */

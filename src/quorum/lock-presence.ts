@@ -22,6 +22,8 @@ export class LockPresence {
   mayBeReleased = false;
   /** Whether a quorum has lacked the lock between two successful rounds, counting the nodes in quarantine (E5). */
   wasEmptied = false;
+  /** Whether a node in quarantine may have evicted the lock (E5). */
+  mayBeEvicted = false;
   #emptied: Set<number> | undefined;
   /** Nodes whose top-up no successful round has followed. It may have come after another holder (E6). */
   #unproven: Set<number> | undefined;
@@ -144,9 +146,7 @@ export class LockPresence {
       this.set(index, "ended");
       this.noteLacking(index);
     } else if (reply === "missing") {
-      this.set(index, "emptied");
-      (this.#emptied ??= new Set()).add(index);
-      this.#checkEmptied();
+      this.#recordEmptied(index, vote);
     } else if (reply === "stale" && onNode === "ended") {
       // A top-up met either this lock or a larger fence. The next extension shows which.
       this.set(index, "unsure");
@@ -154,6 +154,13 @@ export class LockPresence {
       // It must confirm the lock again before it counts (E1, E2). A lone node that has it has had it all along, or has had it reclaimed.
       this.set(index, "unsure");
     }
+  }
+
+  #recordEmptied(index: number, vote: Refused): void {
+    this.set(index, "emptied");
+    this.mayBeEvicted ||= "hasEvicted" in vote;
+    (this.#emptied ??= new Set()).add(index);
+    this.#checkEmptied();
   }
 
   #checkEmptied(): void {

@@ -179,14 +179,16 @@ function quarantineDetail(vote: Refused & { reason: "quarantined" }, ageMs: numb
   const { untilUs, nowUs, cause, primary } = vote;
   const passedMs = ageMs > FRESH_MS ? ageMs : 0;
   const leftMs = Math.ceil((untilUs - nowUs) / 1_000 - passedMs);
-  const failover = sinceFailover(cause, primary);
+  const since = sinceCause(cause, primary);
   if (passedMs > 0 && leftMs <= 0)
-    return `was in quarantine at the last attempt, ${Math.round(ageMs)} ms ago${failover}`;
-  return `in quarantine for ${leftMs} ms more${failover || ", until all it may have forgotten has expired"}`;
+    return `was in quarantine at the last attempt, ${Math.round(ageMs)} ms ago${since}`;
+  return `in quarantine for ${leftMs} ms more${since || ", until all it may have forgotten has expired"}`;
 }
 
-/** Names the new primary if a failover began the quarantine; otherwise empty. */
-export function sinceFailover(cause: QuarantineCause | undefined, primary = ""): string {
+/** Names the failover or eviction that began the quarantine; otherwise empty. */
+export function sinceCause(cause: QuarantineCause | undefined, primary = ""): string {
+  if (cause === "eviction")
+    return ", since it has evicted keys (give it more memory or maxmemory-policy noeviction, or set allowEviction)";
   return cause === "failover" ? `, since a failover has made ${printable(primary)} the primary` : "";
 }
 

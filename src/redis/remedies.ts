@@ -19,8 +19,6 @@ const REMEDIES: Partial<Record<Cause, string>> = {
   "protected-mode": "give this server a password (requirepass), and put it into the node's URL",
   "no-database": "this server has no such database: correct the number in the node's URL or options",
   "no-permission": "grant this user the permissions that docs/operations.md lists",
-  "no-info-in-scripts":
-    "this server refuses INFO in scripts: give infoInScripts: false, and read docs/servers.md",
   "refused-command":
     "a proxy or the service refuses a command that holdfast needs: connect to the server itself, or allow the commands that docs/operations.md lists",
   "unknown-command":

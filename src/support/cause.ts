@@ -52,7 +52,6 @@ export type Cause =
   | "cluster-down"
   | "cross-slot"
   | "no-cluster"
-  | "hides-elections"
   // Sentinels.
   | "no-sentinel-listens"
   | "sentinel-login"

@@ -286,7 +286,7 @@ describe("holdfast init and doctor", () => {
       const nodes = ["--nodes", patients.urls.join(",")];
       const ill = await elsewhere({}, "doctor", ...nodes);
       expect(ill.code).toBe(1);
-      expect(ill.out).toMatch(/FAIL +eviction +allkeys-lru/);
+      expect(ill.out).toMatch(/warn +eviction +allkeys-lru/i);
       expect(ill.out).toMatch(/FAIL +role +slave/);
       expect(ill.out).toContain("maxmemory-policy noeviction");
       const { out } = await elsewhere({}, "doctor", ...nodes, patients.urls[0] ?? "", "--json").catch(
@@ -302,7 +302,7 @@ describe("holdfast init and doctor", () => {
           .filter(({ verdict }) => verdict === "bad")
           .map(({ check }) => check)
           .sort(),
-      ).toEqual(["eviction", "lock", "lock", "role", "votes"]);
+      ).toEqual(["lock", "role", "votes"]);
       await dead?.kill();
       await replica?.kill();
       const gone = await elsewhere({}, "doctor", ...nodes);

@@ -1,10 +1,14 @@
-/** Other Redis-compatible servers grant locks, and holdfast reports their weaker guarantees. */
+/** Other Redis-compatible servers grant locks, and are guarded by what they show, or refused. */
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker, type SingleOptions } from "../../src/index.ts";
+import { parseMarker } from "../../src/node/marker-text.ts";
+import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { type DIALECTS, startDialect } from "../harness/dialects.ts";
@@ -17,28 +21,37 @@ import { follow } from "../harness/replicas.ts";
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-async function serverLike(dialect: keyof typeof DIALECTS) {
-  const [node] = (await servers(1)).nodes;
+/** Its lockers have no guard unless a test gives one. */
+async function serverLike(dialect: keyof typeof DIALECTS, ...args: string[]) {
+  const [node] = (await servers(1, { args })).nodes;
   if (node === undefined) throw new Error("one server was asked for");
   const proxy = await startDialect(node.url, dialect);
   cleanUp(() => proxy.stop());
   const locker = (options: Omit<SingleOptions, "mode" | "nodes"> = {}): Locker => {
-    const made = createLocker({ mode: "single", nodes: [proxy.url], ...PATIENT, ...options });
+    const made = createLocker({
+      mode: "single",
+      nodes: [proxy.url],
+      ...PATIENT,
+      restartGuard: "trust",
+      ...options,
+    });
     cleanUp(() => made.close({ withinMs: 0 }));
     return made;
   };
   return { node, url: proxy.url, locker };
 }
 
-const WEAK = [
+const STRICT = { restartGuard: "strict" } as const;
+
+/** They show one id, or refuse INFO in scripts. */
+const GUARDED = [
   "Dragonfly",
-  "Upstash",
   "Redis Cloud",
   "Azure Cache for Redis",
   "a service that reports all ids",
 ] as const;
 
-describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
+describe.each(["Redis 6.0", "Redis 5.0", "Upstash", ...GUARDED] as const)("%s", (dialect) => {
   test("supports locks, waiters, shared locks, semaphores and inspect()", async () => {
     const { locker } = await serverLike(dialect);
     const [mine, theirs] = [locker(), locker()];
@@ -62,7 +75,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
 
   test("doctor passes a new server without writing a marker, and list shows readers", async () => {
     const { node, url, locker } = await serverLike(dialect);
-    const env = { HOLDFAST_NODES: url };
+    const env = { HOLDFAST_NODES: url, HOLDFAST_RESTART_GUARD: "trust" };
     expect(await runCli(["doctor"], env)).toMatchObject({ code: 0 });
     expect(await node.cli("EXISTS", "holdfast:node")).toBe(0);
     const mine = locker();
@@ -87,54 +100,146 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
   });
 });
 
-describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with restartGuard strict", (dialect) => {
-  test("quarantines a server after it loses its data", async () => {
-    const { node, locker } = await serverLike(dialect);
-    const strict = locker({ restartGuard: "strict" });
-    await strict.init();
-    await strict.using("k", () => {});
-    await node.cli("FLUSHALL");
-    const error = await failure(strict.acquire("k", { waitMs: 2_000 }));
-    expect(error.message).toMatch(/quarantine/);
-  });
-});
+describe.each(["Redis 6.0", "Redis 5.0", "Memorystore", ...GUARDED] as const)(
+  "%s under the guard",
+  (dialect) => {
+    test.each(["flush", "restart"])("grants locks, and is quarantined after a %s", async (loss) => {
+      const { node, locker } = await serverLike(dialect);
+      const [mine, theirs] = [locker(STRICT), locker(STRICT)];
+      await mine.init();
+      await theirs.using("k", () => {});
+      await (await mine.acquire("k")).extend();
+      if (loss === "flush") await node.cli("FLUSHALL");
+      else await node.kill().then(() => node.restart());
+      await expect.poll(() => stateAfterTry(theirs), PATIENTLY).toBe("quarantined");
+    });
 
-describe.each(WEAK)("%s", (dialect) => {
-  test("restartGuard strict fails at once on a server whose restarts can't be detected, and says why", async () => {
-    const { locker } = await serverLike(dialect);
-    const error = await failure(locker({ restartGuard: "strict" }).acquire("k", { waitMs: Infinity }));
-    expect(error.message).toMatch(/INFO has no (run_id|master_replid)|refuses INFO in scripts/);
-    expect(error.message).toContain("waiting will not help");
-  });
-
-  test("the locker and doctor both warn that a data loss on this server may go unnoticed", async () => {
-    const { url } = await serverLike(dialect);
-    const warned = await runProgram(
-      `import { createLocker } from "holdfast";
-       process.on("warning", ({ code, message }) => console.log(code, message));
-       const locker = createLocker({ mode: "single", nodes: [process.env.URL ?? ""] });
+    test("raises no warning", async () => {
+      const { url } = await serverLike(dialect);
+      const warned = await runProgram(
+        `import { createLocker } from "holdfast";
+       process.on("warning", ({ code }) => console.log(code));
+       const locker = createLocker({ mode: "single", nodes: ["${url}"], restartGuard: "strict" });
+       await locker.init();
        await locker.using("k", () => {});
        await locker.close();`,
-      { URL: url },
-    );
-    expect(warned).toMatch(/^HOLDFAST_SERVER .* may go unnoticed/m);
-    const { code, out } = await runCli(["doctor"], { HOLDFAST_NODES: url, HOLDFAST_MODE: "single" });
-    expect(code).toBe(0);
-    expect(out).toContain("may go unnoticed");
-  });
+      );
+      expect(warned).toBe("");
+    });
+  },
+);
+
+const PATIENTLY = { timeout: 120_000 };
+
+/** The try must not get the key. */
+async function stateAfterTry(locker: Locker, key = "k") {
+  const lease = await locker.acquire(key, { waitMs: 200 }).catch(() => undefined);
+  return lease === undefined ? locker.nodes()[0]?.state : expect.unreachable("a second holder");
+}
+
+test.each(["Dragonfly", "a service that reports all ids"] as const)(
+  "G19: %s grants nothing on an open connection after a failover and back that lost a lock",
+  async (dialect) => {
+    const [{ node, locker }, { node: other }] = [await serverLike(dialect), await serverLike(dialect)];
+    await follow(other, node);
+    const [mine, theirs] = [locker(STRICT), locker(STRICT)];
+    await mine.init();
+    await theirs.using("other", () => {});
+    await node.cli("WAIT", "1", "0");
+    await other.cli("REPLICAOF", "NO", "ONE");
+    await mine.acquire("k");
+    await follow(node, other);
+    await node.cli("REPLICAOF", "NO", "ONE");
+    expect([await node.cli("EXISTS", "k"), await node.cli("EXISTS", "holdfast:node")]).toEqual([0, 1]);
+    await expect.poll(() => stateAfterTry(theirs), PATIENTLY).toBe("quarantined");
+  },
+);
+
+test.each(["Dragonfly", "Azure Cache for Redis"] as const)(
+  "P3: a client leaves the old primary of %s when its address moves",
+  async (dialect) => {
+    const [old, next] = [await serverLike(dialect), await serverLike(dialect)];
+    const portOf = ({ url }: { url: string }) => Number(new URL(url).port);
+    const address = await startProxy(portOf(old));
+    cleanUp(() => address.close());
+    const locker = createLocker({ mode: "single", nodes: [address.url], ...PATIENT, ...STRICT });
+    cleanUp(() => locker.close({ withinMs: 0 }));
+    await locker.init();
+    await locker.using("k", () => {});
+    address.moveTo(portOf(next));
+    const stateAfterUse = async () => {
+      await locker.using("k", { waitMs: 200 }, () => {}).catch(() => {});
+      return locker.nodes()[0]?.state;
+    };
+    await expect.poll(stateAfterUse, PATIENTLY).toBe("quarantined");
+  },
+);
+
+test.each([
+  ["Upstash", "single"],
+  ["ElastiCache Serverless", "cluster"],
+] as const)("the guard refuses %s at once, and names the choice", async (dialect, mode) => {
+  const { url } = await serverLike(dialect);
+  const locker = createLocker({ mode, nodes: [url], ...STRICT });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  const error = await failure(locker.acquire("k", { waitMs: Infinity }));
+  expect(error.message).toMatch(
+    /waiting will not help.*no run_id and no master_replid.*restartGuard: "trust"/s,
+  );
+});
+
+describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) => {
+  /** Fills the server's memory until it has evicted `key`. */
+  async function evict(node: ServerNode, key: string): Promise<void> {
+    for (let count = 0; (await node.cli("EXISTS", key)) === 1; count++)
+      await node.cli("SET", `cache:${count}`, "x".repeat(20_000), "EX", "3600");
+  }
+  const args = ["--maxmemory", "3mb", "--maxmemory-policy", policy];
+
+  test.each(["Redis 6.0", "Redis Cloud"] as const)(
+    "G19: a lock that %s evicts gets no second holder",
+    async (dialect) => {
+      const { node, locker } = await serverLike(dialect, ...args);
+      const [mine, theirs] = [locker(STRICT), locker(STRICT)];
+      await mine.init();
+      await mine.acquire("k");
+      await theirs.using("other", () => {});
+      // It doesn't linger, since its record may be evicted (N10).
+      expect(await node.cli("PTTL", "k")).toBeLessThanOrEqual(PATIENT.ttlMs);
+      await evict(node, "k");
+      await node.cli("CONFIG", "SET", "maxmemory", "100mb");
+      await expect.poll(() => stateAfterTry(theirs), PATIENTLY).toBe("quarantined");
+      expect(theirs.nodes()[0]?.quarantine?.cause).toBe("eviction");
+    },
+  );
+});
+
+test("a service that has evicted keys before its admission grants locks", async () => {
+  const { node, locker } = await serverLike("Redis Cloud", "--maxmemory-policy", "allkeys-lru");
+  await node.cli("SET", "cache", "x");
+  await node.cli("CONFIG", "SET", "maxmemory", "1");
+  await node.cli("CONFIG", "SET", "maxmemory", "0");
+  expect(await node.cli("INFO", "stats")).toContain("evicted_keys:1");
+  const [mine, unguarded] = [locker(STRICT), locker()];
+  await mine.init();
+  await unguarded.using("k", () => {});
+  expect(await mine.using("k", ({ fence }) => fence)).toBeGreaterThan(0);
 });
 
 describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] as const)(
   "%s with several shards",
   (dialect) => {
-    const options = { ...PATIENT, allowEviction: true };
+    const options = { ...PATIENT, allowEviction: true, restartGuard: "trust" } as const;
     test("a sharded managed service grants locks in cluster mode, and is rejected in single mode", async () => {
       const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
       cleanUp(() => cluster.stop());
       const proxy = await startDialect(cluster.urls[0] ?? "", dialect);
       cleanUp(() => proxy.stop());
       const doctor = (mode: string) =>
-        runCli(["doctor", "--mode", mode, "--nodes", proxy.url], { HOLDFAST_ALLOW_EVICTION: "true" });
+        runCli(["doctor", "--mode", mode, "--nodes", proxy.url], {
+          HOLDFAST_ALLOW_EVICTION: "true",
+          HOLDFAST_RESTART_GUARD: "trust",
+        });
       expect(await doctor("cluster")).toMatchObject({ code: 0 });
       expect(await doctor("single")).toMatchObject({
         code: 1,
@@ -160,33 +265,29 @@ describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] a
   },
 );
 
-test("a service that evicts keys requires allowEviction, and the error names that option", async () => {
+test("under trust, a service that evicts keys requires allowEviction, and the error names that option", async () => {
   const { locker } = await serverLike("Memorystore");
   expect((await failure(locker().acquire("k"))).message).toContain("(or allowEviction)");
   expect(await locker({ allowEviction: true }).using("k", ({ fence }) => fence)).toBeGreaterThan(0);
 });
 
-test("infoInScripts: false interoperates with auto-detection, and allows strict with waitReplicas", async () => {
-  const { locker } = await serverLike("Redis Cloud");
-  const [mine, theirs] = [locker({ infoInScripts: false }), locker()];
+test("infoInScripts: false interoperates with auto-detection, under the guard", async () => {
+  const { locker } = await serverLike("a service that reports all ids");
+  const mine = locker({ ...STRICT, infoInScripts: false });
+  await mine.init();
+  const theirs = locker(STRICT);
   const lease = await mine.acquire("k");
   expect(await theirs.tryAcquire("k")).toBeUndefined();
   expect(await lease.release()).toMatchObject({ outcome: "released" });
   expect(await theirs.using("k", ({ fence }) => fence)).toBeGreaterThan(lease.fence);
-  const guarded = locker({ infoInScripts: false, restartGuard: "strict", waitReplicas: 1 });
-  await guarded.init({ force: true });
-  expect(guarded.nodes()[0]?.state).toBe("admitted");
 });
 
-test("on Azure Cache for Redis, the error of strict advises settings that keep a lock through a failover", async () => {
+test("on Azure Cache for Redis, waitReplicas keeps a lock through a failover", async () => {
   const [old, promoted] = [
     await serverLike("Azure Cache for Redis"),
     await serverLike("Azure Cache for Redis"),
   ];
   await follow(promoted.node, old.node);
-  const refused = await failure(old.locker({ restartGuard: "strict" }).acquire("k"));
-  expect(refused.message).toMatch(/restartGuard: "trust".* add infoInScripts: false and waitReplicas/);
-
   const advised = {
     restartGuard: "strict",
     infoInScripts: false,
@@ -228,49 +329,65 @@ test("on Azure Cache for Redis, neither INFO nor the marker shows a failover and
   expect([await identity(), await client.exists("k")]).toEqual([before, 0]);
 });
 
-test.each([
-  ["Redis Cloud", "single", false, true],
-  ["ElastiCache Serverless", "cluster", false, true],
-  ["ElastiCache Serverless", "cluster", true, false],
-  ["Upstash", "single", false, false],
-] as const)(
-  "%s in %s mode with allowEviction %s warns that it hides its eviction policy: %s",
-  async (dialect, mode, allowEviction, warns) => {
-    const { url } = await serverLike(dialect);
-    const warned = await runProgram(
-      `import { createLocker } from "holdfast";
-       process.on("warning", ({ code, message }) => console.log(code, message));
-       const locker = createLocker(${JSON.stringify({ mode, nodes: [url], allowEviction })});
-       await locker.using("k", () => {});
-       await locker.close();`,
-    );
-    expect(/^HOLDFAST_EVICTION .* hides maxmemory-policy/m.test(warned)).toBe(warns);
-  },
-);
-
-test("holdfast/redlock warns of a server that hides its eviction policy", async () => {
-  const { url } = await serverLike("Redis Cloud");
-  const warned = await runProgram(
-    `import { Redis } from "ioredis";
-     import Redlock from "holdfast/redlock";
-     process.on("warning", ({ code, message }) => console.log(code, message));
-     const redlock = new Redlock([new Redis("${url}")]);
-     await redlock.using(["k"], 60_000, async () => {});
-     await redlock.quit();`,
-  );
-  expect(warned).toMatch(/^HOLDFAST_REDLOCK .* hides whether it evicts keys/m);
-});
-
-test.each(["ElastiCache Serverless", "Azure Managed Redis", "Redis Cloud"] as const)(
-  "in cluster mode on %s, strict fails at once and advises trust",
+test.each(["Azure Managed Redis", "Redis Cloud"] as const)(
+  "in cluster mode, %s grants locks under the guard, and is quarantined after a flush",
   async (dialect) => {
-    const { url } = await serverLike(dialect);
-    const strict = createLocker({ mode: "cluster", nodes: [url], restartGuard: "strict" });
-    cleanUp(() => strict.close({ withinMs: 0 }));
-    const error = await failure(strict.acquire("k", { waitMs: Infinity }));
-    expect(error.message).toMatch(/hides its failovers.*give restartGuard: "trust"/);
+    const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
+    cleanUp(() => cluster.stop());
+    const proxy = await startDialect(cluster.urls[0] ?? "", dialect);
+    cleanUp(() => proxy.stop());
+    const open = (ttlMs: number) => {
+      const made = createLocker({
+        mode: "cluster",
+        nodes: [proxy.url],
+        ...STRICT,
+        ttlMs,
+        nodeTimeoutMs: 1_000,
+      });
+      cleanUp(() => made.close({ withinMs: 0 }));
+      return made;
+    };
+    const [brief, patient] = [open(4_000), open(PATIENT.ttlMs)];
+    expect(await brief.using("k", { waitMs: Infinity }, ({ fence }) => fence)).toBeGreaterThan(0);
+    await brief.close();
+    const client = new Redis(cluster.urls[0] ?? "");
+    cleanUp(() => client.disconnect());
+    await client.flushall();
+    await expect.poll(() => stateAfterTry(patient), PATIENTLY).toBe("quarantined");
   },
 );
+
+test("D3: after an eviction in a cluster, a client also begins the quarantines of slots that it doesn't use", async () => {
+  const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
+  cleanUp(() => cluster.stop());
+  const client = new Redis(cluster.urls[0] ?? "");
+  cleanUp(() => client.disconnect());
+  await client.config("SET", "maxmemory-policy", "volatile-lru");
+  await client.config("SET", "maxmemory", "500mb");
+  const locker = createLocker({
+    mode: "cluster",
+    nodes: cluster.urls,
+    ...STRICT,
+    ttlMs: 4_000,
+    nodeTimeoutMs: 1_000,
+  });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.init();
+  const first = await locker.acquire("k");
+  await client.config("SET", "maxmemory", "1");
+  await client.config("SET", "maxmemory", "500mb");
+  const count = Number(/evicted_keys:(\d+)/.exec(await client.info("stats"))?.[1]);
+  expect(count).toBeGreaterThan(0);
+  const unused = ownKeysOf(tagOf(slotOf("unused"))).marker;
+  const storedCount = async () => {
+    await locker.using("other", { waitMs: 200 }, () => {}).catch(() => {});
+    return parseMarker(await client.get(unused))?.evictedKeys;
+  };
+  await expect.poll(storedCount, PATIENTLY).toBe(count);
+  expect(await locker.using("unused", { waitMs: Infinity }, ({ fence }) => fence)).toBeGreaterThan(
+    first.fence,
+  );
+});
 
 test("a quorum excludes a server without run_id, and says why", async () => {
   const { url } = await serverLike("Dragonfly");

@@ -7,10 +7,12 @@ import { expect, test } from "vitest";
 import type { Finding } from "../../cli/commands/doctor/finding.ts";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
+import { createLocker } from "../../src/index.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { startDialect } from "../harness/dialects.ts";
+import { PATIENT } from "../harness/patient.ts";
 import { hasTwemproxy, startTwemproxy } from "../harness/twemproxy.ts";
 
 const cleanUp = afterEachTest();
@@ -26,6 +28,14 @@ async function startService(dialect: Parameters<typeof startDialect>[1]): Promis
   return proxy.url;
 }
 
+/** Past its first quarantine. */
+async function startDeclaredService(dialect: Parameters<typeof startDialect>[1]): Promise<string> {
+  const url = await startService(dialect);
+  await using locker = createLocker({ mode: "single", nodes: [url], ...PATIENT, restartGuard: "strict" });
+  await locker.init();
+  return url;
+}
+
 async function examined(url: string, env: Readonly<Record<string, string>> = {}) {
   const { code, out } = await runCli(["doctor", "--json", "--nodes", url], {
     HOLDFAST_CONNECT_TIMEOUT_MS: "5000",
@@ -36,7 +46,7 @@ async function examined(url: string, env: Readonly<Record<string, string>> = {})
 }
 
 test("where strict cannot work, doctor names the guard that does, and recommends strict nowhere", async () => {
-  const url = await startService("Azure Cache for Redis");
+  const url = await startService("Upstash");
   const allowed = { HOLDFAST_ALLOW_EVICTION: "true" };
   const strict = await examined(url, { ...allowed, HOLDFAST_RESTART_GUARD: "strict" });
   expect([strict.code, strict.on("identity")?.advice]).toEqual([
@@ -49,19 +59,37 @@ test("where strict cannot work, doctor names the guard that does, and recommends
   expect(trust.out).not.toContain("strict");
 });
 
-test("doctor warns of a server that hides its eviction policy, unless allowEviction is set", async () => {
-  const url = await startService("Redis Cloud");
-  const { code, on } = await examined(url);
-  expect([code, on("eviction")]).toMatchObject([
+test.each([
+  ["Azure Cache for Redis", "a failover that keeps its run_id"],
+  ["Dragonfly", "a restart or failover that keeps its master_replid"],
+] as const)("doctor passes %s under the guard, and states what it hides", async (dialect, limit) => {
+  const { code, on } = await examined(await startDeclaredService(dialect), {
+    HOLDFAST_RESTART_GUARD: "strict",
+  });
+  expect([code, on("identity")]).toMatchObject([
     0,
-    {
-      verdict: "warning",
-      detail: expect.stringContaining("hides"),
-      advice: expect.stringContaining("noeviction"),
-    },
+    { verdict: "warning", detail: expect.stringContaining(limit) },
   ]);
-  expect((await examined(url, { HOLDFAST_ALLOW_EVICTION: "true" })).on("eviction")).toBeUndefined();
 });
+
+test.each([
+  ["false", "pauses new locks"],
+  ["true", "second holder"],
+])(
+  "with allowEviction %s, doctor says what an eviction does on a server that hides its policy",
+  async (allows, effect) => {
+    const env = { HOLDFAST_RESTART_GUARD: "strict", HOLDFAST_ALLOW_EVICTION: allows };
+    const { code, on } = await examined(await startDeclaredService("Redis Cloud"), env);
+    expect([code, on("eviction")]).toMatchObject([
+      0,
+      {
+        verdict: "warning",
+        detail: expect.stringContaining("hides"),
+        advice: expect.stringMatching(`${effect}.*noeviction`),
+      },
+    ]);
+  },
+);
 
 test("doctor recognizes twemproxy", async ({ skip }) => {
   skip(!hasTwemproxy, "not run: nutcracker is not installed");

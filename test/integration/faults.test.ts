@@ -345,10 +345,12 @@ describe("servers that cannot or must not vote", () => {
     await freeMemory(node);
   });
 
-  test("excludes a server with an eviction policy and says why, unless allowEviction is set (G2)", async () => {
+  test("under trust, excludes a server with an eviction policy and says why, unless allowEviction is set (G2)", async () => {
     const cluster = await servers(1);
     await evictionPolicy(nth(cluster, 0), "allkeys-lru", 100_000_000);
-    const error = await failure(client(cluster.urls).acquire(KEY, { waitMs: 100 }));
+    const error = await failure(
+      client(cluster.urls, { restartGuard: "trust" }).acquire(KEY, { waitMs: 100 }),
+    );
     expect(error.message).toContain("allkeys-lru");
     expect(await (await pioneer(cluster.urls, { allowEviction: true })).tryAcquire(KEY)).toBeDefined();
   });

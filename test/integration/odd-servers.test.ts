@@ -124,10 +124,3 @@ test("with infoInScripts: false, fences keep increasing after FLUSHALL", async (
   await node.cli("FLUSHALL");
   expect(await client.using("k", ({ fence }) => fence)).toBeGreaterThan(before);
 });
-
-test("rejects infoInScripts: false with restartGuard strict unless waitReplicas is set", () => {
-  const options = { mode: "single", nodes: ["redis://a:1"], infoInScripts: false } as const;
-  expect(() => createLocker({ ...options, restartGuard: "strict" })).toThrow(
-    'infoInScripts false needs restartGuard "trust" or waitReplicas of at least 1, got "strict" and 0',
-  );
-});

@@ -59,9 +59,9 @@ describe.concurrent("a quiet locker", () => {
     context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
   });
 
-  test("gives back a lock from a server that may evict by now", async (context) => {
+  test("gives back a lock from a server that may evict by now, under trust", async (context) => {
     const { node, options } = await oneServer(context);
-    const { locker } = await quietLocker(context, options);
+    const { locker } = await quietLocker(context, { ...options, restartGuard: "trust" });
     await node.cli("CONFIG", "SET", "maxmemory", "100mb");
     await node.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
     context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");

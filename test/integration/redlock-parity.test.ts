@@ -8,6 +8,7 @@ import { describe, expect, test } from "vitest";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import { createLocker } from "../../src/index.ts";
 import * as ours from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
@@ -186,19 +187,25 @@ test("inspecting or serialising an error never reveals the password", async () =
   }
 });
 
-test("holdfast/redlock locks on an evicting server with one warning, unless allowEviction is set explicitly", async () => {
-  const cluster = await servers(3);
-  for (const node of cluster.nodes)
-    await node.cli("CONFIG", "SET", "maxmemory", "500mb", "maxmemory-policy", "volatile-lru");
-  const use = (settings: Settings) => made(ours, cluster, settings).using(["a"], MINUTE, async () => {});
-  expect(await warningsDuring(() => use({ holdfast: { allowEviction: true } }))).toEqual([]);
-  expect(await warningsDuring(() => use({}).then(() => use({})))).toEqual([
-    expect.stringContaining("has the maxmemory-policy volatile-lru"),
-  ]);
-  // The message is that of contention, so a warning names the cause.
-  expect(await warningsDuring(() => failure(use({ holdfast: { allowEviction: false } })))).toEqual([
-    expect.stringContaining("may evict held locks"),
-  ]);
+test("holdfast/redlock locks on a server that may evict, and grants no lock that it has evicted", async () => {
+  const cluster = await servers(1);
+  const [node] = cluster.nodes;
+  await node?.cli("CONFIG", "SET", "maxmemory", "500mb", "maxmemory-policy", "volatile-lru");
+  await using locker = createLocker({ mode: "single", nodes: cluster.urls, restartGuard: "strict" });
+  await locker.init();
+  const open = () =>
+    made(ours, cluster, { retryCount: 0, holdfast: { restartGuard: "strict", maxTtlMs: 3_000 } });
+  const [holder, rival] = [open(), open()];
+  expect(await warningsDuring(() => rival.acquire(["b"], 3_000))).toEqual([]);
+  const lock = await holder.acquire(["a"], 3_000);
+  await node?.cli("CONFIG", "SET", "maxmemory", "1");
+  await node?.cli("CONFIG", "SET", "maxmemory", "500mb");
+  expect(await node?.cli("EXISTS", "a")).toBe(0);
+  const isGranted = await rival.acquire(["a"], MINUTE).then(
+    () => true,
+    () => false,
+  );
+  expect(isGranted && lock.lease.isHeld()).toBe(false);
 });
 
 describe("a lock that is rebuilt from its value", () => {

@@ -40,13 +40,13 @@ test("when one of two replicas is promoted, the old master grants no new lock bu
   await lease.extend();
 });
 
-test("warns if waitReplicas is lower than the number of replicas", async () => {
+test("under trust, warns if waitReplicas is lower than the number of replicas", async () => {
   const { master } = await masterWithTwo();
   // The warning appears once per process, so this needs a new one.
   const program = `
     import { once } from "node:events";
     import { createLocker } from "holdfast";
-    const locker = createLocker({ mode: "single", nodes: ["${master.url}"], waitReplicas: 1 });
+    const locker = createLocker({ mode: "single", nodes: ["${master.url}"], restartGuard: "trust", waitReplicas: 1 });
     const warned = once(process, "warning");
     await (await locker.acquire("account")).release();
     const [{ code, message }] = await warned;

@@ -11,13 +11,7 @@ import { isRefused, rivalInUse, widerLists } from "../../fleet/own-list.ts";
 import type { Cause } from "../../../src/support/cause.ts";
 import { remedyFor } from "../../../src/redis/remedies.ts";
 import type { Trouble } from "../../../src/redis/trouble.ts";
-import {
-  evictionDoubtIn,
-  guardAdviceIn,
-  REPLICAS_ARE_NO_QUORUM,
-  roleIn,
-  weaknessIn,
-} from "../../../src/fleet/guard/server-info.ts";
+import { factsIn, REPLICAS_ARE_NO_QUORUM, roleIn } from "../../../src/fleet/guard/server-info.ts";
 import type { QuarantineCause } from "../../../src/node/lock-node.ts";
 import { DAY_MS, TTL_MS } from "../../../src/options/safety-terms.ts";
 import { imposedQuarantineMs, type Settings } from "../../../src/options/settings.ts";
@@ -36,6 +30,7 @@ import {
 } from "../../fleet/verdict.ts";
 import { checkDatabase } from "./database-check.ts";
 import type { Check, Finding } from "./finding.ts";
+import { canBeGuarded, checkEviction, checkIdentity, mebibytes } from "./hidden-losses.ts";
 import { checkSentinels, checkTtl } from "./sentinel-checks.ts";
 
 interface DoctorSettings extends Settings {
@@ -146,18 +141,17 @@ function checkNode(
   const { trouble, info } = server;
   if (trouble !== undefined) return [unreachableFinding(bestReason(trouble, trial))];
   if (serverMode(info) === "sentinel") return [SENTINEL_AS_NODE];
-  const weakness = weaknessIn(info) ?? trial.weakness;
-  const allowsStrict = weakness === undefined && (settings.infoInScripts || settings.waitReplicas > 0);
+  const facts = factsIn(info);
+  const allowsStrict = canBeGuarded(facts, settings);
   // Such a server has no quarantine to report on: the guard refuses it.
-  const defeatsGuard =
-    weakness !== undefined && settings.restartGuard !== "trust" && trial.state === "excluded";
+  const defeatsGuard = !allowsStrict && settings.restartGuard !== "trust";
   const checks: (Check | undefined)[] = [
     { check: "reachable", verdict: "good", detail: describeProduct(info) + describeUptime(info) },
     checkMode(info, settings),
     checkRole(server, settings),
     defeatsGuard ? undefined : checkFailover(server, settings, allowsStrict),
-    weakness === undefined ? undefined : checkIdentity(weakness, info),
-    checkEviction(info, settings),
+    checkIdentity(facts, settings),
+    checkEviction(facts, settings),
     checkMemory(info),
     checkDatabase(keySample, settings.mode),
     defeatsGuard ? undefined : checkPersistence(info, settings, allowsStrict),
@@ -269,7 +263,7 @@ function checkFailover(
 function checkMode(info: ServerReport["info"], { mode: wanted }: DoctorSettings): Check | undefined {
   const found = serverMode(info);
   if (found === (wanted === "cluster" ? "cluster" : "standalone")) return undefined;
-  if (wanted === "cluster" && weaknessIn(info) !== undefined) return undefined;
+  if (wanted === "cluster" && factsIn(info).lacks.length > 0) return undefined;
   return {
     check: "mode",
     verdict: "bad",
@@ -303,33 +297,6 @@ function checkRole({ info, sentinel }: ServerReport, { mode }: DoctorSettings): 
     advice:
       "only masters vote, since a replica may lack writes that its master acknowledged: name the master, or promote this server" +
       (mode === "quorum" ? `. ${REPLICAS_ARE_NO_QUORUM}` : ""),
-  };
-}
-
-function checkIdentity(detail: string, info: ServerReport["info"]): Check {
-  const advice = `a restart guard or a quorum cannot rely on this server: ${guardAdviceIn(info)}`;
-  return { check: "identity", verdict: "warning", detail, advice };
-}
-
-function checkEviction(info: ServerReport["info"], { allowEviction }: DoctorSettings): Check | undefined {
-  const doubt = evictionDoubtIn(info);
-  if (doubt !== undefined) {
-    const [detail = doubt, advice = doubt] = doubt.split(". ");
-    return allowEviction ? undefined : { check: "eviction", verdict: "warning", detail, advice };
-  }
-  const policy = info.get("maxmemory_policy") ?? "noeviction";
-  const limit = Number(info.get("maxmemory") ?? 0);
-  if (limit === 0 || policy === "noeviction")
-    return {
-      check: "eviction",
-      verdict: "good",
-      detail: info.get("maxmemory") === "0" ? "no memory limit" : policy,
-    };
-  return {
-    check: "eviction",
-    verdict: allowEviction ? "warning" : "bad",
-    detail: `${policy} with maxmemory ${mebibytes(limit)}`,
-    advice: `the server may evict held locks: CONFIG SET maxmemory-policy noeviction, and the same in redis.conf or the service's settings${allowEviction ? "" : "; allowEviction accepts the risk"}`,
   };
 }
 
@@ -635,10 +602,6 @@ function describeUptime(info: ServerReport["info"]): string {
   return seconds < 172_800
     ? `, up ${Math.floor(seconds / 3_600)} h`
     : `, up ${Math.floor(seconds / 86_400)} days`;
-}
-
-function mebibytes(bytes: number): string {
-  return `${(bytes / 1_048_576).toFixed(0)} MiB`;
 }
 
 function isoDate(us: number): string {

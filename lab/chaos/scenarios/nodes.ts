@@ -125,7 +125,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "evicting",
-    title: "A node may evict locks from now on: it is excluded, and the other two go on.",
+    title: "A node gets a policy that evicts keys, and another restarts: no lock gets two holders.",
     rows: [33],
     work: { kind: "mutex" },
     steps: [

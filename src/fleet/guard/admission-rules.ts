@@ -40,11 +40,15 @@ export function namesIncarnationOf({ runId, replicationId }: ServerInfo, marker?
 }
 
 /** A slot whose incarnation is new anyway needs no INFO in ADMIT, which takes ten times as long (D3). Its first vote checks the ids (G1). */
-export function reportedFacts(server: ServerInfo, old: Marker | undefined, terms: GuardTerms): ReportedFacts {
+export function reportedFacts(
+  server: ServerInfo,
+  old: Marker | undefined,
+  skipsInfo: boolean,
+): ReportedFacts {
   const history = (namesIncarnationOf(server, server.marker) && server.marker?.history) || "";
   const isNew = old?.incarnation.startsWith(server.runId) !== true;
-  if (isNew && history !== "") return { history, isAll: true, evictedKeys: server.evictedKeys };
-  return { history, isAll: !terms.infoInScripts || server.lacks.length > 0 };
+  const isAll = skipsInfo || (isNew && history !== "");
+  return isAll ? { history, isAll, evictedKeys: server.evictedKeys } : { history, isAll };
 }
 
 /** The length of the quarantine, given the longest ttl that the incarnation may have forgotten (N2, G3). */

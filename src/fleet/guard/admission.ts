@@ -12,6 +12,7 @@ import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker, QuarantineCause } from "../../node/lock-node.ts";
 import { type AdmitReply, type AdmitRequest, isTurnDue } from "../../node/memory/node-admission.ts";
 import * as rules from "./admission-rules.ts";
+import { watchesEvictions } from "./grant-check.ts";
 import type { NodeGuard } from "./node-guard.ts";
 import { incarnationOf, type ServerInfo } from "./node-status.ts";
 import { isLeaseNoted, recordedTtlMs } from "./recorded-ttls.ts";
@@ -242,7 +243,13 @@ export class Admission {
     const extendsFrom = rules.extendsInQuarantine(nodes.length, terms, extraMs > 0)
       ? watch.oldEnoughAt(extraMs)
       : Infinity;
-    const period = { quarantineMs, votesFrom, extendsFrom, votesUntil, cause: causeOf(node, server, marker) };
+    const period = {
+      quarantineMs,
+      votesFrom,
+      extendsFrom,
+      votesUntil,
+      cause: causeOf(node, server, marker, terms),
+    };
     node.become({ kind: "admitted", server, marker, ...period });
     this.#listener.admitted(node, marker);
     const hasUpdate = this.#forgot(node, marker) !== undefined || lacksHistory(marker, terms);
@@ -330,9 +337,16 @@ function remembers({ status, watch }: NodeGuard): boolean {
 }
 
 /** Why the node is in quarantine. Only messages depend on it. */
-function causeOf({ mandate, watch }: NodeGuard, server: ServerInfo, marker: Marker): QuarantineCause {
-  if (server.wasReplica === true) return "failover";
+function causeOf(
+  { mandate, watch }: NodeGuard,
+  server: ServerInfo,
+  marker: Marker,
+  terms: SafetyTerms,
+): QuarantineCause {
   const wasUsed = mandate.hasPredecessor || watch.hasPredecessor || marker.turnUs + marker.ttlMs > 0;
+  // A restart resets the count, and a replica evicts nothing.
+  if (wasUsed && marker.evictedKeys > 0 && watchesEvictions(server, terms)) return "eviction";
+  if (server.wasReplica === true) return "failover";
   return wasUsed || isLeaseNoted(server, server.nodeUs) ? "data-loss" : "new";
 }
 

@@ -6,6 +6,7 @@
  * (the time between two data losses) a quarantine that outlasts such locks, and this file enforces it. A grant counts only if:
  * - it comes from the incarnation that this client admitted, after its quarantine (`vote`; the exception is `extendInQuarantine`);
  * - a recent INFO shows that the server is still fit to vote (`#answerAfterReading`);
+ * - where the script can't see a promotion or an eviction, an INFO after the grant shows none (`#checked`);
  * - a server that can be replaced has a mandate, which is a recent confirmation that it is still the primary (`#mandateFault`);
  * - as many replicas as `waitReplicas` demands have the lock (`#replicated`).
  *
@@ -18,6 +19,7 @@ import type { NodeTime } from "../../clock/node-time.ts";
 import type { OpenSession } from "../../redis/mandate/address.ts";
 import { mandateEnd, type MandateState } from "../../redis/mandate/authority.ts";
 import { Mandate, type NamedConnection, type WriteRecord } from "../../redis/mandate/mandate.ts";
+import type { Reader } from "../../redis/reader.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
 import type {
@@ -38,9 +40,11 @@ import * as codec from "../../node/wire/script-codec.ts";
 import type { Wire } from "../../node/wire/wire.ts";
 import type { ReplicaWaits } from "../../redis/requests/replica-waits.ts";
 import { uncheckedQuarantineEndUs } from "./admission-rules.ts";
+import { changesBetween, type Checks, checksFor, needsCheck } from "./grant-check.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
-import type { NodeStatus, ServerInfo } from "./node-status.ts";
+import { mayEvict, type NodeStatus, type ServerInfo } from "./node-status.ts";
 import { REPLICA_LEFT, ReplicaWatch, withEach, withoutGrant } from "./replica-wait.ts";
+import { outdateInfo, readContinuity } from "./server-info.ts";
 
 export interface NodeTerms {
   readonly safety: SafetyTerms;
@@ -53,7 +57,7 @@ export interface NodeTerms {
 }
 
 /** Trusted to return each command's own reply, and to change `session` with the socket. */
-interface Transport extends NamedConnection {
+interface Transport extends NamedConnection, Reader {
   readonly name: string;
   /** The prefix of the user's client. */
   readonly keyPrefix: string;
@@ -95,6 +99,8 @@ interface Sent {
   readonly askedAt: Instant;
   /** The server, if its votes count only under a mandate. */
   readonly mandated: ServerInfo | undefined;
+  readonly status: NodeStatus;
+  readonly skippedInfo: boolean;
 }
 
 /** A call that was sent while the last INFO was too old, so that its grants must wait for a new one (G14). */
@@ -130,8 +136,8 @@ export class NodeGuard {
   isAdmitting = false;
   /** The session whose ACL user was refused a key. Its calls omit the list of records, which only serves to delete old ones (N11). */
   sessionWithoutList: number | undefined;
-  /** Whether the server reports no ids, or refuses INFO in scripts. */
-  #lacksInfo = false;
+  /** Whether the server has refused INFO in a script (G1). */
+  refusesInfo = false;
   #replicas: ReplicaWatch;
   readonly #transport: Transport;
   readonly #terms: SafetyTerms;
@@ -274,18 +280,9 @@ export class NodeGuard {
     if (hasPassed || this.#readSession === this.#transport.session) this.watch.heard(askedAt, at, hasPassed);
   }
 
-  noteInfo(isLacking: boolean): void {
-    this.#lacksInfo = isLacking;
-  }
-
-  /**
-   * Whether scripts skip INFO, and so cannot see a change of the server's ids. That takes `infoInScripts: false`, or `trust` in a single
-   * server that hides its ids from them (G1).
-   */
+  /** Whether scripts skip INFO, and so cannot see a change of the server's ids (G1). */
   get skipsInfo(): boolean {
-    const { infoInScripts, restartGuard } = this.#terms;
-    const mayLack = this.fleetSize === 1 && restartGuard === "trust";
-    return !infoInScripts || (this.#lacksInfo && mayLack);
+    return !this.#terms.infoInScripts || this.refusesInfo || (this.server?.lacks.length ?? 0) > 0;
   }
 
   /**
@@ -294,11 +291,11 @@ export class NodeGuard {
    */
   admitCall(request: AdmitRequest): { readonly name: string; readonly call: () => Wire } {
     const [marker, { clockWindowMs }] = [this.#markerKey, this.#terms];
-    const isAll = this.skipsInfo;
-    const name = JSON.stringify([marker, clockWindowMs, isAll, { ...request, tauUs: 0, notBeforeUs: 0 }]);
+    const facts = this.skipsInfo ? { isAll: true, evictedKeys: this.server?.evictedKeys } : { isAll: false };
+    const name = JSON.stringify([marker, clockWindowMs, facts, { ...request, tauUs: 0, notBeforeUs: 0 }]);
     return {
       name,
-      call: () => codec.admitCall(marker, codec.admissionWire(request, this.#terms, { isAll })),
+      call: () => codec.admitCall(marker, codec.admissionWire(request, this.#terms, facts)),
     };
   }
 
@@ -339,7 +336,7 @@ export class NodeGuard {
     if (!counts()) return undefined;
     const counted = (vote: Vote): Vote => {
       if (vote.kind === "granted") return counts() ? { ...vote, quarantine: refusal } : UNCONFIRMED;
-      return vote.kind === "refused" ? withReply(refusal, vote) : vote;
+      return vote.kind === "refused" ? withReply(refusal, vote, marker) : vote;
     };
     return this.#call([this.encode(request)], this.#headFor(marker, 0), 0, counts, ([vote = refusal]) =>
       reply(withEach(vote, counted)),
@@ -359,15 +356,11 @@ export class NodeGuard {
   #call(requests: Requests, head: Wire, fromUs: number, isAllowed: () => boolean, answer: Answer): VoteCall {
     const nodeTime = this.#nodeTime;
     const { session } = this.#transport;
-    const { server } = this;
+    const { server, status, skipsInfo } = this;
     const neededMandate = this.needsMandate;
     const askedAt = this.#clock.coarseNow();
     const isProven = session === this.#incarnationCheck.session && askedAt < this.#incarnationCheck.until;
-    const provenUntilUs = this.skipsInfo
-      ? Number.MAX_SAFE_INTEGER
-      : isProven
-        ? this.#incarnationCheck.untilUs
-        : 0;
+    const provenUntilUs = skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#incarnationCheck.untilUs : 0;
     const keys = session === this.sessionWithoutList ? this.#keysWithoutList : this.#callKeys;
     const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const incarnation =
@@ -390,8 +383,14 @@ export class NodeGuard {
         };
       const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
       onVotes?.(votes);
-      const sent = { session, askedAt, mandated: needsMandate ? server : undefined };
-      if (incarnation === undefined) this.#answer(requests, votes, sent, answer);
+      const sent = {
+        session,
+        askedAt,
+        mandated: needsMandate ? server : undefined,
+        status,
+        skippedInfo: skipsInfo,
+      };
+      if (incarnation === undefined) this.#checkAndAnswer(requests, votes, sent, answer);
       else void this.#answerAfterReading(requests, votes, { ...sent, incarnation, isAllowed }, answer);
       return true;
     };
@@ -405,14 +404,14 @@ export class NodeGuard {
     return isOld && status.kind === "admitted" ? status.marker.incarnation : undefined;
   }
 
-  /** Holds the votes back until a new INFO has come, since the script sees no eviction, new eviction policy or new replica (G14). */
+  /** Holds the votes back until a new INFO has come, since the script sees no new eviction policy or replica (G14). */
   async #answerAfterReading(
     requests: Requests,
     votes: readonly Vote[],
     sent: SentEarly,
     answer: Answer,
   ): Promise<void> {
-    const { session, askedAt } = sent;
+    const { askedAt } = sent;
     if (this.isReadingOldAt(askedAt)) await this.host.reread();
     // That reading may have been in flight since before a pause of this process.
     if (this.isReadingOldAt(askedAt)) await this.host.reread();
@@ -421,7 +420,7 @@ export class NodeGuard {
     // to overlap, and this client would quarantine a successor that others have long been using (G6).
     this.watch.heard(askedAt, this.#clock.coarseNow());
     const mandated = sent.mandated ?? (this.needsMandate ? this.server : undefined);
-    this.#answer(requests, votes, { session, askedAt, mandated }, answer);
+    this.#checkAndAnswer(requests, votes, { ...sent, mandated }, answer);
   }
 
   #isConfirmedByReading({ session, askedAt, incarnation, isAllowed }: SentEarly): boolean {
@@ -438,6 +437,39 @@ export class NodeGuard {
     if (session === this.#transport.session) this.#learn(marker);
     if (this.isMandateRefused !== wasRefused) this.host.changed();
     return this.mandate.isNeeded(this.server, marker);
+  }
+
+  #checkAndAnswer(requests: Requests, votes: readonly Vote[], sent: Sent, answer: Answer): void {
+    // By the last reading, which may have come after the request (G14).
+    const checks = this.server && checksFor(this.server, sent.skippedInfo, this.#terms);
+    if (checks === undefined || !hasVoteToCheck(requests, votes, checks))
+      this.#answer(requests, votes, sent, answer);
+    else
+      void this.#checked(requests, votes, sent, checks).then((checked) =>
+        this.#answer(requests, checked, sent, answer),
+      );
+  }
+
+  /** The votes, without those that an INFO after them contradicts (G19). */
+  async #checked(
+    requests: Requests,
+    votes: readonly Vote[],
+    { session, status }: Sent,
+    checks: Checks,
+  ): Promise<readonly Vote[]> {
+    const without = (failed: Checks, fault: Faulted) => withoutChecked(requests, votes, failed, fault);
+    if (status.kind !== "admitted") return without(checks, UNCONFIRMED);
+    const admitted = { ...status.server, evictedKeys: status.marker.evictedKeys };
+    const now = await readContinuity(this.#transport).catch((error: unknown) => this.host.faultOf(error));
+    if ("kind" in now) return without(checks, { ...now, sent: true });
+    if (session !== this.#transport.session) return without(checks, UNCONFIRMED);
+    const changes = changesBetween(admitted, now, checks);
+    if (!changes.ids && !changes.evictions) return votes;
+    // The call then finds the quarantine, and waits for its end.
+    outdateInfo(this.#transport);
+    this.outdateReading();
+    await this.host.reread();
+    return without(changes, now.evictedKeys > admitted.evictedKeys ? EVICTED : UNCONFIRMED);
   }
 
   #answer(requests: Requests, votes: readonly Vote[], sent: Sent, answer: Answer): void {
@@ -505,7 +537,9 @@ export class NodeGuard {
   }
 
   #headFor(marker: Marker | undefined, quarantineMs: number): Wire {
-    const terms = { ...this.#terms, quarantineMs, usualTtlMs: this.#terms.ttlMs };
+    // A lock whose record is evicted ends only by Redis's expiry (N10).
+    const lingerMs = this.server && mayEvict(this.server) ? 0 : this.#terms.lingerMs;
+    const terms = { ...this.#terms, lingerMs, quarantineMs, usualTtlMs: this.#terms.ttlMs };
     const known = marker ? knownNode(marker, terms) : { marker: "", floor: 0, votesFromUs: 0 };
     return codec.callHead(known, terms, terms.usualTtlMs);
   }
@@ -520,23 +554,47 @@ const UNCONFIRMED: Faulted = {
   sent: true,
 };
 
+const EVICTED: Faulted = { ...UNCONFIRMED, detail: "it has evicted keys, which may have included this lock" };
+
 const IN_QUARANTINE: Faulted = { ...UNCONFIRMED, detail: "granted, but before its quarantine had ended" };
 
 function continuesLease(request: Request): request is AcquireRequest | ExtendRequest {
   return request.op === "extend" || (request.op === "acquire" && request.isTopUp === true);
 }
 
-function withReply(refusal: Vote, reply: Refused): Vote {
+function withReply(refusal: Vote, reply: Refused, { evictedKeys }: Marker): Vote {
   if (refusal.kind !== "refused" || refusal.reason !== "quarantined") return refusal;
   // Other readers may have reclaimed a shared key first (E5).
   const holder = reply.reason === "missing" && reply.holder !== READERS ? reply.holder : undefined;
-  return { ...refusal, reply: reply.reason, holder };
+  return { ...refusal, reply: reply.reason, holder, ...(evictedKeys > 0 && { hasEvicted: true }) };
 }
 
 /** Replaces each grant of an acquire or extension with `fault`. Other votes stand, since they give no client a lock. */
 function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
   const isAffected = requests.map(codec.acquiresOrExtends);
   return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
+}
+
+function hasVoteToCheck(requests: Requests, votes: readonly Vote[], checks: Checks): boolean {
+  return requests.some((request, index) => {
+    const vote = codec.acquiresOrExtends(request) ? votes[index] : undefined;
+    const all = vote === undefined ? [] : [vote, ...(vote.each ?? [])];
+    return all.some((one) => needsCheck(one, codec.acquires(request), checks));
+  });
+}
+
+/** Replaces each vote that depends on one of the `failed` checks with `fault`. */
+function withoutChecked(
+  requests: Requests,
+  votes: readonly Vote[],
+  failed: Checks,
+  fault: Faulted,
+): readonly Vote[] {
+  return votes.map((vote, index) => {
+    const request = requests[index];
+    if (request === undefined || !codec.acquiresOrExtends(request)) return vote;
+    return withEach(vote, (one) => (needsCheck(one, codec.acquires(request), failed) ? fault : one));
+  });
 }
 
 /** Whether the votes show that the admitted incarnation replied. The script checks that only for acquires and extensions (G6, G11). */

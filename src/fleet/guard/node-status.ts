@@ -34,8 +34,10 @@ export interface ServerInfo extends MarkerReading, Replication {
   /** The bytes that count toward `maxMemory`; undefined if INFO hides them or the limit. No vote depends on it. */
   readonly usedMemory?: number | undefined;
   readonly maxMemoryPolicy: string;
-  /** Why INFO does not show whether the server may evict keys. */
-  readonly evictionDoubt?: string | undefined;
+  /** INFO hides the policy, or the limit of a policy that evicts. */
+  readonly hidesEviction?: boolean | undefined;
+  /** INFO has no `evicted_keys`. */
+  readonly hidesEvictedKeys?: boolean | undefined;
 }
 
 /** `isLasting`: only an operator can fix it. `cause`: that of the error, if the server refused to be read. */
@@ -84,6 +86,14 @@ export function incarnationOf({ runId, replicationId }: ServerInfo): string {
   return `${runId}:${replicationId}`;
 }
 
-export function mayEvict({ maxMemory, maxMemoryPolicy }: ServerInfo): boolean {
+type Memory = Pick<ServerInfo, "maxMemory" | "maxMemoryPolicy" | "hidesEviction">;
+
+/** Whether INFO shows that the server evicts keys when it is full. */
+export function evictsWhenFull({ maxMemory, maxMemoryPolicy }: Memory): boolean {
   return maxMemory > 0 && maxMemoryPolicy !== "noeviction";
+}
+
+/** Whether INFO doesn't rule out an eviction (G2). */
+export function mayEvict(server: Memory): boolean {
+  return server.hidesEviction === true || evictsWhenFull(server);
 }

@@ -6,7 +6,7 @@ import type { Clock } from "../../clock/clock.ts";
 import { departedReplicasIn } from "../../redis/mandate/address.ts";
 import type { Query, Reader } from "../../redis/reader.ts";
 import { replicasIn } from "../../redis/requests/replica-waits.ts";
-import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
+import { evictsWhenFull, type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
 import { otherVersionDetail } from "../../node/marker-text.ts";
 
 export type ServerMode = "standalone" | "cluster";
@@ -22,7 +22,7 @@ const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;
 
 /** All default sections: INFO takes several section names only since Redis 7.0. */
 const INFO: Query<Fields> = { name: "INFO", ask: (server) => server.call("INFO").then(parseInfo) };
-/** Each new key of a cluster may open a slot, so slots reuse a recent INFO. If it misses a promotion, the scripts still notice (N1). */
+/** Each new key of a cluster may open a slot, so slots reuse a recent INFO. If it misses a change, the check of each grant notices (N1, G19). */
 const SLOT_INFO_MS = 250;
 
 /** Rejects if the connection ends, or if a server in the expected mode refuses a command. */
@@ -50,10 +50,34 @@ export async function readServerInfo(
       return [known, nothing] as const;
     },
   );
-  // The marker may be newer than a reused INFO, whose id ADMIT would refuse.
-  if (maxAgeMs > 0 && moment.marker && moment.marker.replicationId !== identityIn(info).replicationId)
-    return readServerInfo(connection, clock, markerKey, serverMode, 0);
-  return { ...factsIn(info), ...moment };
+  const [facts, { marker }] = [factsIn(info), moment];
+  // The marker may be newer than a reused INFO, and an ADMIT by that INFO would fail or undo it.
+  const isOlder =
+    marker && (marker.replicationId !== facts.replicationId || marker.evictedKeys > facts.evictedKeys);
+  if (maxAgeMs > 0 && isOlder) return readServerInfo(connection, clock, markerKey, serverMode, 0);
+  return { ...facts, ...moment };
+}
+
+/** What a grant is checked against (G19). */
+export type Continuity = Pick<ServerInfo, "runId" | "replicationId" | "evictedKeys">;
+
+/** Under a name of its own, so that it doesn't displace the INFO that slots reuse. */
+const CONTINUITY: Query<Continuity> = {
+  name: "INFO after a grant",
+  ask: async (server) => {
+    const info = parseFields(await server.call("INFO"), /^(run_id|master_replid|evicted_keys):(.*)/gm);
+    return { ...identityIn(info), evictedKeys: evictedKeysIn(info) };
+  },
+};
+
+/** By an INFO that is sent after this call, and shared by all callers of this turn (G19). */
+export function readContinuity(connection: Reader): Promise<Continuity> {
+  return connection.read(CONTINUITY);
+}
+
+/** Replaces the INFO that slots reuse, once a grant has shown it to be outdated. The reading that follows reports any error. */
+export function outdateInfo(connection: Reader): void {
+  connection.read(INFO).catch(() => {});
 }
 
 /** Under a name of its own, so that only quiet lockers get an old reply. */
@@ -82,24 +106,24 @@ export interface Keyspace {
   readonly databases?: number;
 }
 
-function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> & Keyspace {
-  const evictionDoubt = evictionDoubtIn(info);
+export type InfoFacts = Omit<ServerInfo, keyof MarkerReading>;
+
+export function factsIn(info: Fields): InfoFacts & Keyspace {
+  const identity = identityIn(info);
   return {
-    ...identityIn(info),
-    evictedKeys: Number(info.get("evicted_keys") ?? 0),
+    ...identity,
+    ...evictionIn(info),
     role: roleIn(info),
     replicas: Number(info.get(REPLICAS) ?? 0),
     departedReplicas: Number(info.get(DEPARTED_REPLICAS)),
     hasBacklog: info.get("repl_backlog_active") === "1" || Number(info.get("connected_slaves")) > 0,
     wasReplica: /[^0]/.test(info.get("master_replid2") ?? ""),
+    hidesPromotion: identity.lacks.length > 0 && !info.has("master_replid2"),
     serverMode: modeOf(info),
     product: productIn(info),
     version: info.get("redis_version") ?? "",
-    maxMemory: Number(info.get("maxmemory") ?? 0),
     usedMemory: usedMemoryIn(info),
     databases: [...info.values()].filter((value) => /^keys=\d+,expires=[1-9]/.test(value)).length,
-    maxMemoryPolicy: info.get("maxmemory_policy") ?? "noeviction",
-    ...(evictionDoubt !== undefined && { evictionDoubt }),
   };
 }
 
@@ -109,15 +133,19 @@ function usedMemoryIn(info: Fields): number | undefined {
   return Number(info.get("used_memory")) - Number(info.get("mem_not_counted_for_evict") ?? 0);
 }
 
-/** Why INFO doesn't rule out evictions (G2). Such a server still votes, since its policy may well be noeviction. */
-export function evictionDoubtIn(info: Fields): string | undefined {
+function evictionIn(info: Fields) {
   const policy = info.get("maxmemory_policy");
-  if (policy === "noeviction" || (policy !== undefined && info.has("maxmemory"))) return undefined;
-  const cause =
-    policy === undefined
-      ? "its INFO hides maxmemory-policy"
-      : `its maxmemory-policy is ${policy}, and its INFO hides the limit`;
-  return `${cause}, so it may evict a held lock when its memory is full. Set noeviction in the service's settings if you can; allowEviction: true ends this warning`;
+  return {
+    maxMemory: Number(info.get("maxmemory") ?? 0),
+    maxMemoryPolicy: policy ?? "noeviction",
+    hidesEviction: policy === undefined || (policy !== "noeviction" && !info.has("maxmemory")),
+    evictedKeys: evictedKeysIn(info),
+    hidesEvictedKeys: !info.has("evicted_keys"),
+  };
+}
+
+function evictedKeysIn(info: Fields): number {
+  return Number(info.get("evicted_keys") ?? 0);
 }
 
 function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
@@ -165,25 +193,9 @@ function productIn(info: Fields): string | undefined {
   return PRODUCTS.find((name) => info.has(`${name.toLowerCase()}_version`));
 }
 
-/** Describes the server's weaker guarantee, if any. */
-export function weaknessIn(info: Fields): string | undefined {
-  return weaknessOf({ product: productIn(info), lacks: idsLackingIn(info) });
-}
-
 /** Managed services that hide their servers omit the ids. */
 export function isOfService(answer: unknown): boolean {
   return idsLackingIn(parseInfo(answer)).length > 0;
-}
-
-/** `refusesInfo`: the server forbids INFO in scripts. */
-export function weaknessOf(
-  { product, lacks }: Pick<ServerInfo, "product" | "lacks">,
-  refusesInfo = false,
-): string | undefined {
-  if (lacks.length === 0 && !refusesInfo) return undefined;
-  const name = product === undefined ? "its" : `it is ${product}, whose`;
-  const cause = lacks.length > 0 ? `INFO has no ${lacks.join(" and no ")}` : "scripts may not ask INFO";
-  return `${name} ${cause}, so a failover or a restored backup that forgot locks may go unnoticed`;
 }
 
 /** Sentinels and some services report no role. */
@@ -200,10 +212,14 @@ function modeOf(info: Fields): string {
 const REPLICAS = "replicas";
 const DEPARTED_REPLICAS = "departed replicas";
 
-function parseInfo(answer: unknown): Fields {
+function parseFields(answer: unknown, line: RegExp): Map<string, string> {
   const info = new Map<string, string>();
-  for (const [, name = "", value = ""] of String(answer).matchAll(/^(\w+):(.*)/gm))
-    info.set(name, value.trim());
+  for (const [, name = "", value = ""] of String(answer).matchAll(line)) info.set(name, value.trim());
+  return info;
+}
+
+function parseInfo(answer: unknown): Fields {
+  const info = parseFields(answer, /^(\w+):(.*)/gm);
   info.set(DEPARTED_REPLICAS, String(departedReplicasIn(String(answer))));
   return info.set(REPLICAS, String(replicasIn(String(answer))));
 }
@@ -221,6 +237,10 @@ export interface ServerTerms {
   readonly restartGuard: string;
   /** Default true. */
   readonly infoInScripts?: boolean | undefined;
+  /** Default 0. */
+  readonly waitReplicas?: number | undefined;
+  /** Default `writer`. */
+  readonly access?: string | undefined;
 }
 
 /**
@@ -230,7 +250,7 @@ export interface ServerTerms {
 export function objection(server: ServerInfo, terms: ServerTerms, isOnly: boolean): Objection | undefined {
   const wrongKind = kindObjection(server, terms.serverMode) ?? identityObjection(server, terms, isOnly);
   if (wrongKind !== undefined) return { detail: wrongKind, isLasting: true };
-  const detail = stateObjection(server, terms.allowEviction, isOnly);
+  const detail = stateObjection(server, isOnly) ?? evictionObjection(server, terms);
   return detail === undefined ? undefined : { detail, isLasting: server.role === "master" };
 }
 
@@ -258,40 +278,53 @@ function isTooOld(version: string): boolean {
   return Number.parseInt(version, 10) < MAJOR_VERSION_MIN;
 }
 
-/** Guards and quorums must detect data loss (G1). With `infoInScripts: false`, option validation covers that. */
-function identityObjection(server: ServerInfo, terms: ServerTerms, isOnly: boolean): string | undefined {
-  const weakness = weaknessOf(server);
-  if (weakness === undefined || (isOnly && terms.restartGuard === "trust")) return undefined;
-  if (terms.infoInScripts === false && !server.lacks.includes("run_id")) return undefined;
-  const what = isOnly ? `restartGuard "${terms.restartGuard}"` : "a quorum";
-  return `${weakness}, and ${what} cannot keep its promise: ${guardAdviceFor(server)}`;
+/** What the server hides, such as "its INFO has no run_id". */
+export function hiddenIdsOf({ product, lacks }: InfoFacts): string {
+  return `${product === undefined ? "its" : `it is ${product}, whose`} INFO has no ${lacks.join(" and no ")}`;
 }
 
-/** What to use instead of a guard or a quorum, on a server with a weakness. */
-export function guardAdviceIn(info: Fields): string {
-  return guardAdviceFor({ lacks: idsLackingIn(info), serverMode: modeOf(info) });
+/** A lone server is guarded by either id. A quorum promises more, and needs both (G1). */
+export function identityObjection(
+  server: InfoFacts,
+  terms: ServerTerms,
+  isOnly: boolean,
+): string | undefined {
+  const { lacks } = server;
+  if (lacks.length === 0) return undefined;
+  if (isOnly)
+    return lacks.length < IDS.length || !isGuarded(terms)
+      ? undefined
+      : `${hiddenIdsOf(server)}, so a failover that forgets locks would go unnoticed: accept that with restartGuard: "trust", and fence your writes; or give a server of Redis or Valkey, see docs/servers.md`;
+  // A process that is demoted, resynchronized and promoted again keeps its run id. That loses no lock if the replicas had them all (G10).
+  const isAccepted = terms.infoInScripts === false && (!isGuarded(terms) || (terms.waitReplicas ?? 0) > 0);
+  if (isAccepted && !lacks.includes("run_id")) return undefined;
+  return `${hiddenIdsOf(server)}, so a failover that forgets locks may go unnoticed, and a quorum cannot keep its promise: give one such server, with mode: "single"; or give servers of Redis or Valkey, see docs/servers.md`;
 }
 
-/**
- * A run ID shows a restart, but not that the process was demoted, resynchronized and promoted again. That loses no lock only if the
- * replicas had them all (G10).
- */
-function guardAdviceFor({ lacks, serverMode }: Pick<ServerInfo, "lacks" | "serverMode">): string {
-  const withReplicas =
-    lacks.includes("run_id") || serverMode !== "standalone"
-      ? ""
-      : "; or, if it has replicas and supports WAIT, keep the guard and add infoInScripts: false and waitReplicas, the number of all replicas";
-  return `give one such server and restartGuard: "trust", and fence your writes${withReplicas}; or give servers of Redis or Valkey, see docs/servers.md`;
+/** A locker that only reads has no lock to guard. */
+function isGuarded({ restartGuard, access }: ServerTerms): boolean {
+  return restartGuard !== "trust" && access !== "reader";
+}
+
+/** A guard treats an eviction as a data loss, if it can count them. `trust` accepts a data loss, but no policy that is meant to cause one (G2). */
+export function evictionObjection(server: InfoFacts, terms: ServerTerms): string | undefined {
+  if (terms.allowEviction) return undefined;
+  const policy = `its maxmemory-policy is ${server.maxMemoryPolicy}`;
+  if (terms.restartGuard === "trust")
+    return evictsWhenFull(server)
+      ? `${policy}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`
+      : undefined;
+  if (!isGuarded(terms) || !mayEvict(server) || server.hidesEvictedKeys !== true) return undefined;
+  const cause = server.maxMemoryPolicy === "noeviction" ? "its INFO hides maxmemory-policy" : policy;
+  return `${cause}, and it reports no evicted_keys: it may evict held locks unnoticed; set noeviction if it evicts, or accept the risk with allowEviction: true`;
 }
 
 export const REPLICAS_ARE_NO_QUORUM =
   'A master and its replicas are one node, not a quorum: list independent servers, or give only that node, with mode: "single" and restartGuard: "strict"';
 
-function stateObjection(server: ServerInfo, allowEviction: boolean, isOnly: boolean): string | undefined {
+function stateObjection(server: ServerInfo, isOnly: boolean): string | undefined {
   if (!Number.isSafeInteger(server.nodeUs)) return "it does not report its time";
   if (server.role !== "master")
     return `it is not a master but has the role ${server.role}: a replica may lack writes that its master acknowledged; unless a failover is under way, give the address of the master${isOnly ? "" : `. ${REPLICAS_ARE_NO_QUORUM}`}`;
-  if (mayEvict(server) && !allowEviction)
-    return `its maxmemory-policy is ${server.maxMemoryPolicy}: it may evict held locks; set noeviction (or allowEviction)`;
   return undefined;
 }

@@ -1,6 +1,5 @@
 /** Warns of a server that votes, but on which the locker's options promise less than its user may expect. */
 import type { SafetyTerms } from "../../node/configuration.ts";
-import type { ServerInfo } from "./node-status.ts";
 import type { RedisNode } from "../redis-node.ts";
 
 export interface WarningTerms {
@@ -10,26 +9,17 @@ export interface WarningTerms {
 }
 
 export function warnAbout(node: RedisNode, terms: WarningTerms): void {
-  const { name, guard, weakness } = node;
+  const { name, guard } = node;
   const { status } = guard;
   if (status.kind !== "admitted" && status.kind !== "unadmitted") return;
   const { safety, warn } = terms;
   const { waitReplicas } = safety;
   const { replicas = 0 } = status.server;
-  if (waitReplicas > 0 && replicas > waitReplicas)
+  // A guard covers the failover itself.
+  if (safety.restartGuard === "trust" && waitReplicas > 0 && replicas > waitReplicas)
     warn(
       "HOLDFAST_REPLICAS",
-      `waitReplicas is ${waitReplicas}, and ${name} has ${replicas} replicas: after a failover, the new master may lack a lock that another replica has, and two processes may hold it. Give waitReplicas the number of all replicas.`,
+      `waitReplicas is ${waitReplicas}, and ${name} has ${replicas} replicas: after a failover, the new master may lack a lock that another replica has, and two processes may hold it. Give waitReplicas the number of all replicas, or remove restartGuard: "trust".`,
     );
-  if (weakness !== undefined)
-    warn("HOLDFAST_SERVER", `${name}: ${weakness}. Two processes can then hold one lock for up to a ttl.`);
-  if (safety.access === "writer") warnOfDefaults(node, status.server, terms);
   if (node.obstacle !== undefined) warn("HOLDFAST_TOO_FAR", `${name}: ${node.obstacle.detail}`);
-}
-
-/** Risks that the user may not know of, because no option was needed to take them. */
-function warnOfDefaults(node: RedisNode, { evictionDoubt }: ServerInfo, terms: WarningTerms): void {
-  const { safety, warn } = terms;
-  if (evictionDoubt !== undefined && !safety.allowEviction)
-    warn("HOLDFAST_EVICTION", `${node.name}: ${evictionDoubt}`);
 }

@@ -34,8 +34,6 @@ interface Refusal extends Trouble {
 }
 
 export class ScriptCalls {
-  /** The server refuses INFO in scripts, and this client does without (G1). */
-  refusesInfo = false;
   readonly memory: ServerMemory = new ServerMemory();
   readonly #connection: Connection;
   readonly #guard: NodeGuard;
@@ -175,12 +173,11 @@ export class ScriptCalls {
     );
   }
 
-  /** Whether the server refuses INFO in scripts, and this client may do without from now on (G1). */
+  /** Whether the server refuses INFO in scripts, which then do without (G1). */
   #doesWithoutInfo(cause: Cause): boolean {
-    const guard = this.#guard;
     if (cause !== "no-info-in-scripts") return false;
-    guard.noteInfo(true);
-    return (this.refusesInfo = guard.skipsInfo);
+    this.#guard.refusesInfo = true;
+    return true;
   }
 
   /**

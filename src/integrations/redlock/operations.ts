@@ -28,7 +28,7 @@ import { contextOf, type Routine, signalOf } from "./routine.ts";
 import { attemptCountOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
 import type { SharedLocker } from "./shared-locker.ts";
 import { statsOf, type VoteOf, votesInError, votesIn, votesOnRelease } from "./votes.ts";
-import { warnOfRejectedServers, warnOfEviction } from "./warnings.ts";
+import { warnOfRejectedServers } from "./warnings.ts";
 
 /** redlock's margin for the servers' timer resolution. */
 const TIMER_RESOLUTION_MS = 2;
@@ -42,22 +42,17 @@ interface Call extends Settings {
   readonly resources: string[];
 }
 
-/** Whether the user gave each of these settings, which turns off its warning. */
-type ExplicitSettings = Readonly<Record<"allowEviction", boolean>>;
-
 export class Operations {
   readonly #redlock: Redlock;
   readonly #shared: SharedLocker;
-  readonly #explicit: ExplicitSettings;
   /** The client of each node. */
   readonly #voters: readonly Client[];
   readonly #isMock: boolean;
   #hasQuit = false;
 
-  constructor(redlock: Redlock, voters: readonly Client[], shared: SharedLocker, explicit: ExplicitSettings) {
+  constructor(redlock: Redlock, voters: readonly Client[], shared: SharedLocker) {
     this.#redlock = redlock;
     this.#shared = shared;
-    this.#explicit = explicit;
     this.#voters = voters;
     this.#isMock = voters.every(isMock);
   }
@@ -241,7 +236,6 @@ export class Operations {
 
   #lockOf(lease: Lease, duration: number, call: Call, failed: readonly ExecutionStats[] = []): Lock {
     const { resources, version, driftFactor } = call;
-    if (!this.#explicit.allowEviction) warnOfEviction(lease);
     const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#voters, votes));
     const last = controlOf(lease)
       .allReports()

@@ -102,9 +102,7 @@ export class Redlock extends EventEmitter {
     const settingsKey = holdfast === undefined ? JSON.stringify([driftFactor, databases]) : undefined;
     const hasNodeTimeout = holdfast?.nodeTimeoutMs !== undefined;
     const shared = SharedLocker.over(clients, settingsKey, { options, databases, hasNodeTimeout });
-    return new Operations(this, voters as Client[], shared, {
-      allowEviction: holdfast?.allowEviction !== undefined,
-    });
+    return new Operations(this, voters as Client[], shared);
   }
 
   async #quit(): Promise<void> {

@@ -151,7 +151,7 @@ const CONNECT_TIMEOUT_MS_MIN = 1_000;
 export function optionsOf(
   clients: readonly RedlockClient[],
   { driftFactor, db }: Settings,
-  { maxTtlMs, allowEviction = true, ...extra }: HoldfastSettings = {},
+  { maxTtlMs, ...extra }: HoldfastSettings = {},
 ): LockerOptions {
   const quarantineTtlMs =
     maxTtlMs ?? QUARANTINE_TTL_MS[serverCountOf(clients) > 1 ? "severalServers" : "oneServer"];
@@ -165,7 +165,6 @@ export function optionsOf(
     clockWindowMs: 0, // A window would consume the validity of short locks.
     queueLengthMax: Number.MAX_SAFE_INTEGER,
     redlockClients: true,
-    allowEviction,
   };
   return { ...nodesOf(clients, db), ...terms, ...extra, nodeTimeoutMs };
 }

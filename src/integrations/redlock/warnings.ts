@@ -1,12 +1,8 @@
 /** Process warnings for what redlock's results and messages cannot express. Each comes once per process. */
-import { Slot } from "../../cluster/slot-node.ts";
 import { type NodeReport, QuorumUnreachableError } from "../../errors.ts";
-import { mayEvict } from "../../fleet/guard/node-status.ts";
-import { RedisNode } from "../../fleet/redis-node.ts";
-import { controlOf, type Lease } from "../../lease/lease.ts";
 import { respelled } from "../../options/respelled.ts";
 import { AWAITS_ADMISSION } from "../../quorum/report.ts";
-import { counted, printable } from "../../support/text.ts";
+import { counted } from "../../support/text.ts";
 import { topicsOf, warnOnce } from "../../support/warn-once.ts";
 import { type RedlockClient, serverCountOf } from "./clients.ts";
 
@@ -22,23 +18,6 @@ export function withFacadeNames(message: string): string {
     if (option === "waitMs") return "last retry";
     return value === undefined ? `holdfast.${option}` : `holdfast: { ${option}: ${value} }`;
   });
-}
-
-export function warnOfEviction(lease: Lease): void {
-  if (topicsOf(CODE).has("eviction")) return;
-  for (const voter of controlOf(lease).lock.nodes) {
-    const node = voter instanceof Slot ? voter.fleet.nodes[0] : voter;
-    const server = node instanceof RedisNode ? node.guard.status.server : undefined;
-    if (server === undefined || !(mayEvict(server) || server.evictionDoubt !== undefined)) continue;
-    const policy = mayEvict(server)
-      ? `has the maxmemory-policy ${server.maxMemoryPolicy}`
-      : "hides whether it evicts keys";
-    warnOf(
-      "eviction",
-      `${printable(`${voter.name} ${policy}`)}. When its memory is full, it may evict a held lock, ` +
-        "and a second holder can get it. Set noeviction, or accept that with the setting holdfast: { allowEviction: true }",
-    );
-  }
 }
 
 export function warnOfSharedServers(clients: readonly RedlockClient[]): void {

@@ -17,7 +17,7 @@ import {
 } from "../connection.ts";
 import type { Authority, Refusal } from "../mandate/authority.ts";
 import { withRemedy } from "../remedies.ts";
-import { runIdIn } from "../run-id.ts";
+import { processIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
 import { Knock, knockAt } from "./knock.ts";
@@ -85,7 +85,7 @@ export class AddressProbe implements Authority {
       const fault = `a new connection to its address failed: ${withRemedy(found)}`;
       return { fault, refusal: found.refusal };
     }
-    if (runIdIn(found.info) !== runId) {
+    if (processIdIn(found.info) !== runId) {
       this.#leave(runId, MOVED);
       return { fault: MOVED };
     }
@@ -137,7 +137,7 @@ export class AddressProbe implements Authority {
     };
     try {
       if (dialler.knock !== undefined) knock.through(dialler.knock.bind(undefined, terms));
-      const found = await inTime(reach(dialler, terms, ["server"]));
+      const found = await inTime(reach(dialler, terms, sectionWithId));
       if (found === undefined) return otherTrouble(`no answer within ${withinMs} ms`);
       if ("info" in found) return found;
       if (mayBeFull(found, endpoint))
@@ -152,11 +152,18 @@ export class AddressProbe implements Authority {
 
 type ProbeTerms = Omit<DialTerms, "ended">;
 
-/** Asks for these sections of INFO on a new connection. */
+type Info = (...sections: string[]) => Promise<unknown>;
+
+async function sectionWithId(info: Info): Promise<unknown> {
+  const server = await info("server");
+  return processIdIn(server) === undefined ? info("replication") : server;
+}
+
+/** Reads INFO on a new connection. */
 export function reach(
   dialler: Dialler,
   terms: ProbeTerms,
-  sections: readonly string[],
+  read: (info: Info) => Promise<unknown>,
 ): Promise<Reached | Trouble> {
   return new Promise((resolve) => {
     const ended = (reason: unknown) => resolve(troubleOf(reason));
@@ -167,7 +174,7 @@ export function reach(
         beginsWithQueries: true,
         reusesCredentials: true,
       });
-      resolve({ info: await session.send(["INFO", ...sections]) });
+      resolve({ info: await read((...sections) => session.send(["INFO", ...sections])) });
     };
     ask().catch(ended);
   });

@@ -8,6 +8,7 @@ import { patiently } from "../../clock/patiently.ts";
 import { type Dialler, SESSION_DONE } from "../connection.ts";
 import type { Query, Reader } from "../reader.ts";
 import { otherTrouble, TroubleError } from "../trouble.ts";
+import { processIdIn } from "../run-id.ts";
 import { type Prober, reach } from "./address-probe.ts";
 
 /** A balancer that picks one of two servers at random passes fewer than one series in 10^8. Each move of an address costs as many. */
@@ -122,7 +123,7 @@ export class SeveralServers {
     if (closing.aborted) return undefined;
     const late = new Latch(clock, 2 * connectTimeoutMs, [closing], patiently);
     const terms = { signal: life.signal, connectTimeoutMs, unref, clock };
-    const found = await Promise.race([late.settled, reach(dialler, terms, [])]);
+    const found = await Promise.race([late.settled, reach(dialler, terms, (info) => info())]);
     late.settle();
     life.abort(SESSION_DONE);
     return found !== undefined && "info" in found ? primaryIn(found.info) : undefined;
@@ -133,5 +134,5 @@ export class SeveralServers {
 function primaryIn(reply: unknown): string | undefined {
   const info = String(reply);
   if (/^(role:slave|master_replid2:0*[1-9a-f]|cluster_enabled:1)/m.test(info)) return undefined;
-  return (/^run_id:([0-9a-f]{40})/m.exec(info) ?? /^master_replid:([0-9a-f]{40})/m.exec(info))?.[1];
+  return processIdIn(info);
 }

@@ -15,6 +15,8 @@ export interface Replication {
   readonly hasBacklog?: boolean | undefined;
   /** It has been promoted since it created its backlog. */
   readonly wasReplica?: boolean | undefined;
+  /** It is a service whose INFO would not show that. */
+  readonly hidesPromotion?: boolean | undefined;
 }
 
 export type Lineage =
@@ -34,6 +36,10 @@ export class ServerHistory {
 
   get runId(): string | undefined {
     return this.#last?.runId;
+  }
+
+  get hidesPromotion(): boolean {
+    return this.#last?.hidesPromotion === true;
   }
 
   /** `reachedAgoMs`: since the name last led to this server. */

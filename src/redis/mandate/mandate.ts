@@ -199,7 +199,8 @@ export class Mandate {
 
   /** Whether the server may have taken the place of another primary (P4). */
   get #isSuccessor(): boolean {
-    const isMovable = this.#source === "address" && this.#terms.isAddressMovable;
+    const isMovable =
+      this.#source === "address" && (this.#terms.isAddressMovable || this.#history.hidesPromotion);
     return isMovable || this.#history.lineage === "successor";
   }
 

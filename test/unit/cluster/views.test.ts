@@ -8,15 +8,14 @@ const EPOCHS = "cluster_current_epoch:7\r\ncluster_my_epoch:3\r\n";
 test.each([
   [`cluster_state:ok\r\n${EPOCHS}`, { epoch: 7, ownEpoch: 3, isOk: true }],
   [`cluster_state:fail\r\n${EPOCHS}`, { epoch: 7, ownEpoch: 3, isOk: false }],
-  ["cluster_state:ok\r\n", undefined],
   ["", undefined],
   [[1], undefined],
 ])("parses the CLUSTER INFO reply %j", (answer, view) => {
-  expect(viewIn(answer, true)).toEqual(view);
+  expect(viewIn(answer)).toEqual(view);
 });
 
-test("without a guard, a working cluster that reports no epochs counts as epoch 0", () => {
-  expect(["ok", "fail"].map((state) => viewIn(`cluster_state:${state}\r\n`, false))).toEqual([
+test("a working cluster that reports no epochs counts as epoch 0", () => {
+  expect(["ok", "fail"].map((state) => viewIn(`cluster_state:${state}\r\n`))).toEqual([
     { epoch: 0, ownEpoch: 0, isOk: true },
     undefined,
   ]);

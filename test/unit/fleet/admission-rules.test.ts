@@ -18,7 +18,6 @@ import {
 } from "../../../src/fleet/guard/admission-rules.ts";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { AdmittingFleet } from "../support/admitting-fleet.ts";
 import { admittedAs, infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
@@ -247,7 +246,6 @@ test("a marker records the guard options and node count that clients compare", (
 });
 
 describe("when ADMIT may skip INFO (D3)", () => {
-  const { terms } = new AdmittingFleet(1);
   const OWN = markerOf("run:id", 0, { history: "h" });
   const SERVER = infoOf({ marker: OWN, evictedKeys: 3 });
 
@@ -259,21 +257,20 @@ describe("when ADMIT may skip INFO (D3)", () => {
   test.each([undefined, markerOf("other:id", 0)])(
     "a slot that needs a new marker anyway reuses the client's INFO (%#)",
     (old) => {
-      expect(reportedFacts(SERVER, old, terms)).toEqual({ history: "h", isAll: true, evictedKeys: 3 });
+      expect(reportedFacts(SERVER, old, false)).toEqual({ history: "h", isAll: true, evictedKeys: 3 });
     },
   );
 
   test("doesn't reuse the client's INFO for another incarnation or for a slot with a current marker", () => {
-    expect(reportedFacts({ ...SERVER, replicationId: "new" }, undefined, terms)).toEqual({
+    expect(reportedFacts({ ...SERVER, replicationId: "new" }, undefined, false)).toEqual({
       history: "",
       isAll: false,
     });
-    expect(reportedFacts(SERVER, OWN, terms)).toEqual({ history: "h", isAll: false });
+    expect(reportedFacts(SERVER, OWN, false)).toEqual({ history: "h", isAll: false });
   });
 
   test("always reuses the client's INFO if scripts can't read the server ids", () => {
-    expect(reportedFacts(SERVER, OWN, { ...terms, infoInScripts: false }).isAll).toBe(true);
-    expect(reportedFacts({ ...SERVER, lacks: ["run_id"] }, OWN, terms).isAll).toBe(true);
+    expect(reportedFacts(SERVER, OWN, true)).toEqual({ history: "h", isAll: true, evictedKeys: 3 });
   });
 });
 

@@ -128,8 +128,8 @@ describe("servers that may not vote", () => {
   test.each<Partial<ServerInfo>>([
     { role: "slave" },
     { product: "Garnet" },
-    { lacks: ["run_id"] },
-    { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" },
+    { lacks: ["run_id", "master_replid"] },
+    { maxMemory: 1, maxMemoryPolicy: "allkeys-lru", hidesEvictedKeys: true },
   ])("throws if a server with %j reaches admission unchecked", (info) => {
     const { fleet, node } = single();
     node.establish();
@@ -338,7 +338,7 @@ test("G1: an unverified new incarnation doesn't inherit the old incarnation's vo
 test("a server that may evict votes with allowEviction", () => {
   const { fleet, node } = single({ allowEviction: true });
   node.establish();
-  fleet.read(node, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" });
+  fleet.read(node, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru", hidesEvictedKeys: true });
   expect(node.status.kind).toBe("admitted");
 });
 
@@ -387,7 +387,7 @@ test("G1: under trust, a server without a run id may vote alone, but not in a qu
   const meet = (size: number) => {
     const fleet = new AdmittingFleet(size, { restartGuard: "trust" });
     fleet.nodes[0].establish();
-    fleet.read(fleet.nodes[0], { lacks: ["run_id"] });
+    fleet.read(fleet.nodes[0], { lacks: ["run_id", "master_replid"] });
     return fleet.nodes[0].status.kind;
   };
   expect(meet(1)).toBe("admitted");

@@ -93,8 +93,8 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     expect(simulation.clock.now() - began).toBeCloseTo(2 * ONE_WAY_MS, 0);
   });
 
-  test("G14: a server that may evict by now casts no vote, and keeps no lock", async () => {
-    const { simulation, servers, tryOnce } = await quietLocker(nodes);
+  test("G14: under trust, a server that may evict by now casts no vote, and keeps no lock", async () => {
+    const { simulation, servers, tryOnce } = await quietLocker(nodes, { restartGuard: "trust" });
     for (const server of servers) server.mayEvict = true;
     expect(await tryOnce()).toBe("unknown");
     await simulation.pass(100);
@@ -163,7 +163,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
   });
 
   test("nodes() starts a check", async () => {
-    const { simulation, servers, locker } = await quietLocker(nodes);
+    const { simulation, servers, locker } = await quietLocker(nodes, { restartGuard: "trust" });
     for (const server of servers) server.mayEvict = true;
     locker.nodes();
     await simulation.pass(3 * ONE_WAY_MS);

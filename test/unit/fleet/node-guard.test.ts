@@ -51,17 +51,16 @@ test("a demoted server counts as just admitted for as long as its session lasts"
   expect(exclude()).toBe(false);
 });
 
-test.each<[Partial<SafetyTerms>, number, boolean]>([
-  [{ restartGuard: "trust" }, 1, true],
-  [{ restartGuard: "trust" }, 3, false],
-  [{ restartGuard: "strict" }, 1, false],
-  [{ restartGuard: "strict", infoInScripts: false }, 1, true],
+test.each([
+  [false, [], false],
+  [true, [], true],
+  [false, ["run_id"], true],
 ])(
-  "G1: with %j and %i nodes, a server without INFO skips the incarnation check: %s",
-  (terms, fleetSize, isExempt) => {
-    const { node } = nodeOf(terms, { fleetSize });
-    node.noteInfo(true);
-    expect(node.read(SERVER).send().fields["provenUntilUs"] !== "0").toBe(isExempt);
+  "G1: if the server refuses INFO (%s) or lacks %j, the script skips it: %s",
+  (refusesInfo, lacks, skips) => {
+    const { node } = nodeOf();
+    node.refusesInfo = refusesInfo;
+    expect(node.read({ ...SERVER, lacks }).send().fields["provenUntilUs"] !== "0").toBe(skips);
   },
 );
 

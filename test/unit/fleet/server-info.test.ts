@@ -2,15 +2,14 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
+import { mayEvict, type ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import {
-  guardAdviceIn,
   isOfService,
   isUnchanged,
   objection,
+  readContinuity,
   readServerAgain,
   readServerInfo,
-  weaknessIn,
 } from "../../../src/fleet/guard/server-info.ts";
 import type { Connection, Reading } from "../../../src/redis/connection.ts";
 import type { Reader } from "../../../src/redis/reader.ts";
@@ -71,29 +70,43 @@ test("doesn't exclude an evicting server if allowEviction is set", () => {
   expect(objection(met, { ...TRUST, allowEviction: true }, true)).toBeUndefined();
 });
 
-/** Whether a single server with trust, one with a guard, and one of a quorum may vote. */
-test.each<[Partial<ServerInfo>, boolean | undefined, boolean[]]>([
-  [{}, undefined, [true, true, true]],
-  [{ product: "Dragonfly", lacks: ["run_id"] }, undefined, [true, false, false]],
-  [{ product: "Upstash", lacks: ["run_id", "master_replid"] }, undefined, [true, false, false]],
-  [{ product: "Upstash", lacks: ["run_id", "master_replid"] }, false, [true, false, false]],
-  [{ lacks: ["master_replid"] }, undefined, [true, false, false]],
-  [{ lacks: ["master_replid"] }, false, [true, true, true]],
-])("decides which guards accept a server with %j and infoInScripts %j", (more, infoInScripts, may) => {
+/** Whether a single server with trust, one with a guard, one of a quorum with trust, and one with a guard may vote. */
+test.each<[Partial<ServerInfo>, object, boolean[]]>([
+  [{}, {}, [true, true, true, true]],
+  [{}, { infoInScripts: false }, [true, true, true, true]],
+  [{ product: "Dragonfly", lacks: ["run_id"] }, {}, [true, true, false, false]],
+  [{ lacks: ["run_id"] }, { infoInScripts: false, waitReplicas: 1 }, [true, true, false, false]],
+  [{ product: "Upstash", lacks: ["run_id", "master_replid"] }, {}, [true, false, false, false]],
+  [{ lacks: ["run_id", "master_replid"] }, { infoInScripts: false }, [true, false, false, false]],
+  [{ lacks: ["run_id", "master_replid"] }, { access: "reader" }, [true, true, false, false]],
+  [{ lacks: ["master_replid"] }, {}, [true, true, false, false]],
+  [{ lacks: ["master_replid"] }, { waitReplicas: 1 }, [true, true, false, false]],
+  [{ lacks: ["master_replid"] }, { infoInScripts: false }, [true, true, true, false]],
+  [{ lacks: ["master_replid"] }, { infoInScripts: false, waitReplicas: 1 }, [true, true, true, true]],
+])("G1: decides which guards accept a server with %j and the options %j", (more, options, may) => {
   const met = { ...MET, ...more };
-  const found = [
-    objection(met, { ...TRUST, infoInScripts }, true),
-    objection(met, { ...TRUST, infoInScripts, restartGuard: "strict" }, true),
-    objection(met, { ...TRUST, infoInScripts }, false),
-  ];
+  const found = [true, false].flatMap((isOnly) =>
+    ["trust", "strict"].map((restartGuard) => objection(met, { ...TRUST, ...options, restartGuard }, isOnly)),
+  );
   expect(found.map((each) => each === undefined)).toEqual(may);
   for (const each of found) {
     if (each === undefined) continue;
     expect(each.isLasting).toBe(true);
-    expect(each.detail).toContain(each === found[2] ? "a quorum cannot" : 'restartGuard "strict" cannot');
+    expect(each.detail).toContain(each === found[1] ? 'restartGuard: "trust"' : "a quorum cannot");
     expect(each.detail).toContain(`INFO has no ${met.lacks.join(" and no ")}`);
     if (met.product !== undefined) expect(each.detail).toContain(`it is ${met.product}`);
   }
+});
+
+test("a slot doesn't reuse a cached INFO that has counted fewer evictions than its marker", async () => {
+  const marker = `1|master_replid:${MET.replicationId}|${MET.runId}||1||1|0|0|0|2|1||`;
+  const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
+    const INFO = `master_replid:${MET.replicationId}\r\nevicted_keys:${maxAgeMs > 0 ? 1 : 2}`;
+    const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
+    return ask({ call: async (command) => replies[command], run: () => {} });
+  };
+  const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
+  expect(server.evictedKeys).toBe(2);
 });
 
 test.each(["b", "c"])(
@@ -151,7 +164,6 @@ describe("reading a server", () => {
     const server = await readServerInfo(readerOf(""), clock, "marker");
     expect(server).toMatchObject({ runId: "0".repeat(40), lacks: ["run_id", "master_replid"] });
     expect([IDS, `run_id:${MET.runId}`].map(isOfService)).toEqual([false, true]);
-    expect(weaknessIn(new Map())).toContain("no run_id and no master_replid");
   });
 
   test.each([
@@ -190,6 +202,21 @@ describe("reading a server", () => {
     expect(again).toEqual(isKept ? { ...known, nodeUs: 2 } : undefined);
   });
 
+  test.each([
+    [`run_id:${MET.runId}`, true],
+    [`run_id:${MET.runId}\r\nmaster_replid2:000`, false],
+    [IDS, false],
+  ])("P4: a server with %j hides whether it was promoted: %s", async (lines, hidesPromotion) => {
+    expect(await readServerInfo(readerOf(lines), clock, "marker")).toMatchObject({ hidesPromotion });
+  });
+
+  test("G19: the INFO after a grant is never an earlier one", async () => {
+    const reader = readerOf(`${IDS}evicted_keys:3`);
+    const { runId, replicationId } = MET;
+    expect(await readContinuity(reader)).toMatchObject({ runId, replicationId, evictedKeys: 3 });
+    expect(reader.asked).toEqual(["INFO after a grant 0"]);
+  });
+
   test("a quiet locker notices a changed role, in an INFO of the current period (G13)", async () => {
     const known = await readServerInfo(readerOf(IDS), clock, "marker");
     const reader = readerOf(IDS);
@@ -208,27 +235,25 @@ test.each<[Partial<ServerInfo>, RegExp | undefined]>([
   expect(found?.detail).toEqual(said && expect.stringMatching(said));
 });
 
-test.each<[Record<string, string>, RegExp | undefined]>([
-  [{ maxmemory_policy: "noeviction" }, undefined],
-  [{ maxmemory_policy: "allkeys-lru", maxmemory: "0" }, undefined],
-  [{ maxmemory_policy: "allkeys-lru" }, /is allkeys-lru, and its INFO hides the limit, so it may evict/],
-  [{ maxmemory: "0" }, /^(?!.*hides the limit).*may evict/],
-])("a server that reports %j leaves this doubt about evictions: %s", async (fields, doubt) => {
-  const text = Object.entries(fields).map(([name, value]) => `${name}:${value}`);
-  const call = (command: string) => Promise.resolve(command === "INFO" ? text.join("\r\n") : []);
-  const server = await readServerInfo({ read: ({ ask }) => ask({ call }) }, new VirtualClock(), "marker");
-  if (doubt === undefined) expect(server).not.toHaveProperty("evictionDoubt");
-  else expect(server.evictionDoubt).toMatch(doubt);
-});
+const [LRU, COUNTED] = [{ maxmemory_policy: "volatile-lru" }, { evicted_keys: "0" }];
 
-test.each<[Record<string, string>, boolean]>([
-  [{ run_id: "a".repeat(40) }, true],
-  [{ run_id: "a".repeat(40), redis_mode: "cluster" }, false],
-  [{}, false],
-])("for a server that reports %j, the advice offers waitReplicas: %s", (fields, isOffered) => {
-  const advice = guardAdviceIn(new Map(Object.entries(fields)));
-  expect([advice.includes('restartGuard: "trust"'), advice.includes("waitReplicas")]).toEqual([
-    true,
-    isOffered,
-  ]);
+/** Whether it may evict, and whether it votes with a guard and with trust. */
+test.each<[Record<string, string>, boolean, boolean, boolean]>([
+  [{ maxmemory_policy: "noeviction" }, false, true, true],
+  [{ ...LRU, maxmemory: "0" }, false, true, true],
+  [{ ...LRU, maxmemory: "1", ...COUNTED }, true, true, false],
+  [{ ...LRU, maxmemory: "1" }, true, false, false],
+  [{ ...LRU, ...COUNTED }, true, true, true],
+  [{ maxmemory: "0", ...COUNTED }, true, true, true],
+  [{}, true, false, true],
+])("G2: a server that reports %j may evict: %s", async (fields, ...expected) => {
+  const text = Object.entries({ run_id: MET.runId, ...fields }).map(([name, value]) => `${name}:${value}`);
+  const call = (command: string) => Promise.resolve(command === "INFO" ? text.join("\r\n") : [1, 0]);
+  const server = await readServerInfo({ read: ({ ask }) => ask({ call }) }, new VirtualClock(), "marker");
+  const found = ["strict", "trust"].map((restartGuard) =>
+    objection(server, { ...TRUST, restartGuard }, true),
+  );
+  expect([mayEvict(server), ...found.map((each) => each === undefined)]).toEqual(expected);
+  for (const each of found) if (each) expect(each.detail).toContain("allowEviction");
+  expect(objection(server, { allowEviction: true, restartGuard: "strict" }, true)).toBeUndefined();
 });

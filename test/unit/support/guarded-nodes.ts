@@ -15,6 +15,7 @@ import type { Marker, Vote } from "../../../src/node/lock-node.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/wire/opcodes.ts";
 import { encodeRequest } from "../../../src/node/wire/script-codec.ts";
+import type { Reader } from "../../../src/redis/reader.ts";
 import { ReplicaWaits } from "../../../src/redis/requests/replica-waits.ts";
 
 const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
@@ -90,7 +91,8 @@ function transportOf({ index = 0, authority }: Place, clock: VirtualClock) {
     authority: { reachedAgoMs: () => 0, ...(authority ?? ADDRESS) },
     call: (name: string) => Promise.resolve(replies[name]),
   };
-  return Object.assign(connection, { server: { replicas: new ReplicaWaits(connection, clock) } });
+  const read: Reader["read"] = ({ ask }) => ask(connection);
+  return Object.assign(connection, { read, server: { replicas: new ReplicaWaits(connection, clock) } });
 }
 
 export class ScriptedNode extends NodeGuard {

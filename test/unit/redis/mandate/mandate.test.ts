@@ -75,6 +75,11 @@ describe("P1: which servers need a mandate", () => {
     ]);
   });
 
+  test("so does a service that wouldn't show its promotion", () => {
+    const { mandate, needsAfter } = setUp("address");
+    expect([needsAfter({ hidesPromotion: true }), mandate.lacksRecord(MARKER)]).toEqual([true, true]);
+  });
+
   test("a restarted server does until its address has led to it a minute after its quarantine", async () => {
     const { mandate } = setUp("address");
     const needsAt = async (ageMs: number) => {

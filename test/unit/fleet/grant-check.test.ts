@@ -1,0 +1,86 @@
+/** G19: which votes wait for an INFO, and which of them it takes back. */
+import { expect, test } from "vitest";
+
+import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
+import type { SafetyTerms } from "../../../src/node/configuration.ts";
+import { STATUS } from "../../../src/node/wire/opcodes.ts";
+import { infoOf, safetyOf, ScriptedNode } from "../support/guarded-nodes.ts";
+import { markerOf } from "../support/markers.ts";
+
+const [A, B, C] = ["a", "b", "c"].map((digit) => digit.repeat(40)) as [string, string, string];
+const MARKER = markerOf(`${A}:${B}`, 0, { declared: "init", replicationId: B, evictedKeys: 2 });
+const EVICTS = { maxMemory: 1, maxMemoryPolicy: "volatile-lru" };
+const SKIPS = { infoInScripts: false };
+
+function nodeOf(server: Partial<ServerInfo>, terms: Partial<SafetyTerms>, shown: object = {}) {
+  const node = new ScriptedNode(safetyOf(terms));
+  const fields = { run_id: A, master_replid: B, evicted_keys: 2, ...shown };
+  node.transport.replies["INFO"] = Object.entries(fields)
+    .map((field) => field.join(":"))
+    .join("\r\n");
+  return node.read(infoOf({ runId: A, replicationId: B, evictedKeys: 2, marker: MARKER, ...server }));
+}
+
+/** Whether an acquire and an extension count. A release always does. */
+test.each<[Partial<ServerInfo>, Partial<SafetyTerms>, object, boolean, boolean]>([
+  [{}, {}, { evicted_keys: 3, run_id: C }, true, true],
+  [EVICTS, {}, {}, true, true],
+  [EVICTS, {}, { evicted_keys: 3 }, false, true],
+  [EVICTS, {}, { evicted_keys: 0 }, false, true],
+  [EVICTS, {}, { run_id: C }, false, true],
+  [EVICTS, {}, { master_replid: C }, true, true],
+  [{ hidesEviction: true }, {}, { evicted_keys: 3 }, false, true],
+  [EVICTS, { allowEviction: true }, { evicted_keys: 3 }, true, true],
+  [EVICTS, SKIPS, { evicted_keys: 3 }, false, true],
+  [{}, SKIPS, { evicted_keys: 3 }, true, true],
+  [{}, SKIPS, { run_id: C }, false, false],
+  [{}, SKIPS, { master_replid: C }, false, false],
+  [{ lacks: ["master_replid"] }, {}, { run_id: C }, false, false],
+  [EVICTS, { ...SKIPS, restartGuard: "trust" }, { run_id: C, evicted_keys: 3 }, true, true],
+])(
+  "on a server with %j and the options %j, after an INFO with %j",
+  async (server, terms, shown, ...counts) => {
+    const node = nodeOf(server, terms, shown);
+    const votes = await node.granting("acquire", "extend", "release");
+    expect(votes.map(({ kind }) => kind === "granted")).toEqual([...counts, true]);
+    expect(node.calls).toEqual(counts[0] ? [] : ["reread"]);
+  },
+);
+
+test("the INFO is sent only after the script's reply", async () => {
+  const node = nodeOf(EVICTS, {});
+  const { reply, votes } = node.send();
+  await Promise.resolve();
+  node.transport.replies["INFO"] = "evicted_keys:3";
+  reply(1);
+  expect(await votes).toMatchObject([{ kind: "faulted", sent: true }]);
+});
+
+test("an INFO of another session confirms nothing, and neither does one that fails", async () => {
+  const [moved, broken] = [nodeOf(EVICTS, {}), nodeOf(EVICTS, {})];
+  broken.transport.call = () => Promise.reject(new Error("ended"));
+  const votes = [moved.granting(), broken.granting()];
+  moved.transport.session++;
+  expect((await Promise.all(votes)).flat()).toMatchObject([
+    { kind: "faulted", sent: true },
+    { kind: "faulted", sent: true },
+  ]);
+});
+
+test.each([
+  [2, null, "refused"],
+  [3, null, "faulted"],
+  [3, "rival#1", "refused"],
+])("with evicted_keys %i, an extension that finds the holder %j is %s", async (count, holder, kind) => {
+  const { reply, votes } = nodeOf(EVICTS, {}, { evicted_keys: count }).send("extend");
+  reply([1, STATUS.missing, "", [0, holder]]);
+  expect(await votes).toMatchObject([{ kind }]);
+});
+
+test.each<[Partial<ServerInfo>, string]>([
+  [{}, "1500"],
+  [EVICTS, "1000"],
+  [{ hidesEviction: true }, "1000"],
+])("N10: on a server with %j, Redis keeps a lock for %s ms", (server, lockTtlMs) => {
+  expect(nodeOf(server, { lingerMs: 500 }).send().fields["lockTtlMs"]).toBe(lockTtlMs);
+});
