@@ -113,7 +113,10 @@ test("doctor and list use the TLS options of a config file", async () => {
   const { dataFolder } = await startServer(...tlsArguments(port));
   const file = join(dataFolder, "holdfast.json");
   const nodes = [{ host: "localhost", port, tls: clientTls() }];
-  writeFileSync(file, JSON.stringify({ mode: "single", nodes, connectTimeoutMs: 5_000 }));
+  writeFileSync(
+    file,
+    JSON.stringify({ mode: "single", nodes, restartGuard: "trust", connectTimeoutMs: 5_000 }),
+  );
   for (const command of ["doctor", "list"])
     expect(await runCli([command, "--config", file])).toMatchObject({ code: 0 });
 });
