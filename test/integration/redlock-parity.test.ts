@@ -8,12 +8,10 @@ import { describe, expect, test } from "vitest";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
-import { createLocker } from "../../src/index.ts";
 import * as ours from "../../src/integrations/redlock/index.ts";
-import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
-import { untilAllGrant } from "../harness/fleet.ts";
-import { onNewServers } from "../harness/redlock.ts";
+import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];
@@ -23,7 +21,7 @@ const theirs = require("redlock") as Library;
 const theirs4 = { default: require("redlock4") } as Library;
 
 const cleanUp = afterEachTest();
-const servers = serversFor(cleanUp);
+const servers = fleetsFor(cleanUp);
 
 const NO_QUORUM = "The operation was unable to achieve a quorum during its retry window.";
 const MINUTE = 60_000;
@@ -39,7 +37,7 @@ function clientsOf(cluster: Cluster, options: object = {}): Redis[] {
 }
 
 function made(library: Library, cluster: Cluster, settings: Settings = {}): ours.Redlock {
-  return new library.default(clientsOf(cluster), onNewServers(cluster.urls, settings));
+  return new library.default(clientsOf(cluster), settings);
 }
 
 async function warningsDuring(work: () => Promise<unknown>): Promise<string[]> {
@@ -191,10 +189,7 @@ test("holdfast/redlock locks on a server that may evict, and grants no lock that
   const cluster = await servers(1);
   const [node] = cluster.nodes;
   await node?.cli("CONFIG", "SET", "maxmemory", "500mb", "maxmemory-policy", "volatile-lru");
-  await using locker = createLocker({ mode: "single", nodes: cluster.urls, restartGuard: "strict" });
-  await locker.init();
-  const open = () =>
-    made(ours, cluster, { retryCount: 0, holdfast: { restartGuard: "strict", maxTtlMs: 3_000 } });
+  const open = () => made(ours, cluster, { retryCount: 0, holdfast: { maxTtlMs: 3_000 } });
   const [holder, rival] = [open(), open()];
   expect(await warningsDuring(() => rival.acquire(["b"], 3_000))).toEqual([]);
   const lock = await holder.acquire(["a"], 3_000);

@@ -31,6 +31,7 @@ test("when one of two replicas is promoted, the old master grants no new lock bu
   const { master, first } = await masterWithTwo();
   const locker = createLocker({ mode: "single", nodes: [master.url], ...PATIENT, waitReplicas: 1 });
   cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.init();
   const lease = await locker.acquire("account");
   await first.cli("REPLICAOF", "NO", "ONE");
   await waitFor(() => replicates(master, "connected_slaves:1"), { what: "the master has lost it" });

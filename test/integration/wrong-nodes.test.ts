@@ -29,6 +29,8 @@ import { PATIENT } from "../harness/patient.ts";
 
 /** For tests that wait until a quarantine ends. */
 const SHORT = { ttlMs: 1_500, nodeTimeoutMs: 1_000 };
+/** The guard uses a server that may evict, since it notices evictions. */
+const TRUST = { restartGuard: "trust" } as const;
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -89,7 +91,9 @@ async function passwordOn(node: ServerNode): Promise<ServerNode> {
   return node;
 }
 
-const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, said: RegExp]>> = {
+const WRONG: Readonly<
+  Record<string, readonly [make: () => Promise<NodeInput>, said: RegExp, options?: typeof TRUST]>
+> = {
   "a server in cluster mode": [
     async () => (await oneServer("--cluster-enabled", "yes")).url,
     /it runs in cluster mode, .*: give mode: "cluster", or standalone servers/,
@@ -147,13 +151,14 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     },
     /certificate.*; check the certificates/,
   ],
-  "an eviction policy": [
+  "an eviction policy, under trust": [
     async () => {
       const node = await oneServer();
       await evictionPolicy(node, "allkeys-lru", 100_000_000);
       return node.url;
     },
     /maxmemory-policy is allkeys-lru/,
+    TRUST,
   ],
   "a database that is not there": [
     async () => `${(await oneServer()).url}/99`,
@@ -161,10 +166,10 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
   ],
 };
 
-describe.each(Object.entries(WRONG))("a misconfigured node: %s", (_, [make, said]) => {
+describe.each(Object.entries(WRONG))("a misconfigured node: %s", (_, [make, said, options]) => {
   // With Infinity, a call that waits at all times the test out.
   test("acquire(), ready() and using() fail fast on a misconfigured node, and say how to fix it", async () => {
-    const wrong = locker([await make()]);
+    const wrong = locker([await make()], options);
     for (const error of [
       await failure(wrong.acquire("k", { waitMs: Infinity })),
       await failure(wrong.ready({ timeoutMs: Infinity })),
@@ -181,7 +186,7 @@ describe.each(Object.entries(WRONG))("a misconfigured node: %s", (_, [make, said
 
   test("one misconfigured node of three doesn't prevent locking", async () => {
     const { urls } = await servers(2);
-    const wrong = locker([...urls, await make()]);
+    const wrong = locker([...urls, await make()], options);
     await wrong.init();
     await wrong.ready();
     await using lease = await wrong.acquire("k");
@@ -266,10 +271,10 @@ describe("temporary faults", () => {
     expect((await waiting).isHeld()).toBe(true);
   });
 
-  test("an excluded server is readmitted once its eviction policy is fixed", async () => {
-    const node = await admittedServer();
+  test("under trust, an excluded server is readmitted once its eviction policy is fixed", async () => {
+    const node = await oneServer();
     await evictionPolicy(node, "allkeys-lru", 100_000_000);
-    const mended = locker([node.url]);
+    const mended = locker([node.url], TRUST);
     await failure(mended.acquire("k", { waitMs: Infinity }));
     await evictionPolicy(node, "noeviction", 0);
     await waitFor(() => mended.nodes()[0]?.state === "admitted", {
