@@ -213,6 +213,7 @@ test.skipIf(!hasChannelAcl())(
         mode: "single",
         nodes: [node.url.replace("//", "//holdfast:secret@")],
       });
+      await locker.init();
       expect(await locker.using("job", ({ fence }) => fence)).toBeGreaterThan(0);
     }
   },

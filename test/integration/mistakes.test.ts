@@ -58,7 +58,7 @@ test.each([
     expect([code, err]).toEqual([0, expect.stringContaining("init has ended no quarantine")]);
     expect((await runCli(["init", "--dry-run", ...flags])).out).toContain("init would end no quarantine");
     expect(await Promise.all(nodes.map(isDeclared))).not.toContain(true);
-    expect(await starting.tryAcquire("job").catch(String)).not.toContain("init");
+    expect(await starting.tryAcquire("job", { waitMs: 1 }).catch(String)).not.toContain("init");
 
     await runCli(["init", "--yes", "--force", ...flags]);
     expect(await isDeclared(nodes[0])).toBe(true);

@@ -17,6 +17,7 @@ import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { initialize } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
@@ -28,6 +29,8 @@ type Node = QuorumOptions["nodes"][number];
 async function server(): Promise<ServerNode> {
   const [node] = (await servers(1)).nodes;
   if (node === undefined) throw new Error("no server");
+  await using operator = lockerOn(node.url);
+  await initialize(operator);
   return node;
 }
 
@@ -85,7 +88,7 @@ test("URL query options can't re-enable ioredis's offline queue or resending of 
   const query = "enableOfflineQueue=true&autoResendUnfulfilledCommands=true&maxRetriesPerRequest=9&db=2";
   const dials = vi.spyOn(Redis.prototype, "connect");
   cleanUp(() => dials.mockRestore());
-  const locker = lockerOn(`${node.url}?${query}`, { nodeTimeoutMs: 250 });
+  const locker = lockerOn(`${node.url}?${query}`, { nodeTimeoutMs: 250, restartGuard: "trust" });
   await locker.ready();
   // A restart also empties the script cache, so a resent request would leave no trace on the server.
   const clients = dials.mock.contexts as Redis[];

@@ -8,6 +8,7 @@ import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
 import { nodeRedis, type NodeRedisClient } from "../../src/integrations/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { initialize } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
@@ -33,6 +34,7 @@ test.each(CLIENTS)("with %s, socketTimeout doesn't close an idle connection", as
     event.type === "node" && states.push(event.state ?? "");
   const locker = createLocker({ mode: "single", nodes: [nodeRedis(client)], ...PATIENT, observer });
   cleanUp(() => locker.close({ withinMs: 0 }));
+  await initialize(locker);
   await locker.using("k", () => {});
   await sleep(3 * SOCKET_TIMEOUT_MS);
   expect((await locker.attempt("k")).outcome).toBe("acquired");

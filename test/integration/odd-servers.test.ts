@@ -11,6 +11,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure } from "../harness/failure.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
+import { initialize } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
@@ -57,6 +58,7 @@ test.each<["single" | "cluster", () => Promise<{ urls: string[]; stop(): Promise
     cleanUp(() => made.close({ withinMs: 0 }));
     return made;
   });
+  await initialize(mine!);
   const lease = await mine?.acquire("k");
   const waiting = theirs?.acquire("k");
   await lease?.extend();
@@ -65,6 +67,8 @@ test.each<["single" | "cluster", () => Promise<{ urls: string[]; stop(): Promise
   const { code, out } = await runCli(["doctor"], { HOLDFAST_NODES: nodes.join(), HOLDFAST_MODE: mode });
   expect([code, out]).toEqual([0, expect.not.stringContaining("FAIL")]);
 });
+
+const WITHOUT_INFO = { infoInScripts: false, restartGuard: "trust" } as const;
 
 /** Scripts run as a user without INFO, while the client's own INFO runs as another user. */
 async function withoutInfoInScripts(node: ServerNode): Promise<ClientAdapter> {
@@ -108,7 +112,7 @@ test("a server that forbids INFO in scripts works with infoInScripts: false", as
   expect(refused.message).toMatch(
     /not admitted: .*(can.t run this command|no permissions to run the 'info' command).*; grant this user the permissions/,
   );
-  const [mine, theirs] = [1, 2].map(() => locker({ nodes: [adapter], infoInScripts: false }));
+  const [mine, theirs] = [1, 2].map(() => locker({ nodes: [adapter], ...WITHOUT_INFO }));
   const lease = await mine?.acquire("k", { ttlMs: PATIENT.ttlMs / 2 });
   await lease?.extend(PATIENT.ttlMs);
   expect((await theirs?.inspect("k"))?.remainingMs).toBeGreaterThan(PATIENT.ttlMs / 2);
@@ -119,7 +123,7 @@ test("a server that forbids INFO in scripts works with infoInScripts: false", as
 
 test("with infoInScripts: false, fences keep increasing after FLUSHALL", async () => {
   const node = await oneServer();
-  const client = locker({ nodes: [await withoutInfoInScripts(node)], infoInScripts: false });
+  const client = locker({ nodes: [await withoutInfoInScripts(node)], ...WITHOUT_INFO });
   const before = await client.using("k", ({ fence }) => fence);
   await node.cli("FLUSHALL");
   expect(await client.using("k", ({ fence }) => fence)).toBeGreaterThan(before);

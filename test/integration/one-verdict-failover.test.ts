@@ -20,13 +20,13 @@ const startServers = serversFor(cleanUp);
 type Env = Readonly<Record<string, string>>;
 
 /** The quarantine outlasts any test, and a busy machine makes no server look silent. */
-const TRUST = {
+const STRICT = {
   HOLDFAST_MODE: "single",
   HOLDFAST_TTL_MS: "600000",
   HOLDFAST_NODE_TIMEOUT_MS: "5000",
   HOLDFAST_CONNECT_TIMEOUT_MS: "5000",
 };
-const STRICT = { ...TRUST, HOLDFAST_RESTART_GUARD: "strict" };
+const TRUST = { ...STRICT, HOLDFAST_RESTART_GUARD: "trust" };
 
 async function startServer(): Promise<ServerNode> {
   return (await startServers(1, { args: ["--repl-diskless-sync-delay", "0"] })).nodes[0] as ServerNode;
@@ -222,7 +222,7 @@ test.for(SCENES)("doctor, serve and a first call agree: %s", async ([, works, wo
     "the verdict",
     ({ verdict, nodes }) => verdict.canLock === works && nodes[0]?.state !== "connecting",
   );
-  const { outcome } = await lockerFor(env).attempt("k");
+  const { outcome } = await lockerFor(env).attempt("k", { waitMs: 1 });
   expect({ acquired: outcome === "acquired", canLock: found.canLock, passes: found.code === 0 }).toEqual({
     acquired: works,
     canLock: works,

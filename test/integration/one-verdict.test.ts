@@ -58,7 +58,7 @@ const address = Object.values(networkInterfaces())
   .flat()
   .find((each) => each?.family === "IPv4" && !each.internal)?.address;
 
-const strict = { HOLDFAST_RESTART_GUARD: "strict" };
+const trust = { HOLDFAST_RESTART_GUARD: "trust" };
 const firstUse = { HOLDFAST_RESTART_GUARD: "first-use" };
 const SILENCE = /no answer|no reply|does not answer|too few nodes answer/;
 /** The long timeout leaves a busy machine time to read the reply to WAIT. */
@@ -96,9 +96,9 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     env: oneReplica,
     words: /0 of 1 replicas (have it|acknowledge writes)/,
   },
-  "too few replicas for waitReplicas on a new server": {
+  "too few replicas for waitReplicas on a new server with restartGuard trust": {
     isNew: true,
-    env: oneReplica,
+    env: { ...oneReplica, ...trust },
     words: /0 of 1 replicas (have it|acknowledge writes)/,
   },
   "a missing ACL permission": {
@@ -162,16 +162,19 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-scan")),
     works: true,
   },
-  "a new server with restartGuard trust": { isNew: true, works: true },
-  "a new server with restartGuard strict": { isNew: true, env: strict, words: QUARANTINE },
+  "a new server with restartGuard trust": { isNew: true, env: trust, works: true },
+  "a new server": { isNew: true, words: QUARANTINE },
   "new servers with restartGuard first-use": { isNew: true, size: 3, env: firstUse, works: true },
-  "a restarted server with restartGuard trust": { breaks: all((node) => node.restartEmpty()), works: true },
-  "a restarted server with restartGuard strict": {
-    env: strict,
+  "a restarted server with restartGuard trust": {
+    env: trust,
+    breaks: all((node) => node.restartEmpty()),
+    works: true,
+  },
+  "a restarted server": {
     breaks: all((node) => node.restartEmpty()),
     words: QUARANTINE,
   },
-  "two of three servers flushed, with restartGuard strict": {
+  "two of three servers flushed": {
     size: 3,
     breaks: ({ nodes }) => Promise.all(nodes.slice(1).map((node) => node.cli("FLUSHALL"))),
     words: QUARANTINE,

@@ -7,7 +7,7 @@ import { CONTESTANTS } from "../../benchmarks/chaos/contestants.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { AdapterProcess } from "../../lab/chaos/adapters/adapter-process.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
 import { failure } from "../harness/failure.ts";
 import { startFleet } from "../harness/fleet.ts";
@@ -17,7 +17,7 @@ const fleets = {} as Record<"single" | "quorum", Cluster>;
 type Mode = keyof typeof fleets;
 
 beforeAll(async () => {
-  [fleets.single, fleets.quorum] = await Promise.all([startCluster(1), startFleet(3)]);
+  [fleets.single, fleets.quorum] = await Promise.all([startFleet(1), startFleet(3)]);
 });
 afterAll(() => Promise.all(Object.values(fleets).map((fleet) => fleet.stop())));
 

@@ -6,6 +6,7 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type Proxy, proxied } from "../../lab/chaos/network/proxy.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { initialize } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -18,8 +19,10 @@ test.each<[string, (locker: Locker) => Promise<() => Promise<unknown>>]>([
 ])("a loop of %s calls lets the event loop run while the server is unreachable", async (_, prepare) => {
   const [proxy] = (await proxied(await servers(1))) as [Proxy];
   cleanUp(() => proxy.close());
-  const locker = createLocker({ mode: "single", nodes: [proxy.url], ttlMs: 3_600_000 });
+  // With a nodeTimeoutMs of its own, a single try waits for no outage, and so settles without a timer.
+  const locker = createLocker({ mode: "single", nodes: [proxy.url], ttlMs: 3_600_000, nodeTimeoutMs: 5_000 });
   cleanUp(() => locker.close({ withinMs: 0 }));
+  await initialize(locker);
   const call = await prepare(locker);
   await proxy.refuse(true);
   proxy.cut();
@@ -44,6 +47,7 @@ test.each(["single", "cluster"] as const)(
     const nodes = [{ ...at[0], natMap: natMap as never }];
     const locker = createLocker({ mode, nodes, ttlMs: 3_600_000, waitMs: Infinity });
     cleanUp(() => locker.close({ withinMs: 0 }));
+    await initialize(locker);
     const copies = async () =>
       (await Promise.all(cluster.nodes.map((node) => node.cli("KEYS", "key")))).flat().length;
     const lease = await locker.acquire("key");

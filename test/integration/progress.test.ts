@@ -10,7 +10,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
 import { hasTmux, openScreen } from "../harness/screen.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
-import { untilOnAllNodes } from "../harness/fleet.ts";
+import { initialize, startFleet, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -49,6 +49,7 @@ test("the first report names the holder if the server's replies take 400 ms", as
   const { urls, nodes } = await servers(1);
   const holder = createLocker({ mode: "single", nodes: urls, ttlMs: 600_000, owner: "billing-7" });
   cleanUp(() => holder.close({ withinMs: 0 }));
+  await initialize(holder);
   await holder.acquire("job");
   const proxy = await startProxy(nodes[0]!.port);
   cleanUp(() => proxy.close());
@@ -104,7 +105,8 @@ test("run --wait reports progress even if all nodes hang", async () => {
 
 test("bench prints what it is measuring to stderr", async () => {
   // One node only: with several, the line might also mention one that is still connecting.
-  const { urls } = await servers(1);
+  await using cluster = await startFleet(1);
+  const { urls } = cluster;
   const { code, out, err } = await start(urls, "bench", "--at", "1,2", "--for", "300ms", "--json").end();
   expect([code, (JSON.parse(out) as { runs: unknown[] }).runs.length]).toEqual([0, 2]);
   expect(err).toMatch(/^holdfast: measuring 1 at once \(0 ms of 300 ms\)\n$/);

@@ -82,7 +82,12 @@ describe.concurrent("a quiet locker", () => {
   test("follows a slot that has moved in a cluster", async (context) => {
     const cluster = await startRedisCluster({ masters: 2, replicas: 0 });
     context.onTestFinished(() => cluster.stop());
-    const { locker } = await quietLocker(context, { mode: "cluster", nodes: cluster.urls });
+    // Under the guard, a slot that has moved is in quarantine.
+    const { locker } = await quietLocker(context, {
+      mode: "cluster",
+      nodes: cluster.urls,
+      restartGuard: "trust",
+    });
     const owner = await cluster.ownerOf(slotOf("k"));
     const other = cluster.nodes.find((node) => node !== owner) as ServerNode;
     await cluster.moveSlot(slotOf("k"), other);
