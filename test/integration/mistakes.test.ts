@@ -188,6 +188,6 @@ test("doctor names the quarantine that a long ttl costs", async () => {
   const { flags } = await fleetOf("quorum", 3);
   const { out } = await runCli(["doctor", "--ttl", "30s", ...flags]);
   expect(out.replaceAll(/\s+/g, " ")).toContain(
-    "with maxTtlMs 30000, a restarted server stays in quarantine for 30.5 s",
+    "with ttlMs 30000, a restarted server stays in quarantine for 30.5 s",
   );
 });

@@ -43,6 +43,11 @@ const all =
 
 const set = (name: string, value: string | number) => all((node) => node.cli("CONFIG", "SET", name, value));
 
+async function mayEvict(cluster: Cluster): Promise<void> {
+  await set("maxmemory-policy", "allkeys-lru")(cluster);
+  await set("maxmemory", "100mb")(cluster);
+}
+
 /** Redis cannot rename its snapshot onto a directory. */
 async function failSnapshot(node: ServerNode): Promise<void> {
   const [, dir] = (await node.cli("CONFIG", "GET", "dir")) as [string, string];
@@ -126,11 +131,10 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     ),
     words: /NOAUTH/,
   },
-  "an eviction policy": {
-    breaks: async (cluster) => {
-      await set("maxmemory-policy", "allkeys-lru")(cluster);
-      await set("maxmemory", "100mb")(cluster);
-    },
+  "an eviction policy": { breaks: mayEvict, works: true },
+  "an eviction policy with restartGuard trust": {
+    env: trust,
+    breaks: mayEvict,
     words: /maxmemory-policy is allkeys-lru|allkeys-lru with maxmemory/,
   },
   "a server that hangs": {
