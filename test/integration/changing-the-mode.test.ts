@@ -151,7 +151,11 @@ test("of two lists that start together, at most one gets the key", async () => {
   for (let round = 0; round < 20; round++) {
     const lists = round % 2 === 0 ? [urls, urls.slice(0, 1)] : [urls.slice(0, 1), urls];
     const clients = lists.map((nodes) => client(nodes, { ...LONG, keyPrefix: `${round % 8}:` }));
-    expect(await Promise.all(clients.map(refusalOf))).not.toEqual(["granted", "granted"]);
+    // Without a bound, the loser would wait as in an outage.
+    const calls = await Promise.allSettled(
+      clients.map(({ locker }) => locker.acquire("invoice", { waitMs: 1_000 })),
+    );
+    expect(calls.map(({ status }) => status)).toContain("rejected");
   }
 });
 

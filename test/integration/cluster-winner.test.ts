@@ -51,7 +51,15 @@ test("a process that lists only an unannounced primary never holds a lock beside
   );
 
   for (const node of others) await node.cli("CLUSTER", "MEET", winner.host, winner.port);
-  await using second = await contend(Infinity);
+  const waiting = contend(Infinity);
+  waiting.catch(() => {}); // If an expectation fails, closing the locker ends it.
+  // The first lease may outlive the failover (E5), so it is released once the winner votes.
+  await waitFor(async () => (await started.inspect(KEY)).nodes[0]?.state === "admitted", {
+    what: "the winner's quarantine ends",
+    pollMs: 250,
+  });
+  await first.release();
+  await using second = await waiting;
   expect(heldAtGrant).not.toContain(true);
   expect([await winner.cli("GET", KEY), second.fence > first.fence]).toEqual([second.holder, true]);
 });

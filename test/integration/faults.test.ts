@@ -20,7 +20,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
 import { aborted, failure } from "../harness/failure.ts";
-import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { fleetsFor, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
 import {
   clientPauseWrite,
@@ -364,7 +364,7 @@ describe("servers that cannot or must not vote", () => {
   });
 
   test("throws ConfigError if two addresses lead to the same server", async () => {
-    const cluster = await servers(2);
+    const cluster = await fleetsFor(cleanUp)(2);
     const [proxy] = await proxies(cluster);
     const locker = client([...cluster.urls, proxy?.url ?? ""]);
     // Two servers are a quorum, and a busy machine may connect to the third one later.
