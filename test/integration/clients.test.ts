@@ -200,19 +200,21 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
 /** Accepts connections and answers nothing. It sees connections that a client library makes outside of Node's event loop, too. */
 async function deafServer() {
-  const connections = new Set<Socket>();
-  /** For each connection, how many others were open when it came. */
+  /** The number of each one's dial. The first dial has two connections (G18). */
+  const connections = new Map<Socket, number>();
+  /** For each connection, how many dials had one open when it came. */
   const othersOpen: number[] = [];
   const server = createServer((socket) => {
-    othersOpen.push(connections.size);
-    connections.add(socket);
+    const dial = Math.max(1, othersOpen.length);
+    othersOpen.push(new Set(connections.values()).size);
+    connections.set(socket, dial);
     socket.resume();
     socket.on("error", () => {});
     socket.on("close", () => connections.delete(socket));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   cleanUp(() => {
-    for (const socket of connections) socket.destroy();
+    for (const socket of connections.keys()) socket.destroy();
     server.close();
   });
   return { url: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, connections, othersOpen };

@@ -54,10 +54,11 @@ test("a process that lists only an unannounced primary never holds a lock beside
   const waiting = contend(Infinity);
   waiting.catch(() => {}); // If an expectation fails, closing the locker ends it.
   // The first lease may outlive the failover (E5), so it is released once the winner votes.
-  await waitFor(async () => (await started.inspect(KEY)).nodes[0]?.state === "admitted", {
-    what: "the winner's quarantine ends",
-    pollMs: 250,
-  });
+  const doesWinnerVote = async () =>
+    (await started.inspect(KEY)).nodes.some(
+      ({ node, state }) => node.endsWith(`:${winner.port}`) && state === "admitted",
+    );
+  await waitFor(doesWinnerVote, { what: "the winner's quarantine ends", pollMs: 250 });
   await first.release();
   await using second = await waiting;
   expect(heldAtGrant).not.toContain(true);
