@@ -5,7 +5,7 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { slotOf } from "../../src/cluster/slots.ts";
-import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
+import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure } from "../harness/failure.ts";
@@ -70,7 +70,7 @@ async function inCluster(): Promise<Site> {
 }
 
 function lockerOn({ mode, urls }: Site): Locker {
-  const locker = createLocker({ mode, nodes: urls, ttlMs: PATIENT.ttlMs } as LockerOptions);
+  const locker = createLocker({ mode, nodes: urls, ttlMs: PATIENT.ttlMs });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }
