@@ -466,17 +466,20 @@ function checkFleet(
   ];
 }
 
-/** What a `maxTtlMs` above the default costs. It is the user's choice, and so no warning. */
+/** What a `maxTtlMs` or `ttlMs` above the default costs. It is the user's choice, and so no warning. */
 function checkQuarantineLength(settings: Settings): Check[] {
-  const { maxTtlMs, quarantineTtlMs, mode } = settings;
-  if (settings.restartGuard === "trust" || maxTtlMs <= TTL_MS) return [];
+  const { maxTtlMs, namedTtlMs, quarantineTtlMs, mode } = settings;
+  if (settings.restartGuard === "trust" || namedTtlMs <= TTL_MS) return [];
+  const hasMax = namedTtlMs === maxTtlMs;
   const lengthFor = (ttlMs: number) =>
     formatDuration(imposedQuarantineMs({ ...settings, quarantineTtlMs: ttlMs }));
   const longest =
-    mode === "quorum" && quarantineTtlMs < maxTtlMs ? ` to ${lengthFor(Math.min(maxTtlMs, DAY_MS))}` : "";
+    mode === "quorum" && hasMax && quarantineTtlMs < maxTtlMs
+      ? ` to ${lengthFor(Math.min(maxTtlMs, DAY_MS))}`
+      : "";
   const pause =
     mode === "quorum" ? "locks pause that long if a majority restarts" : "its locks pause that long";
-  const detail = `with maxTtlMs ${maxTtlMs}, a restarted server stays in quarantine for ${lengthFor(quarantineTtlMs)}${longest}, and ${pause}. A long job needs no long ttl: using renews its lock`;
+  const detail = `with ${hasMax ? "maxTtlMs" : "ttlMs"} ${namedTtlMs}, a restarted server stays in quarantine for ${lengthFor(quarantineTtlMs)}${longest}, and ${pause}. A long job needs no long ttl: using renews its lock`;
   return [{ check: "max ttl", verdict: "good", detail }];
 }
 
