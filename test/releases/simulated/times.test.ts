@@ -14,6 +14,7 @@ const ROUNDS = 5;
 
 test.each(SIZES)("both builds notify each other's waiters on %i servers", async (nodes) => {
   const { simulation, start } = await fleetOf("hand-over", nodes);
+  await simulation.run(start("operator", {}).locker.init());
   const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
   for (const holder of BUILDS.map((build) => start(`${build} holder`, PATIENT)))
     for (const waiter of waiters) {
