@@ -92,6 +92,7 @@ export class ListWatch {
       name: node.name,
       runId: node.status.server?.runId,
       sighting: sightingOf(node),
+      isUnadmitted: node.status.kind === "unadmitted",
     }));
     return { prefix, shard, nodes };
   }

@@ -12,6 +12,8 @@ import { idOf, type ListedNode, type ListEntry, type NodeList, type Sighting } f
 export interface SightedNode extends ListedNode {
   /** Undefined if the server did not reply. */
   readonly sighting?: Sighting | undefined;
+  /** Its marker is not of this incarnation, as after a restart from a disk. */
+  readonly isUnadmitted?: boolean;
 }
 
 export interface OwnList extends NodeList {
@@ -86,7 +88,8 @@ function mayBeDisjoint(own: OwnList, entry: ListEntry): boolean {
 export function sharedNodes(own: OwnList, entry: ListEntry): number {
   const ours = own.nodes.filter((node) => !entry.nodes.some((other) => isSame(node, other)));
   const theirs = entry.nodes.filter((node) => !own.nodes.some((other) => isSame(node, other)));
-  const mayHaveRestarted = ({ sighting }: SightedNode) => !isOfIncarnation(entry, sighting?.marker);
+  const mayHaveRestarted = ({ sighting, isUnadmitted }: SightedNode) =>
+    isUnadmitted === true || !isOfIncarnation(entry, sighting?.marker);
   const unknown = ours.filter(mayHaveRestarted).length + theirs.filter(({ runId }) => !runId).length;
   const matched = Math.min(own.nodes.length - ours.length, entry.nodes.length - theirs.length);
   // The server whose record has the entry is on both lists.
