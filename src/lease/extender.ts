@@ -97,7 +97,8 @@ export class Extender extends Rounds<Result> {
       control.throwIfEnded();
       const finding = await control.lock.verify();
       control.throwIfEnded();
-      if (finding === "held") return "verified";
+      // The lock alone doesn't show that no other client has had it meanwhile (E5, E6).
+      if (finding === "held" && control.isHeld() && !control.lock.isExposed) return "verified";
       // The read may have taken all the time that the user allows.
       if (finding === "unknown" && home.settings.hasNodeTimeout)
         throw new QuorumUnreachableError(`${quoted(control.lease.keys)} not verified`, home.quorum, []);

@@ -102,7 +102,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   lossOfWork(): LeaseLostError | undefined {
     this.loseIfInDoubt();
     const loss = this.loss();
-    return loss?.lossCause === "closed" && this.isHeld() ? undefined : loss;
+    return loss?.lossCause === "closed" && this.isHeld() && !this.lock.isExposed ? undefined : loss;
   }
 
   /**

@@ -154,11 +154,11 @@ export abstract class LeaseState<Reason> implements LockLease {
     return this.#abort.signal;
   }
 
-  lose(cause: DetectedLoss): void {
+  /** `isWarning`: the holder may finish its work until the lease ends, and a confirmation then still counts (K2, K10). */
+  lose(cause: DetectedLoss, isWarning: boolean = cause === "closed"): void {
     if (!this.isOpen) return;
     const reason = this.reasonFor(cause);
-    // A closing locker still confirms the lease at the end of its work (K10).
-    const until = cause === "closed" ? this.endsAt : this.grantedUntil;
+    const until = isWarning ? this.endsAt : this.grantedUntil;
     this.#loss = { cause, reason, until: cause === "gone" ? -Infinity : until };
     this.#timer.cancel();
     this.onLost(cause);
@@ -186,14 +186,16 @@ export abstract class LeaseState<Reason> implements LockLease {
   #expire(): void {
     const { maxHoldMs, reserveMs } = this.#limits;
     const lockEndsAt = Math.min(this.lock.endsAt - reserveMs, this.#shortUntil);
-    this.lose(this.acquiredAt + maxHoldMs < lockEndsAt ? "max-hold" : "expired");
+    this.lose(this.acquiredAt + maxHoldMs < lockEndsAt ? "max-hold" : "expired", true);
   }
 
   /** Aborts the signal shortly before the validity ends (K2). The timer is set again when it fires, so that an extension costs no timer. */
   #setGuardTimer(): Timer {
     const { maxHoldMs, lockDelayMs, shortTtlMs = Infinity } = this.#limits;
     const [{ endsAt }, { ttlMs, validUntil, horizonMs }] = [this, this.lock];
-    const abortsAt = endsAt - Math.min(guardMs(ttlMs - lockDelayMs), maxHoldMs / 4, shortTtlMs / 4);
+    const warningMs = Math.min(guardMs(ttlMs - lockDelayMs), maxHoldMs / 4, shortTtlMs / 4);
+    // A warning ends the confirmations, and a holder that can't hear it needs them until its end (K13).
+    const abortsAt = this.#isUnheard ? endsAt : endsAt - warningMs;
     const lapsesAt = validUntil < endsAt && !this.#isUnheard ? validUntil - guardMs(horizonMs) : Infinity;
     if (lapsesAt < abortsAt) return this.clock.at(lapsesAt, () => this.#onUnconfirmed(validUntil));
     return this.clock.at(abortsAt, () => {

@@ -153,8 +153,8 @@ export class Lease implements AsyncDisposable {
 
   /** Asks the nodes: a quorum of them (or the clock) proves `held` and `lost`; any other outcome is `unknown`. Changes nothing. */
   async verify(): Promise<"held" | "lost" | "unknown"> {
-    const isValid = () => this.#control.isOpen && this.isHeld();
-    if (this.#control.isInDoubt) await this.#control.resolveDoubt();
+    const isValid = () => this.#control.isOpen && this.isHeld() && !this.#control.lock.isExposed;
+    if (this.#control.isOpen && this.#control.isInDoubt) await this.#control.resolveDoubt();
     if (!isValid()) return "lost";
     const { grantedUntil, lock, terms } = this.#control;
     const finding = await terms.home.despitePauses({

@@ -51,6 +51,7 @@ export async function workUnder<T>(
   body: () => T | Promise<T>,
   awaitRelease = true,
 ): Promise<T> {
+  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
   const lossBefore = controlOf(lease).lossSinceGrant();
   const { watchBody } = controlOf(lease);
   const run = watchBody === undefined ? body : () => watchBody(body);

@@ -5,6 +5,7 @@ import type { Client } from "../../lab/sim/index.ts";
 import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import type { Disk, SimServer } from "../../lab/sim/server.ts";
 import type { Lease } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { KEY, Site } from "./support/site.ts";
 
 const TEN_MINUTES = { ttlMs: 600_000 };
@@ -58,6 +59,32 @@ describe.each([
       // 8.5% for drift, and the signal's 5%.
       expect(told.at - began).toBeCloseTo(519_000, -2);
       expect(site.servers[0].holderOf(KEY)).toBeUndefined();
+    });
+
+    test("K2: is released in time by a holder that stops between the signal and the end", async () => {
+      const { simulation, lease } = await holding(TEN_MINUTES);
+      await simulation.pass(545_000);
+      expect(lease.signal.aborted).toBe(true);
+      expect(await simulation.run(lease.release())).toMatchObject({ outcome: "released" });
+    });
+
+    test("K9: keeps its key until maxHoldMs, although the signal comes 16 s before", async () => {
+      const { site, lease } = await holding({ ...TEN_MINUTES, maxHoldMs: 300_000 });
+      await site.simulation.pass(299_000);
+      expect([lease.signal.aborted, site.servers[0].holderOf(KEY)]).toEqual([true, lease.holder]);
+      await site.simulation.pass(1_100);
+      expect(site.servers[0].holderOf(KEY)).toBeUndefined();
+    });
+
+    test("is confirmed until its end for a holder that can't be told", async () => {
+      const { site, simulation, lease } = await holding(TEN_MINUTES);
+      // As holdfast/redlock does for a plain lock. The next confirmations set the signal's timer by it.
+      Object.assign(controlOf(lease).terms.call, { cannotBeTold: true });
+      await simulation.pass(520_000);
+      await restart(site, "nothing");
+      void site.ask(site.start("bob"));
+      await simulation.pass(28_000);
+      expect([lease.isHeld(), site.leases.length]).toEqual([true, 1]);
     });
 
     test("keeps its key for the whole ttl after its holder has crashed", async () => {
@@ -162,6 +189,26 @@ describe.each([
       expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
       expect(site.servers[0].holderOf(KEY)).toBe(lease.holder);
     });
+
+    test("S8: with redlockClients, passes no check once its lock is back", async () => {
+      const { site, simulation, lease } = await holding(TEN_MINUTES, { redlockClients: true });
+      await restart(site, "nothing");
+      await simulation.pass(5_000);
+      expect(site.servers[0].holderOf(KEY)).toBe(lease.holder);
+      expect(await simulation.run(lease.verify())).toBe("lost");
+      await expect(simulation.run(lease.refresh())).rejects.toMatchObject({ lossCause: "gone" });
+    });
+
+    test("S8: with redlockClients, fails its body even if the locker closes", async () => {
+      const { site, simulation, alice } = await holding({}, { redlockClients: true });
+      const work = alice.locker.using("other", { ...TEN_MINUTES, autoExtend: false }, async () => {
+        await alice.process.sleep(6_000);
+        void alice.locker.close({ withinMs: 1_000 });
+      });
+      await simulation.pass(10);
+      await restart(site, "nothing");
+      await expect(simulation.run(work)).rejects.toMatchObject({ name: "LeaseLostError" });
+    });
   });
 
   describe("E6: after a pause beyond a quarantine", () => {
@@ -216,6 +263,14 @@ describe.each([
       },
     );
 
+    test("a body runs although the pause came right after its grant", async () => {
+      const { site } = await holding();
+      const bob: Client = site.start("bob", {
+        observer: ({ type }) => void (type === "acquired" && bob.process.stop(15_000)),
+      });
+      expect(await site.simulation.run(bob.locker.using("other", TEN_MINUTES, () => "done"))).toBe("done");
+    });
+
     /** Bob holds the key and releases it. The servers then come back from a disk that has Alice's lock. */
     async function interrupt(site: Site) {
       const { simulation } = site;
@@ -239,6 +294,15 @@ describe.each([
       }
       expect([...held]).toEqual([false]);
       expect(lease.signal.aborted).toBe(true);
+    });
+
+    test("S8: refresh fails although the lock is back from an old disk", async () => {
+      const { site, alice, lease } = await holding(TEN_MINUTES);
+      const resumed = new Promise<void>((resolve) => alice.process.after(0, resolve));
+      alice.process.stop(50_000);
+      const refreshed = resumed.then(() => alice.process.sleep(300)).then(() => lease.refresh());
+      await interrupt(site);
+      await expect(site.simulation.run(refreshed)).rejects.toThrow(/lost|not confirmed/);
     });
 
     test("H1: a token is adopted, also of a lease that has outlived a restart", async () => {
