@@ -35,7 +35,7 @@ export const CHECKERS: Readonly<Record<Property, Checker>> = {
   S5: noSecondQuorumWhileValid,
   S6: grantedByQuorumInTime,
   S7: othersLocksUntouched,
-  S8: extendedOnlyWhileHeld,
+  S8: (history) => [...extendedOnlyWhileHeld(history), ...noSuccessAfterRival(history)],
   S9: noLockAfterRelease,
   S10: quarantineAfterDataLoss,
   S11: notHeldAfterExpiry,
@@ -226,6 +226,42 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
     return [violation("S8", event.at, detail)];
   });
+}
+
+/** S8: no release or adoption succeeds if another client has had a key since the lease began. S1 shows the same for an extension. */
+function noSuccessAfterRival(history: History): Violation[] {
+  const all = leasesOf(history).filter(({ isClaim }) => !isClaim);
+  // For a downgraded writer, the record of its reading counts.
+  const leases = new Map(all.map((lease) => [lease.op, lease]));
+  const endedAt = new Map(eventsOf(history, "releasing").map(({ op, at }) => [op, at]));
+  const successes = [
+    ...eventsOf(history, "released")
+      .filter(({ outcome }) => outcome === "released")
+      .map(({ op, at }) => ({ at, lease: leases.get(op), until: endedAt.get(op), what: "released" })),
+    ...eventsOf(history, "acquired").flatMap(({ op, at, adopts }) =>
+      adopts === undefined
+        ? []
+        : { at, lease: leases.get(adopts), until: leases.get(op)?.invokedAt, what: "adopted" },
+    ),
+  ];
+  return successes.flatMap(({ at, lease, until = -Infinity, what }) => {
+    if (lease === undefined) return [];
+    const rival = all.find(
+      (other) =>
+        other.acquiredAt > lease.acquiredAt &&
+        other.endedAt > other.acquiredAt &&
+        other.acquiredAt < until &&
+        areRivals(lease, other),
+    );
+    return rival
+      ? violation("S8", at, `${name(lease)} was ${what} after ${name(rival)} had held its key`)
+      : [];
+  });
+}
+
+function areRivals(one: LeaseRecord, other: LeaseRecord): boolean {
+  const isShared = (key: string) => one.shared.includes(key) && other.shared.includes(key);
+  return !isSameLock(one, other) && one.keys.some((key) => other.keys.includes(key) && !isShared(key));
 }
 
 function isExtensionWithin(vote: VoteFact, { startedAt, at }: { startedAt: number; at: number }): boolean {

@@ -1,6 +1,6 @@
 /** Faults that only variants inject: redirected addresses, unrelated programs, and rare server events. */
 import type { Timer } from "../../src/clock/clock.ts";
-import { type ExtraFault, placesOf } from "./plan.ts";
+import { type ExtraFault, placesOf, shortestQuarantineMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import { FOREIGN_PREFIX } from "./recorder.ts";
 import type { Target } from "./nemesis.ts";
@@ -10,7 +10,7 @@ import type { Client, SimLockerOptions } from "./simulation.ts";
 export interface FaultContext extends Target {
   readonly prng: Prng;
   /** Runs after a random delay, unless the run has healed by then. */
-  readonly later: (run: () => void) => void;
+  readonly later: (run: () => void, ms?: number) => void;
   readonly lostData: (server: SimServer) => void;
 }
 
@@ -45,6 +45,8 @@ export class ExtraFaults {
         return this.#startForeign(this.#context.prng.pick(FOREIGN_KINDS), server);
       case "flush all":
         return this.#flushAll();
+      case "roll back":
+        return this.#rollBack();
       case "lose the replicas":
         return this.#loseReplicas(server);
       case "renew a replication id":
@@ -101,6 +103,28 @@ export class ExtraFaults {
     }
     // Races the clients to be the first to see the empty servers.
     this.#startForeign("facade", simulation.server("n1"));
+  }
+
+  /** E6: while one process stands still, all servers lose their data, serve the others, and come back from a disk that has its locks. */
+  #rollBack(): void {
+    const { simulation, plan, clients, prng, later, lostData, recorder } = this.#context;
+    const { process } = prng.pick(clients);
+    const quarantineMs = shortestQuarantineMs(plan);
+    const emptyMs = prng.between(0.5, 3) * quarantineMs;
+    recorder.fault("roll back", process.name);
+    process.stop(emptyMs + prng.between(0, 2.5) * quarantineMs);
+    for (const server of simulation.servers) {
+      server.takeSnapshot();
+      server.flush();
+      lostData(server);
+      later(() => {
+        if (server.state === "dead") return;
+        server.resetConnections();
+        server.kill();
+        server.start("old-snapshot");
+        lostData(server);
+      }, emptyMs);
+    }
   }
 
   #loseReplicas(server: SimServer): void {

@@ -34,7 +34,7 @@ export class Nemesis {
   constructor(target: Target, prng: Prng) {
     this.#target = target;
     this.#prng = prng;
-    const later = (run: () => void) => this.#later(run);
+    const later = (run: () => void, ms?: number) => this.#later(run, ms);
     this.#wrongClocks = new WrongClocks({ ...target, prng, later });
     this.#extraFaults = new ExtraFaults({
       ...target,

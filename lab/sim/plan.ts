@@ -59,6 +59,7 @@ export const TIMING_FAULTS = [
 const EXTRA_FAULTS = [
   "a stranger comes",
   "flush all",
+  "roll back",
   "lose the replicas",
   "renew a replication id",
   "swap databases",
@@ -104,6 +105,7 @@ export const DATA_LOSSES: readonly Fault[] = [
   "fail over with loss",
   "flush",
   "flush all",
+  "roll back",
   "swap databases",
 ];
 
@@ -187,6 +189,8 @@ export interface Plan {
   readonly isInStep: boolean;
   /** Whether most leases extend themselves, and are held for several ttls. */
   readonly hasLongHolds: boolean;
+  /** Whether most calls ask for a ttl far above `quarantineTtlMs` (K13). */
+  readonly hasLongLocks: boolean;
   /** Whether L2 and L4 are checked. */
   readonly hasPace: boolean;
   /** The properties that the history of this run cannot show. */
@@ -264,6 +268,7 @@ const PLAIN = {
   hasReaders: false,
   isInStep: false,
   hasLongHolds: false,
+  hasLongLocks: false,
   hasPace: false,
   unchecked: [],
 } as const;

@@ -40,6 +40,7 @@ export const VARIANTS = [
   "other options",
   "changing lists",
   "swapped databases",
+  "long locks",
 ] as const;
 
 type PlainVariant = (typeof VARIANTS)[number];
@@ -143,7 +144,27 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
     broken: [...plan.broken, "clocks of nodes do not step together"],
   }),
 
-  /** N3: the quarantine covers only short locks, and relies on the other nodes' notes for long ones. */
+  /** K13, E5, E6: locks outlast the quarantine many times over, and so do some pauses. Servers lose their data and get it back. */
+  "long locks": (plan, prng) => ({
+    hasLongLocks: true,
+    hasAllWork: true,
+    // Such a locker would rely on its whole ttl.
+    traits: without(plan.traits, "other ttl"),
+    quarantineTtlMs: plan.ttlMs,
+    maxTtlMs: Array.from({ length: 5 }, () => 12 * plan.ttlMs),
+    isStrict: true,
+    broken: plan.broken.filter((each) => each === RIGHT_CLOCKS || each === FENCES),
+    faultyMs: 25 * plan.ttlMs,
+    // Rare faults, so that quarantines end and leases meet them.
+    faults: new Map([
+      ...[...plan.faults].map(([fault]) => [fault, prng.pick([15, 40]) * plan.ttlMs] as const),
+      ...(["stop a client", "kill, back with nothing", "roll back"] as const).map(
+        (fault) => [fault, prng.pick([4, 8]) * plan.ttlMs] as const,
+      ),
+    ]),
+  }),
+
+  /** K13: some locks outlast the quarantine. */
   "short quarantines": (plan, prng) => ({
     quarantineTtlMs: plan.ttlMs,
     maxTtlMs: Array.from({ length: 5 }, () => 4 * plan.ttlMs),

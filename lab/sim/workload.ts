@@ -39,6 +39,7 @@ const STEP_MS = 5_000;
 export const POOL = "pool";
 /** The longest times of a section, in ttls. */
 const HOLDS = [0, 0.02, 0.1, 0.5, 2];
+const MIXED_HOLDS = [0.02, 0.1, 0.5, 2, 6];
 const LONG_HOLDS = [0.02, 0.5, 3, 10, 10];
 
 export class Workload {
@@ -103,6 +104,7 @@ export class Workload {
         await this.#workUnder(op, lease);
         log.add({ type: "releasing", op });
       });
+      log.add({ type: "released", op, outcome: "released" });
     });
   }
 
@@ -161,8 +163,11 @@ export class Workload {
     const { process, role } = this.#client;
     const { plan } = this.#site;
     const prng = this.#prng;
-    const ttlMs = prng.chance(0.3) ? prng.int(plan.ttlMs, role.options.maxTtlMs ?? plan.ttlMs) : plan.ttlMs;
-    const minValidityMs = ttlMs * prng.pick([0.05, 0.1, 0.3]);
+    const isLonger = prng.chance(plan.hasLongLocks ? 0.9 : 0.3);
+    const ttlMs = isLonger ? prng.int(plan.ttlMs, role.options.maxTtlMs ?? plan.ttlMs) : plan.ttlMs;
+    // K13: one round gives no more validity than a quarantine covers.
+    const reliedMs = Math.min(ttlMs, plan.quarantineTtlMs ?? plan.ttlMs);
+    const minValidityMs = reliedMs * prng.pick([0.05, 0.1, 0.3]);
     // Only leases with the locker's default ttl are extended together.
     if (plan.isInStep) return { minValidityMs: plan.ttlMs / 10, autoExtend: true, waitMs: plan.ttlMs };
     const giveUp = new AbortController();
@@ -173,7 +178,7 @@ export class Workload {
       minValidityMs,
       autoExtend: prng.chance(plan.hasLongHolds ? 0.9 : 0.5),
       signal: giveUp.signal,
-      waitMs: prng.pick([0, 0.2, 1, 3]) * ttlMs,
+      waitMs: prng.pick([0, 0.2, 1, 3]) * (plan.hasLongLocks ? plan.ttlMs : ttlMs),
       maxHoldMs: prng.chance(0.1) ? prng.between(0.2, 3) * ttlMs : undefined,
     };
   }
@@ -208,7 +213,9 @@ export class Workload {
       this.#client,
       ...contenders().filter((each) => each.keyPrefix === keyPrefix),
     ]);
-    await next.process.sleep(this.#prng.pick([0, 0.1, 1]) * plan.ttlMs * this.#prng.next());
+    await next.process.sleep(
+      this.#prng.pick([0, 0.1, plan.hasLongLocks ? 6 : 1]) * plan.ttlMs * this.#prng.next(),
+    );
     await new Workload(next, this.#site, this.#prng).#adopt(token, op);
   }
 
@@ -234,7 +241,10 @@ export class Workload {
       lease.signal.addEventListener("abort", () => this.#client.mayBlock("signal listener blocks", 1));
     // A lease with a short ttl must be able to outlast a failover too.
     const unitMs = Math.max(plan.ttlMs, plan.topology === undefined ? 0 : MANDATE_MS);
-    const sectionMs = prng.pick(plan.hasLongHolds ? LONG_HOLDS : HOLDS) * unitMs * prng.next();
+    const sectionMs =
+      prng.pick(plan.hasLongHolds ? LONG_HOLDS : plan.hasLongLocks ? MIXED_HOLDS : HOLDS) *
+      unitMs *
+      prng.next();
     const endsAt = process.localNow + sectionMs;
     while (process.localNow < endsAt && isFaultyPhase()) {
       await process.sleep(prng.next() * Math.max(1, Math.min(sectionMs / 3, plan.ttlMs)));
@@ -244,7 +254,7 @@ export class Workload {
       // One in four writes regardless, like a holder that was paused between `isHeld` and its write.
       if (isHeld || prng.chance(0.25)) this.#write(op, lease);
       await this.#exercise(op, lease);
-      if (!isHeld && prng.chance(0.8)) break;
+      if (!isHeld && prng.chance(plan.hasLongLocks ? 0.3 : 0.8)) break;
     }
     if (prng.chance(0.05)) this.#write(op, lease);
   }
@@ -259,7 +269,16 @@ export class Workload {
     }
     if (this.#prng.chance(0.3))
       await lease.extend(this.#prng.pick([undefined, ttlMs, Math.min(...maxTtlMs)])).catch(tolerate);
-    if (this.#prng.chance(0.1)) await lease.verify();
+    if (this.#prng.chance(0.1)) await this.#check(op, async () => (await lease.verify()) === "held");
+    if (this.#site.plan.hasLongLocks && this.#prng.chance(0.3))
+      await this.#check(op, async () => (await lease.refresh().catch(tolerate)) !== undefined);
+  }
+
+  /** A check that succeeds says that the lease was held when it began. */
+  async #check(op: Operation, isHeld: () => Promise<boolean>): Promise<void> {
+    const { log, process } = this.#client;
+    const askedAt = process.localNow;
+    if (await isHeld()) log.add({ type: "asked", op, isHeld: true }, askedAt);
   }
 
   /** Pauses the process while the requests or replies of its next call are in flight. */

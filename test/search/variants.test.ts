@@ -26,18 +26,22 @@ const TRACES: Partial<Record<Variant, string>> = {
   "short fences": "step all clocks",
   "all kinds of work": "detached",
   readers: "shared",
+  "long locks": "roll back",
   pace: "pace",
   "worst clocks": "give a client a bad link",
 };
 
 /** `npm test` runs every third variant. The full suite runs all in pairs, which halves the cost and covers interactions. A variant that replaces all faults must be the first of its pair. */
-const HALF = Math.ceil(VARIANTS.length / 2);
+const PAIRED = VARIANTS.filter((name) => name !== "long locks");
+const HALF = Math.ceil(PAIRED.length / 2);
 const tried: Variant[][] = isWhole
-  ? VARIANTS.slice(0, HALF).map((name, index) => [name, ...VARIANTS.slice(HALF).slice(index, index + 1)])
+  ? PAIRED.slice(0, HALF).map((name, index) => [name, ...PAIRED.slice(HALF).slice(index, index + 1)])
   : // L2 holds only for single-key calls.
-    VARIANTS.filter((_, index) => index % 3 === 0).map((name) =>
+    PAIRED.filter((_, index) => index % 3 === 0).map((name) =>
       name === "pace" ? [name, "one key"] : [name],
     );
+// The default guard rests on these, so every run has them.
+tried.push(["long locks"], ["long locks", "one node"]);
 
 test.each(tried.map((variants) => ({ name: variants.join(" and "), variants })))(
   "the simulation variant $name violates no property",

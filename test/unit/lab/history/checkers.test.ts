@@ -78,3 +78,28 @@ describe("E4: an extension with a grant from a node in quarantine", () => {
     expect(brokenIn(historyWith({ node: "n3" }, topUp))).toEqual([]);
   });
 });
+
+describe("S8: a lease that was in doubt", () => {
+  const [first, rival] = [lease("a#1", 0, 10), [...lease("b#2", 200, 20), releasing("b#2", 210)]];
+  const released = (outcome: string): HistoryEvent[] => [
+    releasing("a#1", 300),
+    { at: 301, type: "released", client: "a", op: "a#1", outcome },
+  ];
+  const adopted = lease("c#3", 300, 10).map((event) =>
+    event.type === "acquired" ? { ...event, holder: "holder of a#1", adopts: "a#1" } : event,
+  );
+
+  test.each([
+    ["released", released("released")],
+    ["adopted", adopted],
+  ])("may be %s only if no other client has had its key", (what, end) => {
+    expect(check([...first, ...end], ["S8"])).toEqual([]);
+    expect(check([...first, ...rival, ...end], ["S8"])).toMatchObject([
+      { detail: expect.stringContaining(`was ${what} after b#2`) },
+    ]);
+  });
+
+  test("may report that it has expired", () => {
+    expect(check([...first, ...rival, ...released("expired")], ["S8"])).toEqual([]);
+  });
+});
