@@ -34,19 +34,15 @@ test.each(TOPOLOGIES)("random failovers on the topology %s violate no property",
 async function checkWorstFailovers(variant: (typeof TOPOLOGIES)[number], seed: number): Promise<number> {
   const { history, violations } = await runSeed(String(seed), [variant, "worst failovers"]);
   expect(violations, `replay: npm run sim -- --seed ${seed} --with "${variant},worst failovers"`).toEqual([]);
-  const survivors = survivorsOf(history);
-  // E4 holds only outside a cluster.
-  if (variant === "cluster") expect(survivors).toBe(0);
-  return survivors;
+  return survivorsOf(history);
 }
 
 test.each(TOPOLOGIES)("the worst failovers on the topology %s violate no property", async (variant) => {
-  // Outside a cluster, the runs go on until a lease has outlived a failover.
-  const hasSurvivors = variant !== "cluster";
+  // The runs go on until a lease has outlived a failover.
   let survivors = 0;
-  for (let seed = 1; seed <= (hasSurvivors && survivors === 0 ? 60 : 3); seed++)
+  for (let seed = 1; seed <= (survivors === 0 ? 60 : 3); seed++)
     survivors += await checkWorstFailovers(variant, seed);
-  expect(survivors > 0).toBe(hasSurvivors);
+  expect(survivors).toBeGreaterThan(0);
 });
 
 // `test:all` adds a test for each further seed, because together they outlast a test's timeout on a busy machine.

@@ -120,9 +120,8 @@ export class Site {
     return new Promise((resolve) => clock.at(clock.now() + ms, resolve));
   }
 
-  /** A new quorum would grant nothing for 10.3 s, which is one of the README's limits. */
+  /** New servers would grant nothing for about 10 s, which is one of the README's limits. */
   async declareNew(): Promise<void> {
-    if (this.#options.mode !== "quorum") return;
     const { locker } = this.start("operator", 0);
     await this.simulation.run(locker.init().then(() => locker.close()));
   }

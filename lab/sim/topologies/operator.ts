@@ -66,7 +66,7 @@ export class Operator {
     const leftMs =
       validityMs(plan.ttlMs, { ...plan, driftFactor: DRIFT_FACTOR }) - (1 / 3 + 0.05) * plan.ttlMs;
     const release = plan.isStrict && needsMs < leftMs ? await probes.holdThroughout() : undefined;
-    // L7 assumes that the next server has the lock.
+    // The operation may come at any point between two extensions.
     await sleep(this.#prng.between(TICK_MS, plan.ttlMs / 3));
     const meanwhile = [300, 8_000].map(async (withinMs) => {
       await sleep(this.#prng.between(0, withinMs));
@@ -118,13 +118,11 @@ export class Operator {
     const { deployment, topology, plan } = this.#stage;
     const primary = () => this.#prng.pick(deployment.primaries);
     const failoverMs = topology.kind === "standalone" ? 0 : MANDATE_MS + 2 * moveMsOf(topology);
-    // A lease outlives a quarantine only where one server decides, outside a cluster. A quorum needs no vote of a restarted server.
-    const afterMs = { single: failoverMs + REJOIN_MS, quorum: -Infinity, cluster: Infinity, memory: 0 }[
-      plan.mode
-    ];
+    // A quorum needs no vote of a restarted server.
+    const afterMs = plan.mode === "quorum" ? -Infinity : failoverMs + REJOIN_MS;
     const restarts = (["everything", "nothing"] as const).map((disk) => ({
       name: `restart the primary with ${disk}`,
-      needsMs: disk === "nothing" && plan.mode === "single" ? Infinity : RESTART_MS + afterMs,
+      needsMs: RESTART_MS + afterMs,
       run: () => this.#crash(this.#prng.between(0, Math.min(RESTART_MS, topology.downAfterMs / 2)), disk),
     }));
     if (topology.kind === "standalone") return restarts;
