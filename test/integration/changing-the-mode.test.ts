@@ -204,3 +204,9 @@ test.each([1, 2])("init --dry-run fails if only %i of three nodes are listed", a
   });
   expect(await runCli([...part, "--these-are-all"])).toMatchObject({ code: 0 });
 });
+
+test("a line of the record that no client can read stops no lock", async () => {
+  const { urls, nodes } = await startFleetOf(1);
+  await nodes[0]?.cli("SET", LISTS_KEY, '[["elsewhere:6379"],"",""]\t{"nodes":7,"lastUs":1}');
+  expect(await refusalOf(client(urls, { ...LONG, waitMs: 10_000 }))).toBe("granted");
+});

@@ -19,7 +19,6 @@ export async function confirmNodes(options: LockerOptions): Promise<void> {
     nodes.map(async (input, index) => {
       const sighting = own.nodes[index]?.sighting;
       if (sighting === undefined) return;
-      const { entries } = sighting;
       const entry = {
         ...own,
         maxTtlMs: settings.maxTtlMs,
@@ -27,8 +26,8 @@ export async function confirmNodes(options: LockerOptions): Promise<void> {
       };
       await using link = new ServerLink(input, settings);
       await link.opened;
-      const others = entries.filter((each) => sharesKeys(own, each));
-      await writeEntry(link, entry, entries, others).catch(() => {});
+      const others = sighting.entries.filter((each) => sharesKeys(own, each));
+      await writeEntry(link, entry, sighting, others).catch(() => {});
     }),
   );
   await Promise.all(writes);

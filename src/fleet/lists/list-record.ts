@@ -56,6 +56,8 @@ const NOTE_KINDS = ["guard", "guess", "quarantine", "held"] as const;
 export interface ListRecord {
   readonly entries: readonly ListEntry[];
   readonly notes: readonly Note[];
+  /** The ids of the lines that are no entries. They must not keep a client from writing its own. */
+  readonly otherIds?: readonly string[];
 }
 
 /** What was read from one server. */
@@ -116,7 +118,7 @@ export type NewEntry = Omit<ListEntry, "firstUs" | "lastUs"> & { readonly firstU
 export async function writeEntry(
   server: Server,
   { nodes, firstUs, ...entry }: NewEntry,
-  read: readonly ListEntry[],
+  { entries, otherIds = [] }: ListRecord,
   dropped: readonly ListEntry[],
 ): Promise<number | undefined> {
   const id = idOf({ ...entry, nodes });
@@ -124,10 +126,9 @@ export async function writeEntry(
   const fields = { nodes: nodes.map(({ name, runId }) => ({ name, runId })), ...entry, confirmedUs: 0 };
   const line = `${id}\t${JSON.stringify(fields).slice(0, -1)},"hasNote":true,"firstUs":${firstUs ?? "\x01"},"lastUs":\x01}`;
   const sameNodes = JSON.stringify([nodes.map(({ name }) => name).toSorted()]).slice(0, -1);
-  const judged = read.map((each) => idOf(each) + (dropped.includes(each) ? `\t${each.lastUs}` : ""));
-  return (
-    Number(await server.call("EVAL", WRITE, 1, LISTS_KEY, line, sameNodes, judged.join("\n"))) || undefined
-  );
+  const read = entries.map((each) => idOf(each) + (dropped.includes(each) ? `\t${each.lastUs}` : ""));
+  const judged = [...read, ...otherIds].join("\n");
+  return Number(await server.call("EVAL", WRITE, 1, LISTS_KEY, line, sameNodes, judged)) || undefined;
 }
 
 export async function readRecord(server: Server): Promise<ListRecord> {
@@ -138,7 +139,10 @@ export async function readRecord(server: Server): Promise<ListRecord> {
 /** Skips lines that it cannot read. */
 function parseRecord(text: unknown): ListRecord {
   const lines = typeof text === "string" ? text.split("\n", NOTES_MAX + ENTRIES_MAX) : [];
-  return { entries: lines.map(parsedLine).filter(isEntry), notes: lines.flatMap(noteIn) };
+  const entries = lines.map(parsedLine).filter(isEntry);
+  const entryIds = new Set(entries.map(idOf));
+  const otherIds = lines.flatMap((line) => line.split("\t", 1)).filter((id) => !entryIds.has(id));
+  return { entries, notes: lines.flatMap(noteIn), otherIds };
 }
 
 function noteIn(line: string): Note[] {

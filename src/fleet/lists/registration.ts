@@ -110,8 +110,7 @@ export class Registration {
     if (isRefused) return undefined;
     const entry = { ...own, firstUs, connections: await this.#connectionsOf(own, sighting, at) };
     const dropped = lapsed.map((rival) => rival.entry);
-    const ask = (server: Pick<Connection, "call">) =>
-      record.writeEntry(server, entry, sighting.entries, dropped);
+    const ask = (server: Pick<Connection, "call">) => record.writeEntry(server, entry, sighting, dropped);
     // Infinity: without room or the right to write, the list gets no seniority here, and only the readings are judged.
     const writtenUs = isCrowded(own, sighting)
       ? Infinity

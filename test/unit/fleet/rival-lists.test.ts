@@ -106,5 +106,6 @@ test("skips malformed node list entries", async () => {
   expect(await readRecord({ call: () => Promise.resolve([lines.join("\n")]) })).toEqual({
     entries: [good],
     notes: [],
+    otherIds: ["", "x", "x", "x", "x"],
   });
 });
