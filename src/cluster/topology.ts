@@ -142,7 +142,8 @@ export class Topology {
 
   /** The mandate of this master for the slot (D1). */
   confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
-    return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, this.#clock.now()));
+    const askedAt = this.#clock.now();
+    return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, askedAt));
   }
 
   /** Whether this master may begin a quarantine of the slot (D1). `incarnation` has its IDs, from a reading that has come by now. */

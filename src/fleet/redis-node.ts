@@ -267,11 +267,11 @@ export class RedisNode implements LockNode {
   }
 
   /** Reads the server's INFO, time and marker. Resolves once that reading, or one that was under way, has been judged. */
-  reread(first?: FirstQueries): Promise<void> {
+  reread(first?: FirstQueries, since?: Instant): Promise<void> {
     const isStarting = this.#connection.isReady && !this.#readings.isUnderWay;
     if (isStarting && first === undefined) this.#distance?.noteRequest();
     if (isStarting && this.guard.status.kind !== "admitted") loadVote(this.#connection, first?.hasVote);
-    return this.#readings.refresh(first?.server);
+    return this.#readings.refresh(first?.server, since);
   }
 
   /** The check-up of a locker in use, which notices changes that no vote shows (G13). */
@@ -354,9 +354,9 @@ export class RedisNode implements LockNode {
       return reply;
     };
     return {
-      reread: () => this.reread(),
+      reread: (since) => this.reread(undefined, since),
       redial: () => this.#connection.redial(exclusionCause(this.guard.status)),
-      renewMandate: () => this.#renewal.askForVote(),
+      renewMandate: (neededAt) => this.#renewal.askForVote(neededAt),
       changed: this.#events.changed,
       replicasFellShort: () => this.#reportShortage(),
       admit: (request) =>

@@ -2,7 +2,7 @@
  * Schedules automatic extensions, for thousands of leases. A beat is one timer for all extensions that are due within a few ms. Those that
  * can be batched also share one request (K3).
  */
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
 import { LOCKS_PER_CALL_MAX } from "../node/wire/commands.ts";
 import type { LockProtocol } from "../quorum/contract.ts";
 import type { Extender } from "./extender.ts";
@@ -10,10 +10,13 @@ import type { Extender } from "./extender.ts";
 /** A longer beat makes larger batches, and extends leases earlier than they need. */
 const BEAT_MS_MAX = 50;
 
+/** A beat that waits for no timer, and so comes before other callbacks of this turn of the event loop. */
+export const AT_ONCE: Instant = -Infinity;
+
 export interface Beat {
   readonly instant: Instant;
   readonly extenders: (Extender | undefined)[];
-  readonly timer: Timer;
+  readonly timer: Timer | undefined;
   size: number;
 }
 
@@ -44,12 +47,13 @@ export class Beats {
     extender.beat = beat.extenders[index] = undefined;
     beat.size--;
     if (beat.size > 0) return;
-    beat.timer.cancel();
+    beat.timer?.cancel();
     this.#beats.delete(beat.instant);
   }
 
   #create(instant: Instant): Beat {
-    const timer = this.#clock.at(instant, () => this.#extendAll(beat));
+    const run = () => this.#extendAll(beat);
+    const timer = instant === AT_ONCE ? void nextMicrotask(run) : this.#clock.at(instant, run);
     const beat: Beat = { instant, extenders: [], timer, size: 0 };
     this.#beats.set(instant, beat);
     return beat;

@@ -8,7 +8,7 @@ import type { Renewal } from "../quorum/extend.ts";
 import { reportsOfTally } from "../quorum/report.ts";
 import type { Tally } from "../quorum/tally.ts";
 import { quoted } from "../support/text.ts";
-import type { Beat } from "./beats.ts";
+import { AT_ONCE, type Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
 import { prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
 import type { Goal, Job, Prospect } from "./round-step.ts";
@@ -113,7 +113,9 @@ export class Extender extends Rounds<Result> {
     if (this.hasEnded || !(terms.call.autoExtend || lock.validUntil < endsAt)) return;
     const ttlMs = Math.min(lock.ttlMs - terms.call.lockDelayMs, lock.horizonMs);
     this.home.beats.remove(this);
-    this.home.beats.add(this, lock.confirmedAt + BEAT_FRACTION * ttlMs, ttlMs);
+    // After a slow round the next may be as slow, so it begins before a busy process can pause again (L12).
+    const isSlow = 2 * (this.now - lock.confirmedAt) > BEAT_FRACTION * ttlMs;
+    this.home.beats.add(this, isSlow ? AT_ONCE : lock.confirmedAt + BEAT_FRACTION * ttlMs, ttlMs);
   }
 
   renewAlone(): void {

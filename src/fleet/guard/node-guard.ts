@@ -69,11 +69,11 @@ interface Transport extends NamedConnection, Reader {
  * reply.
  */
 export interface GuardHost {
-  /** Reads the server's INFO, time and marker, or joins a reading under way. Resolves once admission.ts has judged the result. */
-  reread(): Promise<void>;
+  /** Reads the server's INFO, time and marker, or joins a reading asked for since `since`. Resolves once admission.ts has judged it. */
+  reread(since?: Instant): Promise<void>;
   redial(): void;
-  /** Resolves once `askAuthority` has settled, whether this call started it or an earlier one. */
-  renewMandate(): Promise<void>;
+  /** Resolves once an `askAuthority` has settled whose mandate could last until `neededAt`, whether this call started it or an earlier one. */
+  renewMandate(neededAt: Instant): Promise<void>;
   readonly changed: () => void;
   replicasFellShort(): void;
   /** Turns an error into a failed vote. Without an error, the vote says that the connection has ended. */
@@ -365,7 +365,7 @@ export class NodeGuard {
     const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const incarnation =
       head === this.#unadmittedHead ? undefined : this.#unconfirmedIncarnation(requests, askedAt);
-    if (incarnation !== undefined) void this.host.reread();
+    if (incarnation !== undefined) void this.host.reread(askedAt - READING_MS);
     const decode: Decode = (reply, onVotes) => {
       const at = this.#clock.coarseNow();
       const found = decodeVotes(reply, requests, at - askedAt);
@@ -412,9 +412,9 @@ export class NodeGuard {
     answer: Answer,
   ): Promise<void> {
     const { askedAt } = sent;
-    if (this.isReadingOldAt(askedAt)) await this.host.reread();
-    // That reading may have been in flight since before a pause of this process.
-    if (this.isReadingOldAt(askedAt)) await this.host.reread();
+    if (this.isReadingOldAt(askedAt)) await this.host.reread(askedAt - READING_MS);
+    // With too many readings in flight, that one may have been from before a pause of this process.
+    if (this.isReadingOldAt(askedAt)) await this.host.reread(askedAt - READING_MS);
     if (!this.#isConfirmedByReading(sent)) return answer(withoutLocks(requests, votes, UNCONFIRMED));
     // Only now is it certain that the known incarnation replied. Had a successor's refusal been recorded as its reply, the two would seem
     // to overlap, and this client would quarantine a successor that others have long been using (G6).
@@ -498,9 +498,9 @@ export class NodeGuard {
    */
   async #mandateFault(runId: string, session: number, neededAt: Instant): Promise<Faulted | undefined> {
     const isCovered = () => this.mandate.covers(runId, session, neededAt);
-    if (!isCovered()) await this.host.renewMandate();
+    if (!isCovered()) await this.host.renewMandate(neededAt);
     // That renewal may have been in flight since before a pause of this process, and be too old already.
-    if (!isCovered() && this.mandate.fault === undefined) await this.host.renewMandate();
+    if (!isCovered() && this.mandate.fault === undefined) await this.host.renewMandate(neededAt);
     if (isCovered()) return undefined;
     const detail = `granted, but without a mandate: ${this.mandate.fault ?? "the primary has changed"}`;
     return { kind: "faulted", reason: "not-admitted", detail, sent: true };

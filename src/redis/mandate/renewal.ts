@@ -80,10 +80,10 @@ export class MandateRenewal {
     if (this.#node.mandateState() === "lapsed") void this.ask();
   }
 
-  /** For a vote that no mandate covers yet. */
-  async askForVote(): Promise<void> {
+  /** For a vote that needs a mandate until `neededAt`, and has none yet. */
+  async askForVote(neededAt: Instant): Promise<void> {
     this.#waitingVotes++;
-    await this.ask(this.#node.mandateMs);
+    await this.ask(this.#node.mandateMs + Math.max(0, this.#node.now - neededAt));
     this.#waitingVotes--;
   }
 

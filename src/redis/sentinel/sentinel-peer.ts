@@ -26,6 +26,9 @@ const MEMORY_MS = 5_000;
 /** A Sentinel that has watched its primary for this long has had a hello message from every other that it can hear. */
 const NEW_MS = 3_000;
 
+/** More questions would only pile up on a Sentinel that hangs. */
+const IN_FLIGHT_MAX = 4;
+
 const HIDES_ITSELF = otherTrouble("it must answer SENTINEL MASTER, and SENTINEL MYID or INFO");
 
 /** A Sentinel that another one knows. */
@@ -68,8 +71,8 @@ export class SentinelPeer {
   readonly #questions: DialledConnection;
   #announcements: DialledConnection | undefined;
   #id: Promise<string | undefined> | undefined;
-  /** The session that has a question in flight. */
-  #askingOn: number | undefined;
+  /** The questions in flight, and the poll of the last. */
+  #asking = { session: -1, count: 0, poll: 0 };
   /** The session of the last view, until it ends. */
   #viewOn: number | undefined;
   /** When `viewPoll` last fell to 0. */
@@ -102,17 +105,17 @@ export class SentinelPeer {
     if (!this.isReady) this.#questions.open();
   }
 
-  /** A session has at most one question in flight. If a new poll begins meanwhile, it is asked again. */
+  /** Asks once per poll, without waiting for earlier replies, which a busy process reads late (L12). */
   async ask(): Promise<void> {
     const { session } = this.#questions;
-    if (this.#askingOn === session) return;
-    this.#askingOn = session;
-    let poll = 0;
-    while (this.#isOn(session) && poll < this.#context.poll()) {
-      poll = this.#context.poll();
-      await this.#read(poll, session);
+    if (this.#asking.session !== session) this.#asking = { session, count: 0, poll: 0 };
+    const asking = this.#asking;
+    while (this.#isOn(session) && asking.poll < this.#context.poll() && asking.count < IN_FLIGHT_MAX) {
+      asking.poll = this.#context.poll();
+      asking.count++;
+      await this.#read(asking.poll, session);
+      asking.count--;
     }
-    if (this.#askingOn === session) this.#askingOn = undefined;
   }
 
   async close(): Promise<void> {

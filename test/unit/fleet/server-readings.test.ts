@@ -1,4 +1,4 @@
-/** One reading at a time, and none from a session that has ended. */
+/** Callers share a reading, and get none from a session that has ended. */
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -50,6 +50,14 @@ test("callers share the reading under way, and resume when it has been judged", 
   expect([readings.isUnderWay, server.asked]).toEqual([true, FULL]);
   await reply();
   expect([readings.isUnderWay, heard]).toEqual([false, ["read", "first", "second"]]);
+});
+
+test("a caller that needs a newer reading gets one beside the old, but no third", async () => {
+  const { server, heard, readings, reply } = setUp();
+  for (const since of [0, 0, 1, 1]) void readings.refresh(undefined, since);
+  expect(server.asked).toEqual([...FULL, ...FULL]);
+  await reply();
+  expect([readings.isUnderWay, heard]).toEqual([false, ["read", "read"]]);
 });
 
 test("nothing is asked without a session", async () => {

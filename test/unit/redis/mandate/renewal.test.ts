@@ -39,8 +39,18 @@ test.each([
   const { node, renewal, answers, requestAt } = lapsed();
   [0, 1_000].forEach(requestAt);
   node.now = now;
-  const voted = renewal.askForVote();
+  const voted = renewal.askForVote(now);
   answers[index]?.();
   await voted;
   expect([renewal.hasWaitingVotes, renewal.isAsking]).toEqual([false, true]);
+});
+
+test("an extension waits for the question that was sent with it, however late its reply is read", async () => {
+  const { node, renewal, answers, requestAt } = lapsed();
+  requestAt(0);
+  node.now = 15_000;
+  const voted = renewal.askForVote(0);
+  expect(answers).toHaveLength(1);
+  answers[0]?.();
+  await voted;
 });
