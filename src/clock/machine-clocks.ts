@@ -51,11 +51,6 @@ export async function pause(delayMs: number): Promise<void> {
     await new Promise<void>((resolve) => setTimeout(resolve, Math.min(leftMs, TIMER_MS_MAX)));
 }
 
-/** Sleeps on the real timers, also while a test fakes them. */
-export function realPause(delayMs: number): Promise<void> {
-  return new Promise((resolve) => alarm(delayMs, resolve));
-}
-
 /** A timer that a test's fake timers control, and that does not keep the process alive. Only for locks on a mock. */
 export function fakeableTimer(delayMs: number, run: () => void): Timer {
   if (delayMs > TIMER_MS_MAX) return { cancel: () => {} };

@@ -16,8 +16,6 @@ test.each([
   "NOAUTH Authentication required.",
   "NOPERM User lock has no permissions to run the 'evalsha' command",
   "NOPERM this user has no permissions to access one of the keys",
-  "ERR This Redis command is not allowed from script script: 5c1f, on @user_script:4.",
-  "ERR user_script:35: ERR This Redis command is not allowed from script script: 5c1f",
   "self-signed certificate in certificate chain",
   "unable to verify the first certificate",
   "certificate has expired",
@@ -36,6 +34,14 @@ test.each([
 ])("suggests a fix for the error %j", (detail) => {
   const remedy = remedyFor(troubleOf(detail).cause) ?? "none";
   expect(withRemedy(troubleOf(detail))).toBe(`${detail}; ${remedy}`);
+});
+
+test.each([
+  "ERR This Redis command is not allowed from script script: 5c1f, on @user_script:4.",
+  "ERR user_script:35: ERR This Redis command is not allowed from script script: 5c1f",
+])("asks nothing of the operator for %j, since the client then sends INFO itself (G19)", (detail) => {
+  expect(troubleOf(detail).cause).toBe("no-info-in-scripts");
+  expect(withRemedy(troubleOf(detail))).toBe(detail);
 });
 
 test.each([

@@ -161,11 +161,11 @@ test("a report's percentiles stand beside the calls that they leave out, and are
 
 test.for([
   [{ mode: "single" }, {}, {}, []],
-  [{ restartGuard: "trust" }, {}, {}, ['"trust", but createLocker uses "strict" by default in quorum mode']],
+  [{ restartGuard: "trust" }, {}, {}, ['"trust", but createLocker uses "strict" by default']],
   [{}, {}, { HOLDFAST_RESTART_GUARD: "trust" }, ['uses "trust" with your config']],
   [{ mode: "single" }, {}, { HOLDFAST_RESTART_GUARD: "strict" }, []],
   [{ mode: "single" }, { program: ["node"] }, { HOLDFAST_RESTART_GUARD: "strict" }, []],
-  [{ mode: "single", restartGuard: "trust" }, {}, {}, ['uses "strict" by default in single mode']],
+  [{ mode: "single", restartGuard: "trust" }, {}, {}, ['uses "strict" by default']],
 ] as const)("a scenario with %j and %j, under %j, gets the cautions %j", ([locker, work, env, words]) => {
   const scenario = { name: "mine", title: "", locker, work, steps: [], expect: {} };
   expect(guardCautions([scenario], env)).toEqual(

@@ -83,11 +83,13 @@ describe("a simulated server", () => {
     expect(here.server.facts.evictedKeys).toBe(1);
   });
 
-  test("a simulated server with an eviction policy is excluded", async () => {
+  test("a simulated server with an eviction policy votes until it evicts", async () => {
     const here = await holding("policy");
     here.server.mayEvict = true;
     await here.simulation.pass(6_000);
-    expect(stateOf(here)).toBe("excluded");
+    expect(stateOf(here)).toBe("admitted");
+    here.server.evict();
+    expect(await stateSoon(here)).toBe("quarantined");
   });
 
   test("a simulated SWAPDB hides the locks until it is swapped back, and a flush clears both databases", async () => {
