@@ -89,7 +89,8 @@ describe("a simulated server", () => {
     await here.simulation.pass(6_000);
     expect(stateOf(here)).toBe("admitted");
     here.server.evict();
-    expect(await stateSoon(here)).toBe("quarantined");
+    await here.simulation.pass(TTL_MS / 2);
+    expect(stateOf(here)).toBe("quarantined");
   });
 
   test("a simulated SWAPDB hides the locks until it is swapped back, and a flush clears both databases", async () => {
