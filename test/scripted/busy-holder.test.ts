@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
 import { type SimLockerOptions, Simulation } from "../../lab/sim/index.ts";
+import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import type { Disk, SimServer } from "../../lab/sim/server.ts";
 
 /** Less than a round trip. */
@@ -181,4 +182,30 @@ test.each(["one shorter step", "another client"])("%s admits the server for it",
   if (help === "another client") simulation.start("other");
   await simulation.pass(300_000);
   expect([locker.nodes()[0]?.state, blames]).toEqual(["admitted", []]);
+});
+
+test.each([
+  { ttlMs: 16_000, stepMs: 4_000 },
+  { ttlMs: 60_000, stepMs: 8_000 },
+  { ttlMs: 60_000, stepMs: 15_000 },
+])("behind Sentinel, a lease of $ttlMs ms outlives steps of $stepMs ms", async ({ ttlMs, stepMs }) => {
+  const simulation = new Simulation({ seed: "busy", nodes: 2 });
+  simulation.network.distanceMs.set("busy", 5);
+  void new SimReplicaSet(simulation);
+  const knows = [SimReplicaSet.BY_SENTINEL];
+  const { locker, process } = simulation.start("busy", {
+    mode: "single",
+    restartGuard: "strict",
+    ttlMs,
+    knows,
+  });
+  await simulation.run(locker.init());
+  const holding = locker.using("k", async () => {
+    for (let step = 0; step < 40; step++) {
+      await process.sleep(YIELD_MS);
+      process.stop(stepMs);
+    }
+    return "held";
+  });
+  expect(await simulation.run(holding.catch(String))).toBe("held");
 });
