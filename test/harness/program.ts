@@ -66,7 +66,7 @@ export async function runModules(modules: Readonly<Record<string, string>>): Pro
 const TSC = join(root, "node_modules", ".bin", "tsc");
 
 /** Strips the types without checking them. */
-async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {
+export async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, text] of Object.entries(modules)) {
     const { code, errors } = await transform(`${name}.mts`, importFromBuild(text), {
       target: "es2023",
