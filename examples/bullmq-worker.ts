@@ -2,23 +2,44 @@
  * BullMQ: runs each customer's jobs one at a time. A job whose customer is locked is postponed, which frees
  * the worker for other customers.
  */
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { DelayedError, type Job, Queue, Worker } from "bullmq";
 
-import { createLocker, loadConfig } from "holdfast";
+import { createLocker, HoldfastError, loadConfig } from "holdfast";
 
 // Jobs need a server with persistence, which a quorum's servers may lack.
 const connection = { url: process.env["QUEUE_URL"] ?? "redis://localhost:6379" };
 const locker = createLocker(loadConfig());
 
+// These errors are not the job's fault, so they must not use up its attempts.
+const LOCK_TROUBLE = ["QUORUM_UNREACHABLE", "LEASE_LOST", "ACQUIRE_TIMEOUT"];
+
 async function processJob(job: Job<{ customer: string; invoice: number }>, token?: string): Promise<void> {
-  // `pay` must be idempotent: BullMQ can start a job twice.
-  const { ran } = await locker.tryUsing(`customer:${job.data.customer}`, () => pay(job.data.invoice));
-  if (ran) return;
+  let isDone = false;
+  try {
+    await locker.tryUsing(`customer:${job.data.customer}`, async () => {
+      await pay(job.data.invoice); // Must be idempotent: after a crash, BullMQ starts the job again.
+      isDone = true;
+    });
+  } catch (error) {
+    if (!(error instanceof HoldfastError && LOCK_TROUBLE.includes(error.code))) throw error;
+    console.error(`job ${job.id}: ${error.message}`);
+    await sleep(1_000); // In a long outage, calls fail at once. Don't race through the queue.
+  }
+  if (isDone) return;
   await job.moveToDelayed(Date.now() + 50, token);
   throw new DelayedError(); // Postponed, not failed.
 }
 
-const worker = new Worker("charges", processJob, { connection, concurrency: 4 });
+// By default, BullMQ fails a job for good when its worker dies for the second time.
+const worker = new Worker("charges", processJob, { connection, concurrency: 4, maxStalledCount: 10 });
+
+process.once("SIGTERM", async () => {
+  await worker.close(); // Waits for the running jobs.
+  await locker.close();
+  process.exit();
+});
 
 // From here on: a second worker, and twelve jobs, two for each invoice. The payment is a stub.
 const atWork = new Set<string>();
@@ -29,7 +50,7 @@ async function pay(invoice: number): Promise<void> {
   const customer = customerOf(invoice);
   most = Math.max(most, atWork.has(customer) ? 2 : 1);
   atWork.add(customer);
-  await new Promise((resolve) => setTimeout(resolve, 10));
+  await sleep(10);
   charges++;
   charged.add(invoice);
   atWork.delete(customer);
@@ -41,7 +62,7 @@ const invoices = Array.from({ length: 12 }, (_, index) => index % 6);
 await queue.addBulk(
   invoices.map((invoice) => ({ name: "charge", data: { customer: customerOf(invoice), invoice } })),
 );
-while ((await queue.getCompletedCount()) < 12) await new Promise((resolve) => setTimeout(resolve, 20));
+while ((await queue.getCompletedCount()) < 12) await sleep(20);
 console.log(`${charges} charges, at most ${most} at once for a customer`);
 await Promise.all([worker, second, queue].map((each) => each.close()));
 await locker.close();
