@@ -98,7 +98,7 @@ function withoutPrefix(name: string): string | undefined {
 }
 
 function unknownName(name: string, own: string): Fault {
-  const meant = nearest(own, SETTINGS);
+  const meant = nearest(own, SETTINGS) ?? nearest(own, ["DEFAULT_GUARD"]);
   const names = (meant === undefined ? SETTINGS : [meant]).map((each) => PREFIX + each).join(", ");
   const advice = meant === undefined ? `valid names are ${names}` : `did you mean ${names}?`;
   return { meant, message: `the environment variable ${name} is unknown and has no effect; ${advice}` };
