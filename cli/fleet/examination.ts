@@ -28,6 +28,8 @@ export interface CheckedNode {
 
 export interface Examination {
   readonly settings: Settings;
+  /** Whether all servers wait as new ones, and `init` would find no sign of use (G16). */
+  readonly areUnused: boolean;
   /** `list` is the node list of this client; a cluster has none. */
   readonly shards: readonly { shard: string; checked: readonly CheckedNode[]; list: OwnList | undefined }[];
 }
@@ -54,9 +56,9 @@ export async function examine(options: LockerOptions, testLockPrefix: string): P
     return visiting;
   };
   try {
-    await locker.mapped();
-    // In parallel, so that a silent server costs one timeout.
-    await Promise.all([locker.opened(), ...locker.members().map(visit)]);
+    // The locker goes first. A visit between its two connections would hide a balancer that takes turns (G18).
+    await locker.opened();
+    await Promise.all(locker.members().map(visit));
     const noticeTrialOf = async (member: Member) => (await visit(member)).noticeTrial;
     const trial = new Trial(locker, { keyPrefix: settings.keyPrefix + testLockPrefix, noticeTrialOf });
     const checking = (await trial.run(locker.members())).map(async (member) => {
@@ -78,7 +80,8 @@ export async function examine(options: LockerOptions, testLockPrefix: string): P
         );
       return { shard, checked, list };
     });
-    return { settings, shards };
+    const lookNew = locker.members().every(({ health }) => health.quarantine?.cause === "new");
+    return { settings, shards, areUnused: lookNew && (await locker.findUse()).sign === undefined };
   } finally {
     await Promise.all(links.map((link) => link.close()));
   }

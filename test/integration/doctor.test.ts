@@ -110,6 +110,30 @@ test("doctor neither counts unadmitted nodes as voters nor admits them", async (
   expect(await clientHasLock(cluster.urls)).toBe(false);
 });
 
+test.each([1, 3])(
+  "doctor doesn't suggest init for %i flushed servers, where it would end no quarantine",
+  async (size) => {
+    const cluster = await fleet(size);
+    for (const node of cluster.nodes) await node.cli("FLUSHALL");
+    const report = await examined(cluster.urls);
+    expect(found(report, "votes", "bad")[0]?.advice).toMatch(/^A node that restarted or lost its data/);
+    expect(JSON.stringify(report)).not.toContain("holdfast init");
+  },
+);
+
+test.each([1, 3])(
+  "under first-use, doctor and a client agree that %i new servers vote at once",
+  async (size) => {
+    const { urls } = await startServers(size);
+    const { code, out } = await runCli(["doctor", "--nodes", urls.join()], {
+      HOLDFAST_RESTART_GUARD: "first-use",
+    });
+    expect(code, out).toBe(0);
+    await using locker = createLocker({ mode: "quorum", nodes: urls, restartGuard: "first-use" });
+    await locker.using("k", () => expect(locker.nodes().some(({ quarantine }) => quarantine)).toBe(false));
+  },
+);
+
 test("doctor finds a quorum with two of three nodes admitted, but not with one", async () => {
   const cluster = await fleet(3);
   const [, second, third] = cluster.nodes;

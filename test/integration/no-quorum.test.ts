@@ -73,16 +73,20 @@ test.each(["single", "quorum"])(
 );
 
 /** A load balancer that gives its nth connection to the port `pick(n)`. */
-async function balancer(pick: (connection: number) => number | undefined) {
+async function balancedAddress(pick: (connection: number) => number | undefined) {
   let connections = 0;
   const listener = createServer((client) => relay(client, pick(connections++) ?? 0));
   const port = await freePort();
   await new Promise<void>((resolve) => listener.listen(port, "127.0.0.1", resolve));
   cleanUp(() => void listener.close());
-  const url = `redis://127.0.0.1:${port}`;
+  return { url: `redis://127.0.0.1:${port}`, connections: () => connections };
+}
+
+async function balancer(pick: Parameters<typeof balancedAddress>[0]) {
+  const { url, connections } = await balancedAddress(pick);
   const locker = createLocker({ mode: "single", nodes: [url], restartGuard: "trust" });
   cleanUp(() => locker.close({ withinMs: 0 }));
-  return { locker, connections: () => connections };
+  return { locker, connections };
 }
 
 test.each([2, 3])(
@@ -98,6 +102,14 @@ test.each([2, 3])(
     await locker.using("k", () => {});
   },
 );
+
+test.each([2, 3])("doctor finds an address that leads to %i servers in turn (G18)", async (size) => {
+  const { nodes } = await servers(size);
+  const { url } = await balancedAddress((n) => nodes[n % size]?.port);
+  const { out } = await runCli(["doctor", "--nodes", url], { HOLDFAST_RESTART_GUARD: "trust" });
+  expect(out).toContain("leads to several servers");
+  expect(out).toContain("no lock can be taken now;");
+});
 
 test("an address that moves between the first two connections is used where it leads now (G18)", async () => {
   const { nodes } = await servers(2);

@@ -34,7 +34,8 @@ import { canBeGuarded, checkEviction, checkIdentity, mebibytes } from "./hidden-
 import { checkSentinels, checkTtl } from "./sentinel-checks.ts";
 
 interface DoctorSettings extends Settings {
-  /** Of the nodes of all shards: `init` would end every quarantine, so it is offered only if all are new. */
+  /** Of the nodes of all shards: `init` would end every quarantine, so it is offered only if all are unused. */
+  readonly areUnused: boolean;
   readonly quarantineCauses: readonly QuarantineCause[];
   readonly nodeCount: number;
 }
@@ -59,14 +60,14 @@ export interface ShardDiagnosis extends Diagnosis {
   readonly shard: string;
 }
 
-export function diagnoseAll({ settings, shards }: Examination): ShardDiagnosis[] {
-  const quarantineCauses = shards.flatMap(({ checked }) =>
-    checked.flatMap(({ trial }) => trial.quarantine?.cause ?? []),
-  );
+export function diagnoseAll({ settings, shards, areUnused }: Examination): ShardDiagnosis[] {
+  const quarantineCauses = shards
+    .flatMap(({ checked }) => checked.flatMap(({ trial }) => trial.quarantine?.cause ?? []))
+    .map((cause) => (cause === "new" && !areUnused ? "data-loss" : cause));
   const nodeCount = shards.flatMap(({ checked }) => checked).length;
   return shards.map(({ shard, checked, list }) => ({
     shard,
-    ...diagnose(checked, { ...settings, quarantineCauses, nodeCount }, list),
+    ...diagnose(checked, { ...settings, areUnused, quarantineCauses, nodeCount }, list),
   }));
 }
 
@@ -346,12 +347,12 @@ function checkRestartRisk(
   { restartGuard, initsIfUnused, mode: wanted }: DoctorSettings,
   allowsStrict: boolean,
 ): Check {
-  // `first-use` admits a new fleet at once, and cannot tell it from a restarted single server.
+  // `first-use` admits a new fleet at once, and can take a restarted single server for new.
   if (restartGuard === "trust" || (initsIfUnused && wanted === "single"))
     return {
       check: "persistence",
       verdict: "warning",
-      detail: `${detail} it votes at once, and may grant a held lock a second time (restartGuard: "${initsIfUnused ? "first-use" : restartGuard}")`,
+      detail: `${detail} it ${initsIfUnused ? "can pass for new" : "votes at once"}, and may grant a held lock a second time (restartGuard: "${initsIfUnused ? "first-use" : restartGuard}")`,
       advice: allowsStrict
         ? 'set appendonly yes, or give restartGuard: "strict", which stops locks for a ttl after each restart'
         : "turn on the persistence of this server, and check fences",
@@ -401,7 +402,7 @@ function checkAdmission(
       detail: failover,
       advice: FAILOVER_ADVICE,
     };
-  const shortcut = offersInit(settings) ? `; ${END_OF_QUARANTINE}` : "";
+  const shortcut = settings.areUnused ? `; ${END_OF_QUARANTINE}` : "";
   if (state === "admitted" && marker !== undefined) {
     const { sinceUs, declared, ttlMs, earlierTtlMs } = marker;
     const declaration = declared === undefined ? "" : `, declared new (${declared})`;
@@ -425,12 +426,8 @@ function checkAdmission(
         : "it may have lost data since its admission (restart, flush, failover, eviction)",
     advice: votesAtOnce
       ? "nothing to do: the first client admits the node, and with these options it votes at once"
-      : `start a client: it admits the node, which begins a quarantine of one maxTtlMs${shortcut}`,
+      : `start a client: it admits the node, which begins its quarantine${shortcut}`,
   };
-}
-
-function offersInit({ quarantineCauses, nodeCount }: DoctorSettings): boolean {
-  return quarantineCauses.filter((cause) => cause === "new").length === nodeCount;
 }
 
 const FAILOVER_ADVICE =
@@ -506,7 +503,7 @@ function checkVotes(
   if (canLock) return { check: "votes", verdict: "good", detail };
   const isNew = checked.every(({ server }) => server.trouble === undefined && server.marker === undefined);
   const waitAdvice =
-    (isNew && offersInit(settings) ? NEW_SERVERS : "") +
+    (isNew && settings.areUnused ? NEW_SERVERS : "") +
     quarantineAdvice(settings.quarantineCauses, settings.nodeCount);
   return {
     check: "votes",
