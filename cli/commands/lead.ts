@@ -32,12 +32,12 @@ ttl. If the leader loses its lock, it stops your command and waits again.
   --key KEY       the key of the election
   --value TEXT    what the leader publishes, such as its address (default: host
                   name and process id). holdfast inspect KEY shows it
-  --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
-                  short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl, or shortens the grace where a ttl is set or implied
+  --grace 5s      time between SIGTERM and SIGKILL (default 5s; 2.6s on one
+                  server or a cluster, or less with a short ttl). If yours does
+                  not fit into the ttl, holdfast raises the ttl, or shortens the
+                  grace where a ttl is set or implied
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
-                  13.4s within quarantineTtlMs; 10s on a quorum or with
-                  restartGuard "strict" in your config)
+                  10s; up to 13.4s with a longer quarantineTtlMs or no guard)
   --quiet         write only errors to stderr, and why no machine can lead if
                   that lasts for 10 s
   and --nodes, --mode, --config (see holdfast --help)

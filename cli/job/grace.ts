@@ -1,7 +1,8 @@
 /**
  * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
  * period in a row. The command relies on all of it (K13). So it stays within a quarantine that the options set, or within a quorum's
- * default, since other clients wait no longer after a data loss (G3). On one server, the default quarantine grows to the command's ttl.
+ * default, since other clients wait no longer after a data loss (G3). On one server, the default grace period gives way to the
+ * quarantine. Only if that is not enough, or the grace is the user's, does the command's own quarantine grow to its ttl.
  */
 import { guardMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
@@ -44,7 +45,8 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   const isGuarded = settings.restartGuard !== "trust";
   const plan = (ttlMs: number) => ({ graceMs, ttlMs, limits: limitsFor(ttlMs, settings), notice: undefined });
   const sharesQuarantine = isGuarded && (settings.mode === "quorum" || "restartGuard" in options);
-  if (!sharesQuarantine && !limitsTtl(options)) return plan(idealTtlMs);
+  if (!sharesQuarantine && !limitsTtl(options))
+    return { ...plan(idealTtlMs), ...withinQuarantine(wanted, OUTAGE_FRACTION * askedTtlMs, settings) };
 
   const ttlMs = Math.min(idealTtlMs, settings.quarantineTtlMs);
   const availableMs = survivableOutageMs(ttlMs, settings);
@@ -67,6 +69,18 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   const remedy = `give --ttl ${neededS}s, and a maxTtlMs of ${neededS * 1_000} to the programs that share the key`;
   const notice = `${misfit}, so the grace is ${formatDuration(roomyGraceMs)}: ${remedy}`;
   return { ...plan(ttlMs), graceMs: roomyGraceMs, notice };
+}
+
+/** Undefined unless a shorter default grace period lets the outage fit into the quarantine. */
+function withinQuarantine(
+  wanted: WantedGrace,
+  outageMs: number,
+  settings: Settings,
+): Partial<GracePlan> | undefined {
+  const { quarantineTtlMs: ttlMs, restartGuard } = settings;
+  const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - outageMs);
+  if (restartGuard === "trust" || wanted.isExplicit || spareMs <= 0) return undefined;
+  return { ttlMs, graceMs: Math.min(wanted.graceMs, spareMs), limits: {} };
 }
 
 function limitsTtl(options: LockerOptions): boolean {

@@ -55,10 +55,15 @@ test.each(["single", "cluster"])(
   },
 );
 
-test("on one server, lead defaults to a TTL of 13.4 s", () => {
-  const { ttlMs } = planGrace(optionsOf({ mode: "single" }), { graceMs: 5_000, isExplicit: false });
-  expect(formatDuration(ttlMs)).toBe("13.4 s");
-});
+test.each(["single", "cluster"])(
+  "in %s mode, lead relies on no more than a default locker's quarantine (K13)",
+  (mode) => {
+    const planOf = (options: object) => planGrace(optionsOf(options), { graceMs: 5_000, isExplicit: false });
+    const { ttlMs, graceMs, limits } = planOf({ mode });
+    expect([ttlMs, formatDuration(graceMs), limits]).toEqual([10_000, "2.6 s", {}]);
+    expect(formatDuration(planOf({ mode, restartGuard: "trust" }).ttlMs)).toBe("13.4 s");
+  },
+);
 
 test("a larger maxTtlMs raises the default TTL, up to quarantineTtlMs", () => {
   expect(termsOf({ maxTtlMs: 60_000 }).ttlMs).toBe(21_000);
