@@ -44,6 +44,10 @@ export interface HorizonRules extends ValidityRules {
   readonly horizonMs?: number;
 }
 
+export interface NoteRules extends Pick<HorizonRules, "horizonMs"> {
+  readonly notesWholeTtl?: boolean;
+}
+
 /** How long one round lets a client rely on its lock. A server that loses a longer lock grants the key again after a quarantine (K13). */
 export function reliableMs(ttlMs: number, rules: HorizonRules): number {
   return validityMs(Math.min(ttlMs, rules.horizonMs ?? Infinity), rules);
@@ -79,9 +83,9 @@ export function surelyExpiredMs(ttlMs: number, rules: ValidityRules): number {
 /** Longer ttls count as a day, so that a lock for weeks does not cause quarantines of weeks (N3). */
 export const QUARANTINE_TTL_MS_MAX = 86_400_000;
 
-/** What a marker records of a granted ttl: as much as its client relies on (N3). */
-export function notedTtlMs(ttlMs: number, { horizonMs = Infinity }: Pick<HorizonRules, "horizonMs">): number {
-  return Math.min(ttlMs, horizonMs, QUARANTINE_TTL_MS_MAX);
+/** What a marker records of a granted ttl: at least as much as its client relies on (N3). */
+export function notedTtlMs(ttlMs: number, { horizonMs = Infinity, notesWholeTtl }: NoteRules): number {
+  return Math.min(ttlMs, notesWholeTtl === true ? Infinity : horizonMs, QUARANTINE_TTL_MS_MAX);
 }
 
 /** How long a node may not vote after a data loss (G3). It counts by the node's clock, like the ttls of the lost locks. */

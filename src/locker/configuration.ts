@@ -20,8 +20,10 @@ type Options = SafetyOptions & {
 export interface Embedding {
   /** The database of each node, if the databases of one server may each have a vote, as in holdfast/redlock (G2). */
   readonly databases?: readonly number[];
-  /** For holdfast/redlock on several servers, whose holders can't be told of a loss: its quarantines wait out every whole ttl (K13). */
-  readonly reliesOnWholeTtl?: boolean;
+  /** For holdfast/redlock on several servers, whose plain holders can't be told of a loss: quarantines wait out every whole ttl (K13). */
+  readonly notesWholeTtl?: boolean;
+  /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
+  readonly horizonMs?: number;
   /** For the command line: a `readOnly` locker decides as any other does, and computes what it would store. */
   readonly isDryRun?: boolean;
 }
@@ -43,11 +45,20 @@ export class LockerConfiguration implements Configuration {
   #inits = 0;
   #resets = 0;
 
-  constructor(options: Options, { databases, reliesOnWholeTtl, isDryRun = false }: Embedding = {}) {
+  constructor(options: Options, embedding: Embedding = {}) {
+    const { databases, notesWholeTtl = false, horizonMs = Infinity, isDryRun = false } = embedding;
     const readOnlyAccess = isDryRun ? "dry-run" : "reader";
     const access = options.readOnly === true ? readOnlyAccess : "writer";
-    const values = { ...safetyValuesOf(options), ...(reliesOnWholeTtl && { horizonMs: Infinity }) };
-    this.terms = Object.freeze({ ...values, access, databases, configuration: this });
+    const values = safetyValuesOf(options);
+    const horizon = values.restartGuard === "strict" && { horizonMs: Math.min(values.horizonMs, horizonMs) };
+    this.terms = Object.freeze({
+      ...values,
+      ...horizon,
+      notesWholeTtl,
+      access,
+      databases,
+      configuration: this,
+    });
     this.keyPrefix = options.keyPrefix ?? "";
     this.#isMemoryMode = options.mode === "memory";
     this.#shardOf = rendezvous(shardSizesOf(options));

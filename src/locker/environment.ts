@@ -85,10 +85,13 @@ export interface LockerParts extends ShardContext {
 
 export function partsOf(given: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
   const options = withDefaultGuard(given, environment.defaultGuard?.());
+  const resolved = resolveOptions(options);
+  const configuration = new LockerConfiguration(options, environment);
   const settings = {
-    ...resolveOptions(options),
+    ...resolved,
     ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
-    configuration: new LockerConfiguration(options, environment),
+    horizonMs: configuration.terms.horizonMs,
+    configuration,
   };
   const events = new Events(settings.observer, environment.debugging?.());
   const source = environment.clocks();

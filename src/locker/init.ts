@@ -1,7 +1,7 @@
 /** `init` declares the servers of all shards new (G4), unless one of them shows that locks are in use (G16). */
 import type { Clock } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
-import { notedTtlMs } from "../clock/validity.ts";
+import { notedTtlMs, type NoteRules } from "../clock/validity.ts";
 import { readUse } from "../fleet/guard/signs-of-use.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
@@ -74,7 +74,7 @@ export async function findUse(shards: readonly Shard[], context: ShardContext): 
 /** A server that stops replying may be the only one with a sign, so all are read again until it is back or counts as down. */
 export async function readUntilComplete(
   shards: readonly Shard[],
-  { clock, closing }: ShardContext,
+  { clock, closing, safety }: ShardContext,
 ): Promise<Use> {
   const awaited = new Set<Link>();
   const deadline = clock.now() + SILENCE_MS;
@@ -83,7 +83,8 @@ export async function readUntilComplete(
     const asked = shards.flatMap(serversOf).filter(({ link }) => link.isReady);
     for (const { link } of asked) awaited.add(link);
     const { read, ...use } = await readAll(asked, clock);
-    if (shards.some((shard) => heldTtlMs(shard) > 0)) return { ...use, sign: "this locker holds a lease" };
+    if (shards.some((shard) => heldTtlMs(shard, safety) > 0))
+      return { ...use, sign: "this locker holds a lease" };
     const unread = shards.flatMap(serversOf).filter(({ link, state }) => {
       const isSilent = awaited.has(link) && state.cause !== "nothing-listens";
       return !read.has(link) && state.state !== "excluded" && (link.isReady || isSilent);
@@ -117,12 +118,9 @@ async function readAll(servers: readonly Server[], clock: Clock): Promise<Use & 
 }
 
 /** The longest ttl of the shard's valid leases; 0 without one. */
-export function heldTtlMs({ acquirer }: Shard): number {
+export function heldTtlMs({ acquirer }: Shard, terms: NoteRules): number {
   const held = acquirer.leases().filter((lease) => controlOf(lease).isLive);
-  return held.reduce(
-    (ms, lease) => Math.max(ms, notedTtlMs(controlOf(lease).lock.ttlMs, controlOf(lease).lock)),
-    0,
-  );
+  return held.reduce((ms, lease) => Math.max(ms, notedTtlMs(controlOf(lease).lock.ttlMs, terms)), 0);
 }
 
 interface Server {

@@ -41,7 +41,8 @@ export class Shards {
       throw error;
     }
     this.#shardOf = rendezvous(this.all);
-    for (const shard of this.all) if (shard.fleet.notes) shard.fleet.notes.heldTtlMs = () => heldTtlMs(shard);
+    for (const shard of this.all)
+      if (shard.fleet.notes) shard.fleet.notes.heldTtlMs = () => heldTtlMs(shard, context.safety);
   }
 
   of(nodeKeys: readonly string[]): Shard {

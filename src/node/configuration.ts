@@ -39,6 +39,8 @@ type Access = "writer" | "reader" | "dry-run";
 /** One frozen object for each locker. The kernel makes it from the user's options, and its parts accept no copy. */
 export interface SafetyTerms extends SafetyValues, Configured {
   readonly access: Access;
+  /** Whether the markers record every whole ttl, and not only the horizon (N3). */
+  readonly notesWholeTtl?: boolean;
   /** The database of each node (G2). Given only by holdfast/redlock, where each database of a server has a vote. */
   readonly databases: readonly number[] | undefined;
 }

@@ -2,7 +2,7 @@
  * The stored format of the marker, `holdfast:node`.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
  */
-import { notedTtlMs } from "../clock/validity.ts";
+import { notedTtlMs, type NoteRules } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
 import { quarantineEndUs } from "./memory/node-admission.ts";
 
@@ -50,7 +50,7 @@ export interface KnownNode {
 /** Uses only the marker, and no time from a reply: the node's clock may have been wrong then. */
 export function knownNode(
   marker: Marker,
-  terms: { quarantineMs: number; usualTtlMs: number; horizonMs?: number },
+  terms: NoteRules & { quarantineMs: number; usualTtlMs: number },
 ): KnownNode {
   const isTtlNoted = marker.ttlMs >= notedTtlMs(terms.usualTtlMs, terms);
   return {

@@ -37,6 +37,8 @@ export async function adopt(
   const needsVouching = lock.horizonMs < Infinity;
   const finding = await verify(lock, (index, hasLock) => {
     const { firstFloor = -Infinity, isQuarantined } = voters.nodes[index] ?? {};
+    // Another library's lock has no fence to date it by, so its proof begins here.
+    if (lock.fence === 0) lock.provenFence = Math.max(lock.provenFence, firstFloor + 1);
     if (!hasLock || (needsVouching && firstFloor >= lock.provenFence)) return "gone";
     lock.presence.set(index, "holds");
     return isQuarantined === true ? "held for now" : "held";

@@ -1,10 +1,13 @@
-/** `holdfast/redlock` with default settings on one server that loses its data (E5, K13). */
+/** `holdfast/redlock` with default settings on servers that lose their data (E5, K13). */
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import Redlock, { ExecutionError, type Lock } from "../../src/integrations/redlock/index.ts";
+import { createLocker } from "../../src/index.ts";
+import Redlock, { ExecutionError, Lock } from "../../src/integrations/redlock/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
 import { failure } from "../harness/failure.ts";
 import { fleetsFor } from "../harness/fleet.ts";
@@ -116,3 +119,46 @@ test.concurrent("with redlockClients: false, using, extend and release go on", a
     leftKeys: 0,
   });
 });
+
+test.concurrent(
+  "on three servers, a holder that is cut off knows before a default locker gets its key",
+  async () => {
+    const fleet = await fleets(3);
+    const proxies = await proxied(fleet);
+    for (const proxy of proxies) cleanUp(() => proxy.close());
+    const redlock = new Redlock(proxies.map(({ url }) => new Redis(url).on("error", () => {})));
+    cleanUp(() => redlock.quit());
+    const plain = await redlock.acquire(["plain"], TEN_MINUTES);
+    // Where a server remembers it, the quarantine covers the whole of a lock whose holder has no signal.
+    const recorded = await Promise.all(fleet.nodes.map(async (node) => (await markerOf(node)).ttlMs));
+    expect(Math.max(...recorded)).toBe(TEN_MINUTES);
+
+    let seen: object | undefined;
+    const using = redlock.using(["using"], TEN_MINUTES, async (signal) => {
+      for (const proxy of proxies) proxy.blackhole(true);
+      await Promise.all(fleet.nodes.map((node) => node.cli("FLUSHALL")));
+      await using rival = createLocker({ mode: "quorum", nodes: fleet.urls });
+      await rival.using(["plain", "using"], () => {
+        seen = { isAborted: signal.aborted, isHeld: plain.lease.isHeld() };
+      });
+      for (const proxy of proxies) proxy.blackhole(false);
+    });
+    expect(await failure(using)).toBeInstanceOf(ExecutionError);
+    expect(seen).toEqual({ isAborted: true, isHeld: false });
+    expect(await failure(plain.release())).toBeInstanceOf(ExecutionError);
+  },
+);
+
+test.concurrent.each([1, 3])(
+  "a lock that redlock acquired on %i servers is extended and released by its value",
+  async (size) => {
+    const { nodes, urls } = await fleets(size);
+    const redlock = new Redlock(urls.map((url) => new Redis(url)));
+    cleanUp(() => redlock.quit());
+    await Promise.all(nodes.map((node) => node.cli("SET", "k", "c0ffee", "PX", String(TEN_MINUTES))));
+    const lock = await new Lock(redlock, ["k"], "c0ffee", [], Date.now() + TEN_MINUTES).extend(TEN_MINUTES);
+    // The nodes can vouch for it after a pause (E6).
+    expect(controlOf(lock.lease).lock.provenFence).toBeGreaterThan(0);
+    await lock.release();
+  },
+);

@@ -14,6 +14,7 @@ import type { RedlockAbortSignal, Routine } from "./routine.ts";
 import {
   type HoldfastSettings,
   type Options as OptionsOf4,
+  horizonOf,
   optionsOf,
   refuseScripts,
   type Settings,
@@ -101,7 +102,8 @@ export class Redlock extends EventEmitter {
     const databases = voters.map((client) => db ?? databaseOf(client));
     const settingsKey = holdfast === undefined ? JSON.stringify([driftFactor, databases]) : undefined;
     const hasNodeTimeout = holdfast?.nodeTimeoutMs !== undefined;
-    const shared = SharedLocker.over(clients, settingsKey, { options, databases, hasNodeTimeout });
+    const setup = { options, databases, hasNodeTimeout, horizonMs: horizonOf(holdfast) };
+    const shared = SharedLocker.over(clients, settingsKey, setup);
     return new Operations(this, voters as Client[], shared);
   }
 

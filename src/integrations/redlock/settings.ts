@@ -147,6 +147,11 @@ function isEndless(retryCount: number): boolean {
 const NODE_TIMEOUT_MS = 2_000;
 const CONNECT_TIMEOUT_MS_MIN = 1_000;
 
+/** On any number of servers, a lease is valid no longer than the quarantine of a default locker (K13). */
+export function horizonOf({ maxTtlMs }: HoldfastSettings = {}): number {
+  return maxTtlMs ?? TTL_MS;
+}
+
 /** redlock accepts any duration, so the user's `maxTtlMs` only sets the shortest quarantine. */
 export function optionsOf(
   clients: readonly RedlockClient[],

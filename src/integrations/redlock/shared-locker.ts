@@ -29,6 +29,7 @@ interface LockerSetup {
   /** The database of each node. */
   readonly databases: readonly number[];
   readonly hasNodeTimeout: boolean;
+  readonly horizonMs: number;
 }
 
 /** Keyed by the first client. */
@@ -116,8 +117,8 @@ export class SharedLocker {
   #createLocker(): Locker {
     const { options, ...setup } = this.#setup;
     const warn = (code: string, message: string) => machine.warn(code, withFacadeNames(message));
-    const reliesOnWholeTtl = serverCountOf(this.#clients) > 1;
-    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, reliesOnWholeTtl, ...setup });
+    const notesWholeTtl = serverCountOf(this.#clients) > 1;
+    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, notesWholeTtl, ...setup });
   }
 
   #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {
