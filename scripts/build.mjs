@@ -2,7 +2,7 @@
 //
 // The code is in dist/commonjs, and the ESM files re-export it, so a process that loads both has one copy and one set of types.
 // Modules are bundled into a few files, which load several times faster. They lie in lock/, cli/ and lab/ (parts.mjs), and ship as
-// the bundler wrote them: without comments, and with source maps that lead to the package's copy of the sources.
+// the bundler wrote them: without comments. The library's have source maps that lead to the package's copy of src/.
 // The build never runs that code, so it needs none of the optional peers.
 //
 // --if-needed skips an up-to-date build. npm runs it before packing, and when installing from git or from a clone.
@@ -27,7 +27,7 @@ import { checkDeclared } from "./declared.mjs";
 import { BIN, ENTRIES } from "./entries.mjs";
 import { licensesOf } from "./licenses.mjs";
 import { orSay, withPackages } from "./packages.mjs";
-import { fileInPart, GROUPS } from "./parts.mjs";
+import { fileInPart, GROUPS, isTool } from "./parts.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -79,6 +79,7 @@ async function build() {
   rmSync(join(root, "dist"), { recursive: true, force: true });
   const chunks = await writeCode();
   checkDeclared(chunks);
+  for (const chunk of chunks) if (chunk.type === "chunk" && isTool(chunk.moduleIds)) dropMap(chunk);
   declare();
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
@@ -114,6 +115,16 @@ async function writeCode() {
     groups: GROUPS,
     sharedFile: fileInPart,
   });
+}
+
+/**
+ * The sources of the command line and the laboratory don't ship, so their maps would lead nowhere.
+ *
+ * @param {{ fileName: string, code: string }} chunk
+ */
+function dropMap({ fileName, code }) {
+  rmSync(join(BUILT, `${fileName}.map`), { force: true });
+  writeFileSync(join(BUILT, fileName), code.replace(/^\/\/# sourceMappingURL=.*/m, ""));
 }
 
 /** Types are checked by `npm run typecheck`. */

@@ -90,12 +90,12 @@ test("the package contains the required files, and no tests", () => {
     "dist/cli/main.js",
   ])
     expect(files).toContain(file);
-  const shims = files.filter((file) => /^lab\/.*\.c$/.test(file));
+  const shims = sourceFilesIn("lab", ".c");
   expect(shims).not.toEqual([]);
   for (const file of shims) expect(files).toContain(`dist/commonjs/${file}`);
   expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual([]);
   // An alarm for something packed by mistake, such as a dependency, or sources copied into the source maps.
-  expect(packed.unpackedSize).toBeLessThan(8_000_000);
+  expect(packed.unpackedSize).toBeLessThan(6_500_000);
 });
 
 describe("for an auditor", () => {
@@ -121,10 +121,10 @@ describe("for an auditor", () => {
   }
 
   test("every path that a packed page names is in the package", () => {
-    // All sources are packed, and `npm run lint` finds a dead path in them.
-    for (const part of ["src", "lab", "cli"])
-      expect(filesIn(new RegExp(`^${part}/`)).toSorted()).toEqual(sourceFilesIn(part, ""));
-    const path = /`((?:dist|docs|test|scripts|spec|benchmarks|demo|examples|site)\/[\w./-]*|[A-Z]+\.md)`/g;
+    // All of src/ is packed, and `npm run lint` finds a dead path in it.
+    expect(filesIn(/^src\//).toSorted()).toEqual(sourceFilesIn("src", ""));
+    const path =
+      /`((?:dist|docs|lab|cli|test|scripts|spec|benchmarks|demo|examples|site)\/[\w./-]*|[A-Z]+\.md)`/g;
     const isPacked = (named: string) =>
       packed.files.some((file) => `/${file.path}/`.includes(`/${named.replace(/\/$/, "")}/`));
     const named = filesIn(/\.md$/).flatMap((page) =>
@@ -143,16 +143,19 @@ describe("for an auditor", () => {
     const sources = filesIn(/^dist\/.*\.js$/).flatMap(sourcesOf);
     expect(sources).toContain(sourceOf("attempt"));
     expect(sources.filter((source) => !existsSync(join(installed, source)))).toEqual([]);
+    const naming = filesIn(/^dist\/.*\.js$/).filter((file) => /^\/\/# sourceMappingURL=/m.test(textOf(file)));
+    expect(naming.filter((file) => !existsSync(join(installed, `${file}.map`)))).toEqual([]);
   });
 
   test("the built files keep the lock, the command line and the laboratory apart", () => {
     const built = filesIn(/^dist\/.*\.js$/);
     const foreign = built.flatMap((file) =>
-      sourcesOf(file).filter(
-        (source) => /^(?:cli|lab)\//.test(source) && !/^dist\/commonjs\/(?:cli|lab|sim|chaos)\//.test(file),
-      ),
+      /^dist\/commonjs\/(?:cli|lab|sim|chaos)\//.test(file)
+        ? []
+        : (textOf(file).match(/^\/\/ (?:cli|lab)\/.*/gm) ?? []),
     );
     expect(foreign).toEqual([]);
+    expect(textOf("dist/commonjs/lab/simulation.js")).toMatch(/^\/\/ lab\//m);
     const kernel = new Set(kernelFiles(installed).map((file) => `src/${file}`));
     const withKernel = built.filter((file) => sourcesOf(file).some((source) => kernel.has(source)));
     expect(new Set(withKernel.map(dirname))).toEqual(new Set(["dist/commonjs/lock"]));
@@ -445,10 +448,8 @@ test("the package's top level contains no build leftovers", () => {
     "LICENSE",
     "README.md",
     "SECURITY.md",
-    "cli",
     "dist",
     "docs",
-    "lab",
     "package.json",
     "src",
   ]);
