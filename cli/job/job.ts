@@ -83,6 +83,8 @@ export class Job {
       canary?.close();
       pauses.close();
       watchdog.close();
+      // The exit code reports a loss, so the caller's `await using` must not throw it again.
+      if (this.#lease.signal.aborted) await this.#lease.release();
     }
   }
 

@@ -38,4 +38,5 @@ export async function runsThroughFailover(timeline: Timeline, servers: ReplicaSe
     other === undefined && !lease.signal.aborted && lease.fence === fence,
     "the job runs through the failover, with its fence and without a second holder",
   );
+  await lease.release(); // The claim has reported any loss.
 }

@@ -181,5 +181,6 @@ function environmentOf(process: SimProcess, prng: Prng): Omit<Environment, "warn
     entropy: entropyFrom(prng),
     memory: (fenceTtlMs) => (memory ??= new MemoryNode(() => process.micros(), fenceTtlMs)),
     servers: () => servers,
+    ignoresGarbage: true,
   };
 }

@@ -45,7 +45,7 @@ async function afterLoss({ nodes, granted, restarted }: Loss, hasWitness = false
   const alice = start("alice", LONG);
   await simulation.run(alice.init());
   for (const { name } of serversIn(simulation, ~granted)) network.cut("alice", name);
-  const lease = await simulation.run(alice.acquire(KEY));
+  const lease = await simulation.run(alice.acquire(KEY, { autoExtend: false }));
   for (const { name } of servers) network.cut("alice", name);
   if (hasWitness) start("witness", LONG);
   await simulation.pass(100);
@@ -146,7 +146,7 @@ test.each(["restart", "flush", "failover"] as const)(
         await simulation.run(alice.init());
         await simulation.pass(1_000);
         if (loss === "failover") simulation.network.cut("n1", "n4");
-        const lease = await simulation.run(alice.acquire(key));
+        const lease = await simulation.run(alice.acquire(key, { autoExtend: false }));
         for (const { name } of simulation.servers) simulation.network.cut("alice", name);
         for (const server of serversIn(simulation, set)) {
           if (loss === "flush") server.flush();

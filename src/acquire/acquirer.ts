@@ -46,6 +46,7 @@ export interface AcquirerContext {
   readonly entropy: Entropy;
   readonly events: Events;
   readonly closing: AbortSignal;
+  readonly ignoresGarbage?: boolean;
 }
 
 export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;

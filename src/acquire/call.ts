@@ -50,7 +50,7 @@ export const NO_OPTIONS: AcquireOptions = {};
 
 interface CallTerms {
   readonly once: boolean;
-  /** A body needs automatic extension, and more initial validity. */
+  /** A body needs automatic extension whatever its ttl, and more initial validity. */
   readonly runsBody: boolean;
 }
 
@@ -112,7 +112,7 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
   const minValidityMs = minValidityOf(options, wanted, terms, settings);
   const ttlMs = ttlWithinMaxHold(wanted, minValidityMs, settings);
   const lockDelayMs = lockDelayOf(options, wanted.ttlMs, settings);
-  const autoExtend = options.autoExtend ?? terms.runsBody;
+  const renewal = renewalOf(options, terms.runsBody);
   const reserveMs = validityMs(ttlMs + lockDelayMs, settings) - validityMs(ttlMs, settings);
   const waitMs = number("waitMs", options.waitMs, settings.waitMs, AT_LEAST_0);
   return {
@@ -127,12 +127,13 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     minValidityMs: minValidityMs + reliableMs(ttlMs + lockDelayMs, settings) - reliableMs(ttlMs, settings),
     lockDelayMs,
     reserveMs,
-    shortTtlMs: askedTtlMs < wanted.ttlMs && !autoExtend ? askedTtlMs : undefined,
+    shortTtlMs: askedTtlMs < wanted.ttlMs && !renewal.autoExtend ? askedTtlMs : undefined,
     cannotBeTold: false,
     waitMs,
     isBounded: waitMs > 0 && (options.waitMs !== undefined || settings.hasWait),
     outageMs: terms.once || waitMs === 0 ? outageMsOf(settings) : settings.defaultWaitMs,
-    autoExtend,
+    autoExtend: renewal.autoExtend,
+    mayBeDropped: renewal.mayBeDropped,
     maxHoldMs,
     holdAtLeastMs: holdAtLeastOf(options, settings),
     once: terms.once,
@@ -143,6 +144,15 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     retry: undefined,
     inCallerContext: undefined,
   };
+}
+
+/** A lease renews unless its call chose a time limit. If nothing asked for that, it does so only while the program has it (K15). */
+export function renewalOf(
+  { autoExtend, ttlMs }: AcquireOptions,
+  runsBody: boolean,
+): { autoExtend: boolean; mayBeDropped: boolean } {
+  const mayBeDropped = !runsBody && autoExtend === undefined && ttlMs === undefined;
+  return { autoExtend: autoExtend ?? (runsBody || mayBeDropped), mayBeDropped };
 }
 
 /** In bytes, prefix included. Every request carries the keys. */

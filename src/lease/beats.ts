@@ -53,7 +53,9 @@ export class Beats {
 
   #create(instant: Instant): Beat {
     const run = () => this.#extendAll(beat);
-    const timer = instant === AT_ONCE ? void nextMicrotask(run) : this.#clock.at(instant, run);
+    // Each lease's own timer decides whether it keeps the process alive.
+    const timer = instant === AT_ONCE ? undefined : this.#clock.at(instant, run, true);
+    if (timer === undefined) nextMicrotask(run);
     const beat: Beat = { instant, extenders: [], timer, size: 0 };
     this.#beats.set(instant, beat);
     return beat;

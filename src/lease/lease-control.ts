@@ -3,6 +3,7 @@
  * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (docs/audit.md).
  */
 import { assert } from "../support/assert.ts";
+import { OwnAbort } from "../support/callbacks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { patiently } from "../clock/patiently.ts";
@@ -11,6 +12,7 @@ import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
 import type { Tally } from "../quorum/tally.ts";
 import { Extender } from "./extender.ts";
+import { Handle } from "./handle.ts";
 import { type DetectedLoss, LeaseState } from "./lease-state.ts";
 import { Lease } from "./lease.ts";
 import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
@@ -33,6 +35,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** The bodies of nested `using` calls that run under this lease. */
   nestedBodies: OpenCalls | undefined;
   #extender: Extender | undefined;
+  #handle: Handle | undefined;
   #report: Promise<ReleaseReport> | undefined;
   #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
   /** For `holdfast chaos`: called before any request that lets other clients in. Events come only after the replies. */
@@ -50,6 +53,29 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   get extender(): Extender {
     return (this.#extender ??= new Extender(this));
+  }
+
+  /** The lease for a caller that must release it. */
+  handOut(): Lease {
+    const { call, home } = this.terms;
+    if (call.mayBeDropped !== true || home.ignoresGarbage === true) return this.lease;
+    const lease = new Lease(this);
+    this.#handle = new Handle(lease);
+    return lease;
+  }
+
+  /** The object that the caller got, while it exists. */
+  get callersLease(): Lease {
+    return this.#handle?.lease ?? this.lease;
+  }
+
+  get isDropped(): boolean {
+    return this.#handle !== undefined && this.#handle.lease === undefined;
+  }
+
+  signalOf(lease: Lease): AbortSignal {
+    const signal = this.signal(OwnAbort);
+    return lease === this.lease || !this.isOpen ? signal : (this.#handle?.signalOf(signal) ?? signal);
   }
 
   /** After the lease's end: settles once no round is in flight, which could put the lock back after its release (K5). */
@@ -121,10 +147,12 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   }
 
   release(work: Work): Promise<ReleaseReport> {
+    if (this.hasSignal) this.loss(); // A release must not hide an expiry from the signal (K2).
     if (this.#report !== undefined) return this.#report;
     this.isReleased = true;
     this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();
+    if (this.#handle !== undefined) void this.#report.then(() => this.#handle?.end());
     return this.#report;
   }
 
@@ -142,8 +170,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.isReleased = true;
     this.#report = Promise.resolve({ outcome: "detached", uncertain: [] });
     this.#emitReleased("detached", terms.home.clock.coarseNow(), this.validUntil);
-    this.onAborted();
     this.#stopNestedBodies();
+    this.onAborted();
     const { keys, holder, fence, shared } = this.lease;
     const proposal = Math.max(this.lock.largestProposal, this.lock.provenFence);
     const token = { keys, holder, fence, proposal, ttlMs: extender.ttlMs };
@@ -185,6 +213,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   protected onAborted(): void {
     this.terms.home.queue.leave(this.terms);
     this.terms.home.unlist(this.terms);
+    this.#handle?.end();
   }
 
   /** An explicit release does not wait for nested `using` bodies, since one of them may be its caller. */

@@ -1,5 +1,5 @@
 /**
- * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal by a local timer
+ * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal, by a local timer or at a check,
  * before the validity ends (K2), and never revives a lease that is lost or released. A lease whose lock outlasts its validity is in
  * doubt in between, unless its holder has been told (E6).
  * Kernel: mutual exclusion (S1) depends on this file, which decides `isHeld()` (docs/audit.md).
@@ -27,6 +27,8 @@ export interface LeaseLimits {
   readonly shortTtlMs?: number | undefined;
   /** The holder of a plain lock of holdfast/redlock has no signal, and works on whatever happens. */
   readonly cannotBeTold?: boolean;
+  /** The lease renews although its call didn't ask for that (K15). */
+  readonly mayBeDropped?: boolean;
 }
 
 /**
@@ -56,7 +58,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.#limits = limits;
     this.#shortUntil = this.acquiredAt + (limits.shortTtlMs ?? Infinity);
     lock.attach(this);
-    this.#timer = this.#setGuardTimer();
+    this.#timer = this.#setGuardTimer(false);
   }
 
   abstract onLateExtension(tally: Tally): void;
@@ -143,15 +145,22 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   /** The controller is made on demand, since most holders never read the signal. */
-  signal(Controller: new () => AbortController): AbortSignal {
+  signal(Controller: new (update: () => void) => AbortController): AbortSignal {
     const wasUnheard = this.#isUnheard;
-    this.#abort ??= new Controller();
+    this.#abort ??= new Controller(() => this.#updateSignal());
     if (wasUnheard && this.isOpen) {
       this.#timer.cancel();
       this.#timer = this.#setGuardTimer();
     }
     if (this.#loss !== undefined) this.#abort.abort(this.#loss.reason);
     return this.#abort.signal;
+  }
+
+  /** Runs at each check of the signal, since a busy process runs no timer (K2). A holder that is told keeps no lease in doubt (E6). */
+  #updateSignal(): void {
+    if (!this.isOpen) return;
+    if (this.clock.now() >= this.endsAt - this.#warningMs) this.#expire();
+    else if (!this.isHeld()) this.lose("expired");
   }
 
   /** `isWarning`: the holder may finish its work until the lease ends, and a confirmation then still counts (K2, K10). */
@@ -189,19 +198,30 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.lose(this.acquiredAt + maxHoldMs < lockEndsAt ? "max-hold" : "expired", true);
   }
 
-  /** Aborts the signal shortly before the validity ends (K2). The timer is set again when it fires, so that an extension costs no timer. */
-  #setGuardTimer(): Timer {
-    const { maxHoldMs, lockDelayMs, shortTtlMs = Infinity } = this.#limits;
-    const [{ endsAt }, { ttlMs, validUntil, horizonMs }] = [this, this.lock];
-    const warningMs = Math.min(guardMs(ttlMs - lockDelayMs), maxHoldMs / 4, shortTtlMs / 4);
+  /**
+   * Aborts the signal shortly before the validity ends (K2). The timer is set again when it fires, so that an extension costs no timer.
+   * It also keeps the process alive, but for a lease that renews unasked only the first time (K15).
+   */
+  #setGuardTimer(unref = this.#limits.mayBeDropped === true): Timer {
+    const [{ endsAt }, { validUntil, horizonMs }] = [this, this.lock];
     // A warning ends the confirmations, and a holder that can't hear it needs them until its end (K13).
-    const abortsAt = this.#isUnheard ? endsAt : endsAt - warningMs;
+    const abortsAt = this.#isUnheard ? endsAt : endsAt - this.#warningMs;
     const lapsesAt = validUntil < endsAt && !this.#isUnheard ? validUntil - guardMs(horizonMs) : Infinity;
-    if (lapsesAt < abortsAt) return this.clock.at(lapsesAt, () => this.#onUnconfirmed(validUntil));
-    return this.clock.at(abortsAt, () => {
+    if (lapsesAt < abortsAt) return this.clock.at(lapsesAt, () => this.#onUnconfirmed(validUntil), unref);
+    const onDue = (): void => {
       if (this.endsAt > endsAt) this.#timer = this.#setGuardTimer();
       else this.#expire();
-    });
+    };
+    return this.clock.at(abortsAt, onDue, unref);
+  }
+
+  protected get hasSignal(): boolean {
+    return this.#abort !== undefined;
+  }
+
+  get #warningMs(): number {
+    const { maxHoldMs, lockDelayMs, shortTtlMs = Infinity } = this.#limits;
+    return Math.min(guardMs(this.lock.ttlMs - lockDelayMs), maxHoldMs / 4, shortTtlMs / 4);
   }
 
   get #isUnheard(): boolean {

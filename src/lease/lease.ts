@@ -5,7 +5,6 @@
  */
 import { assert } from "../support/assert.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
-import { OwnAbort } from "../support/callbacks.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
 import type { ReleaseReport } from "../quorum/held-lock.ts";
 import type { LeaseControl } from "./lease-control.ts";
@@ -15,15 +14,20 @@ import type { LeaseToken, ReleaseOptions } from "./terms.ts";
 /** @internal The library's side of a lease. */
 export let controlOf: (lease: Lease) => LeaseControl;
 
-/** @internal Returns the lease, which must be the one made for this call: two callers with one lease would both hold the lock. */
+/** @internal Returns the caller's lease. It must be the one made for this call: two callers with one lease would both hold the lock. */
 export function ownLease(lease: Lease, call: Pick<LeaseLimits, "asked">): Lease {
   assert(controlOf(lease).asked === call.asked, "a call would get the lease of another call");
-  return lease;
+  return controlOf(lease).handOut();
 }
 
-/** A lock that was acquired. Made by `acquire`, `tryAcquire`, `using` and `tryUsing`. */
+/**
+ * A lock that was acquired. Made by `acquire`, `tryAcquire`, `using` and `tryUsing`.
+ *
+ * Unless its call named `ttlMs` or `autoExtend`, it is extended for as long as the program keeps the lease, its `signal` or its `release`.
+ */
 export class Lease implements AsyncDisposable {
   readonly #control: LeaseControl;
+  #signal: AbortSignal | undefined;
 
   static {
     controlOf = (lease) => lease.#control;
@@ -43,6 +47,7 @@ export class Lease implements AsyncDisposable {
   /** @internal */
   constructor(control: LeaseControl) {
     this.#control = control;
+    this.release = this.release.bind(this); // For `const { release } = lease`.
   }
 
   /** The key, or the first of several. */
@@ -73,7 +78,7 @@ export class Lease implements AsyncDisposable {
 
   /**
    * How many callers wait for a key of this lease: calls of this process, and other processes. A hint, so that a long job can yield. Other
-   * processes are counted at each extension, so with `autoExtend` the number is at most a third of the ttl old. The observer gets the event
+   * processes are counted at each extension, so while the lease renews, the number is at most a third of the ttl old. The observer gets the event
    * `wanted` when the first one waits.
    *
    * @example
@@ -105,6 +110,9 @@ export class Lease implements AsyncDisposable {
    * before the validity ends. Aborts at once when a quorum of nodes reports that the lock is gone, or the locker closes. `release()` aborts it
    * only while a nested `using` still runs. Listeners run in the async context in which the signal was first read.
    *
+   * `aborted` and `throwIfAborted()` read the clock, so they also stop a loop that gives timers no turn. A signal that `AbortSignal.any`
+   * derives from this one does not.
+   *
    * @example
    * await locker.using("report", async ({ signal }) => {
    *   const answer = await fetch("data:,pages", { signal }); // Ends when the lock does.
@@ -112,7 +120,7 @@ export class Lease implements AsyncDisposable {
    * });
    */
   get signal(): AbortSignal {
-    return this.#control.signal(OwnAbort);
+    return (this.#signal ??= this.#control.signalOf(this));
   }
 
   /**
@@ -205,7 +213,7 @@ export class Lease implements AsyncDisposable {
    *
    * @example
    * const message = JSON.stringify(await lease.detach()); // For another process:
-   * const adopted = await locker.adopt(JSON.parse(message), { autoExtend: true });
+   * const adopted = await locker.adopt(JSON.parse(message));
    * await adopted.release();
    */
   detach(): Promise<LeaseToken> {
@@ -222,8 +230,15 @@ export class Lease implements AsyncDisposable {
     return this.#control.release((options?.done ?? true) ? "done" : "undone");
   }
 
-  /** For `await using`: as `release`. */
+  /**
+   * For `await using`: releases the lock, then throws `LeaseLostError` if the lease was lost, as `using` does. If the block has thrown too,
+   * JavaScript wraps both errors in a `SuppressedError`. Throws nothing after an explicit `release` or `detach`.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
+    const control = this.#control;
+    if (control.isInDoubt) await control.resolveDoubt();
+    const isLost = !control.isReleased && control.lossOfWork() !== undefined;
     await this.release();
+    if (isLost) control.throwIfEnded();
   }
 }

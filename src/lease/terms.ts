@@ -35,6 +35,7 @@ export interface LeaseServices<Call> {
   readonly events: Events;
   readonly beats: Beats;
   readonly quorum: number;
+  readonly ignoresGarbage?: boolean;
   readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
   checkTtl(ttlMs: number): void;
   despitePauses<T>(question: Question<T>): Promise<T>;

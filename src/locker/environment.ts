@@ -43,6 +43,8 @@ export interface Environment extends Embedding {
   readonly forgetAfterMs?: number;
   /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients (G16). */
   readonly areServersNew?: () => boolean;
+  /** For the simulation, whose runs must not depend on the garbage collector: no lease counts as dropped (K15). */
+  readonly ignoresGarbage?: boolean;
   /** For the simulation: called for each fleet. */
   readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */

@@ -5,7 +5,7 @@
  */
 import { setMaxListeners } from "node:events";
 
-import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
+import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf, renewalOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { assert } from "../support/assert.ts";
 import { checkCalls, warnOfSurplus } from "../call-forms.ts";
@@ -95,6 +95,9 @@ export class Locker implements AsyncDisposable {
    * `AcquireTimeoutError` after `waitMs`, `QuorumUnreachableError` if too few nodes can vote, `QueueFullError` if too many calls are
    * waiting, or the reason of `options.signal`.
    *
+   * The lease is extended until its release, unless the call names a `ttlMs` or `autoExtend: false`. One that is garbage-collected without a
+   * release expires, with a warning.
+   *
    * @example
    * const lease = await locker.acquire(["account:1", "account:2"], { waitMs: 5_000 });
    * try {
@@ -117,7 +120,8 @@ export class Locker implements AsyncDisposable {
 
   /**
    * Waits for no holder, and bypasses this locker's queue. Resolves to the lease, or to undefined if a key is held. Rejects with
-   * `QuorumUnreachableError` if that is unknown. A split vote, a short outage or a quarantine only delays it.
+   * `QuorumUnreachableError` if that is unknown. A split vote, a short outage or a quarantine only delays it. The lease is extended as
+   * that of `acquire`.
    *
    * @example
    * const lease = await locker.tryAcquire("report");
@@ -230,14 +234,16 @@ export class Locker implements AsyncDisposable {
   /**
    * Takes over a lock from `lease.detach`, or from a holder that is certainly dead, keeping its holder value and fence. Rejects with
    * `LeaseLostError` if the lock is gone. Rejects with `QuorumUnreachableError` if too few nodes confirm it while `minValidityMs` remains;
-   * you can then retry until the lock expires.
+   * you can then retry until the lock expires. As with `acquire`, the lease is extended unless `options` names a `ttlMs`.
    */
   async adopt(token: LeaseToken, options: AcquireOptions = NO_OPTIONS): Promise<Lease> {
     const { keys, holder, fence, proposal, ttlMs, shared } = checkToken(token);
     const given = checkCallOptions(options);
     const owner = ownerIn(holder) ?? given.owner;
-    const terms = { ...given, ttlMs: given.ttlMs ?? ttlMs, owner, shared };
-    const call = this.#parts.kinds.attempt(keys, terms);
+    // The token's ttl is no time limit that this call has chosen.
+    const { autoExtend, mayBeDropped } = renewalOf(given, false);
+    const terms = { ...given, ttlMs: given.ttlMs ?? ttlMs, autoExtend, owner, shared };
+    const call = { ...this.#parts.kinds.attempt(keys, terms), mayBeDropped };
     const { nodeKeys, sharedKeys } = call;
     const lease = await this.#shards.adopt(call, {
       nodeKeys,
@@ -396,7 +402,8 @@ export class Locker implements AsyncDisposable {
     // A paused process may still list a lease that has expired, so each one reads the clock (K8).
     return this.#shards.all
       .flatMap(({ acquirer }) => acquirer.leases())
-      .filter((lease) => controlOf(lease).isLive);
+      .filter((lease) => controlOf(lease).isLive)
+      .map((lease) => controlOf(lease).callersLease);
   }
 
   /** Each node's state and its holder of the key. For diagnosis, never for decisions. */

@@ -191,7 +191,7 @@ export interface AcquireOptions {
    * Default false.
    */
   readonly shared?: boolean | readonly string[] | undefined;
-  /** The ttl of the lock. Integer, 1 … the locker's `maxTtlMs`; default the locker's option. */
+  /** The ttl of the lock. In a call without a body, it turns `autoExtend` off. Integer, 1 … the locker's `maxTtlMs`; default the locker's option. */
   readonly ttlMs?: number | undefined;
   /** How long to wait for a held key; in `tryAcquire`, only for servers. At least 0, which makes a single try; default the locker's option. */
   readonly waitMs?: number | undefined;
@@ -201,7 +201,10 @@ export interface AcquireOptions {
   readonly owner?: string | undefined;
   /** Shown beside the owner by `inspect` and the command line, such as a job id. 1 … 200 printable characters; default none. */
   readonly note?: string | undefined;
-  /** Whether to extend the lease until it is released. Default true in `using` and `tryUsing`, otherwise false. */
+  /**
+   * Whether to extend the lease until it is released. Default true, except in a call without a body that names a `ttlMs`. Only an explicit
+   * true also extends a lease that the program has dropped.
+   */
   readonly autoExtend?: boolean | undefined;
   /** Frees the lock after this time, extensions included, even if its holder hangs. At least 1; default no limit. */
   readonly maxHoldMs?: number | undefined;

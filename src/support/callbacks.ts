@@ -24,8 +24,10 @@ export function outside<T>(run: () => T): T {
 export class OwnAbort extends SavedContext {
   readonly #controller = new AbortController();
 
-  constructor() {
+  /** `update` runs whenever the signal's state is read, and may abort it. */
+  constructor(update?: () => void) {
     super("HOLDFAST_ABORT");
+    if (update !== undefined) updatedBy(this.signal, update);
   }
 
   get signal(): AbortSignal {
@@ -35,6 +37,43 @@ export class OwnAbort extends SavedContext {
   abort(reason: unknown): void {
     this.runInAsyncScope(() => this.#controller.abort(reason));
   }
+}
+
+const UPDATE = Symbol("holdfast.update");
+
+type Updated = AbortSignal & { readonly [UPDATE]: () => void };
+
+function updated(signal: Updated, name: "aborted" | "reason"): unknown {
+  signal[UPDATE]();
+  return Reflect.get(Object.getPrototypeOf(signal) as object, name, signal);
+}
+
+/** Shared, so that all these signals have one shape. */
+const UPDATED: PropertyDescriptorMap & ThisType<Updated> = {
+  aborted: {
+    configurable: true,
+    get(this: Updated) {
+      return updated(this, "aborted");
+    },
+  },
+  reason: {
+    configurable: true,
+    get(this: Updated) {
+      return updated(this, "reason");
+    },
+  },
+  throwIfAborted: {
+    configurable: true,
+    writable: true,
+    value(this: Updated) {
+      if (this.aborted) throw this.reason;
+    },
+  },
+};
+
+/** Makes a signal call `update` before it answers, since a busy process runs no timer. It stays the platform's own object. */
+export function updatedBy(signal: AbortSignal, update: () => void): AbortSignal {
+  return Object.defineProperties(Object.defineProperty(signal, UPDATE, { value: update }), UPDATED);
 }
 
 /** Passes a user function's exception or rejection to `onError`: an unhandled rejection would end the process. */

@@ -14,7 +14,7 @@ inEachMode(
       key,
     }) => {
       const [mine, theirs] = [await client(), await client()];
-      const lease = await mine.acquire(key);
+      const lease = await mine.acquire(key, { autoExtend: false });
       const next = await theirs.acquire(key);
       expect(lease.isHeld()).toBe(false);
       expect(next.fence).toBeGreaterThan(lease.fence);

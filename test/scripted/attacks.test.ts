@@ -88,7 +88,7 @@ describe("G2: one server gets one vote", () => {
     a.redirect("n2", "n1");
     await simulation.pass(500);
     server(here, "n1").pause();
-    const held = await simulation.run(b.locker.acquire("k"));
+    const held = await simulation.run(b.locker.acquire("k", { autoExtend: false }));
     await simulation.pass(100);
     server(here, "n1").resume();
     await simulation.pass(100);
@@ -102,7 +102,7 @@ describe("N2: no client shortens another client's quarantine", () => {
     const here = await fleet(seed, 3, { ttlMs: 10_000 });
     const { simulation, a, b } = here;
     server(here, "n3").pause();
-    const held = await simulation.run(a.locker.acquire("k"));
+    const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     await simulation.pass(400);
     server(here, "n3").resume();
     await simulation.pass(100);
@@ -136,7 +136,7 @@ describe("N2: no client shortens another client's quarantine", () => {
   it("a holdfast/redlock client that starts after a full flush doesn't shorten a strict client's quarantine", async () => {
     const here = await fleet("facade", 3, { ttlMs: 10_000 });
     const { simulation, a, b } = here;
-    const held = await simulation.run(a.locker.acquire("k"));
+    const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     for (const each of simulation.servers) each.flush();
     const facade = simulation.start("facade", FACADE);
     await simulation.run(facade.locker.acquire("other"));
@@ -276,7 +276,7 @@ describe("K6: a client whose clock is slewed", () => {
       const slow = here.simulation.start("slow", { ttlMs: 10_000, clockRate: 1 - Math.abs(slew) });
       const fast = here.simulation.start("fast", { ttlMs: 10_000, clockRate: 1 + Math.abs(slew) });
       const [holder, waiter] = slew < 0 ? [slow, here.b] : [slow, fast];
-      const held = await here.simulation.run(holder.locker.acquire("k"));
+      const held = await here.simulation.run(holder.locker.acquire("k", { autoExtend: false }));
       await expectExclusion(here, held, waiter.locker.acquire("k", { waitMs: 20_000 }));
     },
   );
@@ -286,7 +286,7 @@ describe("key names, queues and requested validity", () => {
   it("adopt() never returns a lease with less than minValidityMs left", async () => {
     const here = await fleet("adopt", 3, { ttlMs: 1_000, nodeTimeoutMs: 900, clockWindowMs: 0 });
     const { simulation, a, b } = here;
-    const lease = await simulation.run(a.locker.acquire("k"));
+    const lease = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     const token = await simulation.run(lease.detach());
     simulation.network.weather = { ...CALM, delayMsMin: 150, delayMsMax: 150 };
     const got = await simulation.run(outcomeOf(b.locker.adopt(token, { minValidityMs: 850 })));
@@ -316,7 +316,7 @@ describe("key names, queues and requested validity", () => {
       ttlMs: 10_000,
     });
     const { simulation, a, b } = here;
-    const held = await simulation.run(a.locker.acquire("k"));
+    const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     const only = server(here, "n1");
     only.kill();
     only.stepClock(-HOUR_MS);
@@ -365,7 +365,7 @@ describe("G6: an address that switches servers and back", () => {
     await simulation.run(a.locker.init());
     await simulation.run(Promise.all([a.locker.ready(), b.locker.ready()]));
     for (const client of whoSees(here)) client.redirect("n1", "n2");
-    const held = await simulation.run(a.locker.acquire("k", { waitMs: 20_000 }));
+    const held = await simulation.run(a.locker.acquire("k", { waitMs: 20_000, autoExtend: false }));
     for (const client of whoSees(here)) client.redirect("n1", "n1");
     await simulation.pass(300);
     await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 1_000 }));
@@ -768,8 +768,8 @@ describe("regressions from the simulation's pace variant", () => {
   it("a single-key waiter is notified even if its process also has a multi-key call waiting for that key", async () => {
     const here = await fleet("one of two", 3, { ttlMs: 20_000 });
     const { simulation, a, b } = here;
-    await simulation.run(a.locker.acquire("red"));
-    const green = await simulation.run(a.locker.acquire("green"));
+    await simulation.run(a.locker.acquire("red", { autoExtend: false }));
+    const green = await simulation.run(a.locker.acquire("green", { autoExtend: false }));
     const both = outcomeOf(b.locker.acquire(["red", "green"], { waitMs: 3_000 }));
     await simulation.pass(100);
     const one = b.locker.acquire("green", { waitMs: 10_000 });
@@ -793,7 +793,7 @@ describe("a client that reaches only one node, whose clock is wrong", () => {
   /** a holds n1 and n2. */
   async function held(here: Here): Promise<Lease> {
     server(here, "n3").pause();
-    const lease = await here.simulation.run(here.a.locker.acquire("k"));
+    const lease = await here.simulation.run(here.a.locker.acquire("k", { autoExtend: false }));
     await here.simulation.pass(400);
     server(here, "n3").resume();
     await here.simulation.pass(100);
@@ -859,7 +859,7 @@ describe("a client that reaches only one node, whose clock is wrong", () => {
 
 it("a release reaches a node whose clock was ahead during an extension (C5)", async () => {
   const here = await fleet("ended briefly", 3, { ttlMs: 20_000 });
-  const lease = await here.simulation.run(here.a.locker.acquire("k"));
+  const lease = await here.simulation.run(here.a.locker.acquire("k", { autoExtend: false }));
   for (const name of ["n1", "n2"]) {
     server(here, name).stepClock(60_000);
     await here.simulation.run(lease.extend().catch(() => undefined));

@@ -257,9 +257,9 @@ describe.each([
             });
             if (step < 19) await alice.process.sleep(0.1);
           }
-          return signal.aborted;
+          return signal; // A check in doubt would end the lease (K2).
         });
-        expect(await site.simulation.run(work)).toBe(isClosing);
+        expect((await site.simulation.run(work)).aborted).toBe(isClosing);
       },
     );
 
@@ -353,7 +353,9 @@ describe.each([
     test("as a locker's default, carries a longer body", async () => {
       const { simulation, alice } = await holding({}, { ttlMs: 100 });
       await simulation.run(alice.locker.using("other", () => alice.process.sleep(5_000)));
-      expect((await simulation.run(alice.locker.acquire("third"))).remainingMs()).toBeLessThan(100);
+      expect(
+        (await simulation.run(alice.locker.acquire("third", { autoExtend: false }))).remainingMs(),
+      ).toBeLessThan(100);
     });
   });
 });

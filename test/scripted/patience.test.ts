@@ -313,7 +313,9 @@ describe.each(MODES)("in %s mode", (mode, nodes) => {
     async (beforeMs, ms, afterMs, answer) => {
       const waitMs = mode === "single" ? 10_000 : 12_800;
       const { simulation, locker, stall } = await start(mode, nodes);
-      await simulation.run(simulation.start("b", { mode, ttlMs: waitMs + afterMs }).locker.acquire("k"));
+      await simulation.run(
+        simulation.start("b", { mode, ttlMs: waitMs + afterMs }).locker.acquire("k", { autoExtend: false }),
+      );
       const began = simulation.clock.now();
       simulation.clock.at(began + waitMs - beforeMs, () => stall(ms));
       const call = locker.acquire("k").then(

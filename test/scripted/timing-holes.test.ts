@@ -398,7 +398,7 @@ describe("a node whose clock jumps ahead", () => {
     site.cut("carol", site.servers[2]);
     site
       .start("carol")
-      .locker.adopt(token)
+      .locker.adopt(token, { autoExtend: false })
       .then(
         (adopted) => site.leases.splice(0, 1, adopted),
         () => {},
@@ -413,7 +413,7 @@ describe("a node whose clock jumps ahead", () => {
     const carol = await site.open("carol");
     site.cut("alice", n3);
     await site.take(site.start("alice"), { shared: true });
-    const reading = await site.simulation.run(carol.locker.acquire(KEY, { shared: true }));
+    const reading = await site.simulation.run(carol.locker.acquire(KEY, { shared: true, autoExtend: false }));
     site.cut("bob", n2);
     void site.ask(site.start("bob"));
     await site.watch(500);

@@ -150,7 +150,7 @@ describe("calls within one process", () => {
   test("a local waiter gets the lock when the previous lease expires without a release", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
-    const lease = await here.simulation.run(locker.acquire("k"));
+    const lease = await here.simulation.run(locker.acquire("k", { autoExtend: false }));
     const next = locker.acquire("k");
     const { value, tookMs } = await timed(here, next);
     expect(lease.isHeld()).toBe(false);

@@ -154,7 +154,10 @@ export class Operations {
     const fence = fenceIn(holder) ?? 0;
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
-      return locker.leases().find(isSame) ?? locker.adopt({ keys, holder, fence, proposal: fence, ttlMs });
+      return (
+        locker.leases().find(isSame) ??
+        locker.adopt({ keys, holder, fence, proposal: fence, ttlMs }, { ttlMs })
+      );
     };
     return this.#withLocker(call, step, find);
   }

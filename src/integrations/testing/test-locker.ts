@@ -79,7 +79,7 @@ export class TestLocker extends Locker {
     this.#rival = new Locker({ mode: "memory", owner: RIVAL, keyPrefix }, environment);
   }
 
-  /** Holds keys as another owner until the lease is released or this locker closes. Like `acquire`, but extends by default. */
+  /** Holds keys as another owner until the lease is released or this locker closes. Like `acquire`, but also extends a lease that the test drops or gives a `ttlMs`. */
   hold(keys: Keys, options: AcquireOptions = {}): Promise<Lease> {
     return this.#rival.acquire(keys, { autoExtend: true, ...options });
   }

@@ -59,7 +59,7 @@ async function serve<T>(
   body: (term: Term) => T | Promise<T>,
   ends: Ends,
 ): Promise<{ readonly value: T } | undefined> {
-  const resignation = new OwnAbort();
+  const resignation = new OwnAbort(() => void lease.signal.aborted);
   const sources = [lease.signal, ...ends];
   const resign = (): void => resignation.abort(sources.find((source) => source?.aborted)?.reason);
   for (const source of sources) source?.addEventListener("abort", resign);

@@ -12,7 +12,7 @@ import { type AcquireFailure, type Attempt, isByRivals, isFinal } from "../../ac
 import { assert } from "../../support/assert.ts";
 import { checkCalls } from "../../call-forms.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
-import { Lease } from "../../lease/lease.ts";
+import { controlOf, Lease } from "../../lease/lease.ts";
 import { type Inspection, readAll } from "../../node/inspection.ts";
 import type { NodeSnapshot } from "../../node/lock-node.ts";
 import { slotKey } from "../../node/slot-names.ts";
@@ -311,5 +311,6 @@ export class Semaphore {
 function permitOf(lease: Lease, count: number | "all"): Permit {
   const slots = new Set(slotsOf(lease.keys));
   assert(count === "all" ? slots.size > 0 : slots.size === count, "a lease would hold too few slots");
-  return lease as Permit;
+  const { slot, slots: own } = lease as Permit;
+  return Object.assign(controlOf(lease).handOut(), { slot, slots: own });
 }

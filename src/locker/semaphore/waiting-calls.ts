@@ -195,6 +195,7 @@ function hasSameTerms(one: AcquireCall, other: AcquireCall | undefined): boolean
       one.lockDelayMs === other.lockDelayMs &&
       one.minValidityMs === other.minValidityMs &&
       one.autoExtend === other.autoExtend &&
+      one.mayBeDropped === other.mayBeDropped &&
       one.maxHoldMs === other.maxHoldMs &&
       one.holdAtLeastMs === other.holdAtLeastMs)
   );

@@ -39,7 +39,7 @@ describe.each(MODES_AND_SIZES)("$name", (mode) => {
     play(mode, async ({ client, sleep }) => {
       const events: HoldfastEvent[] = [];
       const locker = await client({ observer: (event) => events.push(event) });
-      const lease = await locker.acquire(KEY);
+      const lease = await locker.acquire(KEY, { autoExtend: false });
       expect(lease.signal.aborted).toBe(false);
       await sleep(lease.remainingMs() - 5);
       expect(lease.signal.reason).toBeInstanceOf(LeaseLostError);

@@ -21,7 +21,7 @@ describe.each(MODES_AND_SIZES)("$name", (mode) => {
   test("a waiter gets the lock when it expires, with a larger fence", () =>
     play(mode, async ({ client, now }) => {
       const [mine, theirs] = [await client(), await client()];
-      const lease = await mine.acquire(KEY);
+      const lease = await mine.acquire(KEY, { autoExtend: false });
       const began = now();
       const next = await theirs.acquire(KEY, { waitMs: 3 * TTL_MS });
       expect(now() - began).toBeGreaterThan(TTL_MS - AT_ONCE_MS);

@@ -76,7 +76,7 @@ describe.each([TTL_MS, MAX_TTL_MS])("with a ttl of %d ms", (ttlMs) => {
     "the validity of %s is that of the request which the servers granted",
     async (_, round) => {
       const stage = await start();
-      const first = await stage.simulation.run(stage.locker.acquire("k"));
+      const first = await stage.simulation.run(stage.locker.acquire("k", { autoExtend: false }));
       await stage.simulation.pass(50);
       stage.delayReplies(40);
       const lease = await stage.simulation.run(round(stage, first, ttlMs));
@@ -157,7 +157,7 @@ test("every acquire tells a restarted server the quarantine, the window and the 
   restart("n1");
   await simulation.pass(quarantineMs + 1_000);
   // The reply to the first brings a new marker, and with it a new head for the calls.
-  for (const key of ["a", "b"]) await simulation.run(locker.acquire(key));
+  for (const key of ["a", "b"]) await simulation.run(locker.acquire(key, { autoExtend: false }));
   const terms = { quarantineMs, clockWindowMs: WINDOW_MS, leadMs: WINDOW_MS };
   expect(executions.filter(({ server }) => server === "n1")).toMatchObject([{ terms }, { terms }]);
 });

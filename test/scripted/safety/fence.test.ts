@@ -90,7 +90,7 @@ testStories({
     await stage.take(client, { isShared: true });
     stage.setClocks({ n2: -600 });
     const granted = stage.referee.expect({ keys: ["k"], shared: ["k"], continues });
-    await stage.run(client.locker.adopt(token).then(granted));
+    await stage.run(client.locker.adopt(token, { autoExtend: false }).then(granted));
   },
 
   async "an expired token is adopted after another holder"(stage) {
@@ -100,6 +100,10 @@ testStories({
     const token = await continues.detach();
     await stage.pass(1_100);
     await stage.tryOnce(client);
-    await stage.run(client.locker.adopt(token).then(stage.referee.expect({ keys: ["k"], continues })));
+    await stage.run(
+      client.locker
+        .adopt(token, { autoExtend: false })
+        .then(stage.referee.expect({ keys: ["k"], continues })),
+    );
   },
 });

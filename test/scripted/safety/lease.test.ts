@@ -45,7 +45,9 @@ function lateConfirmation(downgrades: boolean) {
   return async (stage: Stage) => {
     const [holder, rival] = await pair(stage, { ...SINGLE, ...HASTY, maxTtlMs: 3_000 });
     const wanted: Wanted = { keys: ["k"] };
-    const lease = await stage.run(holder.locker.acquire("k").then(stage.referee.expect(wanted)));
+    const lease = await stage.run(
+      holder.locker.acquire("k", { autoExtend: false }).then(stage.referee.expect(wanted)),
+    );
     if (lease === undefined) return;
     const arrive = stage.delay("n2", holder);
     await stage.run(lease.extend(3_000));
@@ -185,7 +187,9 @@ testStories({
     await stage.pass(5);
     for (const node of ["n2", "n3"]) stage.delay(holder, node);
     // Q7: with a waiter, n1 replies for each lease.
-    void rival.locker.acquire("k").then(stage.referee.expect({ keys: ["k"] }), stage.tolerate);
+    void rival.locker
+      .acquire("k", { autoExtend: false })
+      .then(stage.referee.expect({ keys: ["k"] }), stage.tolerate);
     await stage.pass(1_500);
   },
 

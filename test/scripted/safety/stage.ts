@@ -85,7 +85,7 @@ export class Stage {
   async bid({ locker }: Client, { key = "k", isShared, ...options }: Bid = {}): Promise<Lease | undefined> {
     const shared = isShared === true ? [key] : undefined;
     const granted = this.referee.expect({ keys: [key], shared });
-    const attempt = await locker.attempt(key, { ...options, shared }).catch(this.tolerate);
+    const attempt = await locker.attempt(key, { autoExtend: false, ...options, shared }).catch(this.tolerate);
     return attempt?.outcome === "acquired" ? granted(attempt.lease) : undefined;
   }
 

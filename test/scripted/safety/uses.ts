@@ -68,7 +68,11 @@ export const USES = {
   async semaphore(caller) {
     const all = caller.prng.chance(0.1);
     const granted = caller.referee.expect({ keys: [], part: all ? 1 : 1 / 2 });
-    await finish(caller, granted(await semaphoreOf(caller.locker, "s", 2).acquire({ all })), 1_200);
+    await finish(
+      caller,
+      granted(await semaphoreOf(caller.locker, "s", 2).acquire({ all, autoExtend: false })),
+      1_200,
+    );
   },
 
   async limited(caller) {
@@ -85,7 +89,7 @@ export const USES = {
     const token = await continues.detach();
     await hold(caller, caller.prng.pick([50, MAX_TTL_MS]));
     const granted = caller.referee.expect({ keys: ["k"], continues });
-    await finish(caller, granted(await caller.other.locker.adopt(token)), 500);
+    await finish(caller, granted(await caller.other.locker.adopt(token, { autoExtend: false })), 500);
   },
 
   /** The inner call may ask for more than the outer lease covers. */
@@ -134,7 +138,7 @@ export async function probe({ locker, process, prng, referee }: Caller, lease: L
     const keys = [prng.pick([lease.key, ...lease.keys])];
     const shared = prng.chance(0.3) ? keys : undefined;
     const granted = referee.expect({ keys, shared });
-    const attempt = await locker.attempt(keys, { shared });
+    const attempt = await locker.attempt(keys, { shared, autoExtend: false });
     if (attempt.outcome === "acquired") await granted(attempt.lease).release();
   }
 }
@@ -143,7 +147,9 @@ export async function probe({ locker, process, prng, referee }: Caller, lease: L
 export const PROBE_LEAD_MS = 8;
 
 function acquire({ locker, referee }: Caller, wanted: Wanted, options: AcquireOptions = {}): Promise<Lease> {
-  return locker.acquire(wanted.keys, { ...options, shared: wanted.shared }).then(referee.expect(wanted));
+  return locker
+    .acquire(wanted.keys, { autoExtend: false, ...options, shared: wanted.shared })
+    .then(referee.expect(wanted));
 }
 
 async function hold({ process, prng, referee }: Caller, atMostMs: number): Promise<void> {

@@ -49,9 +49,9 @@ export class Site {
     return client;
   }
 
-  /** Waits for the key while the script goes on. */
+  /** Waits for the key while the script goes on. The script also decides when the lease is extended. */
   async ask({ locker }: Client, options?: AcquireOptions): Promise<Lease> {
-    const lease = await locker.acquire(KEY, { waitMs: 200_000, ...options });
+    const lease = await locker.acquire(KEY, { waitMs: 200_000, autoExtend: false, ...options });
     this.leases.push(lease);
     return lease;
   }

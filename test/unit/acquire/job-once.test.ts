@@ -26,7 +26,9 @@ describe("holdAtLeastMs after an interrupted job", () => {
 
   test("holdAtLeastMs frees the lock immediately if the holder stops on the expiry signal", async () => {
     const here = await world("a b", OPTIONS, 3);
-    const lease = await here.simulation.run(client(here, 0).locker.acquire("job", ONCE));
+    const lease = await here.simulation.run(
+      client(here, 0).locker.acquire("job", { ...ONCE, autoExtend: false }),
+    );
     const released = new Promise((resolve) =>
       lease.signal.addEventListener("abort", () => void lease.release().then(resolve)),
     );

@@ -44,7 +44,7 @@ test("a holder that was paused past its lease doesn't cut lockDelayMs short when
   const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
   let endsAt = Infinity;
   const work = locker
-    .using("k", { lockDelayMs: DELAY_MS }, async (lease) => {
+    .using("k", { lockDelayMs: DELAY_MS, autoExtend: false }, async (lease) => {
       endsAt = here.now() + lease.remainingMs();
       await process.sleep(20);
     })
@@ -59,7 +59,7 @@ test("a holder that was paused past its lease doesn't cut lockDelayMs short when
 test("a partitioned holder doesn't cut lockDelayMs short when it reconnects", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
-  const lease = await here.simulation.run(a.acquire("k", { lockDelayMs: DELAY_MS }));
+  const lease = await here.simulation.run(a.acquire("k", { lockDelayMs: DELAY_MS, autoExtend: false }));
   const endsAt = here.now() + lease.remainingMs();
   let released: unknown;
   lease.signal.addEventListener("abort", () => void lease.release().then((report) => (released = report)));
@@ -75,7 +75,9 @@ test("a partitioned holder doesn't cut lockDelayMs short when it reconnects", as
 
 test("an extension reply that arrives after the validity ends doesn't revive the lease", async () => {
   const here = await world("a", OPTIONS, 1);
-  const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { lockDelayMs: DELAY_MS }));
+  const lease = await here.simulation.run(
+    client(here, 0).locker.acquire("k", { lockDelayMs: DELAY_MS, autoExtend: false }),
+  );
   await here.simulation.pass(lease.remainingMs() - 20);
   here.simulation.network.path("n1", "a").cut();
   const extension = lease.extend().catch((error: unknown) => error);

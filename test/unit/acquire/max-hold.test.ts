@@ -13,7 +13,7 @@ describe("maxHoldMs", () => {
     const hung = client(here, 0).locker.using("k", { maxHoldMs: HOLD_MS }, () => new Promise(() => {}));
     hung.catch(() => {});
     await here.simulation.pass(10);
-    await here.simulation.run(client(here, 1).locker.acquire("k"));
+    await here.simulation.run(client(here, 1).locker.acquire("k", { autoExtend: false }));
     expect(here.now() - began).toBeGreaterThanOrEqual(HOLD_MS);
     expect(here.now() - began).toBeLessThan(HOLD_MS + 10 * ROUND_TRIP_MS);
   });
@@ -26,7 +26,7 @@ describe("maxHoldMs", () => {
     );
     await here.simulation.pass(25_000);
     expect(lease.isHeld()).toBe(true);
-    await here.simulation.run(client(here, 1).locker.acquire("k"));
+    await here.simulation.run(client(here, 1).locker.acquire("k", { autoExtend: false }));
     expect(here.now() - began).toBeGreaterThanOrEqual(30_000);
     expect(here.now() - began).toBeLessThan(30_000 + 10 * ROUND_TRIP_MS);
   });
@@ -37,7 +37,7 @@ describe("maxHoldMs", () => {
     await here.simulation.run(
       client(here, 0).locker.acquire("k", { maxHoldMs: HOLD_MS, lockDelayMs: 3_000 }),
     );
-    await here.simulation.run(client(here, 1).locker.acquire("k"));
+    await here.simulation.run(client(here, 1).locker.acquire("k", { autoExtend: false }));
     expect(here.now() - began).toBeGreaterThanOrEqual(HOLD_MS + 3_000);
     expect(here.now() - began).toBeLessThan(HOLD_MS + 3_000 + 100);
   });
@@ -54,7 +54,7 @@ describe("maxHoldMs", () => {
       await here.simulation.run(client(here, 0).locker.acquire("k", { maxHoldMs, autoExtend: true }));
       await here.simulation.pass(atMs);
       client(here, 0).crash();
-      await here.simulation.run(client(here, 1).locker.acquire("k"));
+      await here.simulation.run(client(here, 1).locker.acquire("k", { autoExtend: false }));
       expect(here.now() - began).toBeGreaterThanOrEqual(maxHoldMs);
       // The margins of the clocks: 3 windows, and 8.5 % of the last ttl.
       expect(here.now() - began).toBeLessThan(maxHoldMs + 350 + 0.1 * (maxHoldMs - atMs + 10_000));
@@ -69,7 +69,7 @@ test("using() rejects after overrunning maxHoldMs, and leaves the next holder's 
     .using("k", { maxHoldMs: HOLD_MS }, () => process.sleep(2 * HOLD_MS))
     .catch((error: unknown) => error);
   await here.simulation.pass(10);
-  const next = await here.simulation.run(b.locker.acquire("k"));
+  const next = await here.simulation.run(b.locker.acquire("k", { autoExtend: false }));
   expect(await here.simulation.run(work)).toMatchObject({ code: "LEASE_LOST", lossCause: "max-hold" });
   expect(await here.simulation.run(next.verify())).toBe("held");
 });
@@ -98,7 +98,7 @@ describe("extend() with a different TTL", () => {
 
   test("extend() with a shorter TTL doesn't change the TTL of later extensions or the detached token", async () => {
     const here = await world("a b", { ttlMs: 10_000 }, 3);
-    const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
+    const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: false }));
     await here.simulation.pass(8_000);
     await here.simulation.run(lease.extend(1_000));
     expect(lease.remainingMs()).toBeLessThan(2_000);
@@ -111,7 +111,7 @@ describe("extend() with a different TTL", () => {
 
   test("extend() with a longer TTL makes it the default for later extensions", async () => {
     const here = await world("a", { ttlMs: 2_000, maxTtlMs: 20_000 }, 3);
-    const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
+    const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: false }));
     await here.simulation.run(lease.extend(20_000));
     await here.simulation.pass(10_000);
     await here.simulation.run(lease.extend());

@@ -30,7 +30,9 @@ test.each(ENDS)(
   "verify() reports 'lost' if the lease ends by %s before the reply arrives",
   async (_, options) => {
     const here = await world("a", OPTIONS, 3);
-    const lease = await here.simulation.run(client(here, 0).locker.acquire("k", options));
+    const lease = await here.simulation.run(
+      client(here, 0).locker.acquire("k", { autoExtend: false, ...options }),
+    );
     expect(await acrossTheEnd(here, lease.remainingMs(), () => lease.verify())).toBe("lost");
     expect(lease.isHeld()).toBe(false);
   },
@@ -38,14 +40,16 @@ test.each(ENDS)(
 
 test.each(ENDS)("extend() rejects if the lease ends by %s before the reply arrives", async (_, options) => {
   const here = await world("a", OPTIONS, 3);
-  const lease = await here.simulation.run(client(here, 0).locker.acquire("k", options));
+  const lease = await here.simulation.run(
+    client(here, 0).locker.acquire("k", { autoExtend: false, ...options }),
+  );
   const extended = await acrossTheEnd(here, lease.remainingMs(), () => reasonOf(lease.extend()));
   expect(extended).toMatchObject({ code: "LEASE_LOST" });
 });
 
 test("extend() doesn't reject if the lease is released meanwhile", async () => {
   const here = await world("a", OPTIONS, 3);
-  const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
+  const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: false }));
   const extended = lease.extend();
   await here.simulation.run(lease.release());
   await here.simulation.run(extended);
@@ -55,14 +59,14 @@ test("extend() doesn't reject if the lease is released meanwhile", async () => {
 test.each(ENDS)("release() reports 'expired' if the lease has already ended by %s", async (_, options) => {
   const here = await world("a", OPTIONS, 3);
   const { locker, process } = client(here, 0);
-  const lease = await here.simulation.run(locker.acquire("k", options));
+  const lease = await here.simulation.run(locker.acquire("k", { autoExtend: false, ...options }));
   process.stop(lease.remainingMs()); // No timer runs before the release.
   expect(await here.simulation.run(lease.release())).toMatchObject({ outcome: "expired" });
 });
 
 test("release() reports 'uncertain' if the confirmation arrives after the lease ends", async () => {
   const here = await world("a", OPTIONS, 3);
-  const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
+  const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: false }));
   const report = await acrossTheEnd(here, lease.remainingMs(), () => lease.release());
   expect(report).toMatchObject({ outcome: "uncertain" });
 });
@@ -90,14 +94,14 @@ test("using() starts no body on an expired lease, and rejects if the body blocke
 test("leases() and verify() don't report a lock that expired during a process pause", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
-  const lease = await here.simulation.run(locker.acquire("k"));
+  const lease = await here.simulation.run(locker.acquire("k", { autoExtend: false }));
   const { keys, holder } = lease;
   expect(await here.simulation.run(b.locker.verify({ keys, holder }))).toBe("held");
   const verified = b.locker.verify({ keys, holder });
   b.process.stop(2 * TTL_MS); // The answers wait at its sockets.
   expect(await here.simulation.run(verified)).not.toBe("held");
   expect(locker.leases()).toEqual([]);
-  const next = await here.simulation.run(locker.acquire("k"));
+  const next = await here.simulation.run(locker.acquire("k", { autoExtend: false }));
   expect(locker.leases()).toEqual([next]);
   process.stop(2 * TTL_MS);
   expect(locker.leases()).toEqual([]);

@@ -178,7 +178,7 @@ describe("a locker in memory mode", () => {
     const call = kinds.acquire("k");
     const lease = await shards.acquire(call);
     if (!(lease instanceof Lease)) throw new Error(`no lease: ${lease.kind}`);
-    expect(ownLease(lease, call)).toBe(lease);
+    expect(ownLease(lease, call).holder).toBe(lease.holder);
     expect(() => ownLease(lease, kinds.acquire("k"))).toThrow("another call");
   });
 });

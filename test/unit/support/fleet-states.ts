@@ -35,7 +35,7 @@ export async function leaseOn(fleet: string[], slowReplyMs = SLOW_REPLY_MS) {
   });
   await sim.run(client.locker.init());
   await sim.run(client.locker.ready());
-  const lease = await sim.run(client.locker.acquire("k"));
+  const lease = await sim.run(client.locker.acquire("k", { autoExtend: false }));
   await sim.pass(10);
   for (const server of serversThat(/[GM]/)) {
     server.kill();

@@ -49,7 +49,7 @@ test("two readers of one locker that have the same fence and validity each get t
 
 test("a lease that ends because its locker's clock catches up with the servers is recorded as ended then", async () => {
   const { simulation, locker, history, record } = await recorded({ clockRate: 0.92, ttlMs: 2_000 });
-  const lease = await simulation.run(locker.acquire("k"));
+  const lease = await simulation.run(locker.acquire("k", { autoExtend: false }));
   const op = record(lease);
   while (lease.remainingMs() > 50) await simulation.pass(10);
   expect(lease.isHeld()).toBe(true);

@@ -89,7 +89,7 @@ describe("found by simulation", () => {
 
   test("an extension reply that arrives after the loss signal doesn't revive the lease (K3)", async () => {
     const { simulation, client } = await firstClient("back", 1, { clockWindowMs: 20, nodeTimeoutMs: 250 });
-    const lease = await simulation.run(client.locker.acquire("k"));
+    const lease = await simulation.run(client.locker.acquire("k", { autoExtend: false }));
     // The signal comes 100 ms before the end: let an extension be under way then, and succeed before the end.
     await simulation.pass(lease.remainingMs() - 101);
     simulation.network.path("n1", "a").cut();
