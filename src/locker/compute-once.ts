@@ -1,34 +1,30 @@
-/** `computeOnce`: on a miss, the caller that gets the lock calculates. The others wait until the key is free and read again. */
+/**
+ * `computeOnce`: on a miss, the caller that gets the lock calculates. The others wait until the key is free and read again. Callers share no
+ * value and no error, even in one locker: each may have another idea of what is a miss.
+ */
 import { type AcquireCall, checkKey } from "../acquire/call.ts";
 import type { Instant } from "../clock/clock.ts";
-import { within } from "../clock/latch.ts";
+import { sleep, within } from "../clock/latch.ts";
 import { AcquireTimeoutError, DeadlockError, QuorumUnreachableError } from "../errors.ts";
+import type { Lease } from "../lease/lease.ts";
 import { atMost } from "../node/patience.ts";
 import { checkFunction, namedOptions } from "../options/checks.ts";
 import type { ComputeOptions } from "../options/options.ts";
 import { checkBody } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import { scopesOf, workUnder } from "./using.ts";
-import type { FreeWaits, KeyState } from "./when-free.ts";
+import type { FreeWaits } from "./when-free.ts";
 
 type Found = { readonly value: unknown } | undefined;
-
-/** The callers in this locker that missed the same key. */
-interface Group {
-  size: number;
-  /** The local calculation, which counts as hung after `until`. */
-  running?: { readonly result: Promise<Found>; readonly until: Instant } | undefined;
-  /** A calculation in some process has already ended without a value. */
-  isRetry: boolean;
-}
 
 interface Caller extends Pick<ComputeOptions<unknown>, "read" | "compute" | "withoutLock"> {
   readonly call: AcquireCall;
   readonly nodeKey: string;
   readonly deadline: () => Instant;
-  readonly group: Group;
-  hasSourceFailed?: boolean;
 }
+
+/** By node key: a step of one caller that the locker's others wait for. Resolves to whether it succeeded. */
+type Steps = Map<string, Promise<boolean>>;
 
 const FUNCTIONS = { read: true, compute: true, withoutLock: true };
 const OPTION_NAMES = { ...FUNCTIONS, waitMs: true, signal: true, ttlMs: true, maxHoldMs: true };
@@ -41,12 +37,16 @@ const DEADLOCK_MS = 1_000;
 const OUTAGE_CHECK_MS = 1_000;
 /** With `withoutLock`, how long a call waits for servers. Not 0: one late reply would send every caller to the source. */
 const OUTAGE_MS = 500;
+/** How long a caller waits for another's claim. Shorter, a distant server gets a claim from each; longer, `withoutLock` would start late. */
+const CLAIM_MS = 250;
+/** After a caller's second miss. Without it, every failed calculation would cost a read for each waiting caller. More delays the value. */
+const PAUSE_MS = { step: 50, most: 1_000 };
 
 export class Computations {
   readonly #parts: LockerParts;
   readonly #waits: FreeWaits;
-  readonly #groups = new Map<string, Group>();
-  readonly #reads = new WeakMap<KeyState, Promise<Found>>();
+  readonly #claims: Steps = new Map();
+  readonly #fallbacks: Steps = new Map();
 
   constructor(parts: LockerParts, waits: FreeWaits) {
     this.#parts = parts;
@@ -73,104 +73,90 @@ export class Computations {
     const isNested = scopesOf(shards).some(({ nodeKeys }) => nodeKeys.includes(nodeKey));
     const wait = { ...call, isBounded, once: false };
     const deadline = () => Math.min(shards.deadlineOf(wait), isNested ? call.began + DEADLOCK_MS : Infinity);
-    const group = this.#groups.get(nodeKey) ?? { size: 0, isRetry: false };
-    if (group.size++ === 0) this.#groups.set(nodeKey, group);
-    return this.#get({ read, compute, withoutLock, call, nodeKey, deadline, group }, isNested).finally(() => {
-      if (--group.size === 0) this.#groups.delete(nodeKey);
-    }) as Promise<T>;
+    return this.#get({ read, compute, withoutLock, call, nodeKey, deadline }, isNested) as Promise<T>;
   }
 
   async #get(caller: Caller, isNested: boolean): Promise<unknown> {
-    const { clock, closing } = this.#parts;
-    const { call, deadline, group } = caller;
-    for (;;) {
-      const [{ running }, now] = [group, clock.now()];
-      const found = await (running === undefined || now >= running.until
-        ? this.#lead(caller)
-        : within(clock, Math.min(deadline(), running.until) - now, running.result, [call.signal, closing]));
-      if (found !== undefined) return found.value;
-      if (isNested && clock.now() >= deadline()) throw new DeadlockError(call.keys, call.keys);
-      const stored = await this.#readWhenFree(caller);
-      if (stored !== undefined) return stored.value;
-      group.isRetry = true;
-    }
-  }
-
-  /** Calculates on behalf of the group. */
-  #lead(caller: Caller): Promise<Found> {
-    const { group, call } = caller;
-    const { isRetry } = group;
-    const calculated = this.#calculate(caller);
-    const result = calculated
-      // After one failure another caller takes over. A second failure means that the source is down, and rejects the whole group.
-      .catch(() => (isRetry && caller.hasSourceFailed === true ? calculated : undefined))
-      .finally(() => {
-        if (group.running?.result === result) group.running = undefined;
-      });
-    result.catch(() => {}); // The group may have no other caller.
-    group.running = { result, until: this.#parts.clock.now() + call.maxHoldMs };
-    return calculated;
-  }
-
-  /** Undefined if another process holds the lock. */
-  async #calculate(caller: Caller): Promise<Found> {
-    const { read, compute, withoutLock, call } = caller;
-    const { clock, shards } = this.#parts;
-    const calculate = async (run: () => unknown): Promise<Found> => {
+    const { clock, closing, entropy } = this.#parts;
+    const { read, withoutLock, call, deadline } = caller;
+    for (let misses = 0; ; misses++) {
+      let lease, timeout;
       try {
-        return { value: await run() };
+        lease = await this.#claim(caller);
+        if (lease === undefined) timeout = await this.#untilFree(caller);
       } catch (error) {
-        caller.hasSourceFailed = (error as Error | undefined)?.name !== "AbortError";
-        throw error;
+        if (withoutLock === undefined || !(error instanceof QuorumUnreachableError)) throw error;
+        return this.#fallBack(caller, withoutLock);
       }
-    };
-    let lease;
-    try {
-      const quick = { ...call, ...atMost(OUTAGE_MS), began: clock.coarseNow() };
-      lease = await shards.claim(withoutLock === undefined ? call : quick);
-    } catch (error) {
-      if (withoutLock === undefined || !(error instanceof QuorumUnreachableError)) throw error;
-      return calculate(withoutLock);
+      if (lease !== undefined) return calculate(caller, lease);
+      const stored = await lookUp(read);
+      if (stored !== undefined) return stored.value;
+      if (timeout !== undefined) throw isNested ? new DeadlockError(call.keys, call.keys) : timeout;
+      const pauseMs = Math.min(PAUSE_MS.step * (2 ** misses - 1), PAUSE_MS.most) * entropy.random();
+      if (pauseMs > 0)
+        await sleep(clock, Math.min(pauseMs, deadline() - clock.now()), [call.signal, closing]);
     }
-    if (lease === undefined) return undefined;
-    let found: Found;
-    await workUnder(lease, call.nodeKeys, async () => {
-      // Another process may have stored the value since the first read.
-      found = (await lookUp(read)) ?? (await calculate(() => compute(lease)));
-      return found?.value;
-    }).catch((error: unknown) => {
-      // The value is still good if the lease was lost.
-      if (found === undefined) throw error;
-    });
-    return found;
   }
 
-  /** Undefined if the value is still missing, or if an outage calls for `withoutLock`. */
-  async #readWhenFree({ call, nodeKey, deadline, read, withoutLock, group }: Caller): Promise<Found> {
+  /** Undefined if another caller holds the lock. Of a thousand callers that miss together, only one asks the servers. */
+  async #claim({ call, nodeKey, withoutLock }: Caller): Promise<Lease | undefined> {
+    const { clock, closing, shards } = this.#parts;
+    const [began, other] = [clock.coarseNow(), this.#claims.get(nodeKey)];
+    if (other !== undefined && (await within(clock, CLAIM_MS, other, [call.signal, closing])))
+      return undefined;
+    const claim = shards.claim(withoutLock === undefined ? call : { ...call, ...atMost(OUTAGE_MS), began });
+    return announce(this.#claims, nodeKey, claim);
+  }
+
+  /** Resolves to an error at the deadline. Rejects if an outage calls for `withoutLock`. */
+  async #untilFree({ call, nodeKey, deadline, withoutLock }: Caller): Promise<Error | undefined> {
     const { clock } = this.#parts;
     for (;;) {
       const checkAt = withoutLock === undefined ? Infinity : clock.now() + OUTAGE_CHECK_MS;
-      const until = () => Math.min(deadline(), checkAt);
-      const state = await this.#waits.wait(nodeKey, until, call.signal).catch((error: unknown) => {
-        if (withoutLock === undefined || !(error instanceof QuorumUnreachableError)) throw error;
-      });
-      if (state?.isFree === true) return this.#sharedRead(state, read);
-      // During an outage, only a local calculation can make the caller time out.
-      if (state === undefined && (checkAt < deadline() || group.running === undefined)) return undefined;
+      const { isFree, nodes } = await this.#waits.wait(
+        nodeKey,
+        () => Math.min(deadline(), checkAt),
+        call.signal,
+      );
+      if (isFree) return undefined;
       if (checkAt < deadline()) continue;
-      const [nodes, waitedMs] = [state?.nodes ?? [], clock.now() - call.began];
-      throw new AcquireTimeoutError({ keys: call.keys, nodes, attempts: 1, waitedMs, isCalculation: true });
+      const waitedMs = clock.now() - call.began;
+      return new AcquireTimeoutError({ keys: call.keys, nodes, attempts: 1, waitedMs, isCalculation: true });
     }
   }
 
-  /** Callers woken together share one read, but not its failure, which may come from one aborted request. */
-  #sharedRead(wokenBy: KeyState, read: () => unknown): Promise<Found> {
-    const shared = this.#reads.get(wokenBy);
-    if (shared !== undefined) return shared.catch(() => lookUp(read));
-    const own = lookUp(read);
-    this.#reads.set(wokenBy, own);
-    return own;
+  /** Waits for one fallback of this locker, which may store the value. If it doesn't, every caller runs its own. */
+  async #fallBack({ call, nodeKey, deadline, read }: Caller, withoutLock: () => unknown): Promise<unknown> {
+    const { clock, closing, shards } = this.#parts;
+    const other = this.#fallbacks.get(nodeKey);
+    if (other !== undefined) {
+      await within(clock, Math.max(0, deadline() - clock.now()), other, [call.signal, closing]);
+      call.signal?.throwIfAborted();
+      shards.throwIfClosed();
+    }
+    const run = async () => (await lookUp(read)) ?? { value: await withoutLock() };
+    return (await announce(this.#fallbacks, nodeKey, run())).value;
   }
+}
+
+/** Lets other callers wait for the step, unless they already have one to wait for. */
+function announce<T>(steps: Steps, nodeKey: string, step: Promise<T>): Promise<T> {
+  const end = (hasSucceeded: boolean) => () => (steps.delete(nodeKey), hasSucceeded);
+  if (!steps.has(nodeKey)) steps.set(nodeKey, step.then(end(true), end(false)));
+  return step;
+}
+
+async function calculate({ read, compute, call }: Caller, lease: Lease): Promise<unknown> {
+  let found: Found;
+  await workUnder(lease, call.nodeKeys, async () => {
+    // Another caller may have stored the value since the last read.
+    found = (await lookUp(read)) ?? { value: await compute(lease) };
+    return found.value;
+  }).catch((error: unknown) => {
+    // The value is still good if the lease was lost.
+    if (found === undefined) throw error;
+  });
+  return found?.value;
 }
 
 async function lookUp(read: () => unknown): Promise<Found> {

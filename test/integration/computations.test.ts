@@ -33,27 +33,23 @@ test("computeOnce falls back to withoutLock if the servers are down at startup, 
       compute: () => "under the lock",
       withoutLock: () => {
         without++;
+        cache.set(key, `without ${key}`);
         return `without ${key}`;
       },
       waitMs: 60_000,
     });
   const waiting = valueOf(waiter, "slow");
   await Promise.all(cluster.nodes.map((node) => node.kill()));
-  const calls = [before, client(cluster.urls)].map((locker) =>
-    Promise.all(Array.from({ length: 10 }, () => valueOf(locker, "fast"))),
+  const calls = [before, client(cluster.urls)].map((locker, index) =>
+    Promise.all(Array.from({ length: 10 }, () => valueOf(locker, `fast ${index}`))),
   );
-  expect(new Set((await Promise.all(calls)).flat())).toEqual(new Set(["without fast"]));
+  expect(new Set((await Promise.all(calls)).flat())).toEqual(new Set(["without fast 0", "without fast 1"]));
   expect(await waiting).toBe("without slow");
-  // The callers of one process share the value.
+  // The callers of one process read what the first has stored.
   expect(without).toBe(3);
   hangs("late");
   expect(await stuck).toBe("late");
   await expect(
     before.computeOnce("fast", { read: () => undefined, compute: () => 1, waitMs: 100 }),
   ).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
-  const hung = { read: () => undefined, compute: () => 1, withoutLock: () => new Promise<number>(() => {}) };
-  void before.computeOnce("hung", hung);
-  await expect(before.computeOnce("hung", { ...hung, waitMs: 100 })).rejects.toThrow(
-    /the calculation of "compute:hung" by another caller has not ended within \d+ ms; it hangs/,
-  );
 });

@@ -1,5 +1,5 @@
 /** `computeOnce`: one calculation for many callers in many processes. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import type { ComputeOptions } from "../../../src/index.ts";
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, type World, world } from "../support/sim-world.ts";
@@ -37,8 +37,9 @@ test("1,000 callers in four processes share one computation and get its value pr
   await here.simulation.run(Promise.all(calls));
   expect([ends.length, cache.calculations]).toEqual([1_000, 1]);
   expect(Math.max(...ends) - cache.writtenAt).toBeLessThan(6 * ROUND_TRIP_MS);
-  // One read per caller, plus one per process under the lock or after the wait.
-  expect(cache.looks).toBe(1_004);
+  // Each caller reads at its start, and again under the lock or after the wait.
+  expect(cache.looks).toBe(2_000);
+  expect([...here.votes.values()].reduce((sum, count) => sum + count)).toBeLessThan(1_000);
 });
 
 test("if a computation fails, only its caller gets the error and another caller takes over", async () => {
@@ -52,34 +53,94 @@ test("if a computation fails, only its caller gets the error and another caller 
   expect(cache.calculations).toBe(2);
 });
 
-test("if computations keep failing, each process tries once more and shares the error among its callers", async () => {
-  const here = await world("a b c");
-  const { cache, options } = cacheOf(here, () => true);
-  const calls = here.clients.flatMap(({ locker }, index) =>
-    Array.from({ length: 100 }, () => reasonOf(locker.computeOnce("price", options(index)))),
+test("if computations keep failing, each caller gets its own error after a few reads", async () => {
+  const here = await world("a", {}, 1);
+  let looks = 0;
+  const read = () => void looks++;
+  const calls = Array.from({ length: 300 }, (_, index) =>
+    reasonOf(client(here, 0).locker.computeOnce("price", { read, compute: () => Promise.reject(index) })),
   );
-  const began = here.now();
-  const reasons = await here.simulation.run(Promise.all(calls));
-  expect(reasons.filter((reason) => /^Error: calculation \d failed$/.test(String(reason)))).toHaveLength(300);
-  // The first failure, then one per process, each taking a second.
-  expect(cache.calculations).toBe(4);
-  expect(here.now() - began).toBeLessThan(4_500);
+  const { value, tookMs } = await timed(here, Promise.all(calls));
+  expect(value).toEqual([...calls.keys()]);
+  expect(looks).toBeLessThan(300 * 10);
+  expect(tookMs).toBeLessThan(5_000);
 });
 
-test("an AbortError from a computation isn't shared with other callers", async () => {
-  const here = await world("a");
-  const { cache, options } = cacheOf(here);
-  const { locker } = client(here, 0);
-  const { compute, ...rest } = options(0);
-  const aborted = () => Promise.reject(new DOMException("the request has ended", "AbortError"));
-  const ended = Array.from({ length: 3 }, () =>
-    reasonOf(locker.computeOnce("price", { ...rest, compute: aborted })),
-  );
-  const last = locker.computeOnce("price", { ...rest, compute });
-  expect((await here.simulation.run(Promise.all(ended))).map(String)).toEqual(
-    Array(3).fill("AbortError: the request has ended"),
-  );
-  expect([await here.simulation.run(last), cache.calculations]).toEqual(["value 1", 1]);
+describe.each([
+  ["one locker", 0],
+  ["two lockers", 1],
+])("in %s", (_, index) => {
+  /** Starts a computation of a second in the first locker. Resolves to the results of the callers that wait for it. */
+  async function behind(
+    first: (store: (value: string) => string) => string,
+    others: (stored: () => string | undefined) => ComputeOptions<string>[],
+  ): Promise<unknown[]> {
+    const here = await world("a b", {}, 1);
+    const { locker, process } = client(here, 0);
+    let stored: string | undefined;
+    const compute = () => process.sleep(1_000).then(() => first((value) => (stored = value)));
+    void reasonOf(locker.computeOnce("k", { read: () => stored, compute }));
+    await here.simulation.pass(10);
+    const calls = others(() => stored).map((each) => client(here, index).locker.computeOnce("k", each));
+    return here.simulation.run(Promise.all(calls.map((call) => call.catch(String))));
+  }
+
+  test("each waiting caller gets what its own read makes of the stored value", async () => {
+    const results = await behind(
+      (store) => store("old"),
+      (stored) => [
+        { read: stored, compute: () => "unused" },
+        { read: () => undefined, compute: () => "new" },
+        { read: () => stored()?.toUpperCase(), compute: () => "unused" },
+      ],
+    );
+    expect(results).toEqual(["old", "new", "OLD"]);
+  });
+
+  test("a value that was not stored goes to no other caller", async () => {
+    const results = await behind(
+      () => "private",
+      (read) => [{ read, compute: () => "own" }],
+    );
+    expect(results).toEqual(["own"]);
+  });
+
+  test("no caller gets another's error", async () => {
+    const denied = (): never => {
+      throw new Error("denied");
+    };
+    const results = await behind(denied, (read) =>
+      [denied, denied, () => "allowed"].map((compute) => ({ read, compute })),
+    );
+    expect(results).toEqual(["Error: denied", "Error: denied", "allowed"]);
+  });
+
+  test("a hung computation that has lost its lock blocks no caller", async () => {
+    const here = await world("a b", {}, 1);
+    const read = () => undefined;
+    void client(here, 0).locker.computeOnce("k", { read, compute: () => new Promise<never>(() => {}) });
+    await here.simulation.pass(10);
+    const call = client(here, index).locker.computeOnce("k", { read, compute: () => 42 });
+    await here.simulation.run(client(here, 1).locker.forceRelease("compute:k"));
+    expect(await here.simulation.run(call)).toBe(42);
+  });
+
+  test("in an outage, a caller gets no other's fallback that its read misses, and waits for no hung one", async () => {
+    const here = await world("a b", {}, 1);
+    for (const server of here.simulation.servers) server.kill();
+    const { locker, process } = client(here, 0);
+    const missing = { read: () => undefined, compute: () => "locked" };
+    for (const ms of [2_000, 3_600_000])
+      void locker.computeOnce(`${ms}`, {
+        ...missing,
+        withoutLock: () => process.sleep(ms).then(() => "old"),
+      });
+    await here.simulation.pass(600);
+    const calls = ["2000", "3600000"].map((key) =>
+      client(here, index).locker.computeOnce(key, { ...missing, withoutLock: () => "new" }),
+    );
+    expect(await here.simulation.run(Promise.all(calls))).toEqual(["new", "new"]);
+  });
 });
 
 test("a computation that depends on its own value fails with DEADLOCK long before waitMs", async () => {
