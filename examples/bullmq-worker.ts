@@ -35,11 +35,12 @@ async function processJob(job: Job<{ customer: string; invoice: number }>, token
 // By default, BullMQ fails a job for good when its worker dies for the second time.
 const worker = new Worker("charges", processJob, { connection, concurrency: 4, maxStalledCount: 10 });
 
-process.once("SIGTERM", async () => {
+async function stop(): Promise<void> {
   await worker.close(); // Waits for the running jobs.
   await locker.close();
   process.exit();
-});
+}
+process.once("SIGTERM", () => void stop());
 
 // From here on: a second worker, and twelve jobs, two for each invoice. The payment is a stub.
 const atWork = new Set<string>();

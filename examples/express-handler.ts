@@ -17,8 +17,8 @@ app.post("/invoices/:id/charge", async ({ params }, response) => {
     const seconds = Math.ceil(attempt.remainingMs / 1_000);
     return void response.set("retry-after", `${seconds}`).sendStatus(409);
   }
-  await using lease = attempt.lease;
-  response.json(await chargeOnce(id, lease));
+  const { lease } = attempt;
+  response.json(await chargeOnce(id, lease).finally(() => lease.release()));
 });
 
 // From here on: a server, two requests at once, and one later. The payment is a stub.
