@@ -13,6 +13,9 @@ import type { Ticket } from "./ticket.ts";
 /** `first`: the call may ask the nodes. `handed`: an earlier holder handed its lock on. `late`: the deadline came, or the locker closes. */
 export type Turn = "first" | "handed" | "late";
 
+/** How long a call waits behind one holder before it asks the nodes (X4). With less, ordinary local contention would open a connection for notices. */
+export const PASS_HOLDER_MS = 250;
+
 export interface WaitLimits {
   readonly deadline: () => Instant;
   readonly signal: AbortSignal | undefined;
@@ -50,6 +53,10 @@ export class LocalQueue<T extends Ticket> {
   async turn(ticket: T, { deadline, signal, closing }: WaitLimits): Promise<Turn> {
     if (ticket.isActive) return "first";
     ticket.latch = latchUntil(this.#clock, deadline, [signal, closing]);
+    if (ticket.nodeKeys.some((key) => this.#rows.waiting.get(key)?.[0] === ticket)) {
+      const ms = Math.min(PASS_HOLDER_MS, (deadline() - this.#clock.coarseNow()) / 2);
+      for (const holder of this.holdersBefore(ticket)) this.#passAfter(ms, holder);
+    }
     await ticket.latch.settled;
     ticket.hasStoppedWaiting = true;
     if (ticket.hasLock) return "handed";
@@ -97,6 +104,14 @@ export class LocalQueue<T extends Ticket> {
   noteLocked(ticket: T): void {
     ticket.hasLock = true;
     if (ticket.timesStarved > 0) ticket.allowOvertaking();
+    if (this.#waiting > 0 && ticket.nodeKeys.some((key) => this.#rows.waiting.has(key)))
+      this.#passAfter(PASS_HOLDER_MS, ticket);
+  }
+
+  /** The next call no longer waits for this active ticket. */
+  letPass(ticket: T): void {
+    ticket.isPassable = true;
+    if (ticket.isInQueue && this.#waiting > 0) this.#activateNext(ticket.nodeKeys);
   }
 
   /** The lock was downgraded, so readers may go (J6). */
@@ -125,6 +140,13 @@ export class LocalQueue<T extends Ticket> {
     for (const key of ticket.nodeKeys)
       for (const each of this.#front(key)) if (each.wasOvertaken) this.#stopOvertakingIfStarved(each);
     this.#activateNext(ticket.nodeKeys);
+  }
+
+  #passAfter(ms: number, holder: T): void {
+    const at = this.#clock.coarseNow() + ms;
+    if (!holder.isInQueue || at >= (holder.passing?.at ?? Infinity)) return;
+    holder.passing?.timer.cancel();
+    holder.passing = { at, timer: this.#clock.at(at, () => this.letPass(holder)) };
   }
 
   #front(key: string): readonly T[] {

@@ -26,7 +26,7 @@ export function mayGo<T extends Ticket>(
 
   /** `other` is ahead in the queue, or active. It gives way if it is blocked on a key that `each` does not want. */
   const isInTheWay = (each: T, other: T, key: string): boolean => {
-    if (other === each || other === without || each.sharesWith(other, key)) return false;
+    if (other === each || other === without || other.isPassable || each.sharesWith(other, key)) return false;
     if (other.nodeKeys.length === 1 || other.hasLock || now < other.protectedUntil) return true;
     if (visited.size >= VISITED_MAX) return true;
     const obstacles = other.isActive ? other.blockedOn : obstaclesOf(other);

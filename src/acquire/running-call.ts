@@ -28,6 +28,8 @@ const REPAIR_POLL_MS = 2_000;
 const BRIEF_PATIENCE_MS = 10;
 /** However short its `waitMs`, a single try gets the time to tell a holder from a rival (C10). */
 const PATIENCE_MS_MIN = 500;
+/** A longer delay of one call's strategy doesn't hold up the calls behind it (X4). With less, the usual strategies would cost them their order. */
+const RETRY_BLOCKS_MS = 1_000;
 const NO_KEYS: readonly string[] = [];
 /** Of nodes in memory. */
 const NO_PAUSE: Pause = { noticedAt: 0, endsAt: 0 };
@@ -188,15 +190,17 @@ export class RunningCall implements AttemptOptions {
   }
 
   #wait({ on, afterMs, notBeforeMs }: Wait): Promise<unknown> {
-    const { clock, fleet, notices } = this.#parts;
+    const { clock, fleet, notices, queue } = this.#parts;
     const subscription = this.#subscription;
     if (subscription !== undefined) notices?.noteAsleep(subscription);
     // A call that holds back will meet the waiter's lock, so it subscribes meanwhile (Q6).
     if (on === "notice" || this.#isFirstAttempt) subscription?.open();
+    const { call, nodeKeys, state } = this.#acquisition;
+    if (afterMs > RETRY_BLOCKS_MS && call.retry !== undefined && state.last?.ahead === undefined)
+      queue.letPass(this.#acquisition);
     if (afterMs === 0) return Promise.resolve();
     if (on === "timer") return sleep(clock, afterMs, this.#ends);
     if (on === "quorum") return this.#awaitQuorum(afterMs, notBeforeMs);
-    const { call, nodeKeys } = this.#acquisition;
     const restMs = afterMs - notBeforeMs;
     const awaitEvent = () =>
       on === "notice" && subscription !== undefined

@@ -17,6 +17,10 @@ export class Ticket {
   /** It is the ticket's turn: its call may ask the nodes. Stays true. */
   isActive = false;
   hasLock = false;
+  /** What it knows of the nodes may be outdated, so the next call asks them itself (X4). Stays true. */
+  isPassable = false;
+  /** Makes a holder passable. */
+  passing: { readonly at: Instant; readonly timer: Timer } | undefined;
   /** The wait for the turn has ended, so no lock may be handed to it any more. */
   hasStoppedWaiting = false;
   /** The keys that the nodes reported as held. */
@@ -96,6 +100,7 @@ export class Ticket {
 
   /** For a ticket that has left the queue: other tickets drop their references to it. */
   unlink(): void {
+    this.passing?.timer.cancel();
     this.allowOvertaking();
     if (this.#overtaken !== undefined) for (const other of this.#overtaken) other.#overtakers?.delete(this);
     if (this.#overtakers !== undefined)

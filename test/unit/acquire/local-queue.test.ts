@@ -4,11 +4,12 @@ import { setMaxListeners } from "node:events";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { LocalQueue, type Turn } from "../../../src/acquire/local-queue.ts";
+import { LocalQueue, PASS_HOLDER_MS, type Turn } from "../../../src/acquire/local-queue.ts";
 import { addTo, removeFrom } from "../../../src/acquire/rows.ts";
 import { Ticket } from "../../../src/acquire/ticket.ts";
 import { OpenCalls } from "../../../src/clock/open-calls.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { Gate } from "../../harness/gate.ts";
 
 const CLOSING = new AbortController().signal;
 setMaxListeners(0, CLOSING);
@@ -175,7 +176,7 @@ describe("an overtaken call", () => {
     expect(others.map(({ isActive }) => isActive)).toEqual([true, false]);
     others[0]?.leave(); // The same lease still blocks it, which is no further lost chance.
     expect(others[1]?.isActive).toBe(true);
-    expect(clock.pending).toBe(0);
+    expect(clock.pending).toBe(1); // The holder's, until it is passed.
   });
 
   test("an overtaken call lists locally held keys last, so that the nodes report the other held keys", () => {
@@ -225,24 +226,33 @@ interface Visit {
 async function run(calls: readonly Visit[]): Promise<number[]> {
   const { clock, queue } = setUp();
   const began = clock.now();
-  const inside = new Set<Visit>();
-  const isInTheWay = (one: Visit, other: Visit) =>
-    one.keys.some(
-      (key) => other.keys.includes(key) && !(one.shared?.includes(key) && other.shared?.includes(key)),
+  const inside = new Map<Visit, Promise<void>>();
+  const holdersOf = (key: string, { shared }: Visit) =>
+    [...inside].filter(
+      ([other]) => other.keys.includes(key) && !(shared?.includes(key) && other.shared?.includes(key)),
     );
+  const hasLongHolds = calls.some(({ holdMs }) => holdMs > PASS_HOLDER_MS);
   const waitedMs: number[] = calls.map(() => Infinity);
   calls.forEach((visit, index) =>
     clock.at(began + visit.atMs, () => {
       const call = new Call(queue, visit.keys, visit.shared);
       const came = clock.now();
-      void call.turn().then(() => {
-        expect([...inside].some((other) => isInTheWay(visit, other))).toBe(false);
-        inside.add(visit);
+      void call.turn().then(async () => {
+        // The nodes refuse a call that has passed a holder, until that releases.
+        const heldKey = () => call.keysInAskingOrder().find((key) => holdersOf(key, visit).length > 0);
+        for (let key; (key = heldKey()) !== undefined;) {
+          expect(hasLongHolds).toBe(true);
+          call.stuck([key]);
+          await Promise.all(holdersOf(key, visit).map(([, left]) => left));
+        }
+        const left = new Gate();
+        inside.set(visit, left.opened);
         waitedMs[index] = clock.now() - came;
         call.hold();
         clock.at(clock.now() + visit.holdMs, () => {
           inside.delete(visit);
           call.leave();
+          left.open();
         });
       });
     }),
