@@ -54,10 +54,17 @@ export class JobProcesses {
     this.#started = job.pid === undefined ? 0 : (readProcess(job.pid)[0]?.started ?? 0);
   }
 
+  /** Undefined once another process has that pid, as it may while the command's children go on. */
+  get #pid(): number | undefined {
+    const { pid } = this.#job;
+    const started = pid === undefined ? undefined : readProcess(pid)[0]?.started;
+    return this.#started > 0 && (started ?? 0) > this.#started ? undefined : pid;
+  }
+
   /** Signals the command and its group, as a terminal would. */
   send(signal: NodeJS.Signals): void {
-    const { pid, hasOwnGroup } = this.#job;
-    if (pid !== undefined) sendTo(hasOwnGroup ? -pid : pid, signal);
+    const pid = this.#pid;
+    if (pid !== undefined) sendTo(this.#job.hasOwnGroup ? -pid : pid, signal);
   }
 
   /** Sends the signals in order, once to each process. */
@@ -77,51 +84,67 @@ export class JobProcesses {
     for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
   }
 
-  /** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
   kill(): void {
     this.send("SIGKILL");
-    const killed = new Set<number>();
-    for (;;) {
-      const others = this.living().filter(({ pid }) => !killed.has(pid));
-      if (others.length === 0) return;
-      for (const { pid } of others) {
-        killed.add(pid);
-        sendTo(pid, "SIGKILL");
-      }
-    }
+    killAll(() => this.living().map(({ pid }) => pid));
   }
 
-  /** The command's processes, except daemons that started their own session. */
-  inSession(): readonly ProcessInfo[] {
-    const { pid, hasOwnGroup } = this.#job;
-    const session = hasOwnGroup ? pid : processTable().find((info) => info.pid === process.pid)?.session;
-    return this.living().filter((info) => info.session === session);
+  killLeftBehind(): void {
+    killAll(() => this.leftBehind());
   }
 
-  killSession(): void {
-    for (const { pid } of this.inSession()) sendTo(pid, "SIGKILL");
+  /** The processes that count as the command's work once it has exited: all but those that were exempted. */
+  leftBehind(): readonly number[] {
+    const find = () => this.living().flatMap(({ pid }) => (isExempt(pid) ? [] : pid));
+    const found = find();
+    // A scan misses a process that starts another and exits meanwhile.
+    return found.length > 0 ? found : find();
   }
 
   living(): readonly ProcessInfo[] {
     const all = processTable();
     const children = new Map<number, ProcessInfo[]>();
     for (const info of all) children.set(info.parent, [...(children.get(info.parent) ?? []), info]);
-    const found = new Set(all.filter((info) => this.#isOurs(info)));
+    const first = this.#pid;
+    const found = new Set(all.filter((info) => this.#isOurs(info, first)));
     for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
     return [...found].filter(({ isZombie }) => !isZombie);
   }
 
-  #isOurs({ pid, group, session, started }: ProcessInfo): boolean {
-    const { pid: first, hasOwnGroup, holder } = this.#job;
+  #isOurs({ pid, group, session, started }: ProcessInfo, first: number | undefined): boolean {
+    const { hasOwnGroup, holder } = this.#job;
     if (pid === first || (hasOwnGroup && (group === first || session === first))) return true;
     if (started < this.#started) return false;
     if (started > 0 && this.#terminated.get(pid) === started) return true;
-    try {
-      const environment = readFileSync(`/proc/${pid}/environ`);
-      if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
-      return environment.includes("HOLDFAST_HOLDER=") && environment.includes(`${holder}${OUTER_END}`);
-    } catch {
-      return false; // The process has exited or belongs to another user, or there is no /proc.
+    const environment = readEnvironment(pid);
+    if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
+    return environment.includes("HOLDFAST_HOLDER=") && environment.includes(`${holder}${OUTER_END}`);
+  }
+}
+
+/** Started with `env -u HOLDFAST_HOLDER`. After `env -i` or a new process title, the other variables are gone too. */
+function isExempt(pid: number): boolean {
+  const environment = readEnvironment(pid);
+  return environment.includes("HOLDFAST_FENCE=") && !environment.includes("HOLDFAST_HOLDER=");
+}
+
+function readEnvironment(pid: number): string {
+  try {
+    return readFileSync(`/proc/${pid}/environ`, "utf8");
+  } catch {
+    return ""; // The process has exited or belongs to another user, or there is no /proc.
+  }
+}
+
+/** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
+function killAll(find: () => readonly number[]): void {
+  const killed = new Set<number>();
+  for (;;) {
+    const others = find().filter((pid) => !killed.has(pid));
+    if (others.length === 0) return;
+    for (const pid of others) {
+      killed.add(pid);
+      sendTo(pid, "SIGKILL");
     }
   }
 }

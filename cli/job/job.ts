@@ -44,8 +44,9 @@ const LOST: JobEnd = { code: EXIT.lost, isLost: true };
 const NO_WATCHDOG =
   "the watchdog did not start: if holdfast is killed or suspended, the command runs on without the lock";
 const POLL_MS = 50;
-/** On a busy machine, a signal sent to both may reach this process up to this time after the command. */
-const LATE_SIGNAL_MS = 250;
+/** Background processes that outlast so many polls are reported, and then polled less often: each poll reads the whole process table. */
+const QUIET_POLLS = 10;
+const SLOW_POLL_MS = 250;
 
 export class Job {
   readonly #lease: Lease;
@@ -58,7 +59,7 @@ export class Job {
     this.#options = options;
   }
 
-  /** Resolves when the command has ended. `extraEnv` has additional environment variables. */
+  /** Resolves when the command and its background processes have ended. `extraEnv` has additional environment variables. */
   async run(
     program: string,
     args: readonly string[],
@@ -150,14 +151,28 @@ export class Job {
     keeper.start();
     try {
       const code = await ended;
-      // Ctrl-C reaches the command and this process in either order, so ours may still be pending.
       const isStopped = () => wasStopped() || isStopExitCode(code);
-      if (!isStopped() && processes.inSession().length > 0) await sleep(LATE_SIGNAL_MS);
+      await this.#waitForChildren(processes, program, () => isStopped() || termination.hasBegun);
       if (isStopped() && !termination.hasBegun) await waitForStragglers(processes, graceMs);
       if (termination.hasBegun) await termination.finished();
       return termination.hasBegun ? LOST : { code, isLost: false };
     } finally {
       keeper.stop();
+    }
+  }
+
+  /** What the command has left in the background is still its work, so it keeps the lock. */
+  async #waitForChildren(processes: JobProcesses, program: string, isEnding: () => boolean): Promise<void> {
+    for (let polls = 0; !isEnding(); polls++) {
+      const left = processes.leftBehind();
+      if (left.length === 0) return;
+      if (polls === QUIET_POLLS) {
+        this.#options.remark(
+          `${program} has ended, and the lock stays until its background processes have (pid ${left.join(", ")}). ` +
+            "To exempt a daemon, start it with env -u HOLDFAST_HOLDER",
+        );
+      }
+      await sleep(polls < QUIET_POLLS ? POLL_MS : SLOW_POLL_MS);
     }
   }
 
@@ -190,8 +205,8 @@ export class Job {
 /** Waits for child processes, which may still write after the command has exited. Kills them after the grace period. */
 async function waitForStragglers(processes: JobProcesses, graceMs: number): Promise<void> {
   const until = performance.now() + graceMs;
-  while (processes.inSession().length > 0 && performance.now() < until) await sleep(POLL_MS);
-  processes.killSession();
+  while (processes.leftBehind().length > 0 && performance.now() < until) await sleep(POLL_MS);
+  processes.killLeftBehind();
 }
 
 /** What cannot be run may be a whole command line in one word, with its passwords. */

@@ -92,6 +92,41 @@ test.concurrent.each([
   expect(await first.end()).toMatchObject({ code: 74, err: expect.stringContaining("not extended in time") });
 });
 
+test.concurrent.each([
+  ["in its group", `(sleep 1; ${WRITES_TWENTY}) &`],
+  ["in another session", `setsid sh -c 'sleep 1; ${WRITES_TWENTY}' &`],
+  ["with another environment", `env -i BOOK="$BOOK" F=$HOLDFAST_FENCE sh -c 'sleep 2; echo $F >> "$BOOK"' &`],
+])("run keeps the lock for a child that its command leaves %s", async (_, child) => {
+  const { first, next, fences } = await start(`echo $HOLDFAST_FENCE >> "$BOOK"; ${child} exit 3`);
+  await next();
+  expect(await first.end()).toMatchObject({
+    code: 3,
+    err: expect.stringContaining("env -u HOLDFAST_HOLDER"),
+  });
+  expectOneAfterTheOther(fences());
+  expect(fences()[1], "the child has done its work").toBe(fences()[0]);
+});
+
+test.concurrent.each<[string, readonly string[], (scene: Scene) => void, number]>([
+  ["a lost lock", [], ({ cutOff }) => cutOff(), 74],
+  ["SIGTERM", [], ({ first }) => first.child.kill("SIGTERM"), 0],
+  ["--max", ["--max", "3s"], () => {}, 74],
+])("%s stops a child that the command has left behind", async (_, flags, stop, code) => {
+  const scene = await start(`setsid sh -c 'trap "" TERM; ${WRITES}' &`, ["--grace", "1s", ...flags]);
+  if (flags.length === 0) await waitFor(() => scene.first.err.includes("has ended"), { what: "run waits" });
+  stop(scene);
+  await scene.next();
+  expect((await scene.first.end()).code).toBe(code);
+  expectOneAfterTheOther(scene.fences());
+});
+
+test.concurrent("run neither waits for a daemon that was exempted, nor stops it", async () => {
+  const daemon = `env -u HOLDFAST_HOLDER sleep 600 > /dev/null 2>&1 & echo $! >> "$BOOK"`;
+  const { first, fences } = await start(daemon);
+  expect((await first.end()).code).toBe(0);
+  expect(process.kill(fences()[0] ?? NaN)).toBe(true);
+});
+
 test.concurrent(
   "by default, run on one server keeps its command alive through a 10 s server pause",
   async () => {
