@@ -9,7 +9,7 @@ export type { LeaseToken, ReleaseOptions } from "./lease/terms.ts";
 export type { NamedLock } from "./locker/named-lock.ts";
 export type { Locks, Workspace } from "./locker/workspace.ts";
 export type { RunResult } from "./locker/try-using.ts";
-export type { OncePer, OncePerOptions } from "./locker/once-per.ts";
+export type { OncePer, OncePerOptions } from "./locker/periods/once-per.ts";
 export type { Term } from "./locker/leader/lead.ts";
 export type { Leader } from "./locker/leader/leader-of.ts";
 export type {

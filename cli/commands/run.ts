@@ -1,7 +1,9 @@
 /** `holdfast run`: runs a command under a lock, and stops it before the lock expires. */
-import { setTimeout as sleep } from "node:timers/promises";
-
-import type { Lease, Locker } from "../../src/index.ts";
+import type { Lease, Locker, Period } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
+import { partsIn } from "../../src/locker/locker.ts";
+import { claimPeriod, periodMsOf } from "../../src/locker/periods/once-per.ts";
+import { shown } from "../../src/support/text.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
@@ -16,8 +18,9 @@ import {
   withLocker,
 } from "../flags.ts";
 import { planGrace } from "../job/grace.ts";
-import { Job } from "../job/job.ts";
+import { Job, type JobEnd } from "../job/job.ts";
 import { isQuit, Signals } from "../job/signals.ts";
+import { printableKey } from "../output/layout.ts";
 import { remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { reportingWait } from "../waiting.ts";
@@ -45,11 +48,12 @@ deleted, the command gets SIGKILL at once.
                   restartGuard "strict" in your config). Programs that lock the
                   same key need a quarantineTtlMs of at least this ttl
   --max 10m       stop the command after this time
+  --once-per day  run the command once in each minute, hour, day, or duration
+                  such as 15m, so that a crontab on many machines runs it once.
+                  The servers keep the lock for the rest of the period
   --hold-at-least 30s
-                  keep the lock for this time after the acquire, even if the
-                  command ends sooner, so that a crontab on many machines runs
-                  it once. holdfast exits as soon as the ttl covers the rest,
-                  and the lock expires up to one ttl later than asked
+                  the servers keep the lock for this time after the acquire,
+                  even if the command ends sooner
   --owner NAME    the owner that other clients see (default: host name and
                   process id)
   --quiet         write only errors to stderr, and why the lock cannot be had if
@@ -92,6 +96,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     wait: { type: "string", default: "0" },
     grace: { type: "string", default: "5s" },
     max: { type: "string" },
+    "once-per": { type: "string" },
     "hold-at-least": { type: "string", default: "0" },
     owner: { type: "string" },
     quiet: { type: "boolean", default: false },
@@ -101,6 +106,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const waitMs = parseDuration("--wait", values.wait);
   const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
+  const periodMs = periodMsIn(values["once-per"], values.key, flags);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
   const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace, TTL_MS);
   const remark = remarksTo(out, values.quiet);
@@ -109,29 +115,26 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();
     const signals = new Signals((signal) => interrupted.abort(signal));
+    const onSignal = (signal: NodeJS.Signals): void => {
+      if (isQuit(signal)) interrupted.abort(signal);
+    };
     try {
-      const options = {
-        shared: values.shared,
-        waitMs,
-        owner: values.owner,
-        ttlMs,
-        autoExtend: true,
-        signal: interrupted.signal,
-      };
       const keys = values.key ?? [];
-      const acquiring = locker.acquire(keys, options);
+      const options = { owner: values.owner, ttlMs, autoExtend: true, signal: interrupted.signal };
+      const acquiring: Promise<Lease | undefined> =
+        periodMs === undefined
+          ? locker.acquire(keys, { ...options, shared: values.shared, waitMs })
+          : claimPeriod(partsIn(locker), periodMs, keys[0] ?? "", options);
       const wait = { locker, keys, waitMs, out, isQuiet: values.quiet };
       await using lease = await reportingWait(acquiring, wait);
-      const until = performance.now() + holdAtLeastMs;
-      // A request to stop also cancels the wait of --hold-at-least.
-      const onSignal = (signal: NodeJS.Signals): void => {
-        if (isQuit(signal)) interrupted.abort(signal);
-      };
+      if (lease === undefined) {
+        remark(`${printableKey(keys[0] ?? "")} is running, or has run in this period`);
+        return EXIT.held;
+      }
       const terms = { ttlMs, graceMs, maxMs, remark, signals, onSignal, interrupted: interrupted.signal };
-      const { code } = await new Job(lease, terms).run(program, programArgs);
-      signals.handler = (signal) => interrupted.abort(signal);
-      await holdUntil(lease, until, interrupted.signal);
-      return code;
+      return await runUnder(lease, holdAtLeastMs, interrupted.signal, () =>
+        new Job(lease, terms).run(program, programArgs),
+      );
     } catch (error) {
       if (interrupted.signal.aborted) return codeOfSignal(interrupted.signal.reason as NodeJS.Signals);
       throw error;
@@ -142,11 +145,35 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   return withLocker(values, work, limits);
 }
 
-/** --hold-at-least: waits until the ttl covers the remaining time, then leaves the lock to expire. */
-async function holdUntil(lease: Lease, until: number, interrupted: AbortSignal): Promise<void> {
-  const leftMs = () => until - performance.now();
-  const signal = AbortSignal.any([lease.signal, interrupted]);
-  while (lease.isHeld() && !signal.aborted && leftMs() > lease.remainingMs())
-    await sleep(Math.min(leftMs() - lease.remainingMs(), TTL_MS), undefined, { signal }).catch(() => {});
-  if (lease.isHeld() && leftMs() > 0) await lease.detach().catch(() => {});
+/** The lock stays for a command that has ended by itself, with any code. One that a signal has cut short may be repeated at once (O1). */
+async function runUnder(
+  lease: Lease,
+  holdAtLeastMs: number,
+  interrupted: AbortSignal,
+  runJob: () => Promise<JobEnd>,
+): Promise<number> {
+  const { terms, clock } = controlOf(lease);
+  const doneUntil = holdAtLeastMs > 0 ? clock.now() + holdAtLeastMs : terms.doneUntil;
+  terms.doneUntil = undefined;
+  const { code } = await runJob();
+  if (code === 0 || !interrupted.aborted) terms.doneUntil = doneUntil;
+  return code;
+}
+
+function periodMsIn(
+  text: string | undefined,
+  keys: readonly string[],
+  flags: readonly string[],
+): number | undefined {
+  if (text === undefined) return undefined;
+  const other = ["--wait", "--shared", "--hold-at-least"].find((flag) => isGiven(flag, flags));
+  if (other !== undefined) throw new UsageError(`--once-per cannot be combined with ${other}`);
+  if (keys.length > 1) throw new UsageError(`--once-per takes one --key, got ${keys.length}`);
+  try {
+    return periodMsOf(/^\d/.test(text) ? parseDuration("--once-per", text) : (text as Period));
+  } catch {
+    throw new UsageError(
+      `--once-per must be minute, hour, day or a duration from 1s to 8784h, got ${shown(text)}`,
+    );
+  }
 }

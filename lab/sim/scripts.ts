@@ -178,7 +178,7 @@ function requestOf(letter: string, of: Keys, fields: string[], call: ValuesOf<ty
     case LETTER.acquire:
       return acquireOf(of, fields, call);
     case LETTER.extend:
-      return { op: "extend", ...of, holder: name, tauUs: call.tauUs, ttlMs: Number(time ?? call.ttlMs) };
+      return extendOf(of, fields, call);
     case LETTER.release:
       return releaseOf(of, fields);
     case LETTER.leave:
@@ -191,12 +191,24 @@ function requestOf(letter: string, of: Keys, fields: string[], call: ValuesOf<ty
 }
 
 function acquireOf({ keys, shared }: Keys, fields: string[], call: ValuesOf<typeof CALL>): Request {
-  const [holder = "", proposal, id, since, ttl, leavesOthers, from] = fields;
+  const [holder = "", proposal, id, since, ttl, leavesOthers, from, hasNoLease] = fields;
   const ttlMs = Number(ttl || call.ttlMs);
-  const bid = { keys, holder, proposal: Number(proposal), tauUs: call.tauUs, ttlMs };
-  if (from !== undefined) return { op: "exchange", ...bid, from };
+  const bid = {
+    keys,
+    holder,
+    proposal: Number(proposal),
+    tauUs: call.tauUs,
+    ttlMs,
+    ...(hasNoLease && { hasNoLease: true }),
+  };
+  if (from) return { op: "exchange", ...bid, from };
   const waiter = id ? { id, sinceUs: Number(since), leavesOthers: leavesOthers === "1" } : undefined;
   return { op: "acquire", ...bid, waiter, isTopUp: !id && since === "0", shared };
+}
+
+function extendOf(of: Keys, [holder = "", ttl, hasNoLease]: string[], call: ValuesOf<typeof CALL>): Request {
+  const ttlMs = Number(ttl || call.ttlMs);
+  return { op: "extend", ...of, holder, tauUs: call.tauUs, ttlMs, ...(hasNoLease && { hasNoLease: true }) };
 }
 
 function releaseOf(of: Keys, [holder, proposal, isQuiet]: Arguments): ReleaseRequest {

@@ -38,6 +38,7 @@ export interface AcquirerContext {
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
   readonly fleet: Pick<Fleet, "nodes" | "outlook" | "recovery" | "ready" | "activity" | "pause" | "partFor">;
+  readonly fleetOf: (nodeKey: string) => Promise<Pick<Fleet, "nodes">>;
   /** Undefined in a cluster, where each node has its own time. */
   readonly nodeTime?: Pick<NodeTime, "estimateUs">;
   readonly clock: Clock;
@@ -85,6 +86,7 @@ export class Acquisition extends Ticket implements LeaseTerms {
   /** When the caller got the lease; set only with `holdAtLeastMs` (K11). */
   handedOutAt: Instant = 0;
   onReleaseWritten: (() => void) | undefined;
+  doneUntil: Instant | undefined;
 
   constructor(call: AcquireCall, home: AcquireParts) {
     super(call.nodeKeys, call.sharedKeys);

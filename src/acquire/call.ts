@@ -2,7 +2,7 @@
  * Checks the keys and options of one call, before any node is asked.
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
  */
-import type { Clock, Instant } from "../clock/clock.ts";
+import type { Clock } from "../clock/clock.ts";
 import { reliableMs, STORED_TTL_MS, storedTtlMs, ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
@@ -24,8 +24,6 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   /** Without prefix, in the order of `nodeKeys`. */
   readonly keys: readonly string[];
   readonly holdAtLeastMs: number;
-  /** Shortens that time for a lease that is handed out at this instant. */
-  readonly holdMsAt?: ((handedOutAt: Instant) => number) | undefined;
   /** The try is one step of a semaphore's call that may wait, and so has hardly any patience of its own. */
   readonly isBrief?: boolean;
   /** Another process may end the lock, so later calls ask the nodes instead of waiting for the lease in the local queue. */

@@ -1,6 +1,6 @@
 /**
- * Locks that outlive their lease: `holdAtLeastMs` (K10, K11) and `lockDelayMs`. While the process lives, it
- * extends them as needed and releases them on time. Otherwise they end with their ttl.
+ * Locks that outlive their lease: `holdAtLeastMs` (K10, K11), `lockDelayMs`, and a finished job's (O1). While the process lives, it
+ * releases the first two on time. Otherwise they end with their ttl.
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
@@ -8,12 +8,11 @@ import { OpenCalls } from "../clock/open-calls.ts";
 import type { LeaseControl } from "../lease/lease-control.ts";
 import type { Work } from "../lease/terms.ts";
 import { slotIn } from "../node/slot-names.ts";
-import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
+import type { ReleaseReport } from "../quorum/contract.ts";
 import type { Renewal } from "../quorum/extend.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
+import { DoneLock, EXTENSION_RETRY_MS } from "./done-lock.ts";
 import type { HandOver } from "./hand-over.ts";
-
-const EXTENSION_RETRY_MS = 100;
 
 export class KeptLocks {
   /** Locks that still need an extension; a closing locker waits for them. */
@@ -36,7 +35,8 @@ export class KeptLocks {
   keep(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> | undefined {
     const { clock, open, queue } = this.#parts;
     const { holdAtLeastMs, keys, lockDelayMs } = acquisition.call;
-    if (holdAtLeastMs === 0 && lockDelayMs === 0) return undefined;
+    const { doneUntil } = acquisition;
+    if (holdAtLeastMs === 0 && lockDelayMs === 0 && doneUntil === undefined) return undefined;
     const { grantedUntil, lock } = control;
     const wasLost = control.loss() !== undefined || clock.now() >= grantedUntil;
     if (lockDelayMs > 0 && wasLost) {
@@ -44,9 +44,10 @@ export class KeptLocks {
       this.#at(grantedUntil + lockDelayMs, () => void open.during(lock.release()));
       return Promise.resolve({ ...lock.report(clock.now(), false), outcome: "expired" });
     }
-    // A lock stays for finished work, and a permit for any call that was made (K10).
-    const stays = slotIn(keys[0] ?? "") === undefined ? work === "done" && !wasLost : work !== "unused";
-    return holdAtLeastMs > 0 && stays ? open.during(this.#hold(acquisition, control)) : undefined;
+    if (!stays(keys, work, wasLost)) return undefined;
+    if (doneUntil !== undefined)
+      return this.extending.during(this.#storeDone(acquisition, control, doneUntil));
+    return holdAtLeastMs > 0 ? open.during(this.#hold(acquisition, control)) : undefined;
   }
 
   close(): void {
@@ -60,17 +61,14 @@ export class KeptLocks {
     const { clock, closing, queue } = this.#parts;
     const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
     await control.lastRound();
-    const { call, handedOutAt } = acquisition;
-    const until = handedOutAt + Math.min(call.holdAtLeastMs, call.holdMsAt?.(handedOutAt) ?? Infinity);
+    const until = acquisition.handedOutAt + acquisition.call.holdAtLeastMs;
     const now = clock.now();
     if (now >= until || now >= lock.endsAt) return free();
-    // The lock of `oncePer` must not outlast a dead process by a whole period, even where any ttl is allowed.
-    const stepMs = call.holdMsAt ? this.#parts.settings.namedTtlMs : Infinity;
-    const extend = async (leftMs: number) => (await lock.extend(Math.min(Math.ceil(leftMs), stepMs))).kind;
-    const first = lastsUntil(until, lock) ? "renewed" : await extend(until - now);
+    const extend = async (leftMs: number) => (await lock.extend(Math.ceil(leftMs))).kind;
+    const first = lock.extendedAt + lock.ttlMs >= until ? "renewed" : await extend(until - now);
     if (first === "lost") return free();
     const timer = closing.aborted ? undefined : this.#at(until, () => void free());
-    void this.extending.during(this.#extendUntil(until, lock, first, extend)).then((last) => {
+    void this.extending.during(this.#extendUntil(until, first, extend)).then((last) => {
       if (last !== "lost" || timer === undefined) return;
       // The remaining minority keeps the lock, since the other nodes may vote again before `until` (K11).
       timer.cancel();
@@ -79,22 +77,26 @@ export class KeptLocks {
     return { outcome: "detached", uncertain: [] };
   }
 
-  /** Retries an unconfirmed extension, and repeats one that `maxTtlMs` cut short. */
+  /** Retries an unconfirmed extension. */
   async #extendUntil(
     until: Instant,
-    lock: HeldLock,
     last: Renewal["kind"],
     extend: (leftMs: number) => Promise<Renewal["kind"]>,
   ): Promise<Renewal["kind"]> {
-    const { background: clock, closing } = this.#parts;
-    while (last === "unknown" || (last === "renewed" && !lastsUntil(until, lock))) {
-      if (last === "unknown") await sleep(clock, EXTENSION_RETRY_MS);
-      else await sleep(clock, lock.extendedAt + lock.ttlMs / 3 - clock.now(), [closing]);
+    const { background: clock } = this.#parts;
+    while (last === "unknown") {
+      await sleep(clock, EXTENSION_RETRY_MS);
       const leftMs = until - clock.now();
-      if (this.isClosed || leftMs <= 0 || (last === "renewed" && closing.aborted)) break;
+      if (this.isClosed || leftMs <= 0) break;
       last = await extend(leftMs);
     }
     return last;
+  }
+
+  async #storeDone(acquisition: Acquisition, control: LeaseControl, until: Instant): Promise<ReleaseReport> {
+    await control.lastRound();
+    this.#parts.queue.leave(acquisition);
+    return new DoneLock(acquisition, until, this.extending, () => this.#isClosed).store(control.lock);
   }
 
   #at(instant: Instant, run: () => void): Timer {
@@ -107,6 +109,7 @@ export class KeptLocks {
   }
 }
 
-function lastsUntil(until: Instant, { extendedAt, ttlMs }: HeldLock): boolean {
-  return extendedAt + ttlMs >= until;
+/** A lock stays for finished work, and a permit for any call that was made (K10). */
+function stays([key = ""]: readonly string[], work: Work, wasLost: boolean): boolean {
+  return slotIn(key) === undefined ? work === "done" && !wasLost : work !== "unused";
 }

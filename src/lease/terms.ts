@@ -1,5 +1,5 @@
 /** What a lease needs from the rest of the library, and its public types. */
-import type { Clock } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import type { ValidityRules } from "../clock/validity.ts";
 import type { Events } from "../events.ts";
 import type { Fleet } from "../node/fleet.ts";
@@ -26,6 +26,8 @@ export interface LeaseTerms {
   readonly home: LeaseServices<this>;
   /** Set before the release by a caller that does not wait for its confirmation (K5). */
   onReleaseWritten?: (() => void) | undefined;
+  /** Set before the release: if the work is done, the nodes keep the lock until then (O1). */
+  doneUntil?: Instant | undefined;
 }
 
 export interface LeaseServices<Call> {

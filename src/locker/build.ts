@@ -28,7 +28,9 @@ import type { Environment } from "./environment.ts";
 
 /** The parts that all shards of a locker share. */
 export interface ShardContext
-  extends Omit<AcquirerContext, keyof Voting>, Omit<Environment, "clocks" | "entropy" | "debugging"> {
+  extends
+    Omit<AcquirerContext, keyof Voting | "fleetOf">,
+    Omit<Environment, "clocks" | "entropy" | "debugging"> {
   readonly clock: Clock & Paced;
   readonly safety: SafetyTerms;
 }

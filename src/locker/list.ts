@@ -14,6 +14,7 @@ import { Listeners } from "../listing/waiters.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { quorumOf } from "../node/majority.ts";
 import { slotIn } from "../node/slot-names.ts";
+import { mayHoldOwnData } from "../node/reserved-names.ts";
 import { namedOptions, text } from "../options/checks.ts";
 import { reportsOfStates } from "../quorum/report.ts";
 import type { Link } from "../redis/link.ts";
@@ -124,7 +125,7 @@ function locksInMemory({ memory, settings: { fenceTtlMs, keyPrefix } }: LockerPa
     );
   const [{ nowUs, keys }, listeners] = [listing, new Listeners(listing.listeners)];
   return keys.flatMap(({ name, snapshot, queue }) => {
-    if (!name.startsWith(keyPrefix)) return [];
+    if (!name.startsWith(keyPrefix) || mayHoldOwnData(name)) return [];
     const reading = { ...snapshot, nowUs, waiters: listeners.waitersIn(queue, name, nowUs) };
     return holdingsOf(name.slice(keyPrefix.length), [{ node: "memory", state: "admitted" }], [reading]);
   });

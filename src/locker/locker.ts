@@ -41,7 +41,7 @@ import { lead, type Term } from "./leader/lead.ts";
 import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
 import { type ListedLock, listLocks } from "./list.ts";
 import { misusedLock, NamedLock } from "./named-lock.ts";
-import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
+import { oncePer, type OncePer, type OncePerOptions } from "./periods/once-per.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shards.ts";
 import { type RunResult, skipIfHeld, tryUsingArguments } from "./try-using.ts";
@@ -49,6 +49,9 @@ import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithi
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";
 import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
+
+/** @internal For `holdfast run`. */
+export let partsIn: (locker: Locker) => LockerParts;
 
 /**
  * Creates a locker, which connects in the background (see `ready`). Throws `ConfigError` or `OptionRangeError`.
@@ -79,6 +82,7 @@ export class Locker implements AsyncDisposable {
 
   static {
     checkCalls<Omit<Locker, "lock">>(this.prototype, LOCKER_FORMS);
+    partsIn = (locker) => locker.#parts;
   }
 
   /** @internal See `createLocker`. */
@@ -293,15 +297,15 @@ export class Locker implements AsyncDisposable {
    * Runs `job` in only one of the processes that call this within a period, as when cron starts it on every machine. Resolves to `{ ran:
    * true, value }` or `{ ran: false }`.
    *
-   * `key` stays locked for 90 % of `period` from the start of the job, so use it for nothing else. Wall clocks are not compared. A job that
-   * throws counts as run; `lease.release({ done: false })` lets the next caller repeat it.
+   * The first call sets the schedule, which the servers remember. A period begins 10 % of its length before it is due, and a finished job
+   * keeps `key` locked until the next one begins, also if this process ends. So use the key for nothing else. A late run doesn't move the
+   * schedule, and two runs can then be close together. A job that throws counts as run; `lease.release({ done: false })` lets the next
+   * caller repeat it.
    *
-   * If the process dies or closes, the next caller repeats the job once the lock expires: after `maxTtlMs` (without it, `ttlMs`) if the job was done, otherwise
-   * after `ttlMs` (capped at half the period, but not below 2 s). If a second run is harmful, send `lease.fence` with every write and
-   * record the period in the same transaction.
+   * If the process dies during the job, the next caller repeats it after `ttlMs` (capped at half the period, but not below 2 s). If a second
+   * run is harmful, send `lease.fence` with every write and record the period in the same transaction.
    *
-   * The call waits through a quarantine or a short outage, and rejects with `QuorumUnreachableError` in a long one. A late job's lock
-   * ends with the period in which it began, but lasts at least 0.5 s. A hung job loses its lock
+   * The call waits through a quarantine or a short outage, and rejects with `QuorumUnreachableError` in a long one. A hung job loses its lock
    * after `maxHoldMs`, and its call rejects with `LeaseLostError` if the job ever ends.
    *
    * @example

@@ -49,6 +49,11 @@ export function readersKey(key: string): string {
   return taggedKey(key) + READERS_SUFFIX;
 }
 
+/** The lock that stores the schedule of a job (O2). */
+export function scheduleKey(key: string): string {
+  return `${BRACED_PREFIX}period:${taggedKey(key)}`;
+}
+
 /** A hash tag is a non-empty text between the first `{` and the first `}` after it. */
 export function hasHashTag(key: string): boolean {
   const open = key.indexOf("{");

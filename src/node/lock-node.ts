@@ -30,6 +30,8 @@ export interface AcquireRequest {
   readonly isTopUp?: boolean | undefined;
   /** For a top-up: when the validity of its lock ends, which decides whether a node in quarantine may be asked (E4). */
   readonly validUntil?: Instant | undefined;
+  /** No lease relies on this lock or ever will, so the marker doesn't record its ttl (N3). */
+  readonly hasNoLease?: boolean | undefined;
 }
 
 /** The keys that are shared with other readers (J1); undefined if none is. */
@@ -44,13 +46,15 @@ export interface Waiter {
   readonly leavesOthers: boolean;
 }
 
+type LockFields = "keys" | "holder" | "tauUs" | "ttlMs" | "hasNoLease";
+
 /** A hand-over in one round trip (X1). An acquire for which the lock `from` counts as free. */
-interface ExchangeRequest extends Pick<AcquireRequest, "keys" | "holder" | "proposal" | "tauUs" | "ttlMs"> {
+interface ExchangeRequest extends Pick<AcquireRequest, LockFields | "proposal"> {
   readonly op: "exchange";
   readonly from: string;
 }
 
-export interface ExtendRequest extends Pick<AcquireRequest, "keys" | "holder" | "tauUs" | "ttlMs"> {
+export interface ExtendRequest extends Pick<AcquireRequest, LockFields> {
   readonly op: "extend";
   /** Downgrades these keys if they are held exclusively (J6). */
   readonly shared?: SharedKeys;

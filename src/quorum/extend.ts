@@ -28,7 +28,8 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
 
   // The ttl must cover the end that was already promised.
   const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
-  const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), rules.maxTtlMs);
+  const mostMs = lock.hasNoLease ? Infinity : rules.maxTtlMs;
+  const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), mostMs);
   const endsBy = askedTtlMs === 0 ? lock.endsAt : Infinity;
   const request = extendRequest(lock, ttlMs, t0);
   // Only nodes that had the lock before this round count, since a rival may have held it on the others (E2).
@@ -156,8 +157,8 @@ export function extensionPoll(
 export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): ExtendRequest {
   assert(ttlMs > 0, "an extension would have no ttl");
   const tauUs = lock.context.nodeTime.estimateUs(t0);
-  const { nodeKeys: keys, holder, sharedKeys: shared, validUntil } = lock;
-  return { op: "extend", keys, holder, tauUs, ttlMs, shared, validUntil };
+  const { nodeKeys: keys, holder, sharedKeys: shared, validUntil, hasNoLease } = lock;
+  return { op: "extend", keys, holder, tauUs, ttlMs, shared, validUntil, hasNoLease };
 }
 
 /** It has the smallest proposal of the incarnation, which the node refuses if any client has had a key since the data was lost (E5). */
@@ -177,9 +178,20 @@ function reclaimRequest(
 /** Puts the lock back on a node, by an ACQUIRE of the same holder with another proposal (K4, E5). */
 function topUpRequest(
   lock: VotedLock,
-  { keys, holder, tauUs, ttlMs, shared, validUntil }: ExtendRequest,
+  { keys, holder, tauUs, ttlMs, shared, validUntil, hasNoLease }: ExtendRequest,
   proposal: number,
 ): AcquireRequest {
   lock.largestProposal = Math.max(lock.largestProposal, proposal);
-  return { op: "acquire", keys, holder, proposal, tauUs, ttlMs, shared, validUntil, isTopUp: true };
+  return {
+    op: "acquire",
+    keys,
+    holder,
+    proposal,
+    tauUs,
+    ttlMs,
+    shared,
+    validUntil,
+    hasNoLease,
+    isTopUp: true,
+  };
 }

@@ -69,6 +69,8 @@ export class VotedLock implements Extended {
   /** No request extends a lock that is not `open`. A `detached` one belongs to its adopter. */
   state: "open" | "ended" | "detached" = "open";
   lease: LockLease | undefined;
+  /** Its lease is over, and it gets no other. So no limit applies to its ttl, and no quarantine waits for it (O1). */
+  hasNoLease = false;
   /** The votes on the last failed extension. */
   failure: Tally | undefined;
   /** The length of the nodes' queues at the last extension (Q7). */
@@ -151,8 +153,14 @@ export class VotedLock implements Extended {
     this.sharedKeys = this.nodeKeys;
   }
 
+  outliveLease(): void {
+    assert(this.lease?.isHeld() !== true, "a valid lease would rely on a ttl that no marker records");
+    this.hasNoLease = true;
+  }
+
   attach(lease: LockLease): void {
     assert(this.lease === undefined && this.state === "open", "a grant would be used twice");
+    assert(!this.hasNoLease, "a lease would rely on a ttl that no marker records");
     const { rules, shardName = "", voters } = this.context;
     // The validity and the quorum were computed from this context, which code outside the kernel has put together.
     assert(lease.clock === this.context.clock, "a lease would expire by another clock than its lock");

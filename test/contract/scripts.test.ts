@@ -937,9 +937,11 @@ function step(): fc.Arbitrary<Step> {
     2_000,
   ) as fc.Arbitrary<number>;
   const waiter = fc.constantFrom(...PRESENT, ...GONE);
+  const hasNoLease = fc.constantFrom(false, false, false, true);
   const bid = fc
-    .record({ keys: key, holder, p: offset, tau: offset, ttlMs })
-    .map(({ keys, holder: v, p, tau, ttlMs: ttl }) => (nowUs: number) => ({
+    .record({ keys: key, holder, p: offset, tau: offset, ttlMs, hasNoLease })
+    .map(({ keys, holder: v, p, tau, ttlMs: ttl, ...rest }) => (nowUs: number) => ({
+      ...rest,
       keys,
       holder: v,
       proposal: nowUs + p,
@@ -964,8 +966,15 @@ function step(): fc.Arbitrary<Step> {
     .tuple(fc.constantFrom("a", "b"), waiter, fc.constantFrom(undefined, START_US, START_US + 2))
     .map(([name, who, sinceUs]) => (): Request => ({ op: "stay", keys: [name], waiter: who, sinceUs }));
   const extend = fc
-    .record({ keys: key, holder, tau: fc.oneof(offset, fc.constantFrom(-100_001, 100_001)), ttlMs })
-    .map(({ keys, holder: v, tau, ttlMs: ttl }) => (nowUs: number): Request => ({
+    .record({
+      keys: key,
+      holder,
+      tau: fc.oneof(offset, fc.constantFrom(-100_001, 100_001)),
+      ttlMs,
+      hasNoLease,
+    })
+    .map(({ keys, holder: v, tau, ttlMs: ttl, ...rest }) => (nowUs: number): Request => ({
+      ...rest,
       op: "extend",
       keys,
       holder: v,

@@ -22,6 +22,7 @@ const SHOWN: Readonly<Record<string, RegExp>> = {
     /^after the freeze: held false, fence is smaller than that of the next holder\nthe next call: charged\n$/,
   "leader-election.ts": /^[23] leaders in 6 terms, fences grow\n$/,
   "nest-module.ts": /^10 leases, 2 charges, 1 reminder\n$/,
+  "nightly-job.ts": /^3 calls, 1 report\n$/,
   "node-cron.ts": /^(\d+) occurrences, \1 reports\n$/,
   "readers-and-indexer.ts": /^\d+ searches, none in a half-built index\nversion 4\n$/,
   "testcontainers.ts": /^true\n$/,

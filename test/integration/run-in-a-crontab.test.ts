@@ -27,7 +27,7 @@ function run(key: string, ...more: readonly string[]): ReturnType<typeof runCli>
 
 test.each([
   ["less than the TTL", 5_000],
-  ["more than the TTL", 14_000],
+  ["more than the TTL", 3_600_000],
 ])("--hold-at-least keeps the lock after a short command, for %s", async (_, leastMs) => {
   const key = `job:${leastMs}`;
   const began = performance.now();
@@ -42,22 +42,42 @@ test.each([
   expect(leftMs).toBeGreaterThan(0);
 });
 
-test("SIGTERM to run also cancels the --hold-at-least wait", async () => {
-  const args = [
-    "run",
-    "--key",
-    "stopped",
-    "--hold-at-least",
-    "1h",
-    "--",
-    "sh",
-    "-c",
-    "echo ran; exec sleep 600",
-  ];
+test.each([
+  ["--hold-at-least", "1h"],
+  ["--once-per", "day"],
+])("with %s, a command that SIGTERM cut short runs again, but only once", async (flag, time) => {
+  const args = ["run", "--key", `stopped${flag}`, flag, time, "--", "sh", "-c", "echo ran; exec sleep 600"];
   const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });
   await waitFor(() => cli.out === "ran\n", { what: "the command runs" });
   cli.child.kill("SIGTERM");
   expect(await cli.end()).toMatchObject({ code: 143 });
+  expect(await run(`stopped${flag}`, flag, time)).toMatchObject({ code: 0, out: "ran\n" });
+  expect(await run(`stopped${flag}`, flag, time)).toMatchObject({ code: 75, out: "" });
+});
+
+test("--once-per shares its period with oncePer, and a failed command counts as run", async () => {
+  const args = ["run", "--key", "nightly", "--once-per", "24h", "--", "sh", "-c", "exit 3"];
+  const env = { HOLDFAST_NODES: cluster.urls[0] ?? "" };
+  expect(await runCli(args, env)).toMatchObject({ code: 3 });
+  expect(await runCli(args, env)).toMatchObject({
+    code: 75,
+    err: expect.stringContaining("has run in this period"),
+  });
+  await using locker = createLocker({ mode: "single", nodes: cluster.urls });
+  expect(await locker.oncePer("day", "nightly", () => {})).toEqual({ ran: false });
+  expect((await locker.inspect("nightly")).remainingMs).toBeCloseTo(0.9 * 86_400_000, -6);
+});
+
+test.each([
+  [["week"], 'must be minute, hour, day or a duration from 1s to 8784h, got "week"'],
+  [["500ms"], "from 1s to 8784h"],
+  [["day", "--wait", "1s"], "cannot be combined with --wait"],
+  [["day", "--shared"], "cannot be combined with --shared"],
+  [["day", "--hold-at-least", "1m"], "cannot be combined with --hold-at-least"],
+  [["day", "--key", "other"], "takes one --key, got 2"],
+])("run refuses --once-per %j", async (more, words) => {
+  const { code, err } = await run("refused", "--once-per", ...more);
+  expect([code, err.replaceAll(/\s+/g, " ")]).toEqual([2, expect.stringContaining(words)]);
 });
 
 test.each([

@@ -1,7 +1,7 @@
 /** A ttl above the locker's own is granted unless the user limits it. */
 import { expect, test } from "vitest";
 
-import { KEY, Site } from "./support/site.ts";
+import { Site } from "./support/site.ts";
 
 const HOUR_MS = 3_600_000;
 const UNGUARDED = { mode: "single", restartGuard: "trust", ttlMs: 10_000 } as const;
@@ -15,15 +15,6 @@ test("a locker without a guard grants any ttl", async () => {
   });
   await site.simulation.run(lease.extend(1_000 * HOUR_MS));
   expect(lease.remainingMs()).toBeGreaterThan(900 * HOUR_MS);
-});
-
-test("the lock of oncePer still ends one ttl after its process", async () => {
-  const site = new Site(1, UNGUARDED);
-  const { locker } = await site.open("alice");
-  await site.simulation.run(locker.oncePer("hour", KEY, () => {}));
-  await site.simulation.run(locker.close());
-  await site.simulation.pass(10_100);
-  expect(site.servers[0].holderOf(KEY)).toBeUndefined();
 });
 
 test.each(["strict", "trust"] as const)(

@@ -14,7 +14,9 @@ import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
 import { FORGET_AFTER_MS } from "../../src/fleet/schedule/spent-records.ts";
 import { createLocker } from "../../src/index.ts";
 import { MAX_HOLD_MS } from "../../src/locker/compute-once.ts";
-import { KEPT, MAX_HOLD_MS_MIN, PERIODS_MAX } from "../../src/locker/once-per.ts";
+import { MAX_HOLD_MS_MIN, PERIODS_MAX } from "../../src/locker/periods/once-per.ts";
+import { EARLY, LEAST_HOLD, PERIODS_REMEMBERED } from "../../src/locker/periods/period-rule.ts";
+import { PERIODS_STORED } from "../../src/locker/periods/stored-schedule.ts";
 import { FOREIGN_SLOTS_MAX } from "../../src/locker/semaphore/waiting-calls.ts";
 import { KEYS_MAX } from "../../src/options/call-options.ts";
 import { NOTE_LENGTH_MAX } from "../../src/options/checks.ts";
@@ -159,7 +161,10 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "guides/semaphores.md": () => [`more than ${FOREIGN_SLOTS_MAX} permits`, `up to ${KEYS_MAX} permits`],
   "guides/cache-stampedes.md": () => [`defaults to ${days(MAX_HOLD_MS)}`],
   "guides/scheduled-jobs.md": () => [
-    `${100 * KEPT}% of the period`,
+    `${100 * EARLY}% of its length before`,
+    `at least ${100 * LEAST_HOLD}% of the period`,
+    `${PERIODS_REMEMBERED} late periods in a row`,
+    `${PERIODS_STORED} periods without a run`,
     `${PERIODS_MAX} periods or ${MAX_HOLD_MS_MIN / HOUR_MS} hours`,
   ],
   "faq.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],

@@ -1,6 +1,7 @@
 /** Elects one process for each occurrence of a node-cron task, with one lock for the occurrence and one for the task. */
 import type { Lease } from "../../lease/lease.ts";
-import type { OncePerOptions } from "../../locker/once-per.ts";
+import { NO_SCHEDULE, type OncePerOptions } from "../../locker/periods/once-per.ts";
+import { EARLY } from "../../locker/periods/period-rule.ts";
 import type { Locks } from "../../locker/workspace.ts";
 import { type ChildRun, claimChildRun } from "./cron-children.ts";
 
@@ -8,9 +9,9 @@ import { type ChildRun, claimChildRun } from "./cron-children.ts";
 const OCCURRENCE = /:\d{4}-\d\d-\d\dT\d\d:(\d\d:\d\d)\.\d{3}Z$/;
 /** Longer leases cannot safely reuse their key every hour. */
 const LEASE_MS_MAX = 1_800_000;
-/** `oncePer` keeps its lock for 90 % of a period of at least 1 s. */
-const PERIODS_IN_LEASE = 0.9;
 export const PERIOD_MS_MIN = 1_000;
+/** node-cron has the schedule. */
+const UNSCHEDULED: OncePerOptions = { [NO_SCHEDULE as symbol]: true };
 
 export type CronLocks = Pick<Locks, "oncePer" | "whenFree">;
 
@@ -40,7 +41,7 @@ export class Elections {
   }
 
   async shouldRun(key: string, ttlMs: number, isWrapped: boolean): Promise<boolean> {
-    const periodMs = Math.max(PERIOD_MS_MIN, Math.ceil(ttlMs / PERIODS_IN_LEASE));
+    const periodMs = Math.max(PERIOD_MS_MIN, Math.ceil(ttlMs / (1 - EARLY)));
     const child = claimChildRun(key);
     const options = this.#taskOptions(periodMs, isWrapped && child === undefined);
     const request = { key, occurrence: lockOf(key, ttlMs), periodMs, child, options };
@@ -71,7 +72,8 @@ export class Elections {
 
   /** A child may stop waiting for the answer, so the occurrence counts as run only once the child starts it. */
   async #isElected({ occurrence, periodMs, child }: RunRequest): Promise<boolean> {
-    if (child === undefined) return (await this.#locker.oncePer(periodMs, occurrence, () => {})).ran;
+    if (child === undefined)
+      return (await this.#locker.oncePer(periodMs, occurrence, () => {}, UNSCHEDULED)).ran;
     if (child.isOver) return false;
     const asking = new AbortController();
     void child.ended.then(() => asking.abort());
@@ -80,7 +82,10 @@ export class Elections {
         resolve(!child.isOver);
         if (!(await child.begun)) await lease.release({ done: false });
       };
-      const claim = this.#locker.oncePer(periodMs, occurrence, job, { signal: asking.signal });
+      const claim = this.#locker.oncePer(periodMs, occurrence, job, {
+        ...UNSCHEDULED,
+        signal: asking.signal,
+      });
       claim.then(({ ran }) => resolve(ran), reject);
     });
   }
@@ -98,7 +103,11 @@ export class Elections {
     const other = this.#tasks.get(name)?.join();
     if (other !== undefined) return other;
     const own = new TaskLock((job, signal) =>
-      this.#locker.oncePer(periodMs, `${name}:running`, job, child ? { ...options, signal } : options),
+      this.#locker.oncePer(periodMs, `${name}:running`, job, {
+        ...UNSCHEDULED,
+        ...options,
+        ...(child && { signal }),
+      }),
     );
     this.#tasks.set(name, own);
     return own.join();

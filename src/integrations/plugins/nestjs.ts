@@ -23,7 +23,7 @@ import { ConfigError, HoldfastError } from "../../errors.ts";
 import type { Lease } from "../../lease/lease.ts";
 import { checkBody } from "../../locker/deferred-work.ts";
 import { Locker } from "../../locker/locker.ts";
-import { maxHoldMsOf, type OncePerOptions, periodMsOf } from "../../locker/once-per.ts";
+import { maxHoldMsOf, type OncePerOptions, periodMsOf } from "../../locker/periods/once-per.ts";
 import type { LockerOptions, Period, UsingOptions } from "../../options/options.ts";
 import { answerTo, applicationLocker } from "./application.ts";
 import { type Job, JobNames } from "./job-names.ts";

@@ -5,7 +5,7 @@ import { join, resolve } from "node:path";
 
 import { warnOfSurplus } from "../../call-forms.ts";
 import { ConfigError } from "../../errors.ts";
-import { maxHoldMsOf, type OncePerOptions } from "../../locker/once-per.ts";
+import { maxHoldMsOf, type OncePerOptions } from "../../locker/periods/once-per.ts";
 import { checkFunction } from "../../options/checks.ts";
 import { watchChildren } from "./cron-children.ts";
 import { type CronLocks, Elections, PERIOD_MS_MIN } from "./cron-elections.ts";
@@ -22,8 +22,8 @@ export interface RunCoordinator {
  * Creates a node-cron run coordinator from a locker or workspace. Give each task `distributed: true` and a unique `name` that is the same
  * in all processes.
  *
- * The first process to ask runs the occurrence. Clocks may differ by the task's `distributedLease` (default 30 s), or by the locker's
- * `maxTtlMs` (default 10 s) if that process dies. If a second run is harmful, record the occurrence in the same transaction as its result.
+ * The first process to ask runs the occurrence. Clocks may differ by the task's `distributedLease` (default 30 s), also if that process
+ * ends. If a second run is harmful, record the occurrence in the same transaction as its result.
  *
  * A second lock, `<name>:running`, keeps other processes out until the run ends, exceeds `maxHoldMs`, or its process has been dead for
  * `ttlMs`. To prevent overlap within one process, set `noOverlap: true`. A wrapper around the coordinator should forward `onComplete`.

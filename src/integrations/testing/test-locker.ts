@@ -14,10 +14,11 @@ import { controlOf, type Lease } from "../../lease/lease.ts";
 import { type Environment, machine } from "../../locker/environment.ts";
 import { LOCKER_FORMS } from "../../locker/forms.ts";
 import { Locker } from "../../locker/locker.ts";
-import type { OncePer, OncePerOptions } from "../../locker/once-per.ts";
+import type { OncePer, OncePerOptions } from "../../locker/periods/once-per.ts";
 import type { RunResult } from "../../locker/try-using.ts";
 import type { Keys } from "../../locker/workspace.ts";
 import { holderOf } from "../../node/holder.ts";
+import { scheduleKey } from "../../node/key-names.ts";
 import { MemoryNode } from "../../node/memory/memory-node.ts";
 import { slotIn } from "../../node/slot-names.ts";
 import { oneOf } from "../../options/checks.ts";
@@ -63,9 +64,17 @@ export class TestLocker extends Locker {
   readonly #memory: MemoryNode;
   readonly #rival: Locker;
   readonly #refusals: Refusal[] = [];
+  readonly #keyPrefix: string;
+  /** The keys of `oncePer`. */
+  readonly #jobs = new Set<string>();
 
   static {
-    const own = { hold: LOCKER_FORMS.acquire, lose: { takes: ["key"] }, refuseNext: { takes: ["as"] } };
+    const own = {
+      hold: LOCKER_FORMS.acquire,
+      lose: { takes: ["key"] },
+      refuseNext: { takes: ["as"] },
+      nextPeriod: { takes: ["key"] },
+    };
     checkCalls<Omit<TestLocker, "lock">>(this.prototype, { ...LOCKER_FORMS, ...own });
   }
 
@@ -76,6 +85,7 @@ export class TestLocker extends Locker {
     super({ ...options, mode: "memory" }, environment);
     this.#memory = memory;
     const { keyPrefix } = options;
+    this.#keyPrefix = keyPrefix ?? "";
     this.#rival = new Locker({ mode: "memory", owner: RIVAL, keyPrefix }, environment);
   }
 
@@ -94,9 +104,7 @@ export class TestLocker extends Locker {
     if (lease === undefined)
       throw new ConfigError(`key must be held by a lease of this locker to be lost, got ${shownName(key)}`);
     const { nodeKeys: keys, holder, fence: proposal } = controlOf(lease).lock;
-    await new Promise((resolve) =>
-      this.#memory.ask({ op: "release", keys, holder, proposal, wakes: true }, resolve),
-    );
+    await this.#delete(keys, holder, proposal);
     await lease.refresh().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) throw error;
     });
@@ -108,6 +116,35 @@ export class TestLocker extends Locker {
    */
   refuseNext(as: Refusal = "held"): void {
     this.#refusals.push(oneOf("as", as, ["held", "unreachable"]));
+  }
+
+  /**
+   * Begins the next period for the `oncePer` job with this key, or for all jobs, so that the next call runs it. A job that is still running,
+   * and a key taken with `hold`, stay locked. Rejects with `ConfigError` if `oncePer` was never called with the key.
+   *
+   * @example
+   * import { createTestLocker } from "holdfast/testing";
+   *
+   * const locker = createTestLocker();
+   * await locker.oncePer("day", "report", () => console.log("Monday's report"));
+   * await locker.nextPeriod();
+   * await locker.oncePer("day", "report", () => console.log("Tuesday's report"));
+   * await locker.close();
+   */
+  async nextPeriod(key?: string): Promise<void> {
+    if (key !== undefined && !this.#jobs.has(key))
+      throw new ConfigError(`key must be that of a oncePer call of this locker, got ${shownName(key)}`);
+    const nodeKeys = (key === undefined ? [...this.#jobs] : [key]).map((each) => this.#keyPrefix + each);
+    const leases = [...this.leases(), ...this.#rival.leases()];
+    // The period of a job that is still running ends now.
+    for (const { lock, terms } of leases.map(controlOf))
+      if (nodeKeys.includes(lock.nodeKeys[0] ?? "")) terms.doneUntil = undefined;
+    const names = new Set([...nodeKeys, ...nodeKeys.map(scheduleKey)]);
+    for (const { name, snapshot } of this.#memory.list().keys) {
+      const { holder, fence } = snapshot;
+      if (names.has(name) && holder !== undefined && !leases.some((lease) => lease.holder === holder))
+        await this.#delete([name], holder, fence);
+    }
   }
 
   override async acquire(keys: Keys, options?: AcquireOptions): Promise<Lease> {
@@ -149,11 +186,18 @@ export class TestLocker extends Locker {
     job: (lease: Lease) => T | Promise<T>,
     options?: OncePerOptions,
   ): Promise<OncePer<T>> {
+    if (typeof key === "string") this.#jobs.add(key);
     return this.#skipIfRefused(key) ?? super.oncePer(period, key, job, options);
   }
 
   override async close(options?: CloseOptions): Promise<void> {
     await Promise.all([super.close(options), this.#rival.close({ withinMs: 0 })]);
+  }
+
+  #delete(keys: readonly string[], holder: string, proposal: number): Promise<unknown> {
+    return new Promise((resolve) =>
+      this.#memory.ask({ op: "release", keys, holder, proposal, wakes: true }, resolve),
+    );
   }
 
   #skipIfRefused(keys: Keys): RunResult<never> | undefined {

@@ -13,6 +13,7 @@
     ttl_ms         the lock's ttl, if it isn't the usual one
     leaves_others  '1': a waiter that joins one key's queue leaves those of the other keys
     from           the holder that hands the lock over (X1)
+    has_no_lease   present if no lease relies on the lock (N3)
 
   Status, and its detail
     granted
@@ -158,12 +159,24 @@ end
   Input   the call; the keys; the request's fields
   Output  a status and its detail
 ]]
-local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_ms, leaves_others, from)
+local function acquire(
+  call,
+  keys,
+  holder,
+  proposal_text,
+  waiter,
+  since_us,
+  ttl_ms,
+  leaves_others,
+  from,
+  has_no_lease
+)
   local proposal = proposal_text + 0
   -- An empty field is the same as a missing one.
   waiter = waiter ~= '' and waiter
   since_us = since_us ~= '' and since_us
   ttl_ms = ttl_ms ~= '' and ttl_ms
+  from = from ~= '' and from
 
   -- The largest fence, and who holds the keys (N4).
   local message, largest_fence, holds_a_key, is_duplicate, held =
@@ -220,7 +233,7 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
   end
 
   -- The marker records the longest ttl granted (N3). One that the client knows has the usual ttl already.
-  if ttl_ms or not call.is_marker_known then
+  if not has_no_lease and (ttl_ms or not call.is_marker_known) then
     load_module('marker').note_ttl(call, ttl_ms or ARGV[CALL.ttlMs])
   end
   return STATUS.granted

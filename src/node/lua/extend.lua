@@ -5,8 +5,9 @@
   Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
 
   Fields
-    holder      v: the lock's value
-    own_ttl_ms  the new ttl; missing if it is the usual one
+    holder        v: the lock's value
+    own_ttl_ms    the new ttl; empty or missing if it is the usual one
+    has_no_lease  present if no lease relies on the lock (N3)
 
   Status, and its detail
     granted
@@ -83,7 +84,9 @@ end
   Input   the call; the keys; the request's fields
   Output  a status and its detail
 ]]
-local function extend(call, keys, holder, own_ttl_ms)
+local function extend(call, keys, holder, own_ttl_ms, has_no_lease)
+  own_ttl_ms = own_ttl_ms ~= '' and own_ttl_ms
+
   -- The holder must still have every key (E1). The reply tells the client which node lacks one (E2).
   local ends = {}
   local fences = {}
@@ -107,7 +110,7 @@ local function extend(call, keys, holder, own_ttl_ms)
   end
 
   -- The marker records the longest ttl granted (N3). One that the client knows has the usual ttl already.
-  if own_ttl_ms or not call.is_marker_known then
+  if not has_no_lease and (own_ttl_ms or not call.is_marker_known) then
     load_module('marker').note_ttl(call, own_ttl_ms or usual_ttl_ms)
   end
 

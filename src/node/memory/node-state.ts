@@ -265,7 +265,7 @@ export class NodeState {
     if (!isInTime) return { reason: "clock" };
     if (this.refuses !== undefined) return UNWRITTEN;
     assert(proposal > fence, "a grant would not raise the fence");
-    this.#noteTtl(notedTtlMs(ttlMs, terms));
+    if (request.hasNoLease !== true) this.#noteTtl(notedTtlMs(ttlMs, terms));
     for (const key of keys) {
       // The winner leaves the queue, and a waiter that it displaced returns there (Q2, Q9).
       waiters.beforeGrant(key, waiter);
@@ -310,7 +310,7 @@ export class NodeState {
       return { reason: "missing", key: keys.indexOf(missing), holder: missing.state.holder };
     if (!isInTime) return { reason: "clock" };
     if (this.refuses === "everything") return UNWRITTEN;
-    this.#noteTtl(notedTtlMs(ttlMs, terms));
+    if (request.hasNoLease !== true) this.#noteTtl(notedTtlMs(ttlMs, terms));
     for (const key of keys) {
       if (!isShared(shared, key.name)) key.extend(ttlMs, terms);
       // After a downgrade, waiting readers may join (J6).

@@ -102,10 +102,24 @@ function encodeKeys(encoded: EncodedRequest, keys: readonly string[], shared: Sh
 type Field = string | number;
 
 /** The parameters of acquire.lua. An empty field has its default; trailing ones are not sent. */
-function acquireFieldsOf({ holder, proposal, waiter, isTopUp }: AcquireRequest, ttlMs: Field): Field[] {
+function acquireFieldsOf(request: AcquireRequest, ttlMs: Field): Field[] {
+  const { holder, proposal, waiter, isTopUp, hasNoLease } = request;
   // A top-up counts as older than every waiting writer (J5).
   const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : "");
-  return [holder, proposal, waiter?.id ?? "", sinceUs, ttlMs, waiter?.leavesOthers === true ? 1 : ""];
+  return [
+    holder,
+    proposal,
+    waiter?.id ?? "",
+    sinceUs,
+    ttlMs,
+    flag(waiter?.leavesOthers),
+    "",
+    flag(hasNoLease),
+  ];
+}
+
+function flag(isSet: boolean | undefined): Field {
+  return isSet === true ? 1 : "";
 }
 
 /** The parameters of the other requests' Lua functions. */
@@ -113,8 +127,8 @@ function fieldsOf(request: Exclude<Request, AcquireRequest>, ttlMs: Field): Fiel
   if (request.op === "release") return [request.holder, request.proposal, request.wakes ? "" : 1];
   if (request.op === "leave") return [request.waiter];
   if (request.op === "stay") return [request.waiter, request.sinceUs ?? ""];
-  if (request.op === "extend") return [request.holder, ttlMs];
-  return [request.holder, request.proposal, "", "", ttlMs, "", request.from];
+  if (request.op === "extend") return [request.holder, ttlMs, flag(request.hasNoLease)];
+  return [request.holder, request.proposal, "", "", ttlMs, "", request.from, flag(request.hasNoLease)];
 }
 
 /** Cached, since a lease sends the same bytes with every beat (K3). */

@@ -117,6 +117,16 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await (await other.acquire(`${key}:early`, PATIENT)).release();
   },
 
+  async "respect each other's finished jobs"({ key, one, other, start }) {
+    const ending = await start("one");
+    expect(await ending.oncePer("day", key, () => 1)).toEqual({ ran: true, value: 1 });
+    await ending.close();
+    expect(await other.oncePer("day", key, () => 2)).toEqual({ ran: false });
+    // Only today's build gives the servers the whole period.
+    const { remainingMs } = await other.inspect(key);
+    expect(remainingMs > 0.89 * 86_400_000).toBe("forceRelease" in one);
+  },
+
   async "detect a deleted lock that the other has re-acquired"({ servers, key, one, other }) {
     const lost = await one.acquire(key);
     await deleted(servers, key);

@@ -1,7 +1,7 @@
 /** `oncePer` runs a job once per period across processes, whatever their clocks show. */
 import { expect, test } from "vitest";
 
-import { maxHoldMsOf } from "../../../src/locker/once-per.ts";
+import { maxHoldMsOf } from "../../../src/locker/periods/once-per.ts";
 import { createTestLocker } from "../../../src/integrations/testing/index.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
 
@@ -62,17 +62,12 @@ test("if a process crashes during the job, another runs it in the next period", 
   });
 });
 
-test("after close(), a finished oncePer() job stays locked until its TTL ends", async () => {
-  const here = await world("a b", {}, 3);
-  const [a, b] = [client(here, 0).locker, client(here, 1).locker];
-  await here.simulation.run(a.oncePer("day", "job", () => 1));
-  await here.simulation.pass(60_000);
-  await here.simulation.run(a.close());
-  await here.simulation.pass(TTL_MS / 2);
-  expect(await here.simulation.run(b.oncePer("day", "job", () => 1))).toEqual({ ran: false });
-  await here.simulation.pass(TTL_MS);
-  expect(await here.simulation.run(b.oncePer("day", "job", () => 1))).toEqual({ ran: true, value: 1 });
-  await here.simulation.run(b.close());
+test("after close(), a finished job leaves no timer behind", async () => {
+  const here = await world("a", {}, 3);
+  const { locker } = client(here, 0);
+  for (const period of ["day", 1_000] as const)
+    await here.simulation.run(locker.oncePer(period, `${period}`, () => 1));
+  await here.simulation.run(locker.close());
   await here.simulation.pass(TTL_MS);
   expect(here.simulation.clock.pending).toBe(0);
 });
@@ -149,4 +144,44 @@ test("an aborted call starts no job, and leaves the period to the next caller", 
   await expect(call).rejects.toThrow("too late");
   await locker.whenFree("report", { waitMs: Infinity });
   expect(await locker.oncePer("hour", "report", () => 1)).toEqual({ ran: true, value: 1 });
+});
+
+test("nextPeriod() lets a test run one job again, or all", async () => {
+  await using locker = createTestLocker({ keyPrefix: "app:" });
+  const tenant = locker.workspace("acme");
+  const ran = async () => [
+    (await locker.oncePer("day", "report", () => {})).ran,
+    (await tenant.oncePer("hour", "report", () => {})).ran,
+  ];
+  expect([await ran(), await ran()]).toEqual([
+    [true, true],
+    [false, false],
+  ]);
+  await locker.nextPeriod("report");
+  expect(await ran()).toEqual([true, false]);
+  await locker.nextPeriod();
+  expect([await ran(), await ran()]).toEqual([
+    [true, true],
+    [false, false],
+  ]);
+  await expect(locker.nextPeriod("reprot")).rejects.toThrow('oncePer call of this locker, got "reprot"');
+});
+
+test("nextPeriod() frees neither a running job nor a rival's key", async () => {
+  await using locker = createTestLocker();
+  const again = async () => (await locker.oncePer("day", "report", () => {})).ran;
+  const during = await locker.oncePer("day", "report", () => locker.nextPeriod().then(again));
+  expect([during, await again()]).toEqual([{ ran: true, value: false }, true]);
+  await locker.nextPeriod();
+  await locker.hold("report");
+  await locker.nextPeriod();
+  expect(await again()).toBe(false);
+});
+
+test("list() shows a finished job's lock but not its schedule, and forceRelease() lets the job run again", async () => {
+  await using locker = createTestLocker();
+  await locker.oncePer("day", "report", () => {});
+  expect((await locker.list()).map(({ key }) => key)).toEqual(["report"]);
+  await locker.forceRelease("report");
+  expect((await locker.oncePer("day", "report", () => {})).ran).toBe(true);
 });

@@ -84,3 +84,26 @@ test("runCoordinator() accepts `Locks`, and rejects an object without oncePer or
   expect(() => runCoordinator({} as never)).toThrow("locker.oncePer must be a function");
   expect(() => runCoordinator({ oncePer() {} } as never)).toThrow("locker.whenFree must be a function");
 });
+
+test.each([LEASE_MS, 1_000_000])(
+  "an occurrence stays done for a lease of %d ms after its process has ended, in every hour",
+  async (leaseMs) => {
+    const here = await world("operator", {}, 3);
+    const asks = async (key: string) => {
+      const machine = here.simulation.start(`at ${here.now()}`);
+      const coordinator = runCoordinator(machine.locker);
+      const mayRun = await here.simulation.run(coordinator.shouldRun(key, leaseMs));
+      coordinator.onComplete(key);
+      await here.simulation.pass(10);
+      machine.crash();
+      return mayRun;
+    };
+    for (const hour of [3, 4]) {
+      const [key, began] = [`report:2026-01-01T0${hour}:00:00.000Z`, here.now()];
+      expect(await asks(key)).toBe(true);
+      await here.simulation.pass(leaseMs - 1_000);
+      expect(await asks(key)).toBe(false);
+      await here.simulation.pass(began + 3_600_000 - here.now());
+    }
+  },
+);

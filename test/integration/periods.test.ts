@@ -1,0 +1,32 @@
+/** O1: a finished job whose process has ended stays done through a failover. */
+import { expect, test } from "vitest";
+
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { createLocker } from "../../src/index.ts";
+import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { follow, startPassiveSentinel } from "../harness/replicas.ts";
+
+const cleanUp = afterEachTest();
+
+test("behind Sentinel, the new primary has a daily job's lock, and its usual quarantine", async () => {
+  const [primary, replica] = (await serversFor(cleanUp)(2)).nodes as [ServerNode, ServerNode];
+  await follow(replica, primary);
+  const sentinel = await startPassiveSentinel(primary, replica);
+  cleanUp(() => sentinel.stop());
+  const options = { mode: "single", nodes: [`redis+sentinel://127.0.0.1:${sentinel.port}/locks`] } as const;
+  await using first = createLocker(options);
+  await first.init({ force: true });
+  expect((await first.oncePer("day", "report", () => {})).ran).toBe(true);
+  await first.close();
+  const record = await primary.cli("GET", "{report}:fence");
+  await waitFor(async () => (await replica.cli("GET", "{report}:fence")) === record, {
+    what: "it is copied",
+  });
+
+  await sentinel.failOver();
+  await using second = createLocker(options);
+  expect((await second.oncePer("day", "other", () => {})).ran).toBe(true);
+  expect(await replica.cli("EXISTS", "other")).toBe(1);
+  expect(await second.oncePer("day", "report", () => {})).toEqual({ ran: false });
+});
