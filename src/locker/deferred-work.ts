@@ -1,14 +1,23 @@
-/** A lock ends with its body, so it cannot protect work that the body only returns: generators, streams and Observables run when consumed. */
-import { warn } from "../support/callbacks.ts";
+/**
+ * Work that a body returns instead of awaiting it. What already runs, such as promises in an array, keeps the lock until it ends. What would
+ * run only when it is consumed, such as a generator, is refused.
+ */
+import type { Duplex } from "node:stream";
+import { finished } from "node:stream/promises";
+
+import { callGuarded } from "../support/callbacks.ts";
 import { ConfigError } from "../errors.ts";
-import { controlOf, type Lease } from "../lease/lease.ts";
+import type { Lease } from "../lease/lease.ts";
 import { checkFunction, isObject } from "../options/checks.ts";
 import { quoted } from "../support/text.ts";
 
-/** For each shard of a locker and each kind of result. More would flood the log of a busy route. */
-const WARNINGS_MAX = 10;
+/** Of the objects in a result, so many are examined. The rest are only tested for being promises: a large result must stay cheap. */
+const EXAMINED_MAX = 1_000;
 
-const warnings = new WeakMap<object, Map<string, number>>();
+/** The property of a returned object whose value needs no lock. */
+const UNLOCKED = "result";
+
+type Shape = Readonly<Record<string, unknown>>;
 
 /** Refuses a generator function, since none of its code would run under the lock. */
 export function checkBody(name: string, body: unknown): void {
@@ -20,40 +29,134 @@ export function checkBody(name: string, body: unknown): void {
   );
 }
 
-/** Only a warning: the result may be harmless, like a generator over rows that were read under the lock. */
-export function warnIfDeferred(result: unknown, lease: Lease): void {
-  const kind = deferredKindOf(result);
-  if (kind === undefined) return;
-  const { home } = controlOf(lease).terms;
-  const counts = warnings.get(home) ?? new Map<string, number>();
-  const count = (counts.get(kind) ?? 0) + 1;
-  warnings.set(home, counts.set(kind, count));
-  if (count > WARNINGS_MAX) return;
-  warn(
-    `the function that ran under the lock ${quoted(lease.keys)} returned ${kind}, whose work runs WITHOUT the lock. ` +
-      "Await that work inside the function. If it needs no lock, return it inside an object, as in { result }" +
-      (count === WARNINGS_MAX ? ". Further warnings of this kind are suppressed" : ""),
-    "HOLDFAST_UNLOCKED_WORK",
-  );
+/**
+ * Settles once the work in a body's result has ended, and rejects if some of it failed or is refused. Undefined if there is none.
+ * `isNested`: the lock outlasts this body, so its caller may consume a stream.
+ */
+export function workIn(result: unknown, lease: Lease, isNested = false): Promise<void> | undefined {
+  if (!isObject(result)) return undefined;
+  const work = new ReturnedWork(lease);
+  work.search(result, !isNested);
+  return work.isEmpty ? undefined : work.finish();
 }
 
-function deferredKindOf(result: unknown): string | undefined {
-  if (!isObject(result)) return undefined;
-  try {
-    if (Array.isArray(result)) return result.at(-1) instanceof Promise ? "an array of promises" : undefined;
-    if (tagOf(result).endsWith("Generator")) return "a generator";
-    if (Symbol.asyncIterator in result)
-      return result["destroyed"] === true ? undefined : "a stream or async iterable";
-    return isObservable(result) ? "an Observable" : undefined;
-  } catch {
-    return undefined; // A Proxy may refuse to be inspected.
+class ReturnedWork {
+  readonly #lease: Lease;
+  readonly #seen = new Set<object>();
+  /** None rejects. The list grows while it is awaited. */
+  readonly #running: Promise<unknown>[] = [];
+  readonly #errors: unknown[] = [];
+
+  constructor(lease: Lease) {
+    this.#lease = lease;
+  }
+
+  get isEmpty(): boolean {
+    return this.#running.length === 0 && this.#errors.length === 0;
+  }
+
+  async finish(): Promise<void> {
+    for (const each of this.#running) await each;
+    if (this.#errors.length > 0) throw this.#errors[0];
+  }
+
+  /** Breadth first. `isBare`: no object, Map or Set is around the value. In those, only promises count, and a stream is plain data. */
+  search(result: unknown, isBare: boolean): void {
+    const queue = [{ values: [result], isBare }];
+    for (const { values, isBare: areBare } of queue) {
+      for (const value of values) {
+        try {
+          const inner = isObject(value) ? this.#examine(value, areBare) : undefined;
+          if (inner !== undefined) queue.push({ values: inner, isBare: areBare && Array.isArray(value) });
+        } catch {
+          // A Proxy may refuse to be inspected.
+        }
+      }
+    }
+  }
+
+  /** Returns the values that it contains. */
+  #examine(value: Shape, isBare: boolean): unknown[] | undefined {
+    const isStarted = isPromise(value);
+    if ((!isStarted && this.#seen.size >= EXAMINED_MAX) || this.#seen.has(value)) return undefined;
+    this.#seen.add(value);
+    if (isStarted) return this.#await(value, isBare);
+    if (!isBare) return valuesOf(value);
+    if (isNodeStream(value)) return this.#examineStream(value);
+    const kind = lazyKindOf(value);
+    return kind === undefined ? valuesOf(value) : this.#refuse(value, kind);
+  }
+
+  #examineStream(stream: Duplex): undefined {
+    const isPipedInto = stream.listenerCount("unpipe") > 0;
+    // As in `() => response.json(row)`. Sending a response is no work under the lock, and stdout never ends.
+    const isOutput =
+      "setHeader" in stream ? !isPipedInto : stream === process.stdout || stream === process.stderr;
+    if (isOutput || stream.destroyed || !(stream.readable || stream.writable || stream.writableEnded))
+      return undefined;
+    const isRunning = stream.readable ? stream.readableFlowing === true : isPipedInto || stream.writableEnded;
+    return isRunning ? this.#await(finished(stream), false) : this.#refuse(stream, "a stream");
+  }
+
+  #await(promise: unknown, isBare: boolean): undefined {
+    const settled = Promise.resolve(promise).then(
+      (value) => this.search(value, isBare),
+      (error: unknown) => this.#errors.push(error),
+    );
+    this.#running.push(settled);
+  }
+
+  #refuse(work: object, kind: string): undefined {
+    callGuarded(
+      () => cancel(work),
+      () => {},
+    );
+    const message =
+      `the function under the lock ${quoted(this.#lease.keys)} has run, but returned ${kind}, whose work would run without the lock. ` +
+      `Consume it inside the function. If it needs no lock, return it as { ${UNLOCKED} }`;
+    this.#errors.push(new ConfigError(message));
   }
 }
 
-/** By the interop key that RxJS and its relatives share. `subscribe` alone would also match a Redis client. */
-function isObservable(result: object): boolean {
+/** Of any realm, or of Bluebird. Other thenables, such as queries, start their work at each `then`. */
+function isPromise(value: Shape): boolean {
+  if (typeof value["then"] !== "function") return false;
+  return tagOf(value) === "Promise" || typeof value["isPending"] === "function";
+}
+
+/** Calls no getter, and looks into no instance of another class. */
+function valuesOf(value: object): unknown[] | undefined {
+  if (Array.isArray(value)) return Object.values(value);
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
+    return ["Map", "Set"].includes(tagOf(value)) ? [...(value as Set<unknown>).values()] : undefined;
+  return Object.keys(value).map((name): unknown =>
+    name === UNLOCKED ? undefined : Object.getOwnPropertyDescriptor(value, name)?.value,
+  );
+}
+
+function isNodeStream(value: object): value is Duplex {
+  const { pipe, destroy, listenerCount } = value as Shape;
+  return typeof pipe === "function" && typeof destroy === "function" && typeof listenerCount === "function";
+}
+
+function lazyKindOf(value: Shape): string | undefined {
+  const tag = tagOf(value);
+  if (tag.endsWith("Generator") || tag === "Iterator Helper") return "a generator";
+  if (Symbol.asyncIterator in value || /^(Writable|Transform)Stream$/.test(tag))
+    return "a stream or async iterable";
+  if (typeof value["then"] === "function")
+    return "a query or another thenable that starts when it is awaited";
+  // By the interop key that RxJS and its relatives share. `subscribe` alone would also match a Redis client.
   const { observable = "@@observable" } = Symbol as { observable?: symbol };
-  return observable in result || "@@observable" in result;
+  return observable in value || "@@observable" in value ? "an Observable" : undefined;
+}
+
+/** The caller never gets it, so nothing else would stop its source or close its file. */
+function cancel(work: object): unknown {
+  if (isNodeStream(work)) return work.on("error", () => {}).destroy();
+  if (tagOf(work) === "ReadableStream") return (work as ReadableStream).cancel();
+  return (work as Partial<Iterator<unknown>>).return?.();
 }
 
 function tagOf(value: unknown): string {

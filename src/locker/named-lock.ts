@@ -8,33 +8,33 @@ import { ConfigError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
-import { shown } from "../support/text.ts";
+import { shown, shownName } from "../support/text.ts";
 import { NAMED_LOCK_FORMS } from "./forms.ts";
 import { type RunResult, tryUsingArguments } from "./try-using.ts";
 import { type Body, usingArguments } from "./using.ts";
 import type { Workspace } from "./workspace.ts";
 
-/**
- * Undefined unless `lock` got more than a name, as in libraries where it acquires. A program that goes on to call the result's methods is
- * still correct. One that awaits the result believes that it holds the lock, so that is refused.
- */
-export function misusedLock(
-  name: string,
-  locks: Workspace,
-  given: ArrayLike<unknown>,
-): NamedLock | undefined {
+/** `lock` acquires in other libraries, and takes more than a name there. A program that goes on to call the result's methods is still correct. */
+export function checkLockCall(given: ArrayLike<unknown>): void {
   const surplus = surplusOf(Array.from(given), 1);
-  if (surplus.length === 0) return undefined;
+  if (surplus.length === 0) return;
   const message = `lock(name) only names a lock and acquires nothing, so it cannot use ${shown(surplus[0])}: write using(key, body) or acquire(key, { ttlMs })`;
   if (surplus.some((each) => typeof each === "function")) throw new ConfigError(message);
   warnOfArgument(message, "lock");
-  const then: Promise<never>["then"] = (...handlers) =>
-    Promise.reject(new ConfigError(message)).then(...handlers);
-  // oxlint-disable-next-line unicorn/no-thenable -- Only `then` shows that the result is awaited.
-  return Object.assign(new NamedLock(name, locks), { then });
 }
 
-/** A lock with a fixed key, made by `locker.lock(name)`. */
+export const misusedLock = (_name: string, _locks: Workspace, given: ArrayLike<unknown>): undefined =>
+  void checkLockCall(given);
+
+/** A program that awaits a named lock believes that it holds it. Not in the type, so that linters flag the `await` and not the call. */
+function refuseAwait(this: NamedLock, ...handlers: Parameters<Promise<never>["then"]>): Promise<unknown> {
+  const message =
+    `lock(${shownName(this.name)}) only names a lock and acquires nothing, so it cannot be awaited: write using(key, body) or acquire(key). ` +
+    "To return it from an async function, wrap it, as in { lock }";
+  return Promise.reject(new ConfigError(message)).then(...handlers);
+}
+
+/** A lock with a fixed key, made by `locker.lock(name)`. Awaiting it rejects with `ConfigError`, since that would acquire nothing. */
 export class NamedLock {
   /** The name, as given to `lock`. */
   readonly name: string;
@@ -43,6 +43,8 @@ export class NamedLock {
 
   static {
     checkCalls(this.prototype, NAMED_LOCK_FORMS);
+    // oxlint-disable-next-line unicorn/no-thenable -- Only `then` shows that it is awaited.
+    Object.defineProperty(this.prototype, "then", { value: refuseAwait, configurable: true, writable: true });
   }
 
   /** @internal */

@@ -15,7 +15,7 @@ import { isShared } from "../node/memory/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { BodyContext } from "./body-context.ts";
-import { checkBody, warnIfDeferred } from "./deferred-work.ts";
+import { checkBody, workIn } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shards } from "./shards.ts";
 
@@ -56,7 +56,6 @@ export async function workUnder<T>(
   const { watchBody } = controlOf(lease);
   const run = watchBody === undefined ? body : () => watchBody(body);
   const outcome = lossBefore === undefined ? await runInScope(lease, nodeKeys, run) : { error: lossBefore };
-  if ("value" in outcome) warnIfDeferred(outcome.value, lease);
   if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
   const { nestedBodies } = controlOf(lease);
   // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
@@ -87,7 +86,8 @@ export async function workWithin<T>(
   nestedBodies.begin();
   if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
   const lossBefore = controlOf(lease).lossSinceGrant();
-  const outcome = lossBefore === undefined ? await runInScope(lease, nodeKeys, body) : { error: lossBefore };
+  const outcome =
+    lossBefore === undefined ? await runInScope(lease, nodeKeys, body, true) : { error: lossBefore };
   if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
   const loss =
     controlOf(lease).lossOfWork() ??
@@ -100,10 +100,14 @@ async function runInScope<T>(
   lease: Lease,
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
+  isNested = false,
 ): Promise<Outcome<T>> {
   const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.store) };
   try {
-    return { value: await contexts.begin(scope, body) };
+    const value = await contexts.begin(scope, body);
+    const work = workIn(value, lease, isNested);
+    if (work !== undefined) await work;
+    return { value };
   } catch (error) {
     return { error };
   } finally {

@@ -1,8 +1,10 @@
 /**
  * An Observable works only while it has a subscriber, so its lock must outlast the method that returned it. The first subscription runs under
- * the method's lease. Any other one repeats the work, as `retry` does, and takes the lock again.
+ * the method's lease. Any other one repeats the work, as `retry` does, and takes the lock again. A job that reports to a Subject works
+ * without a subscriber too, so it keeps the lock when nobody listens.
  */
 import {
+  EMPTY,
   fromEvent,
   interval,
   isObservable,
@@ -10,20 +12,24 @@ import {
   NEVER,
   type Observable,
   of,
+  ReplaySubject,
   Subject,
   type Subscriber,
   type Subscription,
   timer,
 } from "rxjs";
-import { map, switchMap, take, takeUntil } from "rxjs/operators";
+import { catchError, debounceTime, map, startWith, switchMap, take, takeUntil, tap } from "rxjs/operators";
 
-import { ConfigError, type LeaseLostError } from "../../errors.ts";
-import type { Lease } from "../../lease/lease.ts";
+import { ConfigError, LeaseLostError } from "../../errors.ts";
+import { controlOf, Lease } from "../../lease/lease.ts";
 import { SavedContext } from "../../support/callbacks.ts";
 import { warnOnce } from "../../support/warn-once.ts";
 
 /** How long a lease waits for the first subscriber. Longer blocks the key for a result that is never used; shorter locks twice more often. */
 const SUBSCRIBER_WAIT_MS = 1_000;
+
+/** How long a job without a listener may be silent. Shorter stops slow jobs; longer blocks the key for a Subject that never completes. */
+const SILENCE_MS = 60_000;
 
 /** An open Subject is reported once a call waits for its key, or after 10 s: a call that only tries never shows as waiting. */
 const BLOCKING_CHECK_MS = 250;
@@ -35,7 +41,7 @@ type GivenLease = Partial<Lease> | undefined;
 /** Runs `body` under a new lease. `@OncePer` may skip it. */
 export type Lock = (body: (lease: GivenLease) => Promise<unknown>) => Promise<unknown>;
 
-/** Subscribes to the source for one subscriber, and settles when that subscription ends: true unless the subscriber left first. */
+/** Subscribes to the source for one subscriber, and settles when that subscription ends: true if the source has completed. */
 type Relay = (lease: GivenLease) => Promise<boolean>;
 
 /** One call of a decorated method. */
@@ -51,7 +57,7 @@ interface MethodCall {
  */
 export function callLocked({ title, service, run }: MethodCall, lock: Lock): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    /** Kept from `using`, whose warning would come with every call. */
+    /** Kept from `using`, which would refuse it. */
     let feed: unknown;
     /** Its work goes on without a subscriber, and so may outlast the lock. */
     let subject: SubjectLike | undefined;
@@ -65,7 +71,8 @@ export function callLocked({ title, service, run }: MethodCall, lock: Lock): Pro
         return undefined;
       }
       if (lease?.isHeld?.() === false) return undefined; // The call rejects with `LeaseLostError`.
-      const first = new FirstSubscription(lease);
+      const job = fields.includes(subject) ? undefined : (subject as Observable<unknown> | undefined);
+      const first = new FirstSubscription(lease, job);
       let isFirst = true;
       let watch: Subscription | undefined;
       const subscribe = async (relay: Relay): Promise<unknown> => {
@@ -76,8 +83,10 @@ export function callLocked({ title, service, run }: MethodCall, lock: Lock): Pro
         await released;
         return isInTime ? undefined : lockAgain(title, lock, relay);
       };
-      resolve(withSubscriptions(result, subscribe));
+      resolve(withSubscriptions(result, job !== undefined, subscribe));
       if (await first.hasCompleted.finally(() => watch?.unsubscribe())) subject = undefined;
+      if (subject?.isStopped === false && lease instanceof Lease)
+        controlOf(lease).abortSignal(new LeaseLostError(lease, "released"));
       return undefined;
     });
     released.then((result) => {
@@ -107,7 +116,7 @@ function warnIfBlocking(title: string, lease: GivenLease): Subscription {
     if (!lease?.waiters && checks < BLOCKING_CHECKS) return;
     warnOnce(
       "HOLDFAST_OPEN_SUBJECT",
-      `${title} keeps its key locked until the Subject that it returned completes, or its subscriber leaves. ` +
+      `${title} keeps its key locked until the Subject that it returned completes. ` +
         "If that Subject is a feed that needs no lock, return it inside an object, as in { feed }",
       title,
     );
@@ -129,7 +138,7 @@ function subjectBehind(observable: SubjectLike): SubjectLike | undefined {
 function warnOfOpenSubject(title: string): void {
   warnOnce(
     "HOLDFAST_UNLOCKED_WORK",
-    `${title} has released its lock before the Subject that it returned has completed, so any work that reports to that Subject runs WITHOUT the lock. ` +
+    `${title} has released its lock before the Subject that it returned has completed, so any work that reports to that Subject and ignores the lease's signal runs WITHOUT the lock. ` +
       "Await that work inside the method. If the Subject is a feed that needs no lock, return it inside an object, as in { feed }",
     title,
   );
@@ -145,10 +154,11 @@ class FirstSubscription {
   readonly #wait;
   #end: (subscription: Promise<boolean> | false) => void = () => {};
 
-  constructor(lease: GivenLease) {
+  constructor(lease: GivenLease, job: Observable<unknown> | undefined) {
     this.#lease = lease;
     this.hasCompleted = new Promise((resolve) => (this.#end = resolve));
-    const over = merge(timer(SUBSCRIBER_WAIT_MS), abortOf(lease)).pipe(take(1));
+    const unused = timer(SUBSCRIBER_WAIT_MS).pipe(switchMap(() => endOf(job ?? EMPTY)));
+    const over = merge(unused, abortOf(lease)).pipe(take(1));
     this.#wait = over.subscribe(() => this.#end(false));
   }
 
@@ -176,6 +186,7 @@ async function lockAgain(title: string, lock: Lock, relay: Relay): Promise<void>
 /** Values pass at once. The end waits for `subscribe`, and so for the release, which can turn it into `LeaseLostError`. */
 function withSubscriptions(
   source: Observable<unknown>,
+  isJob: boolean,
   subscribe: (relay: Relay) => Promise<unknown>,
 ): Observable<unknown> {
   // oxlint-disable-next-line typescript/no-deprecated -- Unlike `new Observable`, it keeps a Subject a Subject.
@@ -185,11 +196,13 @@ function withSubscriptions(
       const next = (value: unknown) => context.runInAsyncScope(() => subscriber.next(value));
       const relay: Relay = (lease) =>
         new Promise((resolve, error) => {
-          const complete = () => resolve(!subscriber.closed);
-          if (subscriber.closed) return complete();
-          const left = new Subject<void>();
+          const [left, values] = [new ReplaySubject<void>(1), new Subject<unknown>()];
           subscriber.add(() => left.next());
-          source.pipe(takeUntil(merge(left, lossOf(lease)))).subscribe({ next, error, complete });
+          const unused = isJob ? left.pipe(switchMap(() => endOf(values))) : left;
+          const watch = { next: (value: unknown) => values.next(value), complete: () => resolve(true) };
+          source
+            .pipe(tap(watch), takeUntil(merge(unused, lossOf(lease))))
+            .subscribe({ next, error, complete: () => resolve(false) });
         });
       subscribe(relay).then(
         () => subscriber.complete(),
@@ -197,6 +210,15 @@ function withSubscriptions(
       );
     },
   });
+}
+
+/** Emits once a job has ended, or has been silent for too long. */
+function endOf(progress: Observable<unknown>): Observable<unknown> {
+  return progress.pipe(
+    catchError(() => EMPTY),
+    startWith(undefined),
+    debounceTime(SILENCE_MS),
+  );
 }
 
 function abortOf(lease: GivenLease): Observable<unknown> {

@@ -4,7 +4,7 @@ import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
 import { checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
-import { checkBody, warnIfDeferred } from "../deferred-work.ts";
+import { checkBody, workIn } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Locker } from "../locker.ts";
 
@@ -71,7 +71,7 @@ async function serve<T>(
     const run = () => body({ term: lease.fence, value: lease.owner, signal, lease });
     const { watchBody } = controlOf(lease);
     const value = await (watchBody === undefined ? run() : watchBody(run));
-    warnIfDeferred(value, lease);
+    await workIn(value, lease);
     await controlOf(lease).resolveDoubt();
     return controlOf(lease).lossOfWork() === undefined ? { value } : undefined;
   } catch (error) {

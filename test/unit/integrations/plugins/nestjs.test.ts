@@ -296,15 +296,38 @@ describe("methods with Observables, another `this` or a fake locker", () => {
         expect([locker.leases(), warnings()]).toEqual([[], []]);
       });
 
-      test.each<[string, (result: Observable<number>) => void]>([
+      describe.each<[string, (result: Observable<number>) => void]>([
         ["its subscriber leaves", (result) => result.subscribe().unsubscribe()],
         ["it gets no subscriber", () => {}],
-      ])("warns that the work is unlocked if %s", async (how, use) => {
-        const { locker, service, warnings } = await startWithWarnings(`${name}, ${how}`);
-        use(await service.locked(() => resultOf(new Subject())));
-        await locker.using("k", { waitMs: Infinity }, () => {});
-        await setImmediate();
-        expect(warnings()).toEqual([expect.stringContaining("runs WITHOUT the lock")]);
+      ])("if %s", (how, use) => {
+        /** Reports progress for three minutes, on RxJS's timers alone. */
+        async function working(title: string) {
+          const started = await startWithWarnings(`${name}, ${how}, ${title}`);
+          vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date"] });
+          onTestFinished(() => void vi.useRealTimers());
+          const progress = new Subject<number>();
+          use(await started.service.locked(() => resultOf(progress)));
+          const [lease] = started.locker.leases();
+          for (let step = 0; step < 3; step++) {
+            await vi.advanceTimersByTimeAsync(59_000);
+            progress.next(step);
+          }
+          expect([lease?.isHeld(), lease?.signal.aborted]).toEqual([true, false]);
+          return { ...started, progress, lease };
+        }
+
+        test.each(["complete", "error"] as const)("keeps the lock until its %s", async (end) => {
+          const { locker, progress, warnings } = await working(end);
+          progress[end](undefined);
+          await locker.using("k", { waitMs: Infinity }, () => {});
+          expect(warnings().join()).not.toContain("WITHOUT the lock");
+        });
+
+        test("stops the job by its signal after a minute of silence", async () => {
+          const { locker, lease } = await working("silent");
+          await vi.advanceTimersByTimeAsync(60_000);
+          expect(await locker.using("k", { waitMs: Infinity }, () => lease?.signal.aborted)).toBe(true);
+        });
       });
     });
 
