@@ -184,6 +184,31 @@ test("init leaves the quarantine of a promoted replica, which may lack the locks
   expect(await next.open().init()).not.toMatchObject([{ state: "admitted" }]);
 });
 
+test.each([
+  ["a restart from an older disk", (node: ServerNode) => node.restart()],
+  [
+    "an eviction of all keys",
+    async (node: ServerNode) => {
+      await node.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
+      await node.cli("CONFIG", "SET", "maxmemory", "1");
+      await waitFor(async () => (await node.cli("DBSIZE")) === 0, { what: "all keys are evicted" });
+      await node.cli("CONFIG", "SET", "maxmemory", "0");
+    },
+  ],
+])("init leaves the quarantine after %s, although the holder is silent (G16)", async (_, loseLock) => {
+  const { nodes, open } = await fleetOf("single", 1);
+  const holder = open();
+  await initialize(holder);
+  await holder.using("earlier", () => {});
+  await nodes[0].cli("DEL", "{earlier}:fence");
+  await nodes[0].cli("SAVE");
+  await (await holder.acquire("job")).detach();
+  await holder.close();
+  await loseLock(nodes[0]);
+  expect(await nodes[0].cli("EXISTS", "job")).toBe(0);
+  expect(await open().init()).toMatchObject([{ state: "quarantined" }]);
+});
+
 test("doctor names the quarantine that a long ttl costs", async () => {
   const { flags } = await fleetOf("quorum", 3);
   const { out } = await runCli(["doctor", "--ttl", "30s", ...flags]);

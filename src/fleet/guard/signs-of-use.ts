@@ -83,6 +83,10 @@ async function pastOf(
 ): Promise<string | undefined> {
   if (/^master_replid2:0*[1-9a-f]/m.test(info) && (isCluster || markers.some(hasGranted)))
     return "has replaced a primary that may have granted locks";
+  if (/^evicted_keys:[1-9]/m.test(info)) return "has evicted keys, and may have lost locks";
+  // Its disk may be older than its last lock. A cluster's unused slots always await a quarantine, so a grant says nothing there.
+  if (!isCluster && markers.some(hasGranted))
+    return "has granted locks before its quarantine, and may have lost some";
   // A service may refuse either.
   const read = (...command: [string, string]) => server.call(...command).then(textOf, () => "");
   const texts = await Promise.all([read("INFO", "commandstats"), isCluster ? read("CLUSTER", "INFO") : ""]);
