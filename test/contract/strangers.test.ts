@@ -82,9 +82,9 @@ inEachMode(MODES, (test) => {
           const started = later(() => Promise.resolve());
           const others = [later(stranger), later(nested), later(stranger)];
           await Promise.all([started, stayUntilWaitedFor(lease, others.length, presence)]);
-          return { others };
+          return { result: others };
         })
-        .then(({ others }) => Promise.all(others));
+        .then(({ result }) => Promise.all(result));
       expect(presence.visits).toBe(4);
       expect(presence.most).toBe(1);
     });
