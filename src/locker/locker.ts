@@ -356,13 +356,13 @@ export class Locker implements AsyncDisposable {
 
   /**
    * Leader election: waits until `key` has no leader, then runs `body`. When the body ends, the process resigns and the call settles with
-   * its result or error. If leadership is lost first, the term's signal aborts, the body's outcome is ignored, and the process campaigns
-   * again. Resolves to undefined if `options.signal` aborts or the locker closes. A successor takes over one round trip after a
-   * resignation, or within one ttl of a crash.
+   * its result or error; with `onError`, it campaigns again after an error. If leadership is lost first, the term's signal aborts, the
+   * body's outcome is ignored, and the process campaigns again. Resolves to undefined if `options.signal` aborts or the locker closes. A
+   * successor takes over one round trip after a resignation, or within one ttl of a crash.
    *
    * @example
    * const shutdown = new AbortController(); // In your program: abort it at SIGTERM.
-   * const options = { signal: shutdown.signal };
+   * const options = { signal: shutdown.signal, onError: console.error };
    * await locker.lead("scheduler", async ({ term, signal }) => {
    *   console.log(`I am the leader of term ${term}.`);
    *   while (!signal.aborted) shutdown.abort(); // The work of the leader.

@@ -269,6 +269,8 @@ export interface LeadOptions {
   readonly signal?: AbortSignal | undefined;
   /** How long a crashed leader blocks others, in ms. Integer, 500 … the locker's `maxTtlMs`; default the locker's `ttlMs`. */
   readonly ttlMs?: number | undefined;
+  /** Gets an error of the body, after the resignation. The process then campaigns again, unless this throws. By default, the call rejects. */
+  readonly onError?: ((error: unknown) => unknown) | undefined;
 }
 
 /** Options of `watchLeader`. */

@@ -2,7 +2,7 @@
 import { OwnAbort } from "../../support/callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
-import { checkOwner, namedOptions } from "../../options/checks.ts";
+import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
 import { checkBody, workIn } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
@@ -20,7 +20,7 @@ export interface Term {
   readonly lease: Lease;
 }
 
-/** Backoff after a lost term, so that an unstable process does not win every election. */
+/** Backoff after a lost or failed term, so that an unstable process does not win every election. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
 
@@ -32,7 +32,9 @@ export async function lead<T>(
   given: LeadOptions,
 ): Promise<T | undefined> {
   checkBody("body", body);
-  const { value, ttlMs, signal } = namedOptions(given, { value: true, signal: true, ttlMs: true });
+  const names = { value: true, signal: true, ttlMs: true, onError: true } as const;
+  const { value, ttlMs, signal, onError = rethrow } = namedOptions(given, names);
+  checkFunction("onError", onError);
   if (value !== undefined) checkOwner(value, "value");
   shards.throwIfClosed();
   const ends = [signal, closing];
@@ -43,7 +45,9 @@ export async function lead<T>(
       throw error;
     });
     if (lease === undefined) break;
-    const outcome = await serve(lease, body, ends);
+    const outcome = await serve(lease, body, ends).catch(
+      async (error: unknown) => void (await onError(error)),
+    );
     if (outcome !== undefined) return outcome.value;
     // A term that lasted through an extension resets the backoff.
     lost = controlOf(lease).extensions > 0 ? 1 : lost + 1;
@@ -51,6 +55,10 @@ export async function lead<T>(
     await sleep(clock, pauseMs, ends);
   }
   return undefined;
+}
+
+function rethrow(error: unknown): never {
+  throw error;
 }
 
 /** Undefined if the term ended before the body. Asks the lease (K8), because the signal aborts late in a paused process. */

@@ -120,6 +120,9 @@ describe("lead", () => {
     await expect(locker.lead("k", 1 as never)).rejects.toThrow(/body must be a function, got 1/);
     await expect(locker.lead("k", () => 1, { value: "a#b" })).rejects.toThrow(/value must be 1 to 128/);
     await expect(locker.lead("k", () => 1, { ttl: 1 } as never)).rejects.toThrow(/unknown option "ttl"/);
+    await expect(locker.lead("k", () => 1, { onError: 1 as never })).rejects.toThrow(
+      /onError must be a function/,
+    );
     await expect(locker.lead("k", () => 1, { ttlMs: 0 })).rejects.toThrow(/ttlMs must/);
     expect(() => locker.watchLeader("k", { everyMs: 1 })).toThrow(/everyMs must be a number from 10/);
     expect(() => locker.watchLeader("")).toThrow(/key must be a non-empty string/);

@@ -47,3 +47,30 @@ test("lead() resolves with the body's result if aborted during a valid term", as
   const led = client(here, 0).locker.lead("scheduler", body, { signal: end.signal });
   expect(await here.simulation.run(led)).toBe("done");
 });
+
+test("with onError, lead() resigns after each error, and campaigns again ever more slowly", async () => {
+  const here = await world("a", {}, 3);
+  const { locker } = client(here, 0);
+  let isDown = true;
+  const leasesAtErrors: number[] = [];
+  const onError = () => leasesAtErrors.push(locker.leases().length);
+  const led = locker.lead("scheduler", () => (isDown ? Promise.reject(new Error("down")) : "up"), {
+    onError,
+  });
+  await here.simulation.pass(60_000);
+  isDown = false;
+  expect(await here.simulation.run(led)).toBe("up");
+  expect(new Set(leasesAtErrors)).toEqual(new Set([0]));
+  expect(leasesAtErrors.length).toBeGreaterThan(12);
+  expect(leasesAtErrors.length).toBeLessThan(60);
+});
+
+test("an error of onError ends lead()", async () => {
+  const here = await world("a", {}, 3);
+  const onError = (cause: unknown) => Promise.reject(new Error("fatal", { cause }));
+  const led = client(here, 0).locker.lead("scheduler", () => Promise.reject(new Error("down")), { onError });
+  await expect(here.simulation.run(led)).rejects.toMatchObject({
+    message: "fatal",
+    cause: { message: "down" },
+  });
+});
