@@ -232,9 +232,11 @@ export class Acquirer {
   }
 
   #fail(acquisition: Acquisition, failure: AcquireFailure): AcquireFailure {
-    this.#parts.queue.leave(acquisition);
-    this.#parts.open.end();
-    return failure;
+    const { open, queue } = this.#parts;
+    const before = failure.kind === "denied" && failure.isHeld ? queue.holdersBefore(acquisition) : [];
+    queue.leave(acquisition);
+    open.end();
+    return before.length === 0 ? failure : Object.assign(failure, { before });
   }
 
   /** The grant came after the call was aborted, or the locker began to close. */

@@ -42,6 +42,8 @@ interface Denied {
   readonly denial: Denial;
   readonly isHeld: boolean;
   readonly attempts: number;
+  /** The locker's own holders, which the call has passed to ask the nodes (X4). */
+  readonly before?: readonly Acquisition[];
 }
 
 /** Why a call has no lease. */
@@ -122,14 +124,15 @@ export class Failures {
     const around = this.#context.enclosingLeases();
     const waitedMs = this.#context.clock.coarseNow() - began;
     // A queued call has asked no node, so its error draws on the calls before it.
-    const before = failure.kind === "queued" ? failure.before : [];
+    const { before = [] } = failure;
     const facts = { keys, attempts: failure.attempts, waitedMs, ahead: before.length };
     const holder = before.find(({ lease }) => lease?.isHeld() === true)?.lease;
     const found = failure.kind === "denied" ? failure : foundBy(before);
     if (holder !== undefined || found === undefined) {
       const isHeldAround = before.some(({ lease }) => lease !== undefined && around.includes(lease));
+      const nodes = failure.kind === "denied" ? failure.denial.reports() : [];
       const outage = holder === undefined ? this.#outageError(call) : undefined;
-      return outage ?? new AcquireTimeoutError({ ...facts, nodes: [], holder, isHeldAround });
+      return outage ?? new AcquireTimeoutError({ ...facts, nodes, holder, isHeldAround });
     }
     const nodes = found.denial.reports();
     if (!found.isHeld)
