@@ -10,7 +10,7 @@ import type { Lease } from "../lease/lease.ts";
 import { atMost } from "../node/patience.ts";
 import { checkFunction, namedOptions } from "../options/checks.ts";
 import type { ComputeOptions } from "../options/options.ts";
-import { checkBody } from "./deferred-work.ts";
+import { checkBody, workIn } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import { scopesOf, workUnder } from "./using.ts";
 import type { FreeWaits } from "./when-free.ts";
@@ -150,8 +150,11 @@ async function calculate({ read, compute, call }: Caller, lease: Lease): Promise
   let found: Found;
   await workUnder(lease, call.nodeKeys, async () => {
     // Another caller may have stored the value since the last read.
-    found = (await lookUp(read)) ?? { value: await compute(lease) };
-    return found.value;
+    found = await lookUp(read);
+    if (found !== undefined) return;
+    const value = await compute(lease);
+    await workIn(value, lease);
+    found = { value };
   }).catch((error: unknown) => {
     // The value is still good if the lease was lost.
     if (found === undefined) throw error;

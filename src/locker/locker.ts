@@ -40,7 +40,7 @@ import { LOCKER_FORMS } from "./forms.ts";
 import { lead, type Term } from "./leader/lead.ts";
 import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
 import { type ListedLock, listLocks } from "./list.ts";
-import { misusedLock, NamedLock } from "./named-lock.ts";
+import { checkLockCall, NamedLock } from "./named-lock.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./periods/once-per.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shards.ts";
@@ -271,7 +271,8 @@ export class Locker implements AsyncDisposable {
   /** Returns the lock on `name` as an object to pass around, and acquires nothing. Callers share one instance while it is referenced. */
   lock(name: string): NamedLock {
     checkKey(name, this.#parts.settings.nodePrefixes);
-    return misusedLock(name, this, arguments) ?? this.#named.get(name, () => new NamedLock(name, this));
+    checkLockCall(arguments);
+    return this.#named.get(name, () => new NamedLock(name, this));
   }
 
   /** All named locks that are still referenced. */
@@ -323,8 +324,8 @@ export class Locker implements AsyncDisposable {
 
   /**
    * Prevents a cache stampede across processes. If `read` finds no value, one caller locks `compute:<key>` and runs `compute`; the others
-   * wait, then read again. If that caller fails, dies or exceeds `maxHoldMs`, another takes over. If that one throws too, all callers
-   * waiting in its process get its error.
+   * wait, then read again. If that caller fails, dies or exceeds `maxHoldMs`, another takes over. A caller gets only what its own
+   * `read` or `compute` returns or throws.
    *
    * Rejects like `acquire`, or with `DeadlockError` if called from its own calculation. If the lock is lost, two callers may calculate.
    *

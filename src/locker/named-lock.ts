@@ -23,9 +23,6 @@ export function checkLockCall(given: ArrayLike<unknown>): void {
   warnOfArgument(message, "lock");
 }
 
-export const misusedLock = (_name: string, _locks: Workspace, given: ArrayLike<unknown>): undefined =>
-  void checkLockCall(given);
-
 /** A program that awaits a named lock believes that it holds it. Not in the type, so that linters flag the `await` and not the call. */
 function refuseAwait(this: NamedLock, ...handlers: Parameters<Promise<never>["then"]>): Promise<unknown> {
   const message =

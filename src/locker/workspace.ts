@@ -5,7 +5,7 @@ import { isObject } from "../options/checks.ts";
 import { LOCKER_FORMS } from "./forms.ts";
 import { listTerms } from "./list.ts";
 import type { Locker } from "./locker.ts";
-import { misusedLock, NamedLock } from "./named-lock.ts";
+import { checkLockCall, NamedLock } from "./named-lock.ts";
 import { WeakCache } from "./weak-cache.ts";
 
 /** One key, or several that are locked atomically. */
@@ -74,7 +74,8 @@ class PrefixedLocks {
   lock(name: string) {
     checkKey(name, []);
     const locks = this as unknown as Workspace;
-    return misusedLock(name, locks, arguments) ?? this.#named.get(name, () => new NamedLock(name, locks));
+    checkLockCall(arguments);
+    return this.#named.get(name, () => new NamedLock(name, locks));
   }
 
   locks() {

@@ -294,7 +294,7 @@ export interface FreeOptions {
 
 /** Options of `computeOnce`. Times are in milliseconds. */
 export interface ComputeOptions<T> {
-  /** Reads the value from a store that all processes share; `undefined` or `null` is a miss. Callers woken together share one read. */
+  /** Reads the value from a store that all processes share; `undefined` or `null` is a miss. */
   readonly read: () => T | null | undefined | Promise<T | null | undefined>;
   /** Calculates the value under the lease, stores it where `read` finds it, and returns it. */
   readonly compute: (lease: Lease) => T | Promise<T>;

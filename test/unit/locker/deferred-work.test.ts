@@ -95,6 +95,16 @@ test("rejects with the first error among the promises, once all have settled", a
   expect(done).toHaveBeenCalled();
 });
 
+test("computeOnce rejects with the error of a promise that compute returns, and examines no stored value", async () => {
+  await using locker = createTestLocker();
+  const failing = { read: () => undefined, compute: () => [Promise.reject(new Error("declined"))] };
+  await expect(locker.computeOnce("k", failing)).rejects.toThrow("declined");
+  const file = Readable.from([1]);
+  const read = vi.fn<() => unknown>().mockReturnValueOnce(undefined).mockReturnValue(file);
+  expect(await locker.computeOnce("k", { read, compute: () => expect.unreachable() })).toBe(file);
+  expect(file.destroyed).toBe(false);
+});
+
 test("a loss while the promises run is an error", async () => {
   await using locker = createTestLocker();
   const call = locker.using("k", () => [later().then(() => locker.lose("k"))]);
