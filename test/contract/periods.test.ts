@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { LeaseLostError } from "../../src/index.ts";
 import { scheduleKey } from "../../src/node/key-names.ts";
 import { inEachMode, MODES } from "../harness/modes.ts";
 
@@ -36,7 +37,8 @@ inEachMode(MODES, (test, mode) => {
         .oncePer(1_000, key, () => {})
         .then(
           async () => (await updated()).length > 0,
-          () => false,
+          // A stall of the machine may outlast the job's short lease.
+          (error: unknown) => (error instanceof LeaseLostError ? false : Promise.reject(error)),
         );
     await waitFor(isUpdated, { what: "the job has run in two periods" });
     expect(await updated()).toHaveLength(mode.mode === "quorum" ? 3 : 1);

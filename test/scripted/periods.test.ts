@@ -158,6 +158,13 @@ describe.each([
     for (let tick = 0; tick < 6; tick++) expect(await script(0.92 * tick * HOUR_MS, HOUR_MS)).toBe(true);
   });
 
+  test("a wide clock window leaves a short period a usable TTL", async () => {
+    const { script } = await site({ clockWindowMs: 1_000 });
+    const ran = [];
+    for (const at of [0, 2_000, 5_000]) ran.push(await script(at, 5_000));
+    expect(ran).toEqual([true, false, true]);
+  });
+
   test("a job with a new period begins a new schedule", async () => {
     const { script } = await site();
     await script(0, HOUR_MS);

@@ -30,6 +30,8 @@ export const NO_SCHEDULE: unique symbol = Symbol.for("holdfast.no-schedule");
 
 /** With a shorter ttl, a brief process pause would lose the lease. */
 const USUAL_TTL_MS_MIN = 2_000;
+/** The margins for clocks would take more than half of a shorter ttl (C4). */
+const TTL_WINDOWS_MIN = 7;
 /** The default `maxHoldMs`, which only a hung job should reach. */
 export const PERIODS_MAX = 10;
 export const MAX_HOLD_MS_MIN = 86_400_000;
@@ -57,7 +59,8 @@ export async function oncePer<T>(
   const maxHoldMs = maxHoldMsOf(options, periodMs);
   checkBody("job", job);
   // If the process dies during the job, the lock must expire before the next period.
-  const mostMs = Math.max(USUAL_TTL_MS_MIN, Math.floor(periodMs / 2));
+  const leastMs = Math.max(USUAL_TTL_MS_MIN, Math.ceil(TTL_WINDOWS_MIN * parts.settings.clockWindowMs));
+  const mostMs = Math.max(leastMs, Math.floor(periodMs / 2));
   const terms = { ttlMs: Math.min(parts.settings.ttlMs, mostMs), maxHoldMs, signal: options.signal };
   const lease = await claimPeriod(parts, periodMs, key, terms, !(NO_SCHEDULE in options));
   if (lease === undefined) return { ran: false };
