@@ -296,12 +296,12 @@ test("doctor reports a server that refuses writes with NOREPLICAS", async () => 
   expect(found(report, "lock", "bad")[0]?.detail).toContain("NOREPLICAS");
 });
 
-test("doctor reports a server that forbids INFO in scripts, whether admitted or not", async () => {
+test("doctor reports a server that fails every script, whether admitted or not", async () => {
   const cluster = await fleet(1);
   const [url = ""] = cluster.urls;
   const proxy = await startRewritingProxy(url, (command) =>
     /^EVAL(SHA)?$/i.test(command[0] ?? "")
-      ? ["EVAL", "return redis.error_reply('ERR This Redis command is not allowed from script')", "0"]
+      ? ["EVAL", "return redis.error_reply('ERR scripting is disabled')", "0"]
       : command,
   );
   cleanUp(() => proxy.stop());
@@ -309,10 +309,7 @@ test("doctor reports a server that forbids INFO in scripts, whether admitted or 
     if (!isAdmitted) await cluster.nodes[0]?.cli("FLUSHALL");
     const report = await examined([proxy.url]);
     expect(report).toMatchObject({ code: 1, canLock: false, voters: 0 });
-    expect(found(report, "lock", "bad")[0]).toMatchObject({
-      detail: expect.stringContaining("not allowed from script"),
-      advice: expect.stringContaining("INFO"),
-    });
+    expect(found(report, "lock", "bad")[0]?.detail).toBe("ERR scripting is disabled");
   }
 });
 
