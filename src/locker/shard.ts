@@ -1,12 +1,13 @@
 /** One fleet with its acquirer, and the wait for its first connections. */
 import { Acquirer } from "../acquire/acquirer.ts";
 import { Failures } from "../acquire/failures.ts";
-import { type Instant, nextMicrotask } from "../clock/clock.ts";
+import type { Instant } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
 import { doesRedisRun, QuorumUnreachableError } from "../errors.ts";
 import { controlOf } from "../lease/lease.ts";
+import { Restoration } from "../lease/restoration.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import { contactMsOf, startOf, type Wait } from "../node/patience.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
@@ -41,7 +42,9 @@ export class Shard {
     this.acquirer = new Acquirer({ ...context, ...this.backend });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
     this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
-    this.fleet.onNodeReturn = () => nextMicrotask(() => this.#restoreLocks());
+    const extenders = () => this.acquirer.leases().map((lease) => controlOf(lease).extender);
+    const restoration = new Restoration(context.background, extenders);
+    this.fleet.onNodeReturn = () => restoration.begin();
   }
 
   /** Otherwise a call that cannot retry must await `opened`, which also ends a quiet time (G13). */
@@ -76,10 +79,6 @@ export class Shard {
     if (this.fleet.misconfigured() === undefined) this.#checkStates();
     for (const caller of this.#callers.splice(0)) caller.settle();
     void this.#warnIfStillExcluded();
-  }
-
-  #restoreLocks(): void {
-    for (const lease of this.acquirer.leases()) void controlOf(lease).extender.pursue("restore");
   }
 
   #checkStates(): void {

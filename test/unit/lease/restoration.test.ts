@@ -1,0 +1,50 @@
+/** K4: a server's return starts few rounds at a time, and every lease gets one. */
+import { expect, test } from "vitest";
+
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { Restoration } from "../../../src/lease/restoration.ts";
+
+const settled = () => new Promise((resolve) => setImmediate(resolve));
+
+function holding(count: number) {
+  const clock = new VirtualClock();
+  const asked: number[] = [];
+  const open: (() => void)[] = [];
+  const leases = Array.from({ length: count }, (_, index) => ({
+    pursue: () => {
+      asked.push(index);
+      return new Promise<undefined>((resolve) => open.push(() => resolve(undefined)));
+    },
+  }));
+  const restoration = new Restoration(clock, () => leases);
+  const after = async (event: () => unknown) => {
+    event();
+    await settled();
+    return asked.length;
+  };
+  return {
+    clock,
+    asked,
+    after,
+    begin: () => restoration.begin(),
+    reply: () => open.splice(0).map((end) => end()),
+  };
+}
+
+test("the next 100 rounds begin when the last have ended, or have waited for 100 ms", async () => {
+  const { clock, after, begin, reply } = holding(250);
+  expect(await after(begin)).toBe(100);
+  expect(await after(reply)).toBe(200);
+  expect(await after(() => clock.advance(99))).toBe(200);
+  expect(await after(() => clock.advance(1))).toBe(250);
+});
+
+test("a second return repeats the rounds that have begun, behind the leases that still wait", async () => {
+  const { asked, after, begin, reply } = holding(150);
+  await after(begin);
+  expect(await after(begin)).toBe(100);
+  await after(reply);
+  await after(reply);
+  expect(asked).toEqual([...Array(150).keys(), ...Array(100).keys()]);
+  expect(await after(begin)).toBe(350);
+});
