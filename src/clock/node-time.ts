@@ -1,7 +1,8 @@
 /**
  * Estimates the nodes' clocks (C2). A node reads its clock between request and reply, which bounds its offset. The narrowest bound is kept
- * until a new one contradicts it, which means a clock step. The estimate, τ (`tauUs`), is the median, so a minority of wrong clocks cannot
- * move it. A pause of the client widens a bound at one end only, so the estimate counts from the other: the sending of the request.
+ * until a new one contradicts it, which means a clock step, or requests keep arriving later than it says, which means a slower network.
+ * The estimate, τ (`tauUs`), is the median, so a minority of wrong clocks cannot move it. A pause of the client widens a bound at one end
+ * only, so the estimate counts from the other: the sending of the request.
  * Kernel: mutual exclusion (S1) depends on this file, by which the restart guard compares clocks (docs/audit.md).
  */
 import type { Instant } from "./clock.ts";
@@ -19,14 +20,19 @@ export const CONFIRMING_MS = 1_000;
 export const CONFIRMING_WINDOWS = 2;
 /** A node's distance is the fastest of this many round trips. With fewer, a run of stalls would look like distance. */
 const TRIPS = 5;
+/** Requests that are late for this long have met a lasting delay. A shorter time would take a busy server's backlog for one. */
+const LASTING_MS = 2_000;
 
 export class NodeTime {
   readonly #nodes: readonly HeardNode[];
   readonly #rate: RateWatch | undefined;
+  readonly #lateUs: number;
   #median: number | undefined;
 
-  constructor(nodes: number, rate?: RateWatch) {
+  /** A request is late if it uses up half of the clock window. */
+  constructor(nodes: number, rate?: RateWatch, windowMs = 0) {
     this.#rate = rate;
+    this.#lateUs = windowMs > 0 ? 500 * windowMs : Infinity;
     this.#nodes = Array.from({ length: nodes }, () => ({
       sample: undefined,
       tripsUs: [],
@@ -34,6 +40,7 @@ export class NodeTime {
       nodeUs: 0,
       askedAt: -Infinity,
       heardAt: -Infinity,
+      lateSince: Infinity,
     }));
   }
 
@@ -50,8 +57,11 @@ export class NodeTime {
     node.heardAt = answeredAt;
     const offset = { low: nodeUs - answeredAt * 1_000, high: nodeUs - askedAt * 1_000, at: answeredAt };
     const forward = this.#rate?.observe(index, offset);
-    if (isBetter(offset, node.sample, node.tripUs)) {
+    const isLate = offset.high > (node.sample?.high ?? Infinity) + this.#lateUs;
+    node.lateSince = isLate ? Math.min(node.lateSince, answeredAt) : Infinity;
+    if (askedAt >= node.lateSince + LASTING_MS || isBetter(offset, node.sample, node.tripUs)) {
       node.sample = offset;
+      node.lateSince = Infinity;
       this.#median = medianOf(this.#offsetsUs());
     }
     if (forward !== undefined) this.#lowerOffsets(forward, answeredAt);
@@ -131,6 +141,8 @@ interface HeardNode {
   nodeUs: number;
   askedAt: Instant;
   heardAt: Instant;
+  /** Since when every reply has shown a late request. */
+  lateSince: Instant;
 }
 
 function isRecent({ heardAt }: HeardNode, now: Instant): boolean {

@@ -116,10 +116,10 @@ function createClusterBackend(seeds: readonly NodeInput[], context: ShardContext
 }
 
 /** The memory mode has no rate watch: its node has the clock of its users. */
-function createNodeTime(nodes: number, { clock, events }: ShardContext): NodeTime {
+function createNodeTime(nodes: number, { clock, events, safety }: ShardContext): NodeTime {
   if (nodes === 0) return new NodeTime(1);
   const changed = (rate: number) => events.emit(() => ({ type: "clock-rate", rate }));
-  return new NodeTime(nodes, new RateWatch(nodes, quorumOf(nodes), clock, changed));
+  return new NodeTime(nodes, new RateWatch(nodes, quorumOf(nodes), clock, changed), safety.clockWindowMs);
 }
 
 function createFleet(

@@ -111,3 +111,27 @@ test("a near server is named only after 10 s of slow replies, and no longer afte
   await simulation.pass(5_100);
   expect(states()[2]).toBe("admitted");
 });
+
+test.each([
+  { direction: "requests", ms: 130 },
+  { direction: "requests", ms: 190 },
+  { direction: "replies", ms: 130 },
+  { direction: "replies", ms: 190 },
+])(
+  "C2: a running client goes on when its $direction take $ms ms longer, and after that ends",
+  async ({ direction, ms }) => {
+    const { simulation, locker, said } = await quorumAt([1, 1, 1]);
+    const lease = await simulation.run(locker.acquire("held", { autoExtend: true }));
+    for (const delayMs of [ms, 0]) {
+      for (const { name } of simulation.servers) {
+        const [from, to] = direction === "requests" ? ["client", name] : [name, "client"];
+        simulation.network.path(from, to).delayMs = delayMs;
+      }
+      for (let second = 0; second < 60; second++) {
+        expect(await said(locker.using("k", { waitMs: 3_000 }, () => {})), `at ${second} s`).toBe("works");
+        await simulation.pass(1_000);
+      }
+      expect(lease.isHeld()).toBe(true);
+    }
+  },
+);

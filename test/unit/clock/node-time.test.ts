@@ -183,3 +183,28 @@ describe("a reply that the client reads late (C2, G3)", () => {
     expect([time.confirming(0, WINDOW_MS, now), time.confirming(0, WINDOW_MS, now, true)]).toEqual(counts);
   });
 });
+
+describe("C2: requests that arrive later than they used to", () => {
+  /** How far τ is ahead after an instant reply at 0, and then requests with these times of sending and delays. */
+  function aheadMs(...requests: (readonly [askedAt: number, delayMs: number])[]): number {
+    const time = new NodeTime(1, undefined, 40);
+    hear(time, 0, 0);
+    for (const [at, ms] of requests) time.observe(0, EPOCH_US + (at + ms) * 1_000, at, at + ms);
+    return (time.estimateUs(5_000) - EPOCH_US) / 1_000 - 5_000;
+  }
+
+  test("move τ once that has lasted 2 s from the first reply", () => {
+    expect(aheadMs([100, 130], [2_229, 130])).toBe(0);
+    expect(aheadMs([100, 130], [600, 130], [2_230, 130])).toBe(65);
+  });
+
+  test("don't move it if they are late by at most half the window, or one between them was in time", () => {
+    expect(aheadMs([100, 20], [3_000, 20])).toBe(0);
+    expect(aheadMs([100, 21], [3_000, 21])).toBe(10.5);
+    expect(aheadMs([100, 130], [600, 10], [3_000, 130])).toBe(0);
+  });
+
+  test("must last another 2 s to move it further", () => {
+    expect(aheadMs([100, 130], [2_230, 130], [2_400, 180])).toBe(65);
+  });
+});
