@@ -83,14 +83,20 @@ describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" 
       expect(await firstLockMs(site, job)).toBe(restartGuard === "strict" ? guarded(QUARANTINE_MS) : 0);
     });
 
-    describe.each(Object.entries(OUTAGES))("while one of three servers %s", (_, fail) => {
+    describe.each(Object.entries(OUTAGES))("while one of three servers %s", (outage, fail) => {
+      /** A first grant also waits for the lists of a server that hangs (G17). */
+      const jobWith = ({ nodeTimeoutMs = 250 }: HostOptions) => ({
+        ...job,
+        livesMs: job.livesMs + (outage === "hangs" ? Math.min(nodeTimeoutMs / 2, 500) : 0),
+      });
+
       // The second has the options of holdfast/redlock.
       test.each([{}, { clockWindowMs: 0, nodeTimeoutMs: 2_000, connectTimeoutMs: 2_000 }])(
         "and all are new, with %j",
         async (options) => {
           const site = siteOf(3, { restartGuard, ...options });
           fail(site.servers[2]);
-          expect(await firstLockMs(site, job)).toBe(guarded(QUARANTINE_MS));
+          expect(await firstLockMs(site, jobWith(options))).toBe(guarded(QUARANTINE_MS));
         },
       );
 
@@ -99,7 +105,7 @@ describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" 
         await use(site);
         fail(site.servers[2]);
         restart(site.servers[1]);
-        expect(await firstLockMs(site, job)).toBe(guarded(QUARANTINE_MS));
+        expect(await firstLockMs(site, jobWith({}))).toBe(guarded(QUARANTINE_MS));
       });
     });
 

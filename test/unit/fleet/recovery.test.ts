@@ -8,6 +8,7 @@ import type { SimServer } from "../../../lab/sim/server.ts";
 import { client, ROUND_TRIP_MS, world } from "../support/sim-world.ts";
 
 const STRICT = { restartGuard: "strict", ttlMs: 2_000, nodeTimeoutMs: 200 } as const;
+const EXPIRES = { autoExtend: false };
 
 describe("beside a quarantined node, a quorum depends on one that is reconnecting", () => {
   async function reconnecting() {
@@ -109,9 +110,9 @@ describe.each([1, 3])("under trust, with %i servers", (nodes) => {
         await simulation.pass(3_000);
         await simulation.run(locker.using("k", () => {}));
         for (const server of simulation.servers) hit(server);
-        const first = locker.attempt("first");
+        const first = locker.attempt("first", EXPIRES);
         await simulation.pass(afterMs);
-        const tries = await simulation.run(Promise.all([first, locker.attempt("second")]));
+        const tries = await simulation.run(Promise.all([first, locker.attempt("second", EXPIRES)]));
         if (tries.some(({ outcome }) => outcome !== "acquired")) failedAfterMs.push(afterMs);
       }
       expect(failedAfterMs).toEqual([]);
