@@ -190,23 +190,29 @@ export class RunningCall implements AttemptOptions {
   }
 
   #wait({ on, afterMs, notBeforeMs }: Wait): Promise<unknown> {
-    const { clock, fleet, notices, queue } = this.#parts;
+    const { clock, fleet, notices } = this.#parts;
     const subscription = this.#subscription;
     if (subscription !== undefined) notices?.noteAsleep(subscription);
     // A call that holds back will meet the waiter's lock, so it subscribes meanwhile (Q6).
     if (on === "notice" || this.#isFirstAttempt) subscription?.open();
-    const { call, nodeKeys, state } = this.#acquisition;
-    if (afterMs > RETRY_BLOCKS_MS && call.retry !== undefined && state.last?.ahead === undefined)
-      queue.letPass(this.#acquisition);
+    if (afterMs > RETRY_BLOCKS_MS) this.#stepAside();
     if (afterMs === 0) return Promise.resolve();
     if (on === "timer") return sleep(clock, afterMs, this.#ends);
     if (on === "quorum") return this.#awaitQuorum(afterMs, notBeforeMs);
+    const { call, nodeKeys } = this.#acquisition;
     const restMs = afterMs - notBeforeMs;
     const awaitEvent = () =>
       on === "notice" && subscription !== undefined
         ? subscription.sleep(restMs, call.signal)
         : within(clock, restMs, Promise.resolve(votersOf(fleet, nodeKeys).recovery?.()), this.#ends);
     return notBeforeMs > 0 ? sleep(clock, notBeforeMs, this.#ends).then(awaitEvent) : awaitEvent();
+  }
+
+  /** Before a long delay of the call's own strategy, unless the nodes have queued the call (X4). */
+  #stepAside(): void {
+    const { call, state } = this.#acquisition;
+    if (call.retry !== undefined && state.last?.ahead === undefined)
+      this.#parts.queue.letPass(this.#acquisition);
   }
 
   /** `ready` fails as soon as the nodes need an operator. The next attempt reports that (T1), and must not become a busy loop (C9). */

@@ -85,8 +85,7 @@ export function callLocked({ title, service, run }: MethodCall, lock: Lock): Pro
       };
       resolve(withSubscriptions(result, job !== undefined, subscribe));
       if (await first.hasCompleted.finally(() => watch?.unsubscribe())) subject = undefined;
-      if (subject?.isStopped === false && lease instanceof Lease)
-        controlOf(lease).abortSignal(new LeaseLostError(lease, "released"));
+      stopIfOpen(subject, lease);
       return undefined;
     });
     released.then((result) => {
@@ -133,6 +132,12 @@ interface SubjectLike {
 function subjectBehind(observable: SubjectLike): SubjectLike | undefined {
   if (observable.source !== undefined) return subjectBehind(observable.source);
   return typeof observable.next === "function" ? observable : undefined;
+}
+
+/** The lock is about to go, so a job that has not completed must stop. */
+function stopIfOpen(subject: SubjectLike | undefined, lease: GivenLease): void {
+  if (subject?.isStopped === false && lease instanceof Lease)
+    controlOf(lease).abortSignal(new LeaseLostError(lease, "released"));
 }
 
 function warnOfOpenSubject(title: string): void {
