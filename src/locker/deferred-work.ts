@@ -62,40 +62,46 @@ class ReturnedWork {
 
   /** Breadth first. `isBare`: no object, Map or Set is around the value. In those, only promises count, and a stream is plain data. */
   search(result: unknown, isBare: boolean): void {
-    const queue = [{ values: [result], isBare }];
+    const queue = [{ values: isObject(result) ? [result] : [], isBare }];
     for (const { values, isBare: areBare } of queue) {
       for (const value of values) {
-        try {
-          const inner = isObject(value) ? this.#examine(value, areBare) : undefined;
-          if (inner !== undefined) queue.push({ values: inner, isBare: areBare && Array.isArray(value) });
-        } catch {
-          // A Proxy may refuse to be inspected.
-        }
+        const inner = this.#tryToExamine(value, areBare);
+        if (inner !== undefined) queue.push({ values: inner, isBare: areBare && Array.isArray(value) });
       }
     }
   }
 
-  /** Returns the values that it contains. */
-  #examine(value: Shape, isBare: boolean): unknown[] | undefined {
+  #tryToExamine(value: Shape, isBare: boolean): Shape[] | undefined {
+    try {
+      return this.#examine(value, isBare);
+    } catch {
+      return undefined; // A Proxy may refuse to be inspected.
+    }
+  }
+
+  /** Returns the objects that it contains. */
+  #examine(value: Shape, isBare: boolean): Shape[] | undefined {
     const isStarted = isPromise(value);
     if ((!isStarted && this.#seen.size >= EXAMINED_MAX) || this.#seen.has(value)) return undefined;
     this.#seen.add(value);
     if (isStarted) return this.#await(value, isBare);
-    if (!isBare) return valuesOf(value);
+    if (!isBare) return objectsIn(value);
     if (isNodeStream(value)) return this.#examineStream(value);
     const kind = lazyKindOf(value);
-    return kind === undefined ? valuesOf(value) : this.#refuse(value, kind);
+    return kind === undefined ? objectsIn(value) : this.#refuse(value, kind);
   }
 
   #examineStream(stream: Duplex): undefined {
-    const isPipedInto = stream.listenerCount("unpipe") > 0;
-    // As in `() => response.json(row)`. Sending a response is no work under the lock, and stdout never ends.
-    const isOutput =
-      "setHeader" in stream ? !isPipedInto : stream === process.stdout || stream === process.stderr;
-    if (isOutput || stream.destroyed || !(stream.readable || stream.writable || stream.writableEnded))
-      return undefined;
-    const isRunning = stream.readable ? stream.readableFlowing === true : isPipedInto || stream.writableEnded;
-    return isRunning ? this.#await(finished(stream), false) : this.#refuse(stream, "a stream");
+    if (isPlainResult(stream)) return undefined;
+    const hasEnd = isPipedInto(stream) || stream.writableEnded;
+    if (!stream.readable)
+      return hasEnd ? this.#await(finished(stream), false) : this.#refuse(stream, "a stream");
+    // Backpressure pauses a pipe's source, so `readableFlowing` would leave the result to timing.
+    if (stream.readableFlowing !== true && stream.listenerCount("data") === 0)
+      return this.#refuse(stream, "a stream");
+    // A logger or a connection never finishes, and others still use it.
+    if (stream.writable && !hasEnd) return this.#refuse({}, "a stream");
+    return this.#await(finished(stream), false);
   }
 
   #await(promise: unknown, isBare: boolean): undefined {
@@ -125,19 +131,43 @@ function isPromise(value: Shape): boolean {
 }
 
 /** Calls no getter, and looks into no instance of another class. */
-function valuesOf(value: object): unknown[] | undefined {
-  if (Array.isArray(value)) return Object.values(value);
+function objectsIn(value: object): Shape[] | undefined {
+  if (Array.isArray(value)) return objectsInArray(value);
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
-    return ["Map", "Set"].includes(tagOf(value)) ? [...(value as Set<unknown>).values()] : undefined;
-  return Object.keys(value).map((name): unknown =>
-    name === UNLOCKED ? undefined : Object.getOwnPropertyDescriptor(value, name)?.value,
-  );
+    return ["Map", "Set"].includes(tagOf(value))
+      ? objectsInArray([...(value as Set<unknown>).values()])
+      : undefined;
+  return Object.keys(value)
+    .map((name): unknown => name !== UNLOCKED && Object.getOwnPropertyDescriptor(value, name)?.value)
+    .filter(isObject);
+}
+
+/** `Object.values` copies each number to the heap, so it is kept for sparse arrays, whose length may be 4 billion. */
+function objectsInArray(array: readonly unknown[]): Shape[] {
+  const objects: Shape[] = [];
+  for (let index = 0; index < array.length; index++) {
+    const each = array[index];
+    if (each === undefined && !(index in array)) return Object.values(array).filter(isObject);
+    if (isObject(each)) objects.push(each);
+  }
+  return objects;
 }
 
 function isNodeStream(value: object): value is Duplex {
   const { pipe, destroy, listenerCount } = value as Shape;
   return typeof pipe === "function" && typeof destroy === "function" && typeof listenerCount === "function";
+}
+
+function isPipedInto(stream: Duplex): boolean {
+  return stream.listenerCount("unpipe") > 0;
+}
+
+/** A stream that is over, or an output as in `() => response.json(row)`. Sending a response is no work under the lock, and stdout never ends. */
+function isPlainResult(stream: Duplex): boolean {
+  const isOutput =
+    "setHeader" in stream ? !isPipedInto(stream) : stream === process.stdout || stream === process.stderr;
+  return isOutput || stream.destroyed || !(stream.readable || stream.writable || stream.writableEnded);
 }
 
 function lazyKindOf(value: Shape): string | undefined {

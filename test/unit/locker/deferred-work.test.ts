@@ -2,6 +2,7 @@
 import { ServerResponse } from "node:http";
 import { PassThrough, Readable, Writable } from "node:stream";
 import { setImmediate } from "node:timers/promises";
+import { callbackify } from "node:util";
 import { runInNewContext } from "node:vm";
 
 import { of } from "rxjs";
@@ -24,6 +25,8 @@ const NEVER = new Promise(() => {});
 async function later(): Promise<void> {
   for (let turn = 0; turn < 5; turn++) await setImmediate();
 }
+
+const writing = (work: () => Promise<void>) => (_chunk: unknown, _encoding: string) => work();
 
 describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>]>([
   ["using", (locker, body) => locker.using("k", body)],
@@ -72,10 +75,20 @@ describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>
     ["the end of a long array", (work) => [...Array.from({ length: 5_000 }, () => ({})), work()]],
     ["another realm", (work) => runInNewContext("({ all: [(async () => work())()] })", { work }) as unknown],
     ["a stream that is read", (work) => Readable.from([1]).map(work).resume()],
+    ["a sparse array", (work) => Object.assign([], { 4_000_000_000: work() })],
+    ["a pipe", (work) => Readable.from(["a"]).pipe(new Writable({ write: callbackify(writing(work)) }))],
     [
-      "a pipe",
-      (work) =>
-        Readable.from(["a"]).pipe(new Writable({ write: (_a, _b, done) => void work().then(() => done()) })),
+      "a source that its pipe has paused",
+      (work) => {
+        const [source, full] = [
+          Readable.from([1]).map(() => work().then(() => "x")),
+          new PassThrough({ highWaterMark: 1 }),
+        ];
+        full.write("x");
+        source.pipe(full);
+        void later().then(() => full.resume());
+        return source;
+      },
     ],
   ])("keeps the lock for work in %s", async (_kind, make) => {
     await using locker = createTestLocker();
@@ -89,10 +102,10 @@ describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>
 
 test("rejects with the first error among the promises, once all have settled", async () => {
   await using locker = createTestLocker();
-  const done = vi.fn<() => void>();
-  const call = locker.using("k", () => [Promise.reject(new Error("declined")), later().then(done)]);
+  const saved = vi.fn<() => void>();
+  const call = locker.using("k", () => [Promise.reject(new Error("declined")), later().then(saved)]);
   await expect(call).rejects.toThrow("declined");
-  expect(done).toHaveBeenCalled();
+  expect(saved).toHaveBeenCalled();
 });
 
 test("computeOnce rejects with the error of a promise that compute returns, and examines no stored value", async () => {
@@ -117,6 +130,13 @@ test("stops the source of what it refuses", async () => {
   const call = locker.using("k", () => [stream, new ReadableStream({ cancel }), generator]);
   await expect(call).rejects.toMatchObject({ code: "CONFIG_INVALID" });
   expect([stream.destroyed, cancel.mock.calls.length, generator.next().done]).toEqual([true, 1, true]);
+});
+
+test("refuses a logger that is a stream, which would never finish, and leaves it open", async () => {
+  await using locker = createTestLocker();
+  const logger = new PassThrough().resume();
+  await expect(locker.using("k", () => logger)).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+  expect(logger.destroyed).toBe(false);
 });
 
 test("returns finished results, and what is marked as needing no lock", async () => {
