@@ -130,6 +130,20 @@ test.concurrent(
   },
 );
 
+test.concurrent("streams: no other export comes between the pages of one", async ({ expect }) => {
+  const fences: number[] = [];
+  const exportPage = (machine: Machine, page: number, fence: number) => (
+    fences.push(fence),
+    site.work(machine).then(() => page)
+  );
+  await using site: Deployment = await deployGuide("guides/streams.md", { stubs: { exportPage } });
+  const calls = await callThroughFaults(site, (machine) =>
+    machine.run("(async (all) => { for await (const page of pages(3)) all += page; return all; })('')"),
+  );
+  expect([besidesTimeouts(calls), overlapsIn(site), isAscending(fences)]).toEqual([[], [], true]);
+  expect(new Set(calls.results.values())).toEqual(new Set(["012"]));
+});
+
 test.concurrent(
   "list-and-release: only the dead process's locks go, also after a restart",
   async ({ expect }) => {
