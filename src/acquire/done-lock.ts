@@ -3,7 +3,6 @@ import type { Instant } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
-import { hadQuorum } from "../quorum/denial.ts";
 import type { Renewal } from "../quorum/extend.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 import { overwrite, readCopies } from "./overwrite.ts";
@@ -11,6 +10,8 @@ import { overwrite, readCopies } from "./overwrite.ts";
 export const EXTENSION_RETRY_MS = 100;
 /** Between the attempts to lock a job's key again, if its lock has expired during an outage. */
 const RETAKE_RETRY_MS = 500;
+/** The release after the end comes later by this share of the wait, so that a client clock that runs fast frees no job early. */
+const RELEASE_LATE = 0.05;
 const DETACHED: ReleaseReport = { outcome: "detached", uncertain: [] };
 
 export class DoneLock {
@@ -35,9 +36,11 @@ export class DoneLock {
     if (lock.extendedAt + lock.ttlMs > this.#until) return this.#shorten(lock);
     const last = await this.#lengthen(lock);
     // A lock that is gone was released by force, or has had another holder.
-    if (last.kind === "renewed") void this.#extending.during(this.#restore(lock));
-    else if (last.kind === "lost" && last.cause === "expired") void this.#extending.during(this.#retake());
-    return last.kind === "renewed" ? DETACHED : lock.report(this.#parts.clock.now(), false);
+    if (last.kind === "lost" && last.cause === "expired") void this.#extending.during(this.#retake(lock));
+    if (last.kind !== "renewed") return lock.report(this.#parts.clock.now(), false);
+    void this.#extending.during(this.#restore(lock));
+    void this.#releaseAfterEnd(lock);
+    return DETACHED;
   }
 
   get #leftMs(): number {
@@ -48,17 +51,22 @@ export class DoneLock {
     return this.#leftMs <= 0 || this.#parts.closing.aborted;
   }
 
-  /** No extension can bring an end nearer (E3). A node that misses the exchange gets a release at the end, if this process lives. */
+  /** No extension can bring an end nearer (E3). */
   async #shorten(lock: HeldLock): Promise<ReleaseReport> {
-    const { background, closing } = this.#parts;
     const { owner, note } = this.#acquisition.call;
     const copies = await Promise.all(lock.nodeKeys.map((nodeKey) => readCopies(this.#parts, nodeKey)));
     const own = copies.flat().filter(({ holder }) => holder === lock.holder);
-    await overwrite(this.#parts, own, { owner, note, ttlMs: Math.max(1, this.#leftMs) });
-    void sleep(background, this.#leftMs, [closing]).then(() =>
-      closing.aborted ? undefined : lock.release(),
-    );
+    const tauUs = lock.nodeTime.estimateUs(this.#parts.clock.now());
+    await overwrite(this.#parts, own, tauUs, { owner, note, ttlMs: Math.max(1, this.#leftMs) });
+    void this.#releaseAfterEnd(lock);
     return DETACHED;
+  }
+
+  /** For a node that has missed the exchange, or has executed an extension late and so ends the lock late. */
+  async #releaseAfterEnd(lock: HeldLock): Promise<void> {
+    const { background, closing } = this.#parts;
+    await sleep(background, (1 + RELEASE_LATE) * this.#leftMs, [closing]);
+    if (!closing.aborted) await lock.release();
   }
 
   async #lengthen(lock: HeldLock): Promise<Renewal> {
@@ -81,14 +89,16 @@ export class DoneLock {
     }
   }
 
-  /** Ends at the first answer of a quorum. */
-  async #retake(): Promise<void> {
+  /** Ends when a quorum shows another holder. The nodes may still have the `old` lock, which outlasts its validity. */
+  async #retake(old: HeldLock): Promise<void> {
     const { background, closing, protocol } = this.#parts;
     while (!this.#isOver) {
       const outcome = await protocol.attempt(this.#acquisition.call);
       if (outcome.kind === "granted") return void (await this.store(outcome.lock));
-      if (hadQuorum(outcome) && outcome.why !== "stale") return;
-      await sleep(background, RETAKE_RETRY_MS, [closing]);
+      const isOwn = outcome.blocker === old.holder;
+      if (outcome.showsHolder && !isOwn) return;
+      const freeInMs = (isOwn ? outcome.freeInMs : undefined) ?? RETAKE_RETRY_MS;
+      await sleep(background, Math.max(freeInMs, EXTENSION_RETRY_MS), [closing]);
     }
   }
 }

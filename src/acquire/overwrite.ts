@@ -1,6 +1,5 @@
 /** Reads a lock that no lease relies on, and replaces it by an EXCHANGE (X1). Each node decides alone, and nothing is undone. */
 import { Latch } from "../clock/latch.ts";
-import { medianOf } from "../clock/node-time.ts";
 import { patiently } from "../clock/patiently.ts";
 import { holderOf } from "../node/holder.ts";
 import { readAll } from "../node/inspection.ts";
@@ -14,6 +13,7 @@ export interface Copy {
   readonly node: LockNode;
   readonly nodeKey: string;
   readonly holder: string | undefined;
+  /** By the node's clock, when it was read. That may be long ago: a silent node or a busy process holds up the reading. */
   readonly nowUs: number;
   /** The smallest that the node would grant. */
   readonly proposal: number;
@@ -34,19 +34,14 @@ export async function readCopies(parts: OverwriteParts, nodeKey: string): Promis
   return [...copies];
 }
 
-/** The median of their clocks. */
-export function timeUsOf(copies: readonly Copy[]): number {
-  return Math.floor(medianOf(copies.map(({ nowUs }) => nowUs)) ?? 0);
-}
-
 /** A node whose copy has changed since it was read keeps that. Resolves when all have replied, or after the node timeout. */
 export async function overwrite(
   { clock, entropy, settings }: OverwriteParts,
   copies: readonly Copy[],
+  tauUs: number,
   lock: { readonly owner: string; readonly note: string | undefined; readonly ttlMs: number },
 ): Promise<void> {
   if (copies.length === 0) return;
-  const tauUs = timeUsOf(copies);
   const holder = holderOf(lock.owner, tauUs, entropy.unique(), lock.note);
   const common = { op: "exchange", holder, tauUs, ttlMs: Math.ceil(lock.ttlMs), hasNoLease: true } as const;
   const round = new Latch(clock, settings.nodeTimeoutMs, [], patiently);

@@ -104,6 +104,10 @@ export class VotedLock implements Extended {
     return this.context.rules.horizonMs ?? Infinity;
   }
 
+  get nodeTime(): Pick<KernelContext["nodeTime"], "estimateUs"> {
+    return this.context.nodeTime;
+  }
+
   /** One exclusive key that all nodes have, so it can be extended together with others (K3). */
   get isBatchable(): boolean {
     return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.presence.isOnAllNodes;

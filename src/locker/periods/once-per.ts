@@ -89,7 +89,7 @@ export async function claimPeriod(
   }
   const lease = ownLease(result, call);
   try {
-    const endsAt = hasSchedule ? await noteRun(parts, call, periodMs) : undefined;
+    const endsAt = hasSchedule ? await noteRun(parts, call, periodMs, controlOf(lease).lock) : undefined;
     call.signal?.throwIfAborted();
     shards.throwIfClosed();
     controlOf(lease).terms.doneUntil = endsAt ?? clock.now() + (1 - EARLY) * periodMs;

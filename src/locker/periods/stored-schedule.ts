@@ -1,7 +1,8 @@
 /** A job's schedule on the nodes (O2): the note of a lock of its own, which each node keeps for itself. The newest copy counts. */
 import type { AcquireCall } from "../../acquire/call.ts";
-import { type Copy, overwrite, readCopies, timeUsOf } from "../../acquire/overwrite.ts";
+import { type Copy, overwrite, readCopies } from "../../acquire/overwrite.ts";
 import type { Instant } from "../../clock/clock.ts";
+import type { HeldLock } from "../../quorum/contract.ts";
 import { fenceIn, noteIn } from "../../node/holder-parts.ts";
 import { scheduleKey } from "../../node/key-names.ts";
 import { despitePauses } from "../../node/patience.ts";
@@ -30,12 +31,13 @@ export async function noteRun(
   parts: LockerParts,
   call: AcquireCall,
   periodMs: number,
+  { nodeTime }: HeldLock,
 ): Promise<Instant | undefined> {
   const { backend, fleet } = parts.shards.of(call.nodeKeys);
   const reading = await despitePauses(parts, fleet, {
     nodeKeys: call.nodeKeys,
     signal: call.signal,
-    ask: () => read(parts, call, periodMs),
+    ask: () => read(parts, call, periodMs, nodeTime),
     isDecided: ({ copies }) => copies.length >= backend.quorum,
   });
   const { copies, last, nowMs, readAt } = reading;
@@ -47,25 +49,38 @@ export async function noteRun(
 
 /** For a caller that has found the job's lock held. */
 export async function noteRefusal(parts: LockerParts, call: AcquireCall, periodMs: number): Promise<void> {
-  const { copies, last, nowMs, write } = await read(parts, call, periodMs);
+  const { nodeTime, quorum } = parts.shards.of(call.nodeKeys).backend;
+  const { copies, last, nowMs, write } = await read(parts, call, periodMs, nodeTime);
   // A minority may have an older schedule, which must not become the newest.
-  if (last === undefined || copies.length < parts.shards.of(call.nodeKeys).backend.quorum) return;
+  if (last === undefined || copies.length < quorum) return;
   const schedule = refusalAt(last, nowMs);
   if (schedule !== last) await write(schedule);
 }
 
-async function read(parts: LockerParts, { nodeKeys, owner }: AcquireCall, periodMs: number) {
+/** In a cluster, a caller without a lock has no `nodeTime`, and takes that of the one reply. */
+async function read(
+  parts: LockerParts,
+  { nodeKeys, owner }: AcquireCall,
+  periodMs: number,
+  nodeTime: HeldLock["nodeTime"] | undefined,
+) {
   const nodes = { ...parts, fleetOf: parts.shards.of(nodeKeys).backend.fleetOf };
   const copies = await readCopies(nodes, scheduleKey(nodeKeys[0] ?? ""));
   const [newest] = copies.toSorted((one, other) => writtenUs(other) - writtenUs(one));
   const found = parseSchedule(noteIn(newest?.holder ?? "") ?? "");
+  const readAt = parts.clock.now();
+  const nowUs = nodeTime?.estimateUs(readAt) ?? newest?.nowUs ?? 0;
   return {
     copies,
     last: found?.periodMs === periodMs ? found : undefined,
-    nowMs: timeUsOf(copies) / 1_000,
-    readAt: parts.clock.now(),
+    nowMs: nowUs / 1_000,
+    readAt,
     write: (schedule: Schedule) =>
-      overwrite(nodes, copies, { owner, note: scheduleText(schedule), ttlMs: PERIODS_STORED * periodMs }),
+      overwrite(nodes, copies, nowUs, {
+        owner,
+        note: scheduleText(schedule),
+        ttlMs: PERIODS_STORED * periodMs,
+      }),
   };
 }
 
