@@ -78,8 +78,9 @@ test.each([1, 2, 3, 5])(
       const isInvisible = (loss.granted & ~loss.restarted) === 0;
       expect(await hasTwoAfterInit(loss, "none", false), JSON.stringify(loss)).toBe(isInvisible);
     }
+    // A holder that is in touch would have put its lock back (E5).
     const all = 2 ** nodes - 1;
-    expect(await hasTwoAfterInit({ nodes, granted: all, restarted: all }, "holder", true), "forced").toBe(
+    expect(await hasTwoAfterInit({ nodes, granted: all, restarted: all }, "witness", true), "forced").toBe(
       true,
     );
   },

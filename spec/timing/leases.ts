@@ -13,7 +13,8 @@ const OLD_LOCK = {
   tally: "{ t0: roundClock }",
   isVouchedFor: "() => isVouched",
 };
-const CAPPED_TTL = { "Math.min(_wanted, _.maxTtlMs)": "roundTtl" };
+/** Only a lock that no lease relies on may exceed the cap (O1). */
+const CAPPED_TTL = { "Math.min(_wanted, _.maxTtlMs)": "roundTtl", "_.hasNoLease": "false" };
 
 export const LEASES: Model = {
   title: "Leases",

@@ -28,8 +28,8 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
 
   // The ttl must cover the end that was already promised.
   const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
-  const mostMs = lock.hasNoLease ? Infinity : rules.maxTtlMs;
-  const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), mostMs);
+  const neededMs = Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules));
+  const ttlMs = lock.hasNoLease ? neededMs : Math.min(neededMs, rules.maxTtlMs);
   const endsBy = askedTtlMs === 0 ? lock.endsAt : Infinity;
   const request = extendRequest(lock, ttlMs, t0);
   // Only nodes that had the lock before this round count, since a rival may have held it on the others (E2).
