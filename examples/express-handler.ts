@@ -18,7 +18,13 @@ app.post("/invoices/:id/charge", async ({ params }, response) => {
     return void response.set("retry-after", `${seconds}`).sendStatus(409);
   }
   const { lease } = attempt;
-  response.json(await chargeOnce(id, lease).finally(() => lease.release()));
+  let result: string;
+  try {
+    result = await chargeOnce(id, lease);
+  } finally {
+    await lease.release();
+  }
+  response.json(result);
 });
 
 // From here on: a server, two requests at once, and one later. The payment is a stub.

@@ -233,18 +233,21 @@ export class Workload {
     });
   }
 
+  #sectionMs(): number {
+    const { plan } = this.#site;
+    // A lease with a short ttl must be able to outlast a failover too.
+    const unitMs = Math.max(plan.ttlMs, plan.topology === undefined ? 0 : MANDATE_MS);
+    const holds = plan.hasLongHolds ? LONG_HOLDS : plan.hasLongLocks ? MIXED_HOLDS : HOLDS;
+    return this.#prng.pick(holds) * unitMs * this.#prng.next();
+  }
+
   async #workUnder(op: Operation, lease: Lease): Promise<void> {
     const { plan, isFaultyPhase } = this.#site;
     const { process, log, role } = this.#client;
     const prng = this.#prng;
     if (role.traits.includes("signal listener blocks"))
       lease.signal.addEventListener("abort", () => this.#client.mayBlock("signal listener blocks", 1));
-    // A lease with a short ttl must be able to outlast a failover too.
-    const unitMs = Math.max(plan.ttlMs, plan.topology === undefined ? 0 : MANDATE_MS);
-    const sectionMs =
-      prng.pick(plan.hasLongHolds ? LONG_HOLDS : plan.hasLongLocks ? MIXED_HOLDS : HOLDS) *
-      unitMs *
-      prng.next();
+    const sectionMs = this.#sectionMs();
     const endsAt = process.localNow + sectionMs;
     while (process.localNow < endsAt && isFaultyPhase()) {
       await process.sleep(prng.next() * Math.max(1, Math.min(sectionMs / 3, plan.ttlMs)));

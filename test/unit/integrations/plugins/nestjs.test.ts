@@ -303,6 +303,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
         /** Reports progress for three minutes, on RxJS's timers alone. */
         async function working(title: string) {
           const started = await startWithWarnings(`${name}, ${how}, ${title}`);
+          // oxlint-disable-next-line no-restricted-properties -- RxJS has no injectable clock here.
           vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date"] });
           onTestFinished(() => void vi.useRealTimers());
           const progress = new Subject<number>();
