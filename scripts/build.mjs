@@ -29,6 +29,7 @@ import { licensesOf } from "./licenses.mjs";
 import { orSay, withPackages } from "./packages.mjs";
 import { fileInPart, GROUPS, isTool } from "./parts.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
+import { bundleThread, THREAD, withThreadCode } from "./thread.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 /** TypeScript 7. The package named `typescript` is version 6, for the tools that need its API. */
@@ -77,24 +78,26 @@ function isUpToDate() {
 async function build() {
   await import("./lua.mjs");
   rmSync(join(root, "dist"), { recursive: true, force: true });
-  const chunks = await writeCode();
+  const thread = await bundleThread(root);
+  const chunks = await writeCode(thread.code);
   checkDeclared(chunks);
   for (const chunk of chunks) if (chunk.type === "chunk" && isTool(chunk.moduleIds)) dropMap(chunk);
   declare();
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
-  writeFileSync(join(root, "dist", "LICENSES.txt"), licensesOf(chunks));
+  writeFileSync(join(root, "dist", "LICENSES.txt"), licensesOf([...chunks, thread]));
   for (const chunk of chunks)
     if (chunk.type === "chunk" && chunk.isEntry && chunk.name in ENTRIES) passOn(chunk.name, chunk.exports);
   writeCommand();
 }
 
-async function writeCode() {
+/** @param {string} thread the code of the thread */
+async function writeCode(thread) {
   const { bundle, copyCFiles } = await import("./bundle.mjs");
   copyCFiles(BUILT);
   const started = SHIPPED.flatMap(programsIn)
     .map(withoutEnding)
-    .filter((file) => file !== BIN);
+    .filter((file) => file !== BIN && file !== THREAD);
   const alone = Object.fromEntries([command(), ...started].map((file) => [file, file]));
   const comments = { legal: false, annotation: false, jsdoc: false };
   return bundle({
@@ -113,6 +116,7 @@ async function writeCode() {
       sourcemapExcludeSources: true,
     },
     groups: GROUPS,
+    plugins: [withThreadCode(thread)],
     sharedFile: fileInPart,
   });
 }

@@ -22,6 +22,7 @@ const OUTPUT_URL = "holdfast:output-url";
  * @param {(chunk: PreRenderedChunk) => string} [plan.sharedFile] names a file of what several entries need
  * @param {readonly CodeSplittingGroup[]} [plan.groups] modules that get files of their own
  * @param {readonly string[]} [plan.packages] those that go into the bundle, with all that they need
+ * @param {readonly Plugin[]} [plan.plugins]
  */
 export async function bundle({
   root,
@@ -30,6 +31,7 @@ export async function bundle({
   sharedFile = () => "shared/[name].js",
   groups = [],
   packages = [],
+  plugins = [],
 }) {
   const input = Object.fromEntries(
     Object.entries(entries).map(([entry, source]) => [entry, join(root, `${source}.ts`)]),
@@ -46,6 +48,7 @@ export async function bundle({
     },
     transform: { target: "node20" },
     plugins: [
+      ...plugins,
       // Unbundled output has generated modules in _virtual/.
       ownUrls(root, output.preserveModules ? "../" : "./"),
       ...(output.format === "cjs" || packages.includes("ioredis") ? [requiredLate] : []),

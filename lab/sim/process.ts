@@ -21,6 +21,7 @@ export class SimProcess {
   #wallStepMs = 0;
   #suspendedMs = 0;
   #stoppedUntil = 0;
+  #blockedUntil = 0;
   #isAlive = true;
   readonly #suspensions: { readonly from: number; readonly ms: number }[] = [];
   #waiting: (() => void)[] = [];
@@ -53,7 +54,7 @@ export class SimProcess {
   /** Runs `run` now, or in call order once the process resumes. Does nothing in a killed process. */
   deliver(run: () => void): void {
     if (!this.#isAlive) return;
-    if (this.#waiting.length === 0 && this.#clock.now() >= this.#stoppedUntil) return run();
+    if (this.#waiting.length === 0 && this.#clock.now() >= this.#resumesAt) return run();
     this.#waiting.push(run);
     if (this.#waiting.length === 1) this.#planDelivery();
   }
@@ -93,6 +94,11 @@ export class SimProcess {
   /** SIGSTOP, and SIGCONT after `ms`. */
   stop(ms: number): void {
     this.#stoppedUntil = this.localNow + ms;
+  }
+
+  /** @internal A synchronous step: no timer runs and no message is read, while the code that calls this sees time pass. */
+  block(ms: number): void {
+    this.#blockedUntil = this.#clock.now() + ms;
   }
 
   /** SIGCONT: ends a stop early. */
@@ -168,9 +174,13 @@ export class SimProcess {
     };
   }
 
+  get #resumesAt(): number {
+    return Math.max(this.#stoppedUntil, this.#blockedUntil);
+  }
+
   #planDelivery(): void {
-    this.#clock.at(this.localNow, () => {
-      if (this.#clock.now() < this.#stoppedUntil) return this.#planDelivery();
+    this.#clock.at(Math.max(this.localNow, this.#blockedUntil), () => {
+      if (this.#clock.now() < this.#resumesAt) return this.#planDelivery();
       const run = this.#waiting.shift();
       // After `continue`, an earlier timer may have emptied the list.
       if (this.#waiting.length > 0) this.#planDelivery();

@@ -53,7 +53,7 @@ export type HostOptions = Omit<SimLockerOptions, "clockRate" | "mode"> & {
 
 /** @internal A process that runs any number of lockers. They share its adapters and its registry of servers. */
 export interface Host extends Omit<Client, "locker"> {
-  readonly createLocker: (options: HostOptions) => Locker;
+  readonly createLocker: (options: HostOptions, more?: Partial<Environment>) => Locker;
 }
 
 export class Simulation {
@@ -96,10 +96,10 @@ export class Simulation {
     return { ...host, locker: createLocker(options) };
   }
 
-  /** @internal */
-  startHost(name: string, clockRate = 1): Host {
+  /** @internal Threads of one process share its name. */
+  startHost(name: string, clockRate = 1, kind = "process"): Host {
     const process = new SimProcess(name, this.clock, clockRate);
-    const prng = this.prng.fork(`process ${name} at ${this.clock.now()}`);
+    const prng = this.prng.fork(`${kind} ${name} at ${this.clock.now()}`);
     const adapters = new Map<string, SimAdapter>();
     const place = { process, network: this.network, prng, password: () => this.passwordOf(name) };
     const adapterTo = (server: SimServer): SimAdapter => {
@@ -118,7 +118,7 @@ export class Simulation {
     const environment = { ...environmentOf(process, prng), watchSchedule, areServersNew, warn: this.warn };
     return {
       process,
-      createLocker: ({ mode = "quorum", knows, shards, ...options }) => {
+      createLocker: ({ mode = "quorum", knows, shards, ...options }, more) => {
         const sharded = Object.entries(shards ?? {}).map(([shard, names]) => [shard, names.map(nodeOf)]);
         const names = knows ?? this.servers.map((server) => server.name);
         const fleet = shards
@@ -126,7 +126,7 @@ export class Simulation {
           : { nodes: names.map(nodeOf) };
         const all = { mode, owner: name, ...options, ...(mode !== "memory" && fleet) } as LockerOptions;
         // N11: short enough that records are forgotten within a run.
-        return new Locker(all, { ...environment, forgetAfterMs: 3 * (options.ttlMs ?? 10_000) });
+        return new Locker(all, { ...environment, ...more, forgetAfterMs: 3 * (options.ttlMs ?? 10_000) });
       },
       crash: () => {
         for (const adapter of adapters.values()) adapter.abandon();

@@ -44,6 +44,7 @@ const sidebar = [
         items: [
           { text: "Nest locks", link: "/docs/guides/nested-locks" },
           { text: "Lock a stream", link: "/docs/guides/streams" },
+          { text: "Block the event loop", link: "/docs/guides/synchronous-work" },
           { text: "Return sooner", link: "/docs/guides/early-return" },
           { text: "Move a lease", link: "/docs/guides/move-a-lease" },
           { text: "Verify a lease", link: "/docs/guides/verify-a-lease" },

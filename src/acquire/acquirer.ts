@@ -48,6 +48,13 @@ export interface AcquirerContext {
   readonly events: Events;
   readonly closing: AbortSignal;
   readonly ignoresGarbage?: boolean;
+  readonly thread: LeaseThread;
+}
+
+/** The thread that renews the leases of calls with `maxBlockMs` (H2). */
+export interface LeaseThread {
+  ready(): Promise<void>;
+  keep(grant: Grant, acquisition: Acquisition): LeaseControl;
 }
 
 export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;
@@ -248,11 +255,13 @@ export class Acquirer {
   }
 
   #handOut(acquisition: Acquisition, grant: Grant): Lease {
-    const { clock, events, queue, pace } = this.#parts;
+    const { clock, events, queue, pace, thread } = this.#parts;
     assert(acquisition.lease === undefined, "a call would get a second lease");
     if (acquisition.handOvers === 0) acquisition.heldSince = clock.coarseNow();
     if (acquisition.call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
-    const control = new LeaseControl(grant, acquisition);
+    const control = acquisition.call.inThread
+      ? thread.keep(grant, acquisition)
+      : new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
     acquisition.index = this.#held.push(acquisition) - 1;
     queue.noteLocked(acquisition);

@@ -103,8 +103,7 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     throw new ConfigError(
       "within is an option of using and tryUsing; acquire always creates a lease of its own",
     );
-  const askedTtlMs = options.ttlMs ?? settings.askedTtlMs;
-  checkTtl(settings, askedTtlMs);
+  const { askedTtlMs, maxBlockMs, inThread } = blockingOf(options, settings);
   const maxHoldMs = number("maxHoldMs", options.maxHoldMs, Infinity, AT_LEAST_1);
   const wanted = { ttlMs: storedTtlMs(askedTtlMs, settings), maxHoldMs };
   const minValidityMs = minValidityOf(options, wanted, terms, settings);
@@ -132,6 +131,8 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     outageMs: terms.once || waitMs === 0 ? outageMsOf(settings) : settings.defaultWaitMs,
     autoExtend: renewal.autoExtend,
     mayBeDropped: renewal.mayBeDropped,
+    maxBlockMs,
+    inThread,
     maxHoldMs,
     holdAtLeastMs: holdAtLeastOf(options, settings),
     once: terms.once,
@@ -144,12 +145,31 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
   };
 }
 
+export function maxBlockMsOf({ maxBlockMs }: Pick<AcquireOptions, "maxBlockMs">): number {
+  return number("maxBlockMs", maxBlockMs, 0, { least: 0, most: 86_400_000 });
+}
+
+/** In memory mode, a blocked thread has no rival and its locks end with it, so a longer ttl replaces the thread. */
+function blockingOf(options: AcquireOptions, settings: Settings) {
+  const { ttlMs = settings.askedTtlMs, autoExtend } = options;
+  const maxBlockMs = maxBlockMsOf(options);
+  checkTtl(settings, ttlMs);
+  if (maxBlockMs > 0 && autoExtend === false)
+    throw new OptionRangeError("maxBlockMs", "be omitted with autoExtend: false", maxBlockMs);
+  if (settings.mode !== "memory") return { askedTtlMs: ttlMs, maxBlockMs, inThread: maxBlockMs > 0 };
+  // A block may begin just before an extension.
+  const askedTtlMs = ttlMs + Math.ceil(2 * maxBlockMs);
+  if (askedTtlMs <= settings.maxTtlMs) return { askedTtlMs, maxBlockMs, inThread: false };
+  const rule = `be at most half of maxTtlMs − ttlMs in memory mode (${settings.maxTtlMs} − ${ttlMs})`;
+  throw new OptionRangeError("maxBlockMs", rule, maxBlockMs);
+}
+
 /** A lease renews unless its call chose a time limit. If nothing asked for that, it does so only while the program has it (K15). */
 export function renewalOf(
-  { autoExtend, ttlMs }: AcquireOptions,
+  { autoExtend, ttlMs, maxBlockMs = 0 }: AcquireOptions,
   runsBody: boolean,
 ): { autoExtend: boolean; mayBeDropped: boolean } {
-  const mayBeDropped = !runsBody && autoExtend === undefined && ttlMs === undefined;
+  const mayBeDropped = !runsBody && autoExtend === undefined && (ttlMs === undefined || maxBlockMs > 0);
   return { autoExtend: autoExtend ?? (runsBody || mayBeDropped), mayBeDropped };
 }
 

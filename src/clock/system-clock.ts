@@ -6,6 +6,7 @@ import { outside } from "../support/callbacks.ts";
 import { messageOf } from "../support/text.ts";
 import type { Clock, Instant, Timer, TimeSource } from "./clock.ts";
 import { ElapsedClock } from "./elapsed-clock.ts";
+import { Stalls } from "./stalls.ts";
 import { TimerQueue } from "./timer-queue.ts";
 
 /** The clocks of a machine, and its timers. */
@@ -34,6 +35,9 @@ export class SystemClock extends ElapsedClock implements Clock {
   #wakeAt = Infinity;
   /** Alarms that were due when they were set again. The first to ring serves for all. */
   readonly #dueAlarms: Alarm[] = [];
+  /** When the first alarm was due that has yet to ring. */
+  #dueAt = Infinity;
+  readonly #stalls = new Stalls();
 
   constructor(source: ClockSource, onJump?: (ms: number) => void, onBootDropped?: (detail: string) => void) {
     super(source, onJump, (why, error) => onBootDropped?.(error ? `${why}: ${messageOf(error)}` : why));
@@ -53,6 +57,11 @@ export class SystemClock extends ElapsedClock implements Clock {
   whenRead(run: () => void): void {
     if (this.#source.whenRead === undefined) this.at(this.coarseNow() + 1, run);
     else this.#source.whenRead(run);
+  }
+
+  /** The least length of each time for which this thread has run no timer since then. */
+  stallsAfter(since: Instant): number[] {
+    return this.#stalls.after(since, this.#dueAt, this.coarseNow());
   }
 
   /** Cancels the alarm that is kept for the next timer, which a test runner would report as a leak. */
@@ -77,6 +86,7 @@ export class SystemClock extends ElapsedClock implements Clock {
     } else this.#alarm?.cancel();
     this.#wakeAt = Math.min(next, now + RECHECK_MS);
     this.overdueAt = Math.max(now, this.#wakeAt) + OVERDUE_MS;
+    this.#dueAt = Math.min(this.#dueAt, Math.max(now, this.#wakeAt));
     const delayMs = Math.max(0, Math.ceil((this.#wakeAt - now) / this.pace));
     // The alarm serves all calls, so it must not inherit this one's async context.
     this.#alarm = outside(() => this.#source.alarm(delayMs, () => this.#wake()));
@@ -87,12 +97,14 @@ export class SystemClock extends ElapsedClock implements Clock {
     while (this.#dueAlarms.length > 0) this.#dueAlarms.pop()?.cancel();
     this.#alarm?.cancel();
     this.#alarm = undefined;
-    this.overdueAt = Infinity;
+    this.overdueAt = this.#dueAt = Infinity;
   }
 
   #wake(): void {
+    const dueAt = this.#dueAt;
     this.#cancelAlarm();
     const now = this.now();
+    this.#stalls.note(dueAt, now);
     try {
       for (let run = this.#queue.takeDue(now); run !== undefined; run = this.#queue.takeDue(now)) run();
     } finally {

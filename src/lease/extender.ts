@@ -33,6 +33,8 @@ export class Extender extends Rounds<Result> {
   /** The beat that it waits for, and its index there. */
   beat: Beat | undefined;
   index = 0;
+  /** No automatic round is planned (H4). */
+  isPaused = false;
   protected readonly home: LeaseTerms["home"];
   /** The last round that late replies have won. */
   #wonLate: Tally | undefined;
@@ -111,13 +113,19 @@ export class Extender extends Rounds<Result> {
   /** Plans the next automatic extension, or the next confirmation of a lock that outlasts its validity (K13). */
   schedule(): void {
     const { endsAt, lock, terms } = this.control;
-    if (this.hasEnded || !(terms.call.autoExtend || lock.validUntil < endsAt)) return;
+    if (this.hasEnded || this.isPaused || !(terms.call.autoExtend || lock.validUntil < endsAt)) return;
     if (this.control.isDropped) return warnOfDropped(terms.call.asked.keys, this.home);
     const ttlMs = Math.min(lock.ttlMs - terms.call.lockDelayMs, lock.horizonMs);
     this.home.beats.remove(this);
     // After a slow round the next may be as slow, so it begins before a busy process can pause again (L12).
     const isSlow = 2 * (this.now - lock.confirmedAt) > BEAT_FRACTION * ttlMs;
     this.home.beats.add(this, isSlow ? AT_ONCE : lock.confirmedAt + BEAT_FRACTION * ttlMs, ttlMs);
+  }
+
+  pause(isPaused: boolean): void {
+    this.isPaused = isPaused;
+    this.home.beats.remove(this);
+    this.schedule();
   }
 
   renewAlone(): void {
@@ -160,7 +168,7 @@ export class Extender extends Rounds<Result> {
     this.#beganAt = this.home.clock.now();
     if (!control.isOpenAt(this.#beganAt)) return Promise.resolve({});
     if (goal === "restore") return control.lock.restore();
-    if (goal === "downgrade") this.#share();
+    if (goal === "downgrade") control.share();
     const { autoExtend, maxHoldMs, reserveMs } = control.terms.call;
     if (goal === "confirm" || (goal === "renew" && !autoExtend)) return control.lock.extend(0);
     const askedTtlMs = goal === "extend" ? ttlMs : this.ttlMs;
@@ -187,14 +195,6 @@ export class Extender extends Rounds<Result> {
 
   #lockTtlMs(askedTtlMs: number): number {
     return storedTtlMs(askedTtlMs, this.home.settings) + this.control.terms.call.lockDelayMs;
-  }
-
-  #share(): void {
-    const { lock, onYield, terms } = this.control;
-    if (lock.sharedKeys === lock.nodeKeys) return;
-    onYield?.("downgrade");
-    lock.share();
-    this.home.queue.share(terms);
   }
 
   #noteExtended(beganAt: Instant): void {

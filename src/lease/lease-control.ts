@@ -11,10 +11,11 @@ import { LeaseLostError, type NodeReport } from "../errors.ts";
 import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
 import type { Tally } from "../quorum/tally.ts";
-import { Extender } from "./extender.ts";
+import { BEAT_FRACTION, Extender } from "./extender.ts";
 import { Handle } from "./handle.ts";
 import { type DetectedLoss, LeaseState } from "./lease-state.ts";
 import { Lease } from "./lease.ts";
+import { type Explanation, stalled, unconfirmedFor } from "./loss-texts.ts";
 import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
 
 const GRANTED = { verdict: "granted", reason: "granted", detail: "granted" } as const;
@@ -48,11 +49,33 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.terms = terms;
     this.grant = grant;
     assert(this.lease.fence === grant.lock.fence, "a lease would show another fence than its lock");
+    if (terms.call.inThread) return;
     if (terms.call.autoExtend || this.lock.validUntil < this.endsAt) this.extender.schedule();
   }
 
   get extender(): Extender {
     return (this.#extender ??= new Extender(this));
+  }
+
+  extend(ttlMs?: number): Promise<void> {
+    return this.extender.extendBy(ttlMs);
+  }
+
+  refresh(): Promise<"extended" | "verified"> {
+    return this.extender.refresh();
+  }
+
+  downgrade(): Promise<void> {
+    return this.extender.downgrade();
+  }
+
+  /** Call before the first request that admits readers (J6). */
+  share(): void {
+    const { lock, onYield, terms } = this;
+    if (lock.sharedKeys === lock.nodeKeys) return;
+    onYield?.("downgrade");
+    lock.share();
+    terms.home.queue.share(terms);
   }
 
   /** The lease for a caller that must release it. */
@@ -172,9 +195,13 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.#emitReleased("detached", terms.home.clock.coarseNow(), this.validUntil);
     this.#stopNestedBodies();
     this.onAborted();
+    return this.token(extender.ttlMs);
+  }
+
+  protected token(ttlMs: number): LeaseToken {
     const { keys, holder, fence, shared } = this.lease;
     const proposal = Math.max(this.lock.largestProposal, this.lock.provenFence);
-    const token = { keys, holder, fence, proposal, ttlMs: extender.ttlMs };
+    const token = { keys, holder, fence, proposal, ttlMs };
     return shared.length > 0 ? { ...token, shared } : token;
   }
 
@@ -190,11 +217,34 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.extender.noteWonLate(tally);
   }
 
+  /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */
+  explain(cause: DetectedLoss): Explanation {
+    const { failure, nodeKeys, validUntil, confirmedAt, horizonMs, ttlMs } = this.lock;
+    const nodes = reportsOfTally(failure, nodeKeys);
+    if (cause !== "expired") return { nodes };
+    const isUnconfirmed = validUntil < this.endsAt && this.clock.now() < this.endsAt;
+    const renews = isUnconfirmed || (this.terms.call.autoExtend && !this.isDropped);
+    const stallsMs = renews ? (this.terms.home.clock.stallsAfter?.(confirmedAt) ?? []) : [];
+    if (stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs))
+      return stalled(
+        stallsMs,
+        nodes,
+        ttlMs > horizonMs ? "quarantineTtlMs in all clients" : "the locker's ttlMs",
+      );
+    return {
+      nodes,
+      what: isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined,
+    };
+  }
+
   protected reasonFor(cause: DetectedLoss): LeaseLostError {
-    const { failure, nodeKeys, validUntil, confirmedAt, horizonMs } = this.lock;
-    const isUnconfirmed = cause === "expired" && validUntil < this.endsAt && this.clock.now() < this.endsAt;
-    const what = isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined;
-    return new LeaseLostError(this.lease, cause, reportsOfTally(failure, nodeKeys), undefined, what);
+    const { nodes, what } = this.explain(cause);
+    return new LeaseLostError(this.lease, cause, nodes, undefined, what);
+  }
+
+  /** Never rejects. */
+  protected releaseLock(work: Work): Promise<ReleaseReport> {
+    return this.terms.home.releaseLock(this.terms, this, work);
   }
 
   protected onLost(cause: DetectedLoss): void {
@@ -233,7 +283,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.end();
     this.#extender?.end();
     terms.home.unlist(terms);
-    const reply = terms.home.releaseLock(terms, this, work);
+    const reply = this.releaseLock(work);
     const given = hasExpired || this.lock.isExposed ? reply.then(asExpired) : reply;
     this.#onRelease?.(given);
     if (beganAt !== undefined)
@@ -255,13 +305,6 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 export function withCallersStack(loss: LeaseLostError): LeaseLostError {
   if (Object.isExtensible(loss)) Error.captureStackTrace(loss, withCallersStack);
   return loss;
-}
-
-function unconfirmedFor(ageMs: number, horizonMs: number): string {
-  return (
-    `lost: the servers last confirmed it ${Math.round(ageMs)} ms ago, and one that loses its data grants the key again after ${horizonMs} ms. ` +
-    "To outlast a longer pause or outage, raise quarantineTtlMs in all clients"
-  );
 }
 
 function asExpired(report: ReleaseReport): ReleaseReport {

@@ -180,7 +180,7 @@ export class Lease implements AsyncDisposable {
    * lease is lost or released, and with `QuorumUnreachableError` if too few nodes answered: the old validity then stands.
    */
   extend(ttlMs?: number): Promise<void> {
-    return this.#control.extender.extendBy(ttlMs);
+    return this.#control.extend(ttlMs);
   }
 
   /**
@@ -194,7 +194,7 @@ export class Lease implements AsyncDisposable {
    */
   downgrade(): Promise<void> {
     this.#control.allowReaders();
-    return this.#control.extender.downgrade();
+    return this.#control.downgrade();
   }
 
   /**
@@ -204,7 +204,7 @@ export class Lease implements AsyncDisposable {
    * `QuorumUnreachableError` if too few nodes answered.
    */
   refresh(): Promise<"extended" | "verified"> {
-    return this.#control.extender.refresh();
+    return this.#control.refresh();
   }
 
   /**

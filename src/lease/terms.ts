@@ -12,6 +12,10 @@ import type { LeaseLimits } from "./lease-state.ts";
 export interface LeaseRequest extends LeaseLimits {
   readonly owner: string;
   readonly autoExtend: boolean;
+  /** How long the work may block the event loop; 0 if the call doesn't say. */
+  readonly maxBlockMs: number;
+  /** A thread renews the lease (H2). */
+  readonly inThread: boolean;
   /** The caller's ttl, before `maxHoldMs` and `lockDelayMs` changed it. */
   readonly askedTtlMs?: number | undefined;
 }
@@ -31,7 +35,7 @@ export interface LeaseTerms {
 }
 
 export interface LeaseServices<Call> {
-  readonly clock: Clock;
+  readonly clock: Clock & { stallsAfter?(since: Instant): number[] };
   readonly settings: Timeouts & ValidityRules;
   readonly fleet: Pick<Fleet, "nodes" | "outlook" | "partFor">;
   readonly events: Events;

@@ -27,7 +27,14 @@ interface Caller extends Pick<ComputeOptions<unknown>, "read" | "compute" | "wit
 type Steps = Map<string, Promise<boolean>>;
 
 const FUNCTIONS = { read: true, compute: true, withoutLock: true };
-const OPTION_NAMES = { ...FUNCTIONS, waitMs: true, signal: true, ttlMs: true, maxHoldMs: true };
+const OPTION_NAMES = {
+  ...FUNCTIONS,
+  waitMs: true,
+  signal: true,
+  ttlMs: true,
+  maxBlockMs: true,
+  maxHoldMs: true,
+};
 /** The cached value often has the same key on the same server. */
 const LOCK_PREFIX = "compute:";
 export const MAX_HOLD_MS = 86_400_000;

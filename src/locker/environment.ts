@@ -18,6 +18,7 @@ import { debugObserver } from "../observe/log.ts";
 import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../options/default-guard.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
+import type { ShardSettings } from "../options/shard-settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { isWorkerd } from "../redis/workerd.ts";
 import { variable } from "../support/variables.ts";
@@ -27,6 +28,8 @@ import type { ShardContext } from "./build.ts";
 import { type Embedding, LockerConfiguration } from "./configuration.ts";
 import { FirstUseShards } from "./first-use.ts";
 import { Shards } from "./shards.ts";
+import type { ThreadPort } from "./thread/messages.ts";
+import { ThreadLink } from "./thread/thread-link.ts";
 
 export interface Environment extends Embedding {
   /** Makes the clocks of the machine; the locker closes them. */
@@ -53,9 +56,13 @@ export interface Environment extends Embedding {
   readonly hasNodeTimeout?: boolean;
   /** Hears every event beside the locker's own observer. */
   readonly debugging?: () => Observer | undefined;
+  /** Absent where no thread can run. */
+  readonly openThread?: (options: LockerOptions, shards: readonly ShardSettings[]) => Promise<ThreadPort>;
 }
 
 export const machine: Environment = {
+  openThread: async (options, shards) =>
+    isWorkerd() ? refuseThread() : (await import("./thread/worker.ts")).openThread(options, shards),
   clocks: () => new MachineClocks(),
   entropy: systemEntropy,
   memory: sharedMemory,
@@ -80,6 +87,7 @@ export interface LockerParts extends ShardContext {
   readonly settings: Settings & { readonly configuration: LockerConfiguration };
   readonly shards: Shards;
   readonly kinds: CallKinds;
+  readonly thread: ThreadLink;
   /** With `unref`, what waits for the nodes alone has no timer that keeps the process alive. */
   readonly awake: <T>(work: Promise<T>) => Promise<T>;
   readonly closeClocks: () => void;
@@ -112,6 +120,11 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
     background: background ?? clock,
     events,
     closing,
+    thread: new ThreadLink(
+      () => (environment.openThread ?? refuseThread)(options, settings.shards),
+      clock,
+      events,
+    ),
   };
   const mayInit = settings.initsIfUnused && settings.mode !== "memory" && safety.access !== "reader";
   const closeClocks = (): void => clock.close();
@@ -131,6 +144,12 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
     closeClocks();
     throw error;
   }
+}
+
+function refuseThread(): never {
+  throw new ConfigError(
+    "maxBlockMs renews a lease in a worker thread, and none can run here: raise ttlMs instead",
+  );
 }
 
 /** In another request of a Worker, a call would hang, or get a lease whose signal never aborts: the locker's timers are gone. */

@@ -519,6 +519,7 @@ export class Locker implements AsyncDisposable {
     this.#closing.abort();
     const { signal } = this.#closeTimeout;
     await this.#parts.awake(Promise.all(this.#shards.all.map((shard) => shard.close(signal))));
+    await this.#parts.thread.close(signal);
     this.#parts.closeClocks();
   }
 }

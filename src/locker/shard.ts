@@ -42,7 +42,11 @@ export class Shard {
     this.acquirer = new Acquirer({ ...context, ...this.backend });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
     this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
-    const extenders = () => this.acquirer.leases().map((lease) => controlOf(lease).extender);
+    const extenders = () =>
+      this.acquirer
+        .leases()
+        .map(controlOf)
+        .flatMap((control) => (control.terms.call.inThread ? [] : control.extender));
     const restoration = new Restoration(context.background, extenders);
     this.fleet.onNodeReturn = () => restoration.begin();
   }

@@ -52,6 +52,7 @@ export class Shards {
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const shard = this.#shardFor(call);
+    if (call.inThread) return this.#withThread(call, shard, (later) => shard.acquirer.acquire(later));
     if (shard.isOpen) return shard.acquirer.acquire(call);
     return this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
   }
@@ -67,7 +68,8 @@ export class Shards {
 
   async adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
     const shard = this.#shardFor(call);
-    return this.#whenOpen(call, shard, () => shard.acquirer.adopt(call, lock));
+    const adopt = () => shard.acquirer.adopt(call, lock);
+    return call.inThread ? this.#withThread(call, shard, adopt) : this.#whenOpen(call, shard, adopt);
   }
 
   deadlineOf(wait: Wait): Instant {
@@ -181,6 +183,15 @@ export class Shards {
     const other = homes.findIndex((each) => each !== home);
     const rule = `live on one shard (${shownName(nodeKeys[0])} on ${home}, ${shownName(nodeKeys[other])} on ${homes[other] ?? "none"}); a common {tag} in them keeps keys together`;
     throw new OptionRangeError("keys", rule, nodeKeys.length);
+  }
+
+  /** The thread's start doesn't count towards `waitMs`, like the first connections. */
+  async #withThread<T>(call: AcquireCall, shard: Shard, make: (call: AcquireCall) => Promise<T>): Promise<T> {
+    const { clock, thread } = this.#context;
+    const askedAt = clock.coarseNow();
+    await thread.ready();
+    const later = { ...call, began: call.began + (clock.coarseNow() - askedAt) };
+    return this.#whenOpen(later, shard, () => make(later));
   }
 
   async #whenOpen<T>(call: AcquireCall, shard: Shard, make: () => Promise<T>): Promise<T> {

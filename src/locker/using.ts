@@ -148,6 +148,13 @@ export function outerLeaseOf(
   const { sharedKeys } = controlOf(outer).lock;
   const shared = nodeKeys.filter((key) => isShared(sharedKeys, key) && !isShared(call.sharedKeys, key));
   if (shared.length > 0) throw new UpgradeError(keys, namesOf(shared));
+  const { maxBlockMs } = controlOf(outer).terms.call;
+  if (call.maxBlockMs > maxBlockMs)
+    throw new OptionRangeError(
+      "maxBlockMs",
+      `be at most that of the outer lease (${maxBlockMs})`,
+      call.maxBlockMs,
+    );
   assertCovers(controlOf(outer), call, options, settings);
   call.signal?.throwIfAborted();
   return outer;

@@ -12,6 +12,7 @@ export const CALL_OPTION_NAMES: Readonly<Record<keyof UsingOptions, true>> = {
   owner: true,
   note: true,
   autoExtend: true,
+  maxBlockMs: true,
   maxHoldMs: true,
   holdAtLeastMs: true,
   lockDelayMs: true,

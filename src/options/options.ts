@@ -206,6 +206,11 @@ export interface AcquireOptions {
    * true also extends a lease that the program has dropped.
    */
   readonly autoExtend?: boolean | undefined;
+  /**
+   * How long the work may block the event loop at a time. A thread then renews the lease, and stops after a longer block. 0 … 86 400 000;
+   * default 0, for no thread.
+   */
+  readonly maxBlockMs?: number | undefined;
   /** Frees the lock after this time, extensions included, even if its holder hangs. At least 1; default no limit. */
   readonly maxHoldMs?: number | undefined;
   /**
@@ -269,6 +274,8 @@ export interface LeadOptions {
   readonly signal?: AbortSignal | undefined;
   /** How long a crashed leader blocks others, in ms. Integer, 500 … the locker's `maxTtlMs`; default the locker's `ttlMs`. */
   readonly ttlMs?: number | undefined;
+  /** How long the work may block the event loop at a time: see `AcquireOptions`. 0 … 86 400 000; default 0. */
+  readonly maxBlockMs?: number | undefined;
   /** Gets an error of the body, after the resignation. The process then campaigns again, unless this throws. By default, the call rejects. */
   readonly onError?: ((error: unknown) => unknown) | undefined;
 }
@@ -309,6 +316,8 @@ export interface ComputeOptions<T> {
   readonly signal?: AbortSignal | undefined;
   /** How long a crashed process blocks others. Integer, 500 … the locker's `maxTtlMs`; default the locker's `ttlMs`. */
   readonly ttlMs?: number | undefined;
+  /** How long the work may block the event loop at a time: see `AcquireOptions`. 0 … 86 400 000; default 0. */
+  readonly maxBlockMs?: number | undefined;
   /** How long a hung calculation blocks others: its signal then aborts and another caller takes over. At least 1; default a day. */
   readonly maxHoldMs?: number | undefined;
 }

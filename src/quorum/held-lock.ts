@@ -44,6 +44,9 @@ export interface ReleaseReport {
   readonly uncertain: readonly string[];
 }
 
+/** What the thread that renews a lock reports of it. */
+export type LockTimes = Pick<HeldLock, "endsAt" | "validUntil" | "confirmedAt" | "ttlMs" | "waiting">;
+
 export class VotedLock implements Extended {
   readonly context: KernelContext;
   readonly presence: LockPresence;
@@ -179,6 +182,17 @@ export class VotedLock implements Extended {
     assert(this.lease?.isHeld() !== true, "a lock would end under a valid lease");
     assert(this.state === "open" || this.state === state, "a lock would be both released and detached");
     this.state = state;
+  }
+
+  /** Leaves all rounds to an adopter in another thread, while the lease goes on here (H2). */
+  entrust(): void {
+    assert(this.state === "open", "a lock would have two owners");
+    this.state = "detached";
+  }
+
+  followKeeper({ endsAt, validUntil, confirmedAt, ttlMs, waiting }: LockTimes): void {
+    assert(this.state === "detached", "a lock's own rounds would not decide its validity");
+    Object.assign(this, { endsAt, validUntil, confirmedAt, ttlMs, waiting });
   }
 
   /** Ends this lock, and returns the request that replaces it (X1). */

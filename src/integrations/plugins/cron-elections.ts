@@ -62,7 +62,7 @@ export class Elections {
   /** A wrapper may drop `onComplete`. Until the first one arrives, its runs count as finished after the task's `distributedLease`. */
   #taskOptions(periodMs: number, isWrapped: boolean): OncePerOptions | undefined {
     if (!isWrapped || this.#hasSeenCompletion) return this.#options;
-    return { maxHoldMs: this.#options?.maxHoldMs ?? periodMs };
+    return { ...this.#options, maxHoldMs: this.#options?.maxHoldMs ?? periodMs };
   }
 
   #leave(key: string): void {

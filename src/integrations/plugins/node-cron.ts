@@ -41,7 +41,7 @@ export interface RunCoordinator {
  */
 export function runCoordinator(
   locker: CronLocks,
-  options?: Pick<OncePerOptions, "maxHoldMs">,
+  options?: Pick<OncePerOptions, "maxHoldMs" | "maxBlockMs">,
 ): Required<RunCoordinator> {
   warnOfSurplus("runCoordinator", ["locker", "options"], arguments);
   checkFunction("locker.oncePer", locker?.oncePer);

@@ -32,13 +32,13 @@ export async function lead<T>(
   given: LeadOptions,
 ): Promise<T | undefined> {
   checkBody("body", body);
-  const names = { value: true, signal: true, ttlMs: true, onError: true } as const;
-  const { value, ttlMs, signal, onError = rethrow } = namedOptions(given, names);
+  const names = { value: true, signal: true, ttlMs: true, maxBlockMs: true, onError: true } as const;
+  const { value, ttlMs, maxBlockMs, signal, onError = rethrow } = namedOptions(given, names);
   checkFunction("onError", onError);
   if (value !== undefined) checkOwner(value, "value");
   shards.throwIfClosed();
   const ends = [signal, closing];
-  const options = { ttlMs, signal, owner: value, autoExtend: true, waitMs: Infinity };
+  const options = { ttlMs, maxBlockMs, signal, owner: value, autoExtend: true, waitMs: Infinity };
   for (let lost = 0; !hasAborted(ends);) {
     const lease = await locks.acquire(key, options).catch((error: unknown) => {
       if (hasAborted(ends)) return undefined;

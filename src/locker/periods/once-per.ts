@@ -1,4 +1,5 @@
 /** `oncePer`: the first caller of a period keeps the lock until that period ends, however short its job, so later callers find it taken. */
+import { maxBlockMsOf } from "../../acquire/call.ts";
 import { OptionRangeError } from "../../errors.ts";
 import { controlOf, Lease, ownLease } from "../../lease/lease.ts";
 import { AT_LEAST_1, namedOptions, number } from "../../options/checks.ts";
@@ -17,6 +18,8 @@ export type OncePer<T> = RunResult<T>;
 export interface OncePerOptions {
   /** The time limit of a run, in ms: its signal then aborts and its lock is freed. At least 1; default ten periods, but at least a day. */
   readonly maxHoldMs?: number | undefined;
+  /** How long the work may block the event loop at a time: see `AcquireOptions`. 0 … 86 400 000; default 0. */
+  readonly maxBlockMs?: number | undefined;
   /** Rejects the call with its reason, unless the job has started. Default none. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -44,7 +47,8 @@ export function periodMsOf(period: Period): number {
 }
 
 export function maxHoldMsOf(given: OncePerOptions, periodMs: number): number {
-  const { maxHoldMs } = namedOptions(given, { maxHoldMs: true, signal: true });
+  const { maxHoldMs } = namedOptions(given, { maxHoldMs: true, maxBlockMs: true, signal: true });
+  maxBlockMsOf(given);
   return number("maxHoldMs", maxHoldMs, Math.max(MAX_HOLD_MS_MIN, PERIODS_MAX * periodMs), AT_LEAST_1);
 }
 
@@ -61,7 +65,8 @@ export async function oncePer<T>(
   // If the process dies during the job, the lock must expire before the next period.
   const leastMs = Math.max(USUAL_TTL_MS_MIN, Math.ceil(TTL_WINDOWS_MIN * parts.settings.clockWindowMs));
   const mostMs = Math.max(leastMs, Math.floor(periodMs / 2));
-  const terms = { ttlMs: Math.min(parts.settings.ttlMs, mostMs), maxHoldMs, signal: options.signal };
+  const { maxBlockMs, signal } = options;
+  const terms = { ttlMs: Math.min(parts.settings.ttlMs, mostMs), maxHoldMs, maxBlockMs, signal };
   const lease = await claimPeriod(parts, periodMs, key, terms, !(NO_SCHEDULE in options));
   if (lease === undefined) return { ran: false };
   return { ran: true, value: await workUnder(lease, controlOf(lease).lock.nodeKeys, () => job(lease)) };

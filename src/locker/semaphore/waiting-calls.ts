@@ -196,6 +196,7 @@ function hasSameTerms(one: AcquireCall, other: AcquireCall | undefined): boolean
       one.minValidityMs === other.minValidityMs &&
       one.autoExtend === other.autoExtend &&
       one.mayBeDropped === other.mayBeDropped &&
+      one.maxBlockMs === other.maxBlockMs &&
       one.maxHoldMs === other.maxHoldMs &&
       one.holdAtLeastMs === other.holdAtLeastMs)
   );

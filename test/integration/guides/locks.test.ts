@@ -196,3 +196,15 @@ test.concurrent(
     expect([done, overlapsIn(site)]).toEqual([[...done.keys()], []]);
   },
 );
+
+test.concurrent("synchronous-work: exports never overlap, and their fences grow", async ({ expect }) => {
+  const fences: number[] = [];
+  const upload = (machine: Machine, _: string, fence: number) => (fences.push(fence), site.work(machine));
+  const setup = "globalThis.buildArchive = (month) => month;";
+  await using site: Deployment = await deployGuide("guides/synchronous-work.md", {
+    stubs: { upload },
+    setup,
+  });
+  const calls = await callThroughFaults(site, (machine) => machine.run('exportMonths(["May", "June"])'));
+  expect([besidesTimeouts(calls), overlapsIn(site), isAscending(fences)]).toEqual([[], [], true]);
+});

@@ -17,6 +17,7 @@ test.each([
   expect(isHoldfastError(error)).toBe(true);
   await lease.release();
   expect(await locker.using("jest", ({ fence }) => fence)).toBeGreaterThan(lease.fence);
+  await locker.using("jest", { maxBlockMs: 1_000 }, (held) => held.extend());
   await locker.close();
 });
 

@@ -10,6 +10,7 @@ async function main() {
   ]) {
     const locker = createLocker(options);
     await locker.using("bundled", ({ fence }) => console.log(options.mode, fence));
+    await locker.using("bundled", { maxBlockMs: 1_000 }, (lease) => lease.extend());
     await locker.close();
   }
 }

@@ -40,6 +40,8 @@ function callFor(keys: readonly string[], began: number): Acquisition {
     isBounded: true,
     outageMs: 0,
     autoExtend: false,
+    maxBlockMs: 0,
+    inThread: false,
     maxHoldMs: Infinity,
     holdAtLeastMs: 0,
     lockDelayMs: 0,

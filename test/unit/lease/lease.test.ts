@@ -106,6 +106,8 @@ function leasedAt(
     maxHoldMs,
     lockDelayMs: 0,
     reserveMs: 0,
+    maxBlockMs: 0,
+    inThread: false,
   };
   const home = {
     clock,

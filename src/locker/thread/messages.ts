@@ -1,0 +1,76 @@
+/** What a locker and the thread that renews its leases tell each other (H2). */
+import type { Instant } from "../../clock/clock.ts";
+import type { NodeReport } from "../../errors.ts";
+import type { HoldfastEvent } from "../../events.ts";
+import type { DetectedLoss } from "../../lease/lease-state.ts";
+import type { Explanation } from "../../lease/loss-texts.ts";
+import type { LeaseToken, Work } from "../../lease/terms.ts";
+import type { AcquireOptions } from "../../options/options.ts";
+import type { LockTimes } from "../../quorum/held-lock.ts";
+
+/** How often the main thread shows that its event loop turns. */
+export const PULSE_MS = 250;
+
+export interface Loss {
+  readonly cause: DetectedLoss;
+  readonly isWarning: boolean;
+}
+
+/** What the main thread can ask of a lease. Each has a reply. */
+export type Request =
+  | { readonly op: "extend"; readonly ttlMs: number | undefined }
+  | { readonly op: "release"; readonly work: Work; readonly doneForMs: number | undefined }
+  | { readonly op: "lose"; readonly loss: Loss }
+  | { readonly op: "confirm" | "refresh" | "downgrade" | "detach" | "drop" };
+
+export interface Keep {
+  readonly type: "keep";
+  readonly lease: number;
+  readonly token: LeaseToken;
+  readonly options: Pick<AcquireOptions, "maxHoldMs" | "holdAtLeastMs" | "lockDelayMs" | "note">;
+  readonly maxBlockMs: number;
+  /** Whether the locker has an observer. */
+  readonly isHeard: boolean;
+}
+
+export type ToThread =
+  | Keep
+  | { readonly type: "pulse"; readonly now: Instant }
+  | { readonly type: "request"; readonly lease: number; readonly id: number; readonly request: Request }
+  | { readonly type: "close"; readonly id: number; readonly withinMs: number };
+
+/** A lease as its thread sees it, with times on the main thread's clock. */
+export interface Standing extends LockTimes {
+  readonly extensions: number;
+  /** It ends by `maxHoldMs`. */
+  readonly isAtLimit: boolean;
+  readonly loss: Loss | undefined;
+  /** Why it would expire, if the thread knows. */
+  readonly explanation: Explanation | undefined;
+}
+
+export interface Reply {
+  readonly type: "reply";
+  readonly id: number;
+  readonly value?: unknown;
+  /** Set if the request has failed. */
+  readonly nodes?: readonly NodeReport[];
+}
+
+export type FromThread =
+  | Reply
+  | { readonly type: "standing"; readonly lease: number; readonly standing: Partial<Standing> }
+  | { readonly type: "event"; readonly event: HoldfastEvent };
+
+/** A locker's end of its channel to the thread. */
+export interface ThreadPort {
+  /** Call before each lock. Passes on the clients' present options, and throws if a thread can't have them. */
+  prepare(): void;
+  post(message: ToThread): void;
+  /** The next message, without waiting for the event loop. */
+  take(): FromThread | undefined;
+  listen(heard: (message: FromThread) => void, ended: (why: string) => void): void;
+  /** Whether the port keeps the process alive. */
+  hold(isNeeded: boolean): void;
+  close(): Promise<void>;
+}

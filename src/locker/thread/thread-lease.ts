@@ -1,0 +1,156 @@
+/**
+ * The main thread's side of a lease that a thread renews (H2). It sends the nodes no round. Its rules are those of any lease, applied
+ * to the times that the thread has last reported.
+ * Trusted: the kernel relies on this file to read the thread's reports before each check (docs/audit.md).
+ */
+import type { Acquisition } from "../../acquire/acquirer.ts";
+import { type Instant, nextMicrotask } from "../../clock/clock.ts";
+import { QuorumUnreachableError } from "../../errors.ts";
+import { warnOfDropped } from "../../lease/handle.ts";
+import { LeaseControl } from "../../lease/lease-control.ts";
+import type { DetectedLoss } from "../../lease/lease-state.ts";
+import type { Explanation } from "../../lease/loss-texts.ts";
+import type { LeaseToken, Work } from "../../lease/terms.ts";
+import type { Grant, ReleaseReport } from "../../quorum/held-lock.ts";
+import { quoted } from "../../support/text.ts";
+import type { Request, Standing } from "./messages.ts";
+import type { ThreadLink } from "./thread-link.ts";
+
+export class ThreadLease extends LeaseControl {
+  readonly #link: ThreadLink;
+  readonly #acquisition: Acquisition;
+  readonly #id: number;
+  #standing: Partial<Standing> = {};
+  #wasDropped = false;
+
+  constructor(grant: Grant, acquisition: Acquisition, link: ThreadLink) {
+    super(grant, acquisition);
+    this.#link = link;
+    this.#acquisition = acquisition;
+    this.lock.entrust();
+    const {
+      askedTtlMs = this.lock.ttlMs,
+      maxBlockMs,
+      maxHoldMs,
+      holdAtLeastMs,
+      lockDelayMs,
+      note,
+    } = acquisition.call;
+    const options = { maxHoldMs, holdAtLeastMs, lockDelayMs, note };
+    this.#id = link.add(this, { token: this.token(askedTtlMs), options, maxBlockMs });
+  }
+
+  /** Takes a report of the thread. A check may be in progress, so what follows from it comes later. */
+  note(standing: Partial<Standing>): void {
+    this.#standing = { ...this.#standing, ...standing };
+    this.extensions = standing.extensions ?? this.extensions;
+    if (hasTimes(standing)) this.lock.followKeeper(standing);
+    nextMicrotask(() => {
+      if (this.loss() === undefined && this.isOpen) this.noteWaiters();
+    });
+  }
+
+  noticeIfDropped(): void {
+    if (this.#wasDropped || !this.isOpen || !this.isDropped) return;
+    this.#wasDropped = true;
+    warnOfDropped(this.lease.keys, this.terms.home);
+    void this.#link.ask(this.#id, { op: "drop" });
+  }
+
+  override get endsAt(): Instant {
+    // The constructor of the base class reads it too.
+    if (#link in this) this.#link.receive();
+    return super.endsAt;
+  }
+
+  override get isInDoubt(): boolean {
+    this.#link.receive();
+    return super.isInDoubt;
+  }
+
+  override remainingMs(): number {
+    this.#loseIfReported();
+    return super.remainingMs();
+  }
+
+  override isOpenAt(now: Instant): boolean {
+    this.#loseIfReported();
+    return super.isOpenAt(now);
+  }
+
+  override lose(found: DetectedLoss, isWarning: boolean = found === "closed"): void {
+    if (!this.isOpen) return;
+    const { loss, isAtLimit = false } = this.#standing;
+    const cause =
+      found === "expired" ? (loss?.cause ?? (isAtLimit && isWarning ? "max-hold" : found)) : found;
+    void this.#link.ask(this.#id, { op: "lose", loss: { cause, isWarning } });
+    super.lose(cause, isWarning);
+  }
+
+  /** A stall of this thread explains nothing, unless the other one has stood still too and has yet to report. */
+  override explain(cause: DetectedLoss): Explanation {
+    const { explanation } = this.#standing;
+    if (cause !== "expired" && cause !== "gone") return { nodes: [] };
+    if (this.#wasDropped) return { nodes: [] };
+    return explanation?.what !== undefined || explanation?.nodes.length ? explanation : super.explain(cause);
+  }
+
+  override resolveDoubt(): Promise<unknown> | undefined {
+    return this.isInDoubt ? this.#link.ask(this.#id, { op: "confirm" }) : undefined;
+  }
+
+  override async extend(ttlMs?: number): Promise<void> {
+    if (ttlMs !== undefined) this.terms.home.checkTtl(ttlMs);
+    await this.#ask("extension", { op: "extend", ttlMs });
+  }
+
+  override refresh(): Promise<"extended" | "verified"> {
+    return this.#ask("refresh", { op: "refresh" });
+  }
+
+  override async downgrade(): Promise<void> {
+    this.throwIfEnded();
+    this.share();
+    await this.#ask("downgrade", { op: "downgrade" });
+  }
+
+  /** The thread's token has the proposals of its top-ups (H1). */
+  override async detach(): Promise<LeaseToken> {
+    const token = await this.#ask<LeaseToken>("detach", { op: "detach" });
+    this.#link.remove(this.#id);
+    await super.detach();
+    return token;
+  }
+
+  protected override releaseLock(work: Work): Promise<ReleaseReport> {
+    const { doneUntil, home } = this.#acquisition;
+    const doneForMs = doneUntil === undefined ? undefined : doneUntil - this.clock.now();
+    const asked = this.#link.ask(this.#id, { op: "release", work, doneForMs });
+    this.#link.remove(this.#id);
+    return home.open.during(
+      asked.then(({ value }) => {
+        home.queue.leave(this.#acquisition);
+        return (value as ReleaseReport | undefined) ?? this.lock.report(this.clock.now(), false);
+      }),
+    );
+  }
+
+  #loseIfReported(): void {
+    this.#link.receive();
+    const { loss } = this.#standing;
+    if (loss !== undefined) this.lose(loss.cause, loss.isWarning);
+  }
+
+  async #ask<T>(what: string, request: Request): Promise<T> {
+    this.throwIfEnded();
+    const { value, nodes } = await this.#link.ask(this.#id, request);
+    if (nodes === undefined) return value as T;
+    this.throwIfEnded();
+    const failure = `${what} of ${quoted(this.lease.keys)} not confirmed`;
+    throw new QuorumUnreachableError(failure, this.terms.home.quorum, nodes);
+  }
+}
+
+function hasTimes(standing: Partial<Standing>): standing is Standing {
+  return standing.endsAt !== undefined;
+}

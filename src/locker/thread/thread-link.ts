@@ -1,0 +1,150 @@
+/**
+ * A locker's side of the thread that renews its leases with `maxBlockMs` (H2). It starts at the first such call.
+ * Trusted: the kernel relies on this file to give each report to its own lease (docs/audit.md).
+ */
+import type { Acquisition, LeaseThread } from "../../acquire/acquirer.ts";
+import { type Clock, nextMicrotask } from "../../clock/clock.ts";
+import { sleep } from "../../clock/latch.ts";
+import type { Events } from "../../events.ts";
+import type { Grant } from "../../quorum/held-lock.ts";
+import { outside } from "../../support/callbacks.ts";
+import {
+  type FromThread,
+  type Keep,
+  PULSE_MS,
+  type Reply,
+  type Request,
+  type Standing,
+  type ThreadPort,
+} from "./messages.ts";
+import { ThreadLease } from "./thread-lease.ts";
+
+/** What a request gets that no thread will serve. */
+const NO_REPLY: Omit<Reply, "id"> = { type: "reply", nodes: [] };
+
+export class ThreadLink implements LeaseThread {
+  readonly #start: () => Promise<ThreadPort>;
+  readonly #clock: Clock;
+  readonly #events: Events;
+  /** Those that may still hear from the thread. */
+  readonly #leases = new Map<number, ThreadLease>();
+  readonly #replies = new Map<number, (reply: Omit<Reply, "id">) => void>();
+  #starting: Promise<ThreadPort> | undefined;
+  #port: ThreadPort | undefined;
+  #isPulsePlanned = false;
+  #lastId = 0;
+
+  constructor(start: () => Promise<ThreadPort>, clock: Clock, events: Events) {
+    this.#start = start;
+    this.#clock = clock;
+    this.#events = events;
+  }
+
+  /** Rejects with `ConfigError` if no thread can renew this locker's leases. */
+  async ready(): Promise<void> {
+    (await (this.#starting ??= outside(() => this.#connect()))).prepare();
+  }
+
+  keep(grant: Grant, acquisition: Acquisition): ThreadLease {
+    return new ThreadLease(grant, acquisition, this);
+  }
+
+  /** Returns the lease's number. */
+  add(lease: ThreadLease, terms: Omit<Keep, "type" | "lease" | "isHeard">): number {
+    const id = ++this.#lastId;
+    this.#leases.set(id, lease);
+    this.#sendPulse();
+    this.#port?.post({ type: "keep", lease: id, ...terms, isHeard: this.#events.isHeard });
+    if (this.#port === undefined) lease.note(ended("it was not running at the grant"));
+    return id;
+  }
+
+  remove(lease: number): void {
+    this.#leases.delete(lease);
+  }
+
+  ask(lease: number, request: Request): Promise<Omit<Reply, "id">> {
+    return this.#send((id) => this.#port?.post({ type: "request", lease, id, request }));
+  }
+
+  /** Reads what the thread has reported, also in the middle of a synchronous step. Runs no code of the program. */
+  receive(): void {
+    for (let message = this.#port?.take(); message !== undefined; message = this.#port?.take())
+      this.#on(message);
+  }
+
+  /** Call after the leases' releases. The thread may still owe the nodes an extension of a kept lock, until `timeout` aborts. */
+  async close(timeout: AbortSignal): Promise<void> {
+    const port = await this.#starting?.catch(() => undefined);
+    if (port === undefined) return;
+    const close = (withinMs: number) => this.#send((id) => port.post({ type: "close", id, withinMs }));
+    void sleep(this.#clock, Infinity, [timeout]).then(() => close(0));
+    await close(Infinity);
+    this.#onEnd("the locker has closed");
+    await port.close();
+  }
+
+  async #connect(): Promise<ThreadPort> {
+    try {
+      const port = (this.#port = await this.#start());
+      port.listen(
+        (message) => this.#on(message),
+        (why) => {
+          this.#onEnd(why);
+          void port.close();
+        },
+      );
+      port.hold(false);
+      return port;
+    } catch (error) {
+      this.#starting = undefined;
+      throw error;
+    }
+  }
+
+  #send(post: (id: number) => void): Promise<Omit<Reply, "id">> {
+    if (this.#port === undefined) return Promise.resolve(NO_REPLY);
+    this.#port.hold(true);
+    return new Promise((resolve) => {
+      this.#replies.set(++this.#lastId, resolve);
+      post(this.#lastId);
+    });
+  }
+
+  #on(message: FromThread): void {
+    if (message.type === "standing") return this.#leases.get(message.lease)?.note(message.standing);
+    if (message.type === "event") return nextMicrotask(() => this.#events.emit(() => message.event));
+    this.#replies.get(message.id)?.(message);
+    this.#replies.delete(message.id);
+    if (this.#replies.size === 0) this.#port?.hold(false);
+  }
+
+  /** Only a timer repeats it, so a check of a lease in an endless loop is no sign of life (H4). */
+  #sendPulse(): void {
+    this.#port?.post({ type: "pulse", now: this.#clock.now() });
+    const repeat = (): void => {
+      this.#isPulsePlanned = false;
+      for (const [id, lease] of this.#leases) {
+        lease.noticeIfDropped();
+        if (!lease.isOpen && !lease.isLive) this.#leases.delete(id);
+      }
+      if (this.#leases.size > 0) this.#sendPulse();
+    };
+    if (!this.#isPulsePlanned) this.#clock.at(this.#clock.coarseNow() + PULSE_MS, repeat, true);
+    this.#isPulsePlanned = true;
+  }
+
+  /** The validity that was last reported still stands. The next call starts another thread. */
+  #onEnd(why: string): void {
+    this.#port = this.#starting = undefined;
+    for (const lease of this.#leases.values()) lease.note(ended(why));
+    for (const resolve of this.#replies.values()) resolve(NO_REPLY);
+    this.#leases.clear();
+    this.#replies.clear();
+  }
+}
+
+function ended(why: string): Partial<Standing> {
+  const what = `lost: the thread for maxBlockMs has ended, since ${why}`;
+  return { loss: { cause: "expired", isWarning: true }, explanation: { nodes: [], what } };
+}

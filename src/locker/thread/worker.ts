@@ -1,0 +1,91 @@
+/** The one worker thread of a process's lockers. It runs while a locker has a port to it, and never keeps the process alive by itself. */
+import { once } from "node:events";
+import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
+
+import { ConfigError } from "../../errors.ts";
+import type { LockerOptions } from "../../options/options.ts";
+import type { ShardSettings } from "../../options/shard-settings.ts";
+import { messageOf } from "../../support/text.ts";
+import type { FromThread, ThreadPort } from "./messages.ts";
+import { portableNode, portableOptions } from "./portable.ts";
+import { threadCode } from "./thread-code.ts";
+
+export interface Opening {
+  readonly port: MessagePort;
+  readonly options: LockerOptions;
+}
+
+export interface NewNodes {
+  readonly type: "nodes";
+  readonly nodes: readonly unknown[];
+}
+
+interface Thread {
+  readonly worker: Worker;
+  /** Each is called if the thread ends. */
+  readonly ports: Map<MessagePort, (why: string) => void>;
+}
+
+let running: Thread | undefined;
+
+export async function openThread(
+  given: LockerOptions,
+  shards: readonly ShardSettings[],
+): Promise<ThreadPort> {
+  const options = portableOptions(given, shards);
+  const thread = (running ??= start());
+  const { port1: port, port2 } = new MessageChannel();
+  await new Promise((resolve, reject) => {
+    thread.ports.set(port, (why) => reject(refusal(why)));
+    port.once("message", resolve);
+    // An open port lets the process exit once the thread has ended, before the reason is known.
+    thread.worker.ref();
+    thread.worker.postMessage({ port: port2, options } satisfies Opening, [port2]);
+  });
+  thread.worker.unref();
+  const nodes = shards.flatMap((shard) => shard.nodes);
+  return {
+    prepare: () => port.postMessage({ type: "nodes", nodes: nodes.map(portableNode) } satisfies NewNodes),
+    post: (message) => port.postMessage(message),
+    take: () => receiveMessageOnPort(port)?.message as FromThread | undefined,
+    listen(heard, ended) {
+      thread.ports.set(port, ended);
+      port.on("message", heard).on("close", () => void (thread.ports.has(port) && thread.worker.ref()));
+    },
+    hold: (isNeeded) => (isNeeded ? port.ref() : port.unref()),
+    async close() {
+      if (!thread.ports.delete(port)) return;
+      const closed = once(port, "close");
+      port.ref();
+      port.close();
+      if (thread.ports.size === 0 && running === thread) running = undefined;
+      await Promise.all([closed, thread.ports.size === 0 && thread.worker.terminate()]);
+    },
+  };
+}
+
+function start(): Thread {
+  let worker: Worker;
+  try {
+    // Without the program's flags, which would load its hooks and agents again.
+    worker = new Worker(threadCode(), { eval: true, execArgv: [], name: "holdfast" });
+  } catch (error) {
+    throw refusal(messageOf(error));
+  }
+  const thread: Thread = { worker, ports: new Map() };
+  let why = "it was terminated";
+  worker.on("error", (error) => (why = `it threw: ${messageOf(error)}`));
+  worker.on("exit", () => {
+    if (running === thread) running = undefined;
+    const ends = [...thread.ports.values()];
+    thread.ports.clear();
+    for (const end of ends) end(why);
+  });
+  return thread;
+}
+
+function refusal(why: string): ConfigError {
+  return new ConfigError(
+    `maxBlockMs renews a lease in a worker thread, and none could be started (${why}). Allow worker threads, or raise ttlMs instead`,
+  );
+}

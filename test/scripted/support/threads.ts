@@ -1,0 +1,57 @@
+/** A simulated process with its thread for `maxBlockMs`: two hosts of one name, so that each can stand still without the other. */
+import type { SimProcess } from "../../../lab/sim/process.ts";
+import type { HostOptions, Simulation } from "../../../lab/sim/simulation.ts";
+import { Keeper } from "../../../src/locker/thread/keeper.ts";
+import type { FromThread, ThreadPort } from "../../../src/locker/thread/messages.ts";
+
+export function startWithThread(simulation: Simulation, name: string, options: HostOptions) {
+  const main = simulation.startHost(name);
+  // The same name and time would draw the same random numbers.
+  const thread = simulation.startHost(name, 1, "thread");
+  let end = (_why: string): void => {};
+  const later = (process: SimProcess, run: () => void) =>
+    simulation.clock.at(simulation.clock.now(), () => process.deliver(run));
+
+  const openThread = async (): Promise<ThreadPort> => {
+    const inbox: FromThread[] = [];
+    let heard = (_message: FromThread): void => {};
+    const keeper = new Keeper(
+      (observer) => thread.createLocker({ ...options, observer }),
+      () => thread.process.clocks().monotonicMs(),
+      (message) => {
+        inbox.push(structuredClone(message));
+        later(main.process, () => inbox.splice(0, 1).forEach(heard));
+      },
+    );
+    return {
+      prepare: () => {},
+      post: (message) => later(thread.process, () => keeper.on(structuredClone(message))),
+      take: () => inbox.shift(),
+      listen: (...listeners) => ([heard, end] = listeners),
+      hold: () => {},
+      close: async () => {},
+    };
+  };
+
+  return {
+    locker: main.createLocker(options, { openThread }),
+    main: main.process,
+    thread: thread.process,
+    /** The main thread runs no timer and reads no socket, but the script can call `each` in the middle of that. */
+    async block(ms: number, each: () => void = () => {}): Promise<void> {
+      main.process.block(ms + 1);
+      for (let passed = 0; passed < ms; passed += 50) {
+        each();
+        await simulation.pass(50);
+      }
+    },
+    killThread(): void {
+      thread.crash();
+      later(main.process, () => end("it was terminated"));
+    },
+    crash(): void {
+      main.crash();
+      thread.crash();
+    },
+  };
+}
