@@ -45,5 +45,10 @@ export async function bundleThread(root) {
     minify: true,
     comments: false,
   });
-  return output[0];
+  // Deno puts its own lines before a worker's text, so a hashbang is a syntax error there.
+  return {
+    type: output[0].type,
+    moduleIds: output[0].moduleIds,
+    code: output[0].code.replace(/^#!.*\n/, ""),
+  };
 }
