@@ -65,6 +65,13 @@ export function unrefTimeout(delayMs: number, run: () => void): void {
   alarm(delayMs, run).hold(false);
 }
 
+/** Runs `run` once the event loop has next read its sockets. Neither wakes the loop nor keeps the process alive. Never on Bun. */
+export function unrefImmediate(run: () => void): void {
+  if ("Bun" in globalThis) return; // Its loop doesn't sleep while any immediate is pending.
+  const immediate: Partial<Pick<NodeJS.Immediate, "unref">> = timers().setImmediate(run);
+  immediate.unref?.();
+}
+
 /** Node runs a longer timeout after 1 ms. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 

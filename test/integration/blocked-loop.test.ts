@@ -139,6 +139,29 @@ test.concurrent(
   },
 );
 
+test.concurrent("H4: setImmediate ends a block, also one that began with a reply", async ({ expect }) => {
+  await using servers = await startFleet(1);
+  await using program = await start(
+    { mode: "single", nodes: servers.urls },
+    `const { postMessage } = MessagePort.prototype;
+    let pulses = 0;
+    MessagePort.prototype.postMessage = function (message, transfer) {
+      if (message.type === "pulse") pulses++;
+      postMessage.call(this, message, transfer);
+    };
+    await locker.using("export", { maxBlockMs: 1_000 }, async () => {
+      for (let step = 0; step < 3; step++) {
+        pulses = 0;
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+        await new Promise(setImmediate);
+        console.log(pulses > 0);
+      }
+    });
+    await locker.close();`,
+  );
+  expect(await program.end()).toBe("true\ntrue\ntrue\n");
+});
+
 test("the thread gets a client's new password", async () => {
   await using servers = await startFleet(1);
   const [node] = servers.nodes;

@@ -72,5 +72,7 @@ export interface ThreadPort {
   listen(heard: (message: FromThread) => void, ended: (why: string) => void): void;
   /** Whether the port keeps the process alive. */
   hold(isNeeded: boolean): void;
+  /** Runs `run` in the next turn of the event loop, and causes none. Does nothing where that is impossible. */
+  inNextTurn(run: () => void): void;
   close(): Promise<void>;
 }

@@ -32,6 +32,8 @@ export class ThreadLink implements LeaseThread {
   #starting: Promise<ThreadPort> | undefined;
   #port: ThreadPort | undefined;
   #isPulsePlanned = false;
+  #isTurnWatched = false;
+  #pulsedAt = -Infinity;
   #lastId = 0;
 
   constructor(start: () => Promise<ThreadPort>, clock: Clock, events: Events) {
@@ -119,9 +121,11 @@ export class ThreadLink implements LeaseThread {
     if (this.#replies.size === 0) this.#port?.hold(false);
   }
 
-  /** Only a timer repeats it, so a check of a lease in an endless loop is no sign of life (H4). */
+  /** Only the event loop repeats it, so a check of a lease in an endless loop is no sign of life (H4). */
   #sendPulse(): void {
-    this.#port?.post({ type: "pulse", now: this.#clock.now() });
+    this.#pulsedAt = this.#clock.now();
+    this.#port?.post({ type: "pulse", now: this.#pulsedAt });
+    this.#watchTurn();
     const repeat = (): void => {
       this.#isPulsePlanned = false;
       for (const [id, lease] of this.#leases) {
@@ -132,6 +136,19 @@ export class ThreadLink implements LeaseThread {
     };
     if (!this.#isPulsePlanned) this.#clock.at(this.#clock.coarseNow() + PULSE_MS, repeat, true);
     this.#isPulsePlanned = true;
+  }
+
+  /** No timer runs between a step that follows I/O and one that follows `setImmediate`, so they would count as one block. */
+  #watchTurn(): void {
+    if (this.#isTurnWatched || this.#port === undefined) return;
+    this.#isTurnWatched = true;
+    const onTurn = (): void => {
+      this.#isTurnWatched = false;
+      if (this.#leases.size === 0) return;
+      if (this.#clock.coarseNow() > this.#pulsedAt + PULSE_MS) this.#sendPulse();
+      else this.#watchTurn();
+    };
+    outside(() => this.#port?.inNextTurn(onTurn));
   }
 
   /** The validity that was last reported still stands. The next call starts another thread. */

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 
+import { unrefImmediate } from "../../clock/machine-clocks.ts";
 import { ConfigError } from "../../errors.ts";
 import type { LockerOptions } from "../../options/options.ts";
 import type { ShardSettings } from "../../options/shard-settings.ts";
@@ -53,6 +54,7 @@ export async function openThread(
       port.on("message", heard).on("close", () => void (thread.ports.has(port) && thread.worker.ref()));
     },
     hold: (isNeeded) => (isNeeded ? port.ref() : port.unref()),
+    inNextTurn: unrefImmediate,
     async close() {
       if (!thread.ports.delete(port)) return;
       const closed = once(port, "close");

@@ -29,6 +29,7 @@ export function startWithThread(simulation: Simulation, name: string, options: H
       take: () => inbox.shift(),
       listen: (...listeners) => ([heard, end] = listeners),
       hold: () => {},
+      inNextTurn: () => {},
       close: async () => {},
     };
   };
