@@ -78,3 +78,6 @@ export interface ReleaseOptions {
    */
   readonly done?: boolean | undefined;
 }
+
+/** Marks the token of a lease that goes on in another thread (H2). */
+export const IN_USE: unique symbol = Symbol("holdfast.in-use");

@@ -11,7 +11,7 @@ import { assert } from "../support/assert.ts";
 import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
 import { controlOf, Lease, ownLease } from "../lease/lease.ts";
-import type { LeaseToken } from "../lease/terms.ts";
+import { IN_USE, type LeaseToken } from "../lease/terms.ts";
 import type { ListOptions } from "../listing/lock-filter.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder-parts.ts";
@@ -255,6 +255,7 @@ export class Locker implements AsyncDisposable {
       holder,
       fence,
       largestProposal: proposal,
+      isInUse: IN_USE in token,
     });
     assert(lease.holder === holder && lease.fence === fence, "an adopted lease would differ from its token");
     return ownLease(lease, call);

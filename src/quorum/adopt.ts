@@ -10,7 +10,13 @@ import { Grant, type HeldLock, VotedLock } from "./held-lock.ts";
 import { Tally } from "./tally.ts";
 import { verify } from "./verify.ts";
 
-export type DetachedLock = Pick<HeldLock, "nodeKeys" | "holder" | "fence" | "largestProposal" | "sharedKeys">;
+export type DetachedLock = Pick<
+  HeldLock,
+  "nodeKeys" | "holder" | "fence" | "largestProposal" | "sharedKeys"
+> & {
+  /** Its lease goes on in another thread, and may rely on any node that still has it (H2). */
+  readonly isInUse?: boolean;
+};
 
 /** `slow`: extended with too little validity left (S6). After `slow` and `unknown` the token is still usable. */
 export type Adoption = Grant | { readonly kind: "slow" | "lost" | "unknown"; readonly tally: Tally };
@@ -61,7 +67,8 @@ export async function adopt(
   const isWon = tally.won && (!needsVouching || isVouchedFor(lock, tally));
   if (isWon && leftMs > 0 && leftMs >= minValidityMs) return new Grant(lock, tally, ttlMs, validUntil);
   if (isWon || finding !== "lost") return { kind: isWon ? "slow" : "unknown", tally };
-  lock.releaseEverywhere(true); // The remains on a minority of nodes would block other clients.
+  // The remains on a minority of nodes would block other clients.
+  if (detached.isInUse !== true) lock.releaseEverywhere(true);
   return { kind: "lost", tally };
 }
 

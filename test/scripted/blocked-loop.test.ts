@@ -97,6 +97,15 @@ test("a blocked holder learns at once that its lock is gone", async () => {
   expect([lease.isHeld(), lossOf(lease)?.lossCause]).toEqual([false, "gone"]);
 });
 
+test("H2: a failed adoption releases nothing, since the main thread may not have heard of it", async () => {
+  const { simulation, alice, rival } = await scene();
+  const flush = () => simulation.servers.slice(0, 2).forEach((server) => server.flush());
+  const lease = await simulation.run(alice.locker.acquire(KEY, BLOCKS).finally(flush));
+  await alice.block(3_000);
+  expect(lossOf(lease)?.lossCause).toBe("gone");
+  expect(JSON.stringify(await simulation.run(rival.locker.inspect(KEY)))).toContain(lease.holder);
+});
+
 test("an outage in a block is blamed on the servers", async () => {
   const { site, simulation, alice, take } = await scene();
   const lease = await take();

@@ -6,6 +6,7 @@ import type { Instant, Timer } from "../../clock/clock.ts";
 import { leadAfter, otherInstant } from "../../clock/other-clock.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
 import type { HoldfastEvent, Observer } from "../../events.ts";
+import { IN_USE } from "../../lease/terms.ts";
 import { type Locker, partsIn } from "../locker.ts";
 import { KeptLease } from "./kept-lease.ts";
 import { type FromThread, type Keep, PULSE_MS, type ToThread } from "./messages.ts";
@@ -52,7 +53,11 @@ export class Keeper {
   #keep({ lease, token, options, maxBlockMs, isHeard }: Keep): void {
     this.#isHeard = isHeard;
     const kept = new KeptLease(
-      this.#locker.adopt(token, { ...options, autoExtend: true, minValidityMs: 0 }),
+      this.#locker.adopt(Object.assign(token, { [IN_USE]: true }), {
+        ...options,
+        autoExtend: true,
+        minValidityMs: 0,
+      }),
       maxBlockMs,
       (instant) => this.#onMainClock(instant),
       (standing) => this.#post({ type: "standing", lease, standing }),
