@@ -37,7 +37,6 @@ export default {
         "@johnnymorganz/stylua-bin",
         "@types/express",
         "@types/luaparse",
-        "bullmq",
         "croner",
         "dependency-cruiser",
         "express",

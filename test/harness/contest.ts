@@ -40,7 +40,7 @@ export function startContest(lockers: readonly Locker[], keys: readonly string[]
   const work = async (locker: Locker, key: string, prng: Prng): Promise<void> => {
     while (!isStopped) {
       // Failures are expected: the tests make keys unavailable on purpose.
-      const lease = await locker.acquire(key, { waitMs: 500 }).catch((error: unknown) => {
+      const lease = await locker.acquire(key, { waitMs: 500, autoExtend: false }).catch((error: unknown) => {
         // A failed test closes its lockers without calling `stop`. Retrying forever would hang the process.
         isStopped ||= error instanceof LockerClosedError;
         return undefined;

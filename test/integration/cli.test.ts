@@ -244,7 +244,7 @@ describe("holdfast inspect, watch, release", () => {
   test("release --force --yes frees the lock, its holder notices the loss, and the next fence is larger", async () => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ...PATIENT });
     await locker.ready();
-    await using lease = await locker.acquire("stuck");
+    const lease = await locker.acquire("stuck");
     const unasked = await holdfast("release", "stuck", "--force");
     expect([unasked.code, unasked.err]).toEqual([2, expect.stringContaining("give --yes")]);
     const { code, out } = await holdfast("release", "stuck", "--force", "--yes", "--json");

@@ -221,7 +221,7 @@ test("a service that has evicted keys before its admission grants locks", async 
   await node.cli("CONFIG", "SET", "maxmemory", "0");
   expect(await node.cli("INFO", "stats")).toContain("evicted_keys:1");
   const [mine, unguarded] = [locker(STRICT), locker()];
-  await mine.init();
+  await mine.init({ force: true }); // An eviction may have hit a lock (G16).
   await unguarded.using("k", () => {});
   expect(await mine.using("k", ({ fence }) => fence)).toBeGreaterThan(0);
 });

@@ -55,7 +55,7 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
         await client(options(urls)),
         await client({ ...options(urls), maxTtlMs: PATIENT.ttlMs }),
       ];
-      const lease = await holder.acquire("k");
+      const lease = await holder.acquire("k", { autoExtend: false });
       const next = await other.acquire("k", { ttlMs: PATIENT.ttlMs, waitMs: Infinity });
       expect([lease.isHeld(), lease.remainingMs(), next.isHeld()]).toEqual([false, 0, true]);
     },
@@ -73,11 +73,11 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
       await client({ ...options, maxTtlMs: PATIENT.ttlMs }),
     ];
     const becomes = (what: string, isIt: () => boolean) =>
-      waitFor(() => holder.tryAcquire(`k:${Math.random()}`).then(isIt, isIt), { what });
+      waitFor(() => holder.tryAcquire(`k:${Math.random()}`, { autoExtend: false }).then(isIt, isIt), { what });
     await becomes("the rate is known", () => rates.length > 0);
     expect(rates[0]).toBeGreaterThan(1.08);
     expect(rates[0]).toBeLessThan(1.1);
-    const lease = await holder.acquire("k");
+    const lease = await holder.acquire("k", { autoExtend: false });
     const next = await other.acquire("k", { ttlMs: PATIENT.ttlMs, waitMs: Infinity });
     expect([lease.isHeld(), next.isHeld()]).toEqual([false, true]);
     for (const { clock } of cluster.nodes) clock?.rate(1);

@@ -18,7 +18,7 @@ export const LEAST_HOLD = 0.04;
 /** A refusal in this last share of a period shows other timers. It is wider than the gaps of timers that could drift forever. */
 export const POLLED: number = 2 * EARLY;
 /** A lock ends by each node's clock, so a caller may get the key this share before the period's end by their median. */
-export const SLACK = 0.01;
+const SLACK = 0.01;
 /** So many late periods in a row are a new schedule. */
 export const PERIODS_REMEMBERED = 7;
 
