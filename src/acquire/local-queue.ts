@@ -6,7 +6,7 @@ import { assert } from "../support/assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { isShared } from "../node/memory/readers.ts";
 import { latchUntil } from "./deadline.ts";
-import { LOOKAHEAD_MAX, mayGo, type Rows } from "./overtaking.ts";
+import { conflictsOf, LOOKAHEAD_MAX, mayGo, type Rows } from "./overtaking.ts";
 import { addTo, removeFrom } from "./rows.ts";
 import type { Ticket } from "./ticket.ts";
 
@@ -24,7 +24,7 @@ export interface WaitLimits {
 
 export class LocalQueue<T extends Ticket> {
   readonly #clock: Clock;
-  readonly #rows: Rows<T> = { waiting: new Map(), active: new Map() };
+  readonly #rows: Rows<T> = { waiting: new Map(), active: new Map(), readers: new Map() };
   #waiting = 0;
 
   constructor(clock: Clock) {
@@ -36,7 +36,8 @@ export class LocalQueue<T extends Ticket> {
   }
 
   isIdle(nodeKeys: readonly string[]): boolean {
-    return nodeKeys.every((key) => !this.#rows.active.has(key) && !this.#rows.waiting.has(key));
+    const { active, readers, waiting } = this.#rows;
+    return nodeKeys.every((key) => !active.has(key) && !waiting.has(key) && !readers.has(key));
   }
 
   /** The ticket becomes active at once if no other blocks it. */
@@ -111,12 +112,14 @@ export class LocalQueue<T extends Ticket> {
   /** The next call no longer waits for this active ticket. */
   letPass(ticket: T): void {
     ticket.isPassable = true;
+    // To the end of its rows, so that a writer finds the first reader that is still in its way at once.
+    this.#relist(ticket, () => {});
     if (ticket.isInQueue && this.#waiting > 0) this.#activateNext(ticket.nodeKeys);
   }
 
   /** The lock was downgraded, so readers may go (J6). */
   share(ticket: T): void {
-    ticket.sharedKeys = ticket.nodeKeys;
+    this.#relist(ticket, () => (ticket.sharedKeys = ticket.nodeKeys));
     if (ticket.isInQueue && this.#waiting > 0) this.#activateNext(ticket.nodeKeys);
   }
 
@@ -133,7 +136,7 @@ export class LocalQueue<T extends Ticket> {
   leave(ticket: T): void {
     if (!ticket.isInQueue) return;
     ticket.isInQueue = false;
-    if (ticket.isActive) for (const key of ticket.nodeKeys) removeFrom(this.#rows.active, key, ticket);
+    if (ticket.isActive) this.#unlist(ticket);
     else this.#unqueue(ticket);
     ticket.unlink();
     if (this.#waiting === 0) return;
@@ -153,11 +156,8 @@ export class LocalQueue<T extends Ticket> {
     return this.#rows.waiting.get(key)?.slice(0, LOOKAHEAD_MAX) ?? [];
   }
 
-  /** The other active tickets for the key that do not share it with this one. */
   #activeConflicts(ticket: T, key: string): readonly T[] {
-    return (this.#rows.active.get(key) ?? []).filter(
-      (each) => each !== ticket && !ticket.sharesWith(each, key),
-    );
+    return [...conflictsOf(ticket, key, this.#rows)];
   }
 
   #aheadOf(ticket: T, key: string): readonly T[] {
@@ -184,7 +184,30 @@ export class LocalQueue<T extends Ticket> {
   #activate(ticket: T): void {
     assert(!ticket.isActive, "a ticket was activated twice");
     ticket.isActive = true;
-    for (const key of ticket.nodeKeys) addTo(this.#rows.active, key, ticket);
+    this.#list(ticket);
+  }
+
+  #list(ticket: T): void {
+    const { active, readers } = this.#rows;
+    for (const key of ticket.nodeKeys) {
+      if (isShared(ticket.sharedKeys, key)) readers.set(key, (readers.get(key) ?? new Set<T>()).add(ticket));
+      else addTo(active, key, ticket);
+    }
+  }
+
+  #unlist(ticket: T): void {
+    const { active, readers } = this.#rows;
+    for (const key of ticket.nodeKeys) {
+      if (!isShared(ticket.sharedKeys, key)) removeFrom(active, key, ticket);
+      else if (readers.get(key)?.delete(ticket) === true && readers.get(key)?.size === 0) readers.delete(key);
+    }
+  }
+
+  #relist(ticket: T, change: () => unknown): void {
+    const isListed = ticket.isInQueue && ticket.isActive;
+    if (isListed) this.#unlist(ticket);
+    change();
+    if (isListed) this.#list(ticket);
   }
 
   #unqueue(ticket: T): void {

@@ -354,3 +354,32 @@ describe("broken invariants", () => {
     expect(() => open.end()).toThrow("bug: more calls ended than began");
   });
 });
+
+test("the work for one key's readers grows no faster than their number, also with a writer behind them", async () => {
+  const looksFor = async (count: number) => {
+    const clock = new VirtualClock();
+    const queue = new LocalQueue<Ticket>(clock);
+    let looks = 0;
+    const readers = Array.from({ length: count }, () => new Ticket(["k"], ["k"]));
+    for (const reader of readers) {
+      const { sharedKeys } = reader;
+      Object.defineProperties(reader, { sharedKeys: { get: () => (looks++, sharedKeys) } });
+      let isPassable = false;
+      Object.defineProperty(reader, "isPassable", {
+        get: () => (looks++, isPassable),
+        set: (to: boolean) => (isPassable = to),
+      });
+      queue.join(reader);
+      queue.noteLocked(reader);
+    }
+    const writer = new Ticket(["k"]);
+    queue.join(writer);
+    const turn = queue.turn(writer, { deadline: () => Infinity, signal: undefined, closing: CLOSING });
+    await clock.advance(PASS_HOLDER_MS);
+    expect(await turn).toBe("first");
+    for (const ticket of [...readers, writer]) queue.leave(ticket);
+    expect(queue.isIdle(["k"])).toBe(true);
+    return looks;
+  };
+  expect(await looksFor(1_000)).toBeLessThan(11 * (await looksFor(100)));
+});

@@ -24,7 +24,7 @@ function ticketOf(word: string): Ticket {
 }
 
 function rowsOf(tickets: readonly Ticket[]): Rows<Ticket> {
-  const rows: Rows<Ticket> = { waiting: new Map(), active: new Map() };
+  const rows: Rows<Ticket> = { waiting: new Map(), active: new Map(), readers: new Map() };
   for (const ticket of tickets)
     for (const key of ticket.nodeKeys) addTo(ticket.isActive ? rows.active : rows.waiting, key, ticket);
   return rows;
