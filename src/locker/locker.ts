@@ -311,7 +311,7 @@ export class Locker implements AsyncDisposable {
    * after `maxHoldMs`, and its call rejects with `LeaseLostError` if the job ever ends.
    *
    * @example
-   * const { ran } = await locker.oncePer("hour", "reminders", ({ signal }) => console.log("makes the report", signal.aborted));
+   * const { ran } = await locker.oncePer("hour", "reminders", ({ signal }) => console.log("sends them", signal.aborted));
    * console.log(ran ? "here" : "elsewhere");
    */
   oncePer<T>(

@@ -239,16 +239,17 @@ export class Semaphore {
   async #tryFreeSlots(call: AcquireCall, mayWait = false): Promise<Lease | AcquireFailure> {
     const first = this.#slots.next() ?? 0;
     const tried = await this.#trySlot(call, first);
-    if (!isByRivals(tried) || this.permits === 1) return tried;
+    if (!isByRivals(tried)) return tried;
     let failure = tried;
-    const free = (await this.#freeSlots()).filter((slot) => slot !== first);
-    for (const slot of rotated(free, this.#parts.entropy.random())) {
-      if (this.#slots.isInUse(slot)) continue;
-      const outcome = await this.#trySlot(call, slot);
-      if (!isByRivals(outcome)) return outcome;
-      // One undecided slot leaves the whole call undecided.
-      if (failure.isHeld) failure = outcome;
-      if (mayWait && this.#parts.clock.coarseNow() - call.began > TRYING_MS) break;
+    for (const sample of this.#slots.samples(first)) {
+      for (const slot of rotated(await this.#freeSlots(sample), this.#parts.entropy.random())) {
+        if (this.#slots.isInUse(slot)) continue;
+        const outcome = await this.#trySlot(call, slot);
+        if (!isByRivals(outcome)) return outcome;
+        // One undecided slot leaves the whole call undecided.
+        if (failure.isHeld) failure = outcome;
+        if (mayWait && this.#parts.clock.coarseNow() - call.began > TRYING_MS) return failure;
+      }
     }
     return failure;
   }
@@ -287,9 +288,9 @@ export class Semaphore {
   }
 
   /** A hint only: the slots that are free in most of the first quorum of replies. Without a quorum, any slot may be. */
-  async #freeSlots(): Promise<number[]> {
+  async #freeSlots(among: readonly number[] = this.#slots.all): Promise<number[]> {
     const { settings, clock } = this.#parts;
-    const nodeKeys = this.#nodeKeys(this.#slotKeys());
+    const nodeKeys = this.#nodeKeys(among.map((slot) => slotKey(this.key, slot)));
     const { quorum, fleetOf } = this.#shard.backend;
     const { nodes } = await fleetOf(nodeKeys[0] ?? "");
     const snapshots: NodeSnapshot[] = [];
@@ -297,10 +298,10 @@ export class Semaphore {
       if (!("kind" in answer)) snapshots.push(answer);
       return snapshots.length >= quorum;
     });
-    const isFree = (slot: number) =>
+    const isFree = (index: number) =>
       snapshots.length < quorum ||
-      2 * snapshots.filter(({ keys }) => keys[slot]?.holder === undefined).length > snapshots.length;
-    return [...nodeKeys.keys()].filter(isFree);
+      2 * snapshots.filter(({ keys }) => keys[index]?.holder === undefined).length > snapshots.length;
+    return among.filter((_, index) => isFree(index));
   }
 
   #slotKeys(): string[] {

@@ -1,6 +1,11 @@
 import { controlOf, type Lease } from "../../lease/lease.ts";
 import { slotIn } from "../../node/slot-names.ts";
 
+/** With a fifth of the slots free, a sample of this size has none once in a thousand times. */
+const FIRST_SAMPLE = 32;
+/** Shares no factor with any number of permits, so its multiples reach every slot, and far apart: taken slots lie side by side. */
+const STRIDE = 7_919;
+
 /** The slots of one semaphore that this process holds or is requesting. */
 export class Slots {
   readonly permits: number;
@@ -27,6 +32,17 @@ export class Slots {
   likeliest(count: number): number[] {
     const all = Array.from({ length: this.permits }, (_, step) => (this.#last + step) % this.permits);
     return all.sort((a, b) => Number(this.isInUse(a)) - Number(this.isInUse(b))).slice(0, count);
+  }
+
+  get all(): number[] {
+    return Array.from({ length: this.permits }, (_, slot) => slot);
+  }
+
+  /** Every slot but one, in samples that grow eightfold, so that finding a free one costs no more in a larger semaphore. */
+  *samples(but: number): Generator<number[]> {
+    const order = this.all.slice(1).map((step) => (but + step * STRIDE) % this.permits);
+    for (let size = FIRST_SAMPLE; order.length > 0; size *= 8)
+      yield order.splice(0, size).sort((a, b) => a - b);
   }
 
   isInUse(slot: number): boolean {
