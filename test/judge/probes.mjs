@@ -53,12 +53,13 @@ function isSettled(steady, at) {
  * @param {Fact} probe
  * @param {Fact | undefined} steady
  */
-function isMissed({ at, startedAt, waitMs, isGranted, mustSucceed }, steady) {
+function isMissed({ at, startedAt, isGranted, mustSucceed }, steady) {
   if (mustSucceed && !isGranted) return true;
   if (!steady?.["isFit"]) return false;
   const isOverdue = at > steady.at + steady["returnMs"];
   if (isGranted) return isOverdue && at - startedAt > steady["settleMs"];
-  return isOverdue || (waitMs === undefined && isSettled(steady, startedAt));
+  // A call that doesn't wait for holders still waits for a quarantine.
+  return isOverdue || isSettled(steady, startedAt);
 }
 
 /**
@@ -81,7 +82,7 @@ function hangs({ at, op, client, waitMs }, facts, last) {
  * @param {readonly Fact[]} probes
  * @param {Fact | undefined} steady
  */
-function isBehindOthers({ at, age, round, startedAt, waitMs, isGranted, mustSucceed }, probes, steady) {
+function isBehindOthers({ at, age, round, startedAt, isGranted, mustSucceed }, probes, steady) {
   const first = probes.find((other) => round !== undefined && other["round"] === round && other["isGranted"]);
   if (first === undefined) return false;
   if (!isGranted && mustSucceed && first["mustSucceed"]) return true;
@@ -89,8 +90,7 @@ function isBehindOthers({ at, age, round, startedAt, waitMs, isGranted, mustSucc
   // Only a process that knew the previous server may know of a failover, and so of a longer quarantine.
   const mayKnowMore = steady["hidesFailovers"] && first["age"] === "new" && age !== "new";
   const isExcused = mayKnowMore && at < steady.at + steady["returnMs"];
-  if (isGranted) return at - first.at > steady["settleMs"] && !isExcused;
-  return waitMs === undefined || startedAt >= steady.at + steady["returnMs"];
+  return !isGranted || (at - first.at > steady["settleMs"] && !isExcused);
 }
 
 /**
