@@ -15,7 +15,7 @@ import { BEAT_FRACTION, Extender } from "./extender.ts";
 import { Handle } from "./handle.ts";
 import { type DetectedLoss, LeaseState } from "./lease-state.ts";
 import { Lease } from "./lease.ts";
-import { type Explanation, stalled, unconfirmedFor } from "./loss-texts.ts";
+import { type Explanation, unconfirmedFor, withStalls } from "./loss-texts.ts";
 import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
 
 const GRANTED = { verdict: "granted", reason: "granted", detail: "granted" } as const;
@@ -225,16 +225,9 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const isUnconfirmed = validUntil < this.endsAt && this.clock.now() < this.endsAt;
     const renews = isUnconfirmed || (this.terms.call.autoExtend && !this.isDropped);
     const stallsMs = renews ? (this.terms.home.clock.stallsAfter?.(confirmedAt) ?? []) : [];
-    if (stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs))
-      return stalled(
-        stallsMs,
-        nodes,
-        ttlMs > horizonMs ? "quarantineTtlMs in all clients" : "the locker's ttlMs",
-      );
-    return {
-      nodes,
-      what: isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined,
-    };
+    const what = isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined;
+    const isStalled = stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs);
+    return isStalled ? withStalls({ nodes, what }, stallsMs) : { nodes, what };
   }
 
   protected reasonFor(cause: DetectedLoss): LeaseLostError {

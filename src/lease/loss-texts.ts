@@ -14,17 +14,18 @@ export function unconfirmedFor(ageMs: number, horizonMs: number): string {
   );
 }
 
-/** A server that seemed silent or late to a stalled process may have been neither. */
-export function stalled(
-  stallsMs: readonly number[],
-  nodes: readonly NodeReport[],
-  limit: string,
-): Explanation {
+/** Adds the stalls to an explanation. A server that seemed silent or late to a stalled process may have been neither. */
+export function withStalls({ nodes, what }: Explanation, stallsMs: readonly number[]): Explanation {
   const times = stallsMs.length > 1 ? ` ${stallsMs.length} times, once` : "";
-  const what =
-    `lost: this process stood still${times} for at least ${Math.floor(Math.max(...stallsMs))} ms, and could not extend it. ` +
-    `For synchronous work, set the call's maxBlockMs; for a process that is frozen or starved, raise ${limit}`;
+  const stall = `stood still${times} for at least ${Math.floor(Math.max(...stallsMs))} ms`;
+  const advice = "For synchronous work, set the call's maxBlockMs";
   const isBlameless = ({ verdict, reason }: NodeReport) =>
     verdict === "granted" || verdict === "unanswered" || reason === "timeout" || reason === "clock";
-  return { what, nodes: nodes.filter((report) => !isBlameless(report)) };
+  return {
+    nodes: nodes.filter((report) => !isBlameless(report)),
+    what:
+      what === undefined
+        ? `lost: this process ${stall}, and could not extend it. ${advice}; for a process that is frozen or starved, raise the locker's ttlMs`
+        : `${what}. This process ${stall}. ${advice}`,
+  };
 }

@@ -74,7 +74,7 @@ export class KeptLease {
         cause === undefined || cause === "released" ? undefined : { cause, isWarning: validUntil >= endsAt },
       explanation: control.extender.isPaused
         ? hung(this.#maxBlockMs)
-        : control.explain(cause === "gone" ? cause : "expired"),
+        : control.explain(cause === "expired" ? cause : "gone"),
     });
   }
 
