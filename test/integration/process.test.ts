@@ -73,7 +73,9 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
       await client({ ...options, maxTtlMs: PATIENT.ttlMs }),
     ];
     const becomes = (what: string, isIt: () => boolean) =>
-      waitFor(() => holder.tryAcquire(`k:${Math.random()}`, { autoExtend: false }).then(isIt, isIt), { what });
+      waitFor(() => holder.tryAcquire(`k:${Math.random()}`, { autoExtend: false }).then(isIt, isIt), {
+        what,
+      });
     await becomes("the rate is known", () => rates.length > 0);
     expect(rates[0]).toBeGreaterThan(1.08);
     expect(rates[0]).toBeLessThan(1.1);
