@@ -118,9 +118,10 @@ describe("Q9: a waiter that can't take its turn", () => {
   async function pausesBeside(roundTripMs: number, onClaimed?: (far: Client) => void): Promise<number[]> {
     const simulation = new Simulation({ seed: 1, nodes: 3 });
     const start = (name: string) => simulation.start(name, { restartGuard: "trust", nodeTimeoutMs: 500 });
-    const [near, far] = [start("near"), start("far")];
-    await simulation.run(Promise.all([near.locker.ready(), far.locker.ready()]));
+    // From the start: a client that has been near makes up for a new delay at first (C2).
     simulation.network.distanceMs.set("far", roundTripMs / 2);
+    const [near, far] = [start("near"), start("far")];
+    await simulation.run(Promise.allSettled([near.locker.ready(), far.locker.ready()]));
     let lease = await simulation.run(near.locker.acquire("a"));
     far.locker.acquire("a").catch(() => {});
     await simulation.pass(2_000);

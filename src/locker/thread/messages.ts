@@ -11,7 +11,7 @@ import type { LockTimes } from "../../quorum/held-lock.ts";
 /** How often the main thread shows that its event loop turns. */
 export const PULSE_MS = 250;
 
-export interface Loss {
+interface Loss {
   readonly cause: DetectedLoss;
   readonly isWarning: boolean;
 }

@@ -367,7 +367,9 @@ test("the work for one key's readers grows no faster than their number, also wit
       let isPassable = false;
       Object.defineProperty(reader, "isPassable", {
         get: () => (looks++, isPassable),
-        set: (to: boolean) => (isPassable = to),
+        set(to: boolean) {
+          isPassable = to;
+        },
       });
       queue.join(reader);
       queue.noteLocked(reader);
