@@ -20,6 +20,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [2, "A pace that falls has lost no time, over any baseline"],
   ],
   "NodeTime.constructor": [[2, "A node that was never heard confirms nothing"]],
+  "LeaseState.#updateSignal": [[2, "`lose` ignores a lease that has ended"]],
   "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
   openUptime: [[1, "The function returns undefined anyway"]],
   DAY_MS: [[1, "The timer is cancelled when the work settles"]],
@@ -36,7 +37,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [1, "A cache"],
   ],
   "NodeGuard.extendInQuarantine": [[1, "A node's clock is later than the first ms of 1970"]],
-  "Admission.#accept": [[4, "The extra quarantine is 0, or at least 2,000 ms"]],
+  "Admission.#accept": [[2, "The extra quarantine is 0, or at least 2,000 ms"]],
   "IncarnationWatch.#turnUs": [
     [2, "It counts only once a marker is accepted, and meeting that marker overwrites it"],
   ],

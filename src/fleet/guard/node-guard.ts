@@ -16,7 +16,6 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
-import type { OpenSession } from "../../redis/mandate/address.ts";
 import { mandateEnd, type MandateState } from "../../redis/mandate/authority.ts";
 import { Mandate, type NamedConnection, type WriteRecord } from "../../redis/mandate/mandate.ts";
 import type { Reader } from "../../redis/reader.ts";
@@ -180,11 +179,6 @@ export class NodeGuard {
 
   get name(): string {
     return this.#transport.name;
-  }
-
-  /** For commands on which no vote depends. */
-  get connection(): OpenSession {
-    return this.#transport;
   }
 
   /** Whether a failover could replace this server, judging by the last reading or a later marker. Its grants then need a mandate (P1). */

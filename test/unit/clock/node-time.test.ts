@@ -204,6 +204,20 @@ describe("C2: requests that arrive later than they used to", () => {
     expect(aheadMs([100, 130], [600, 10], [3_000, 130])).toBe(0);
   });
 
+  test("don't move it without a clock window, and do with the smallest", () => {
+    const moved = (...window: [number?]) => {
+      const time = new NodeTime(1, undefined, ...window);
+      for (const [at, ms] of [
+        [0, 0],
+        [100, 900],
+        [3_000, 900],
+      ] as const)
+        time.observe(0, EPOCH_US + (at + ms) * 1_000, at, at + ms);
+      return time.estimateUs(5_000) > EPOCH_US + 5_000_000;
+    };
+    expect([moved(), moved(0), moved(1)]).toEqual([false, false, true]);
+  });
+
   test("must last another 2 s to move it further", () => {
     expect(aheadMs([100, 130], [2_230, 130], [2_400, 180])).toBe(65);
   });

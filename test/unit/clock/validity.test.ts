@@ -6,7 +6,9 @@ import {
   agreeing,
   guardMs,
   leadMs,
+  notedTtlMs,
   quarantineMs,
+  storedTtlMs,
   surelyExpiredMs,
   ttlForValidityMs,
   validityMs,
@@ -62,4 +64,14 @@ describe("limits", () => {
       1_317, 454, 352,
     ]);
   });
+});
+
+test("K14: the shortest stored ttl is the documented one", () => {
+  const stored = (clockWindowMs: number) => storedTtlMs(1, { driftFactor: 0.085, clockWindowMs });
+  expect([stored(0), stored(100), stored(10_000)]).toEqual([500, 619, 1_000]);
+});
+
+test("N3: a marker records one horizon of a ttl, or all of it for holders that can't be told", () => {
+  const noted = (notesWholeTtl: boolean) => notedTtlMs(60_000, { horizonMs: 10_000, notesWholeTtl });
+  expect([noted(false), noted(true)]).toEqual([10_000, 60_000]);
 });

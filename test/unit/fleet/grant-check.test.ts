@@ -1,8 +1,10 @@
 /** G19: which votes wait for an INFO, and which of them it takes back. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
+import { firstFloorOf } from "../../../src/node/marker-text.ts";
+import { NEUTRAL_ADMISSION } from "../../../src/node/memory/node-admission.ts";
 import { STATUS } from "../../../src/node/wire/opcodes.ts";
 import { infoOf, safetyOf, ScriptedNode } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
@@ -83,4 +85,42 @@ test.each<[Partial<ServerInfo>, string]>([
   [{ hidesEviction: true }, "1000"],
 ])("N10: on a server with %j, Redis keeps a lock for %s ms", (server, lockTtlMs) => {
   expect(nodeOf(server, { lingerMs: 500 }).send().fields["lockTtlMs"]).toBe(lockTtlMs);
+});
+
+test.each([
+  [{ evicted_keys: 3 }, "evicted keys"],
+  [{ run_id: C }, "has changed"],
+])(
+  "after an INFO with %j, the vote says why, and the next grant waits for a new reading",
+  async (shown, why) => {
+    const node = nodeOf(EVICTS, {}, shown);
+    const read = vi.spyOn(node.transport, "read");
+    expect(await node.granting()).toMatchObject([{ detail: expect.stringContaining(why) }]);
+    // The second replaces the INFO that a cluster's slots share.
+    expect([read.mock.calls.length, node.isReadingOldAt(0)]).toEqual([2, true]);
+  },
+);
+
+test("a failed INFO is the vote's cause, and a node that wasn't admitted gets none", async () => {
+  const [broken, unadmitted] = [nodeOf(EVICTS, {}), nodeOf({ ...EVICTS, marker: undefined }, {})];
+  broken.transport.call = () => Promise.reject(new Error("ended"));
+  expect(await broken.granting()).toMatchObject([{ detail: expect.stringContaining("ended") }]);
+  expect([await unadmitted.granting(), broken.calls]).toMatchObject([[{ kind: "faulted" }], []]);
+});
+
+test("G1: only an ADMIT that skips INFO carries all of this client's facts", () => {
+  const request = { ...NEUTRAL_ADMISSION, incarnation: `${A}:${B}` };
+  const facts = (terms: Partial<SafetyTerms>): unknown =>
+    JSON.parse(nodeOf({}, terms).admitCall(request).name)[2];
+  expect([facts({}), facts(SKIPS)]).toEqual([{ isAll: false }, { isAll: true, evictedKeys: 2 }]);
+});
+
+test("E6: a server that the Sentinels have named again begins a term one lead after that", () => {
+  const node = nodeOf({}, { leadMs: 7 });
+  vi.spyOn(node.mandate, "namedAgainUs").mockReturnValue(5_000_000);
+  expect([node.firstFloor, node.fleetSize]).toEqual([5_007_000, 1]);
+});
+
+test("A2: the first floor is one lead after the admission, however far the floor has risen since", () => {
+  expect(firstFloorOf({ ...MARKER, incarnation: `${A}:${B}:5000000`, floor: 9e9 }, 7)).toBe(5_007_000);
 });

@@ -7,6 +7,7 @@ import type { Authority, Confirmation } from "../../../src/redis/mandate/authori
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Request, Vote } from "../../../src/node/lock-node.ts";
 import { markerText } from "../../../src/node/marker-text.ts";
+import { READERS } from "../../../src/node/memory/readers.ts";
 import { settle } from "../support/attempts.ts";
 import { admittedAs, infoOf, type Place, safetyOf, ScriptedNode } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
@@ -127,6 +128,17 @@ describe("E4: an extension during a quarantine", () => {
 
   test.each([1_999, -Infinity, undefined])("is not sent for a validity until %s", (validUntil) => {
     expect(quarantined().extend(validUntil)).toBe(false);
+  });
+
+  test.each([
+    ["rival#1", 0, { holder: "rival#1" }],
+    [READERS, 0, {}],
+    [null, 1, { hasEvicted: true }],
+  ])("E5: passes on that the key has %j, after %i evictions", async (holder, evictedKeys, facts) => {
+    const { node, extend, voteOn } = quarantined();
+    node.read(infoOf({ marker: { ...marker, evictedKeys } }), PERIOD);
+    extend(2_000);
+    expect(await voteOn([900, "X", "", [0, holder]])).toEqual({ ...REFUSAL, reply: "missing", ...facts });
   });
 
   test("is not sent before the admission", () => {

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { mayEvict, type ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import {
+  evictionObjection,
   isOfService,
   isUnchanged,
   objection,
@@ -13,6 +14,7 @@ import {
 } from "../../../src/fleet/guard/server-info.ts";
 import type { Connection, Reading } from "../../../src/redis/connection.ts";
 import type { Reader } from "../../../src/redis/reader.ts";
+import { safetyOf } from "../support/guarded-nodes.ts";
 
 const MET: ServerInfo = {
   runId: "a".repeat(40),
@@ -256,4 +258,11 @@ test.each<[Record<string, string>, boolean, boolean, boolean]>([
   expect([mayEvict(server), ...found.map((each) => each === undefined)]).toEqual(expected);
   for (const each of found) if (each) expect(each.detail).toContain("allowEviction");
   expect(objection(server, { allowEviction: true, restartGuard: "strict" }, true)).toBeUndefined();
+});
+
+test.each([
+  [{ hidesEviction: true }, "its INFO hides maxmemory-policy"],
+  [{ maxMemory: 1, maxMemoryPolicy: "volatile-lru" }, "its maxmemory-policy is volatile-lru"],
+])("a server with %j that counts no evictions is refused, since %s", (facts, cause) => {
+  expect(evictionObjection({ ...MET, ...facts, hidesEvictedKeys: true }, safetyOf())).toContain(cause);
 });

@@ -1,6 +1,9 @@
-import { expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 
-import { ScriptedNodes, VALID_MS } from "../support/scripted-nodes.ts";
+import type { Clock } from "../../../src/clock/clock.ts";
+import type { LeaseLimits } from "../../../src/lease/lease-state.ts";
+import { OwnAbort } from "../../../src/support/callbacks.ts";
+import { ScriptedNodes, TTL_MS, VALID_MS } from "../support/scripted-nodes.ts";
 
 test("a lease is lost once, and keeps its first cause", async () => {
   const lease = (await new ScriptedNodes().acquire()).lease();
@@ -76,3 +79,94 @@ test.each(["before", "after"])("the signal is aborted even if first read %s the 
   lease.abortSignal("gone");
   expect((early ?? lease.signal(AbortController)).reason).toBe("gone");
 });
+
+describe("E6: a lease whose lock outlasts its validity", () => {
+  const LONG_MS = 50_000;
+  /** One guard time before the validity ends. */
+  const DUE_MS = VALID_MS - 500;
+
+  async function long(limits: Partial<LeaseLimits> = {}) {
+    const nodes = new ScriptedNodes({ horizonMs: TTL_MS });
+    const { lock, lease: leaseOf } = await nodes.acquire("g g g", { ttlMs: LONG_MS });
+    const lease = leaseOf(limits);
+    /** Checks that its holder is told at exactly that time. */
+    const expectLossAt = async (ms: number) => {
+      await nodes.clock.advance(ms - 0.25 - nodes.clock.now());
+      expect(lease.events).toEqual([]);
+      await nodes.clock.advance(0.25);
+      expect(lease.events).toEqual(["expired", "aborted"]);
+    };
+    return { nodes, lease, expectLossAt, confirm: (votes: string) => nodes.round(lock.extend(0), votes) };
+  }
+
+  test("gets half of its guard time for a confirmation", async () => {
+    await (await long()).expectLossAt(DUE_MS + 250);
+  });
+
+  test.each([
+    [0.5, VALID_MS - 0.25],
+    [0, VALID_MS + 1_000],
+    [-20_000, VALID_MS + 21_000],
+  ])("after a pause that leaves %d ms of validity, is lost at %d ms", async (leftMs, lostAt) => {
+    const { nodes, expectLossAt } = await long();
+    nodes.clock.skip(VALID_MS - leftMs);
+    await expectLossAt(lostAt);
+  });
+
+  test("is lost at once if a confirmation has failed", async () => {
+    const { nodes, confirm, expectLossAt } = await long();
+    await nodes.clock.advance(10);
+    await confirm("g t t");
+    await expectLossAt(DUE_MS);
+  });
+
+  test("begins anew with each confirmation", async () => {
+    const { nodes, confirm, expectLossAt } = await long();
+    await nodes.clock.advance(10);
+    await confirm("g g g");
+    await expectLossAt(10 + DUE_MS + 250);
+  });
+
+  test("stays in doubt after the warning of its end, but not after its release", async () => {
+    const { nodes, lease } = await long({ maxHoldMs: 20_000 });
+    const signal = lease.signal(OwnAbort);
+    nodes.clock.skip(19_999);
+    expect([signal.aborted, lease.isInDoubt]).toEqual([true, true]);
+    lease.end();
+    expect(lease.isInDoubt).toBe(false);
+  });
+
+  test("K13: goes on to its very end for a holder that can't be told", async () => {
+    await (await long({ cannotBeTold: true })).expectLossAt(LONG_MS - 2);
+  });
+
+  test("K2: warns such a holder in time once it has a signal", async () => {
+    const { lease, expectLossAt } = await long({ cannotBeTold: true });
+    lease.signal(AbortController);
+    await expectLossAt(DUE_MS + 250);
+  });
+});
+
+test("a signal that is first read under a lease leaves one timer, and none after its end", async () => {
+  const nodes = new ScriptedNodes();
+  const [held, ended] = [await nodes.acquire(), await nodes.acquire()].map(({ lease }) =>
+    lease({ cannotBeTold: true }),
+  );
+  ended?.end();
+  const timers = nodes.clock.pending;
+  for (const lease of [held, ended]) lease?.signal(AbortController);
+  expect(nodes.clock.pending).toBe(timers);
+});
+
+test.each([true, false])(
+  "K15: if a lease may be dropped (%s), only its first timer keeps the process alive",
+  async (mayBeDropped) => {
+    const nodes = new ScriptedNodes();
+    const { lock, lease } = await nodes.acquire();
+    const at = vi.spyOn(nodes.clock as Clock, "at");
+    lease({ mayBeDropped });
+    await nodes.round(lock.extend(2 * TTL_MS), "g g g");
+    await nodes.clock.advance(TTL_MS);
+    expect(at.mock.calls.map(([, , unref]) => unref)).toEqual([false, mayBeDropped]);
+  },
+);
