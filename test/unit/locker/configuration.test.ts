@@ -21,6 +21,22 @@ const NODES = ["redis://a", "redis://b", "redis://c"];
 const QUORUM = { mode: "quorum", nodes: NODES, waitReplicas: 1, keyPrefix: "app:" } as const;
 
 describe("terms", () => {
+  test("have a horizon and note whole ttls only as an entry point asks, and no horizon without a guard", () => {
+    const termsOf = (restartGuard: "strict" | "trust", embedding = {}) =>
+      new LockerConfiguration({ ...QUORUM, restartGuard }, embedding).terms;
+    expect(termsOf("strict")).toMatchObject({ horizonMs: 10_000, notesWholeTtl: false });
+    expect(termsOf("strict", { horizonMs: 700 }).horizonMs).toBe(700);
+    expect(termsOf("trust", { horizonMs: 700 }).horizonMs).toBe(Infinity);
+  });
+
+  test("limit the node timeout by the ttl and by the quarantine", () => {
+    const timeoutOf = (times: object) => new LockerConfiguration({ ...QUORUM, ...times }).terms.nodeTimeoutMs;
+    expect([
+      timeoutOf({ ttlMs: 2_000, quarantineTtlMs: 9_000 }),
+      timeoutOf({ quarantineTtlMs: 3_000 }),
+    ]).toEqual([100, 150]);
+  });
+
   test("are frozen, and have the user's options and their defaults", () => {
     const { terms } = new LockerConfiguration(QUORUM, { databases: [0, 1, 2] });
     expect(Object.isFrozen(terms)).toBe(true);

@@ -218,3 +218,77 @@ describe("H1, E6: an adoption", () => {
     });
   });
 });
+
+describe("the proven fence is just above the first floors of the nodes that have counted", () => {
+  test("after a round, for which a node without a floor adds nothing", async () => {
+    const { nodes, lock, confirm } = await held();
+    nodes.setFloors(undefined, undefined, undefined);
+    await confirm("g g g");
+    expect(lock.provenFence).toBe(FENCE);
+    nodes.setFloors(500, 400, undefined);
+    await confirm("g g g");
+    expect(lock.provenFence).toBe(501);
+  });
+
+  test("after the adoption of another library's lock, which has no fence (H1)", async () => {
+    const nodes = new ScriptedNodes({ horizonMs: TTL_MS });
+    nodes.setFloors(500, 500, 500);
+    nodes.holders = ["v", "v", "v"];
+    const detached = { nodeKeys: ["k"], holder: "v", fence: 0, largestProposal: 0, sharedKeys: undefined };
+    const adoption = await nodes.round(adopt(nodes.context, detached, LONG_MS, 1), "g g g");
+    expect(adoption).toMatchObject({ kind: "granted", lock: { provenFence: 501 } });
+  });
+});
+
+test("K4: a reclaim counts from the time of its own proposal", async () => {
+  const { nodes, lock, confirm } = await held();
+  nodes.setFloors(500, 0, 0);
+  for (const votes of ["M G G", "G G G"]) await confirm(votes);
+  expect(lock.presence.countsFromUs()?.[0]).toBe(501);
+});
+
+test("E2: a node that names a rival in its quarantine has lacked the lock, and gets it back only as a top-up", async () => {
+  const { lock, confirm } = await held();
+  expect([await confirm("O g g"), lock.presence.of(0)]).toEqual(["renewed", "ended"]);
+  const other = await held();
+  expect(await other.confirm("O O g")).toBe("lost");
+});
+
+test("E5: a read that misses the lock on nodes in quarantine proves nothing, and goes on", async () => {
+  const { nodes, lock } = await held();
+  for (const node of nodes.context.voters.nodes) Object.assign(node, { isQuarantined: true });
+  const findings = [];
+  for (const holders of [
+    ["", "", lock.holder],
+    ["", lock.holder, lock.holder],
+  ]) {
+    nodes.holders = holders;
+    findings.push(await lock.verify());
+  }
+  expect(findings).toEqual(["unknown", "held"]);
+});
+
+describe("a lock refuses", () => {
+  const granted = () => new ScriptedNodes({ horizonMs: TTL_MS }).acquire();
+
+  test("to drop its limits under a valid lease, and a lease after that (O1)", async () => {
+    const [leased, free] = [await granted(), await granted()];
+    leased.lease();
+    expect(() => leased.lock.outliveLease()).toThrow("no marker records");
+    free.lock.outliveLease();
+    expect(() => free.lease()).toThrow("no marker records");
+  });
+
+  test("a lease that would outlast the quarantine (K13)", async () => {
+    const { lock, lease } = await granted();
+    lock.validUntil = TTL_MS + 1;
+    expect(() => lease()).toThrow("outlast the quarantine");
+  });
+
+  test("a thread's times while it has rounds of its own, and a second thread (H2)", async () => {
+    const { lock } = await granted();
+    expect(() => lock.followKeeper(lock)).toThrow("own rounds");
+    lock.entrust();
+    expect(() => lock.entrust()).toThrow("two owners");
+  });
+});

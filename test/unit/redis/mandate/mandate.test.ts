@@ -398,3 +398,11 @@ describe("P4: the extra quarantine of a new primary", () => {
     expect(mandate.extraQuarantineMs({ ...MARKER, declared: "init" })).toBe(ms);
   });
 });
+
+test("E6: a server counts as named again from its record's time, unless that is its first", async () => {
+  const { mandate, record } = setUp("sentinel");
+  await record();
+  expect(mandate.namedAgainUs(MARKER)).toBe(0);
+  await record({ epoch: 2, isFirst: false });
+  expect(mandate.namedAgainUs(MARKER)).toBe(SINCE_US);
+});
