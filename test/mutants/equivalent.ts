@@ -20,7 +20,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [2, "A pace that falls has lost no time, over any baseline"],
   ],
   "NodeTime.constructor": [[2, "A node that was never heard confirms nothing"]],
-  noteCounted: [[2, "Every fence is later than the first ms of 1970"]],
+  noteCounted: [[1, "Every fence is later than the first ms of 1970"]],
   "LeaseState.#updateSignal": [[2, "`lose` ignores a lease that has ended"]],
   "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
   openUptime: [[1, "The function returns undefined anyway"]],

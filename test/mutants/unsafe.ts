@@ -135,7 +135,6 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "a top-up counts before its time was checked",
     "top-up there replaces a rival's vote",
   ],
-  attempt: ["an attempt gives too long a validity", "a grant is confirmed late"],
   adopt: [
     "an adoption counts a top-up whose time no quorum has checked",
     "another process adopts the lock after such a top-up",
@@ -145,7 +144,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   // Validity
   MARGIN_WINDOWS: ["the validity has no margin for the nodes' clocks", "clocks are at the limit"],
   validityMs: ["the validity allows for no drift", "the holder's clock is slewed"],
-  prolong: ["an extension gives too long a validity", "an extension is confirmed late"],
+  prolong: ["an extension gives too long a validity", "a long lock is extended, and its server restarts"],
   "ElapsedClock.now": ["the client's clock misses a suspend", "the wall clock hides most of two suspends"],
   "ElapsedClock.#bootJump": ["the wall clock hides a suspend", "the wall clock hides most of two suspends"],
 

@@ -41,10 +41,12 @@ testStories({
   },
 
   async "the clock goes back at a restart"(stage) {
-    await stage.init(SINGLE);
-    await stage.tryOnce(await stage.start(SINGLE));
+    // A quarantine would outlast the step.
+    const role = { ...SINGLE, restartGuard: "trust" } as const;
+    await stage.init(role);
+    await stage.tryOnce(await stage.start(role));
     stage.restart("n2");
-    await askInThePast(stage, 900);
+    await askInThePast(stage, 900, role);
   },
 
   async "a client's clock jumps ahead before a restart"(stage) {

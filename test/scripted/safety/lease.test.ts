@@ -144,6 +144,16 @@ testStories({
     await stage.besiege(rival, lease);
   },
 
+  async "a long lock is extended, and its server restarts behind a partition"(stage) {
+    const [holder, rival] = await pair(stage, SINGLE);
+    const lease = await stage.take(holder, { ttlMs: 8_000 });
+    await stage.pass(100);
+    await stage.run(lease.extend());
+    stage.delay(holder, "n2");
+    stage.restart("n2");
+    await stage.besiege(rival, lease);
+  },
+
   async "an expired lease is released under its successor"(stage) {
     const [holder, rival] = await pair(stage, SINGLE);
     const expired = await stage.take(holder);

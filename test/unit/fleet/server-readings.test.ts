@@ -105,3 +105,14 @@ test.each([
   await reply();
   expect([server.asked, heard]).toEqual([asked, events]);
 });
+
+test("a reading that ends leaves a later one under way", async () => {
+  const { readings, reply } = setUp();
+  const first = Promise.resolve(KNOWN);
+  void readings.refresh(first);
+  void readings.refresh(undefined, Infinity);
+  await first;
+  expect(readings.isUnderWay).toBe(true);
+  await reply();
+  expect(readings.isUnderWay).toBe(false);
+});

@@ -292,3 +292,20 @@ describe("a lock refuses", () => {
     expect(() => lock.entrust()).toThrow("two owners");
   });
 });
+
+test("K4: a lone node's reclaim counts whatever its clock shows", async () => {
+  const { nodes, lock, confirm } = await held();
+  nodes.setFloors(500, 0, 0);
+  await confirm("M G G");
+  (nodes.context.voters.nodes as unknown[]).length = 1;
+  await confirm("G");
+  expect([nodes.latest[0], lock.presence.countsFromUs()?.[0]]).toMatchObject([{ proposal: 501 }, 0]);
+});
+
+test("E2: a node that has named a rival has lacked the lock, whatever it replies later", async () => {
+  const { lock, confirm } = await held();
+  await confirm("O f f");
+  await confirm("g t t");
+  await confirm("g m t");
+  expect(lock.isGone).toBe(true);
+});
