@@ -45,8 +45,8 @@ deleted, the command gets SIGKILL at once.
                   the ttl, or shortens the grace where a ttl is set or implied
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
                   ttlMs, or 21s within quarantineTtlMs; 10s on a quorum or with
-                  restartGuard "strict" in your config). Programs that lock the
-                  same key need a quarantineTtlMs of at least this ttl
+                  restartGuard "strict" in your config). If you give more than 10s,
+                  programs that lock the same key need that quarantineTtlMs
   --max 10m       stop the command after this time
   --once-per day  run the command once in each minute, hour, day, or duration
                   such as 15m, so that a crontab on many machines runs it once.
@@ -68,8 +68,10 @@ Your command has these variables in its environment:
 
 The command gets the signals that holdfast gets. If the lock cannot be kept, all
 processes that the command has started are stopped with it; those that it leaves
-in the background when it ends by itself work on without the lock. The command is
-also stopped if holdfast is killed, and paused while holdfast is (Ctrl-Z).
+in the background keep the lock until they end. The command is also stopped if
+holdfast is killed, and paused while holdfast is (Ctrl-Z). Without --grace and
+--ttl, it is paused when its one server has been silent for about 8 s, and killed
+if that lasts.
 Run servers in the foreground: holdfast cannot find a daemon that has detached
 and overwritten its environment with a process title, as nginx does.
 
@@ -108,7 +110,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
   const periodMs = periodMsIn(values["once-per"], values.key, flags);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace, TTL_MS);
+  const { limits, notice, ...times } = planGrace(lockerOptions(values), grace, TTL_MS);
   const remark = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
@@ -120,7 +122,12 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     };
     try {
       const keys = values.key ?? [];
-      const options = { owner: values.owner, ttlMs, autoExtend: true, signal: interrupted.signal };
+      const options = {
+        owner: values.owner,
+        ttlMs: times.ttlMs,
+        autoExtend: true,
+        signal: interrupted.signal,
+      };
       const acquiring: Promise<Lease | undefined> =
         periodMs === undefined
           ? locker.acquire(keys, { ...options, shared: values.shared, waitMs })
@@ -131,7 +138,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
         remark(`${printableKey(keys[0] ?? "")} is running, or has run in this period`);
         return EXIT.held;
       }
-      const terms = { ttlMs, graceMs, maxMs, remark, signals, onSignal, interrupted: interrupted.signal };
+      const terms = { ...times, maxMs, remark, signals, onSignal, interrupted: interrupted.signal };
       return await runUnder(lease, holdAtLeastMs, interrupted.signal, () =>
         new Job(lease, terms).run(program, programArgs),
       );

@@ -2,7 +2,7 @@
  * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
  * period in a row. The command relies on all of it (K13). So it stays within a quarantine that the options set, or within a quorum's
  * default, since other clients wait no longer after a data loss (G3). On one server, the default grace period gives way to the
- * quarantine. Only if that is not enough, or the grace is the user's, does the command's own quarantine grow to its ttl.
+ * quarantine, or else the command is paused beyond it. Only with the user's own grace does it run for longer than the quarantine.
  */
 import { guardMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
@@ -13,6 +13,8 @@ import { formatDuration } from "../flags.ts";
 export interface GracePlan {
   readonly graceMs: number;
   readonly ttlMs: number;
+  /** If set, the command spends this much of the time before its SIGKILL paused, and gets no grace period then. */
+  readonly pausedMs?: number;
   /** Options that let the command's locker take this ttl. */
   readonly limits: Partial<Pick<Settings, "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">>;
   /** A message for the user, if --grace does not fit: the ttl was raised, or the grace period shortened. */
@@ -46,7 +48,10 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   const plan = (ttlMs: number) => ({ graceMs, ttlMs, limits: limitsFor(ttlMs, settings), notice: undefined });
   const sharesQuarantine = isGuarded && (settings.mode === "quorum" || "restartGuard" in options);
   if (!sharesQuarantine && !limitsTtl(options))
-    return { ...plan(idealTtlMs), ...withinQuarantine(wanted, OUTAGE_FRACTION * askedTtlMs, settings) };
+    return {
+      ...plan(idealTtlMs),
+      ...withinQuarantine(wanted, OUTAGE_FRACTION * askedTtlMs, idealTtlMs, settings),
+    };
 
   const ttlMs = Math.min(idealTtlMs, settings.quarantineTtlMs);
   const availableMs = survivableOutageMs(ttlMs, settings);
@@ -71,15 +76,18 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   return { ...plan(ttlMs), graceMs: roomyGraceMs, notice };
 }
 
-/** Undefined unless a shorter default grace period lets the outage fit into the quarantine. */
+/** Keeps a command from running for longer than a default client's quarantine after its last extension. */
 function withinQuarantine(
   wanted: WantedGrace,
   outageMs: number,
+  idealTtlMs: number,
   settings: Settings,
 ): Partial<GracePlan> | undefined {
   const { quarantineTtlMs: ttlMs, restartGuard } = settings;
   const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - outageMs);
-  if (restartGuard === "trust" || wanted.isExplicit || spareMs <= 0) return undefined;
+  if (restartGuard === "trust" || wanted.isExplicit) return undefined;
+  const runsMs = (ms: number) => validityMs(ms, settings) - killMarginMs(ms);
+  if (spareMs <= 0) return { pausedMs: runsMs(idealTtlMs) - runsMs(ttlMs) };
   return { ttlMs, graceMs: Math.min(wanted.graceMs, spareMs), limits: {} };
 }
 

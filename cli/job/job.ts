@@ -65,8 +65,8 @@ export class Job {
     args: readonly string[],
     extraEnv: Readonly<Record<string, string>> = {},
   ): Promise<JobEnd> {
-    const { graceMs, ttlMs } = this.#options;
-    const watchdog = new Watchdog({ graceMs, delayMs: killMarginMs(ttlMs) / 4 });
+    const { graceMs, pausedMs, ttlMs } = this.#options;
+    const watchdog = new Watchdog({ graceMs, pausedMs, delayMs: killMarginMs(ttlMs) / 4 });
     const pauses = new Pauses();
     const canary = this.#hasOwnGroup ? new SignalCanary() : undefined;
     try {
@@ -138,6 +138,12 @@ export class Job {
         remark(`${why}\nholdfast: killing ${program}`);
         termination.kill();
       },
+      notePause: (isPaused) =>
+        remark(
+          isPaused
+            ? `pausing ${program} until the lock is extended`
+            : `the lock was extended, and ${program} goes on`,
+        ),
       allow: (leftMs) => watchdog.allow(leftMs),
     });
     const wasStopped = this.#forwardSignals(processes, termination, canary);
@@ -146,7 +152,7 @@ export class Job {
     pauses.resume = () =>
       void setImmediate(() => {
         keeper.check();
-        if (!termination.hasBegun) processes.sendToAll("SIGCONT");
+        if (!termination.hasBegun && !keeper.isPaused) processes.sendToAll("SIGCONT");
       });
     keeper.start();
     try {

@@ -12,6 +12,8 @@ export interface JobControl {
   readonly terminate: (why: string) => void;
   /** Called at most once, when the lock is about to expire or is lost. */
   readonly kill: (why: string) => void;
+  /** Called when the watchdog pauses the command, and when it lets it go on. */
+  readonly notePause: (isPaused: boolean) => void;
   /** Reports how much longer the command may run. */
   readonly allow: (leftMs: number) => void;
 }
@@ -20,6 +22,8 @@ export interface KeeperOptions {
   /** The ttl of the lease, which each extension asks for. */
   readonly ttlMs: number;
   readonly graceMs: number;
+  /** See `GracePlan`. */
+  readonly pausedMs?: number | undefined;
   /** --max: the command is stopped after this time, even if the lock is held. */
   readonly maxMs?: number | undefined;
 }
@@ -28,13 +32,17 @@ export interface KeeperOptions {
 const POLL_MS = 250;
 
 /** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
-export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeeperOptions): Promise<boolean> {
-  const leftMs = (): number => lease.remainingMs() - killMarginMs(ttlMs) - graceMs;
+export async function lastsLongEnough(
+  lease: Lease,
+  { ttlMs, graceMs, pausedMs }: KeeperOptions,
+): Promise<boolean> {
+  const leftMs = (): number => lease.remainingMs() - killMarginMs(ttlMs) - (pausedMs ?? graceMs);
   if (leftMs() <= 0) await lease.extend(ttlMs).catch(() => {});
   return leftMs() > 0;
 }
 
 export class LockKeeper {
+  isPaused = false;
   readonly #lease: Lease;
   readonly #options: KeeperOptions;
   readonly #control: JobControl;
@@ -88,6 +96,15 @@ export class LockKeeper {
       return this.#control.kill(aborted ? messageOf(reason) : this.#describeExpiry(leftMs));
     }
     this.#control.allow(leftMs);
+    const isPaused = leftMs <= (this.#options.pausedMs ?? 0);
+    if (isPaused !== this.isPaused) this.#control.notePause((this.isPaused = isPaused));
+    const nextMs = isPaused ? leftMs : this.#terminateIfDue(leftMs);
+    // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
+    this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
+  };
+
+  /** Returns the time until the next deadline. */
+  #terminateIfDue(leftMs: number): number {
     const { graceMs } = this.#options;
     const allowedMs = this.#allowedMs;
     if (!this.#isTerminating && (leftMs <= graceMs || allowedMs <= 0)) {
@@ -96,10 +113,8 @@ export class LockKeeper {
         allowedMs <= 0 ? "the command has reached its time limit (--max)" : this.#describeExpiry(leftMs),
       );
     }
-    const nextMs = this.#isTerminating ? leftMs : Math.min(leftMs - graceMs, allowedMs);
-    // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
-    this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
-  };
+    return this.#isTerminating ? leftMs : Math.min(leftMs - graceMs, allowedMs);
+  }
 
   #describeExpiry(leftMs: number): string {
     const { keys } = this.#lease;

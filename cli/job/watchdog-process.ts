@@ -31,13 +31,18 @@ const START_MS = 1_000;
 class Watch {
   readonly #isStarting: boolean;
   readonly #termination: Termination;
+  readonly #processes: JobProcesses;
   readonly #graceMs: number;
+  readonly #pausedMs: number | undefined;
+  #isPaused = false;
   #timers: readonly Timer[] = [];
   #end: Instant = Infinity;
 
-  constructor(job: JobIdentity, graceMs: number) {
+  constructor(job: JobIdentity, graceMs: number, pausedMs: number | undefined) {
     this.#isStarting = job.pid === undefined;
-    this.#termination = new Termination(new JobProcesses(job), graceMs);
+    this.#processes = new JobProcesses(job);
+    this.#termination = new Termination(this.#processes, graceMs);
+    this.#pausedMs = pausedMs;
     this.#graceMs = graceMs;
   }
 
@@ -45,8 +50,12 @@ class Watch {
   setDeadline(end: Instant): void {
     this.stop();
     this.#end = end;
+    const pausedMs = this.#pausedMs;
+    if (pausedMs !== undefined && clock.now() < end - pausedMs) this.#pause(false);
     this.#timers = [
-      clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate())),
+      pausedMs === undefined
+        ? clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate()))
+        : clock.at(end - pausedMs, () => this.#pause(true)),
       clock.at(end, () => this.#act(() => this.#termination.kill())),
     ];
   }
@@ -59,6 +68,12 @@ class Watch {
 
   stop(): void {
     for (const timer of this.#timers) timer.cancel();
+  }
+
+  #pause(isPaused: boolean): void {
+    // Repeated with each deadline, for a child that began during the last signal.
+    if (isPaused || this.#isPaused) this.#processes.sendToAll(isPaused ? "SIGSTOP" : "SIGCONT");
+    this.#isPaused = isPaused;
   }
 
   /** Notifies holdfast first, so that it sends no second SIGTERM if it resumes. */
@@ -75,7 +90,8 @@ class Watch {
   async onParentExit(): Promise<void> {
     // A forked process shows the command's environment only after its exec.
     if (this.#isStarting) await sleep(START_MS);
-    this.#termination.terminate();
+    if (this.#isPaused) this.#termination.kill();
+    else this.#termination.terminate();
     await this.#termination.finished();
   }
 }
@@ -84,7 +100,7 @@ let watch: Watch | undefined;
 
 process.on("message", (message: ToWatchdog) => {
   if ("job" in message) {
-    const next = new Watch(message.job, message.graceMs);
+    const next = new Watch(message.job, message.graceMs, message.pausedMs);
     watch?.handOver(next);
     watch = next;
   } else if ("leftMs" in message) {

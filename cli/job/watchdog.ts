@@ -6,7 +6,7 @@ import type { JobIdentity } from "./job-processes.ts";
 
 export type ToWatchdog =
   /** The first message. */
-  | { readonly job: JobIdentity; readonly graceMs: number }
+  | { readonly job: JobIdentity; readonly graceMs: number; readonly pausedMs: number | undefined }
   /** The command may run for `leftMs`, counted from `sentAtMs`. */
   | { readonly leftMs: number; readonly sentAtMs: number }
   /** The command got its SIGTERM. */
@@ -18,6 +18,8 @@ const SCRIPT_PATH = fileURLToPath(new URL("./watchdog-process.js", import.meta.u
 
 export interface WatchdogOptions {
   readonly graceMs: number;
+  /** See `GracePlan`. Only the watchdog pauses the command, so that happens on time whatever becomes of this process. */
+  readonly pausedMs?: number | undefined;
   /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. */
   readonly delayMs: number;
 }
@@ -45,7 +47,8 @@ export class Watchdog {
 
   watch(job: JobIdentity): void {
     this.#job = job;
-    this.#send({ job, graceMs: this.#options.graceMs });
+    const { graceMs, pausedMs, delayMs } = this.#options;
+    this.#send({ job, graceMs, pausedMs: pausedMs && pausedMs + delayMs });
   }
 
   /** Moves the deadline, and restarts the watchdog if it has died. */

@@ -139,6 +139,7 @@ test.concurrent(
     node?.pause();
     await sleep(10_000);
     node?.resume();
+    await waitFor(() => cli.err.includes("sh goes on"), { what: "the command goes on" });
     cli.child.kill("SIGTERM");
     // The code would be 74 if the command had been stopped earlier.
     expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
@@ -175,6 +176,38 @@ test.concurrent(
     await using _lease = await application.acquire("job", { waitMs: 60_000 });
     expect(() => process.kill(Number(cli.out), 0)).toThrow("ESRCH");
     expect((await cli.end()).code).toBe(74);
+  },
+);
+
+test.concurrent.each(["is cut off", "is frozen"])(
+  "by default, the command of a run that %s does no work once its one server grants the key after a data loss",
+  async (fault) => {
+    const cluster = await startFleet(1);
+    cleanUp(() => cluster.stop());
+    const [proxy] = await proxied(cluster);
+    cleanUp(() => proxy?.close());
+    const script = 'trap "" TERM; while :; do echo $$; sleep 0.02; done';
+    const cli = startCli(cleanUp, [
+      "run",
+      "--key",
+      "job",
+      "--nodes",
+      proxy?.url ?? "",
+      "--",
+      "sh",
+      "-c",
+      script,
+    ]);
+    await waitFor(() => cli.out !== "", { what: "the command runs" });
+    if (fault === "is frozen") cli.child.kill("SIGSTOP");
+    proxy?.blackhole(true);
+    await cluster.nodes[0]?.cli("FLUSHALL");
+    await using application = createLocker({ mode: "single", nodes: cluster.urls });
+    await using _lease = await application.acquire("job", { waitMs: 60_000 });
+    const written = cli.out;
+    await sleep(1_000);
+    cli.child.kill("SIGCONT");
+    expect(await cli.end()).toMatchObject({ code: 74, out: written });
   },
 );
 

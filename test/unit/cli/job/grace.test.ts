@@ -51,6 +51,10 @@ test.each(["single", "cluster"])(
       graceMs: 5_000,
       limits: { quarantineTtlMs: 21_000 },
     });
+    const runsMs = validityMs(21_000, resolveOptions(optionsOf({ mode }))) - killMarginMs(21_000);
+    expect(runsMs - (termsOf({ mode }).pausedMs ?? 0)).toBeCloseTo(8_647);
+    for (const chosen of [termsOf({ mode }, 5_000), termsOf({ mode, restartGuard: "trust" })])
+      expect(chosen.pausedMs).toBeUndefined();
     expect(termsOf({ mode, quarantineTtlMs: 10_000 })).toMatchObject({ ttlMs: 10_000, limits: {} });
   },
 );
