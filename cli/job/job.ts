@@ -138,12 +138,15 @@ export class Job {
         remark(`${why}\nholdfast: killing ${program}`);
         termination.kill();
       },
-      notePause: (isPaused) =>
+      pause: (isPaused) => {
+        // The watchdog does so too, but it may be gone, or too new to know that the command is stopped.
+        processes.sendToAll(isPaused ? "SIGSTOP" : "SIGCONT");
         remark(
           isPaused
             ? `pausing ${program} until the lock is extended`
             : `the lock was extended, and ${program} goes on`,
-        ),
+        );
+      },
       allow: (leftMs) => watchdog.allow(leftMs),
     });
     const wasStopped = this.#forwardSignals(processes, termination, canary);

@@ -12,8 +12,8 @@ export interface JobControl {
   readonly terminate: (why: string) => void;
   /** Called at most once, when the lock is about to expire or is lost. */
   readonly kill: (why: string) => void;
-  /** Called when the watchdog pauses the command, and when it lets it go on. */
-  readonly notePause: (isPaused: boolean) => void;
+  /** Called when the command must pause, and when it may go on. */
+  readonly pause: (isPaused: boolean) => void;
   /** Reports how much longer the command may run. */
   readonly allow: (leftMs: number) => void;
 }
@@ -97,7 +97,7 @@ export class LockKeeper {
     }
     this.#control.allow(leftMs);
     const isPaused = leftMs <= (this.#options.pausedMs ?? 0);
-    if (isPaused !== this.isPaused) this.#control.notePause((this.isPaused = isPaused));
+    if (isPaused !== this.isPaused) this.#control.pause((this.isPaused = isPaused));
     const nextMs = isPaused ? leftMs : this.#terminateIfDue(leftMs);
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
     this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));

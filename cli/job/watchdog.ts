@@ -18,7 +18,7 @@ const SCRIPT_PATH = fileURLToPath(new URL("./watchdog-process.js", import.meta.u
 
 export interface WatchdogOptions {
   readonly graceMs: number;
-  /** See `GracePlan`. Only the watchdog pauses the command, so that happens on time whatever becomes of this process. */
+  /** See `GracePlan`. The watchdog pauses the command without a delay, whatever becomes of this process. */
   readonly pausedMs?: number | undefined;
   /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. */
   readonly delayMs: number;

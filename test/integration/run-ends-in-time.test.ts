@@ -211,6 +211,33 @@ test.concurrent.each(["is cut off", "is frozen"])(
   },
 );
 
+test("run pauses its command and lets it go on while its watchdog is out of action", async () => {
+  skipFor(withoutLinux);
+  const cluster = await startFleet(1);
+  cleanUp(() => cluster.stop());
+  const [node] = cluster.nodes;
+  const flags = ["--key", "job", "--nodes", ...cluster.urls];
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo $$; exec sleep 600"]);
+  await waitFor(() => cli.out !== "", { what: "the command runs" });
+  const read = (pid: unknown, file: string) => readFileSync(`/proc/${Number(pid)}/${file}`, "latin1");
+  const isStopped = () => read(cli.out, "stat").includes(") T ");
+  const children = read(cli.child.pid, `task/${cli.child.pid}/children`).trim().split(" ");
+  const watchdog = Number(children.find((pid) => read(pid, "cmdline").includes("watchdog")));
+  process.kill(watchdog, "SIGSTOP");
+  try {
+    node?.pause();
+    await waitFor(() => cli.err.includes("pausing sh"), { what: "the pause is due" });
+    await waitFor(isStopped, { what: "the command is paused" });
+    node?.resume();
+    await waitFor(() => cli.err.includes("sh goes on"), { what: "the lock is extended" });
+  } finally {
+    process.kill(watchdog, "SIGKILL");
+  }
+  await waitFor(() => !isStopped(), { what: "the command goes on" });
+  cli.child.kill("SIGTERM");
+  expect((await cli.end()).code).toBe(128 + 15);
+});
+
 test.concurrent("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
   await using cluster = await startCluster(3, { aof: true });
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
