@@ -4,6 +4,7 @@
  */
 import { messageOf, printableJson } from "../../src/support/text.ts";
 import { type Lease, QuorumUnreachableError } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { formatDuration } from "../flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
 
@@ -30,6 +31,8 @@ export interface KeeperOptions {
 
 /** The polling interval, which bounds how late a suspension of this process is noticed. */
 const POLL_MS = 250;
+const LOST_IN_PAUSE =
+  "the server has lost the lock, and was out of reach for so long that another client may have had it";
 
 /** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
 export async function lastsLongEnough(
@@ -51,6 +54,8 @@ export class LockKeeper {
   #extendTimer: NodeJS.Timeout | undefined;
   #lastFailure = "";
   #killAt = Infinity;
+  /** As of the last check. */
+  #seen = { pauseAt: Infinity, proposal: Infinity };
   #isTerminating = false;
   #isStopped = false;
 
@@ -95,6 +100,10 @@ export class LockKeeper {
       const { aborted, reason } = this.#lease.signal;
       return this.#control.kill(aborted ? messageOf(reason) : this.#describeExpiry(leftMs));
     }
+    if (this.#wasReclaimedInPause(leftMs)) {
+      this.stop();
+      return this.#control.kill(LOST_IN_PAUSE);
+    }
     this.#control.allow(leftMs);
     const isPaused = leftMs <= (this.#options.pausedMs ?? 0);
     if (isPaused !== this.isPaused) this.#control.pause((this.isPaused = isPaused));
@@ -102,6 +111,18 @@ export class LockKeeper {
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
     this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
   };
+
+  /**
+   * A reclaim (E5) has a new proposal. It is refused only if a rival has had the key since the last data loss. But once a default
+   * quarantine can have passed, a rival may have got the key after an earlier one, and hold it still.
+   */
+  #wasReclaimedInPause(leftMs: number): boolean {
+    const { clock, lock } = controlOf(this.#lease);
+    const { pausedMs = -Infinity } = this.#options;
+    const { pauseAt, proposal } = this.#seen;
+    this.#seen = { pauseAt: clock.now() + leftMs - pausedMs, proposal: lock.largestProposal };
+    return lock.largestProposal > proposal && clock.now() >= pauseAt;
+  }
 
   /** Returns the time until the next deadline. */
   #terminateIfDue(leftMs: number): number {

@@ -211,6 +211,28 @@ test.concurrent.each(["is cut off", "is frozen"])(
   },
 );
 
+test.concurrent(
+  "run kills its paused command if a second data loss hides that a rival has the key",
+  async () => {
+    const cluster = await startFleet(1);
+    cleanUp(() => cluster.stop());
+    const [proxy] = await proxied(cluster);
+    cleanUp(() => proxy?.close());
+    const flags = ["--key", "job", "--nodes", proxy?.url ?? ""];
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+    await waitFor(() => cli.out !== "", { what: "the command runs" });
+    proxy?.blackhole(true);
+    await cluster.nodes[0]?.cli("FLUSHALL");
+    await using application = createLocker({ mode: "single", nodes: cluster.urls });
+    await application.acquire("job", { waitMs: 60_000, autoExtend: false });
+    await cluster.nodes[0]?.cli("FLUSHALL");
+    proxy?.blackhole(false);
+    await waitFor(() => /killing sh|sh goes on/.test(cli.err), { what: "the pause ends" });
+    expect(cli.err).not.toContain("goes on");
+    expect((await cli.end()).code).toBe(74);
+  },
+);
+
 test("run pauses its command and lets it go on while its watchdog is out of action", async () => {
   skipFor(withoutLinux);
   const cluster = await startFleet(1);
