@@ -84,6 +84,19 @@ command was stopped; 127 command not found
 /** Long enough for a server outage of 10 s followed by the default grace period. */
 export const TTL_MS = 21_000;
 
+const FLAGS = {
+  ...NODE_FLAGS,
+  key: { type: "string", multiple: true },
+  shared: { type: "boolean", default: false },
+  wait: { type: "string", default: "0" },
+  grace: { type: "string", default: "5s" },
+  max: { type: "string" },
+  "once-per": { type: "string" },
+  "hold-at-least": { type: "string", default: "0" },
+  owner: { type: "string" },
+  quiet: { type: "boolean", default: false },
+} as const;
+
 export const runCommand: Command = {
   help: HELP,
   run,
@@ -91,18 +104,7 @@ export const runCommand: Command = {
 
 async function run(args: readonly string[], out: Terminal): Promise<number> {
   const [flags, command] = splitAtCommand(args);
-  const { values, positionals } = parsedFlags(flags, {
-    ...NODE_FLAGS,
-    key: { type: "string", multiple: true },
-    shared: { type: "boolean", default: false },
-    wait: { type: "string", default: "0" },
-    grace: { type: "string", default: "5s" },
-    max: { type: "string" },
-    "once-per": { type: "string" },
-    "hold-at-least": { type: "string", default: "0" },
-    owner: { type: "string" },
-    quiet: { type: "boolean", default: false },
-  });
+  const { values, positionals } = parsedFlags(flags, FLAGS);
   if (values.key === undefined) throw new UsageError("no key: give --key KEY");
   const [program, ...programArgs] = requireCommand(positionals, command);
   const waitMs = parseDuration("--wait", values.wait);

@@ -302,10 +302,10 @@ test("K4: a lone node's reclaim counts whatever its clock shows", async () => {
   expect([nodes.latest[0], lock.presence.countsFromUs()?.[0]]).toMatchObject([{ proposal: 501 }, 0]);
 });
 
-test("E2: a node that has named a rival has lacked the lock, whatever it replies later", async () => {
+test("E2: a node that has named a rival has lacked the lock, even if it takes it back", async () => {
   const { lock, confirm } = await held();
   await confirm("O f f");
-  await confirm("g t t");
-  await confirm("g m t");
+  lock.presence.set(0, "holds");
+  await confirm("t m t");
   expect(lock.isGone).toBe(true);
 });
