@@ -19,5 +19,5 @@ function problemsOf(file) {
   return [...readFileSync(file, "utf8").matchAll(/^\s*-- include (\S+)/gm)]
     .map(([, name = ""]) => posix.join(posix.dirname(file), name))
     .filter((included) => !files.includes(included))
-    .map((included) => `${file} includes ${included}, which is outside the kernel (docs/audit.md)`);
+    .map((included) => `${file} includes ${included}, which is outside the kernel (spec/audit.md)`);
 }

@@ -1,4 +1,4 @@
-// The kernel: the files in which a mistake can break S1, S2 or S3 (docs/audit.md). Each says so in its header, as does each file
+// The kernel: the files in which a mistake can break S1, S2 or S3 (spec/audit.md). Each says so in its header, as does each file
 // that the kernel trusts, so lint and the mutants check exactly what readers are told to audit.
 
 import { readFileSync } from "node:fs";

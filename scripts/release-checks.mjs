@@ -42,7 +42,7 @@ export const checksWith = (seed) => ({
   tools: project("tools", ["."]),
   docker: { run: ["test:docker"], inputs: [...TESTS, ...MANUAL, "test/contract", "test/integration"] },
   spec: { run: ["spec"], inputs: ["spec/*.pml", "scripts/spec.mjs"] },
-  proofs: { run: ["proofs"], inputs: [...TESTS, "spec", "docs/audit.md", "docs/algorithm.md"] },
+  proofs: { run: ["proofs"], inputs: [...TESTS, "spec"] },
   unit: project("unit", ["."]),
   releases: project("releases", [...TESTS, "test/releases", "test/stored", "CHANGELOG.md"]),
   search: project("search", [...TESTS, "test/search"]),

@@ -1,7 +1,7 @@
 // `npm run docs` builds the site into build/site, and `-- --serve` previews it. The generator has its own
 // package in site/, so that work on the code doesn't install it.
 
-import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
@@ -18,6 +18,9 @@ mkdirSync(PAGES);
 cpSync(`${root}README.md`, `${PAGES}index.md`);
 for (const each of ["docs", "CHANGELOG.md", "SECURITY.md"])
   cpSync(root + each, PAGES + each, { recursive: true });
+// The specification's pages ship too, but not the models beside them.
+for (const name of readdirSync(`${root}spec`))
+  if (name.endsWith(".md") && name !== "README.md") cpSync(`${root}spec/${name}`, `${PAGES}spec/${name}`);
 // Linked downloads: adapters, dashboard and alerts.
 const isDownload = (/** @type {string} */ path) => !path.endsWith(".md");
 cpSync(`${root}docs`, `${PAGES}public/docs`, { recursive: true, filter: isDownload });

@@ -17,7 +17,7 @@ function rulesIn(text: string): string[] {
   );
 }
 
-const [, section = ""] = /^## What is proved$(.*?)^## /ms.exec(read("docs/audit.md")) ?? [];
+const [, section = ""] = /^## What is proved$(.*?)^## /ms.exec(read("spec/audit.md")) ?? [];
 const ROWS = [...section.matchAll(/^\| ([A-Z]\d[^|]*)\|([^|]*)\|(.*)$/gm)].map(
   ([, rules = "", how = "", rest = ""]) => ({
     rules: rulesIn(rules),
@@ -27,7 +27,7 @@ const ROWS = [...section.matchAll(/^\| ([A-Z]\d[^|]*)\|([^|]*)\|(.*)$/gm)].map(
 );
 
 test("the table has each rule of the specification once", () => {
-  const [, rules = ""] = read("docs/algorithm.md").split(/^## Rules$/m);
+  const [, rules = ""] = read("spec/algorithm.md").split(/^## Rules$/m);
   const defined = [...rules.matchAll(/^<a id="\w+"><\/a>\*\*(\w+)\.\*\*/gm)].map(([, rule = ""]) => rule);
   expect(defined).toContain("N1");
   expect(ROWS.flatMap((row) => row.rules).toSorted()).toEqual(defined.toSorted());

@@ -1,5 +1,5 @@
 /*
- * The fence rule (docs/algorithm.md: N4 to N7, N9, R1, R2) as a specification that shares nothing with the code.
+ * The fence rule (spec/algorithm.md: N4 to N7, N9, R1, R2) as a specification that shares nothing with the code.
  *
  * Two proposers make two attempts each, one after the other, at three nodes. An attempt may win once a quorum granted
  * it, and may give up at any moment, granted or not; its release is sent when it ends. Any message

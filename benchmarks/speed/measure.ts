@@ -15,7 +15,7 @@ export const startContestants = (names: readonly Name[], { urls }: Cluster) =>
 export const WARM_UP_MS = 1_000;
 export const WARM_UP_AT_ONCE = 50;
 
-/** More records than a server has room for (docs/keys.md). */
+/** More records than a server has room for (spec/keys.md). */
 const OVER_BUDGET_KEYS = 30_000;
 /** Even then a record stays for 11 s. Only a load that has lasted longer pays for forgetting one with each new key. */
 export const LEAD_IN_MS = 13_000;

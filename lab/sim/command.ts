@@ -23,7 +23,7 @@ const ALL_VARIANTS = [...TOPOLOGY_VARIANTS, ...VARIANTS].join(", ");
 const HELP = `usage: holdfast sim [options]
 
 Runs the library with simulated servers and a simulated clock, while servers,
-network and processes fail, and checks every promise of docs/algorithm.md after
+network and processes fail, and checks every promise of spec/algorithm.md after
 every run. The seed of a run decides everything that happens in it.
 Its servers are independent, unless --with names a topology. With "any", the
 seeds take turns on those, on Sentinels, a moving address, a cluster and a quorum.

@@ -133,7 +133,7 @@ export class ExtraFaults {
     this.#context.later(() => (server.replicas = 1));
   }
 
-  /** Once for each server: a second swap would lose fences and keep the marker (docs/algorithm.md). */
+  /** Once for each server: a second swap would lose fences and keep the marker (spec/algorithm.md). */
   #swap(server: SimServer): void {
     if (this.#swapped.has(server)) return;
     this.#swapped.add(server);

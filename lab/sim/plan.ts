@@ -93,7 +93,7 @@ export function isExtra(fault: Fault): fault is ExtraFault {
   return EXTRA_FAULTS.some((extra) => extra === fault);
 }
 
-/** The assumption of S1 and of the properties of time, in the words of docs/algorithm.md. */
+/** The assumption of S1 and of the properties of time, in the words of spec/algorithm.md. */
 export const RIGHT_CLOCKS = "clocks of a majority are right";
 /** The assumption of S2, S3 and S4. */
 export const FENCES = "fences of nodes do not go back";

@@ -103,7 +103,7 @@ const sidebar = [
       { text: "Options", link: "/docs/options" },
       { text: "Command line", link: "/docs/cli" },
       { text: "Clients and runtimes", link: "/docs/integrations" },
-      { text: "Glossary", link: "/docs/glossary" },
+      { text: "Glossary", link: "/spec/glossary" },
       { text: "Troubleshooting", link: "/docs/troubleshooting" },
       { text: "FAQ", link: "/docs/faq" },
       { text: "Performance", link: "/docs/performance" },
@@ -117,10 +117,11 @@ const sidebar = [
   {
     text: "Internals",
     items: [
-      { text: "Promises and rules", link: "/docs/algorithm" },
-      { text: "Scheduling", link: "/docs/scheduling" },
-      { text: "Keys on a server", link: "/docs/keys" },
-      { text: "Auditing", link: "/docs/audit" },
+      { text: "Promises and rules", link: "/spec/algorithm" },
+      { text: "Known limits", link: "/spec/limits" },
+      { text: "Scheduling", link: "/spec/scheduling" },
+      { text: "Keys on a server", link: "/spec/keys" },
+      { text: "Auditing", link: "/spec/audit" },
     ],
   },
 ];

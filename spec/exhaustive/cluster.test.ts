@@ -129,7 +129,7 @@ const SAFE: readonly Setup[] = [
   { shards: 3, elections: [0, 1], assumes: "prompt" },
 ];
 
-/** The limits in docs/safety.md. */
+/** The limits in spec/limits.md. */
 const UNSAFE: readonly Setup[] = [
   { shards: 1, elections: [0], assumes: "nothing" },
   { shards: 3, elections: [0, 0], assumes: "nothing" },

@@ -235,7 +235,7 @@ const SAFE: readonly Setup[] = (
 /** A late move has fewer kinds of events. */
 const eventsMaxOf = ({ failover }: Setup) => (failover === LATE ? 5 : 4);
 
-/** The limits in docs/safety.md. */
+/** The limits in spec/limits.md. */
 const UNSAFE: readonly Setup[] = [
   { ...START, ...BOTH_FULL, failover: LATE, limit: "the replica was replaced" },
   { ...START, ...BOTH_FULL, failover: AT_ONCE, limit: "the statistics are reset" },

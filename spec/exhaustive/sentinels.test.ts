@@ -71,7 +71,7 @@ const SAFE: Record<string, Setup> = {
   "two are new, and the clients list all": { fresh: 2, isKnownInX: false, listsAll: true },
 };
 
-/** The limits in docs/safety.md. */
+/** The limits in spec/limits.md. */
 const UNSAFE: Record<string, Setup> = {
   "one was reset, and its client reaches no other": { fresh: 1, isKnownInX: true, listsAll: false },
   "two were reset": { fresh: 2, isKnownInX: true, listsAll: false, leastInX: 2 },

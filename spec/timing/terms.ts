@@ -1,5 +1,5 @@
 /**
- * The terms of docs/algorithm.md, and the assumptions of S1. Nothing here comes from the source, so a change there can't weaken them.
+ * The terms of spec/algorithm.md, and the assumptions of S1. Nothing here comes from the source, so a change there can't weaken them.
  *
  * All times are in ms. A name that ends in `At` is a moment by the reference time R, one in `Now` is a reading of a node's clock, and one in
  * `Clock` is a reading of a client's. A name that nothing defines is an unknown: a real number, or a Boolean if it begins with `is` or `has`.

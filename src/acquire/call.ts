@@ -1,6 +1,6 @@
 /**
  * Checks the keys and options of one call, before any node is asked.
- * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (spec/audit.md).
  */
 import type { Clock } from "../clock/clock.ts";
 import { reliableMs, STORED_TTL_MS, storedTtlMs, ttlForValidityMs, validityMs } from "../clock/validity.ts";

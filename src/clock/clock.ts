@@ -1,6 +1,6 @@
 /**
  * Time and randomness as parameters, so that the same code runs on the machine and in a simulation.
- * Kernel: mutual exclusion (S1) depends on this file, which says what a clock must measure (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which says what a clock must measure (spec/audit.md).
  */
 
 /** Fractional ms on a client's elapsed clock. Only differences are meaningful. */

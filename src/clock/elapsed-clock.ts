@@ -2,7 +2,7 @@
  * The clock by which leases end (K6). The monotonic clock stops during a suspend, and the wall clock may step. So this one follows the
  * monotonic clock and adds every forward jump of the wall or boot clock, plus the noise by which it may be measured too short. At worst,
  * leases end early.
- * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { TimeSource, Instant, Paced } from "./clock.ts";

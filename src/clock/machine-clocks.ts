@@ -1,6 +1,6 @@
 /**
  * The machine's time with its timers, which are captured at load time so that fake timers cannot swallow them.
- * Trusted: the kernel relies on this file to report the machine's clocks as they are (docs/audit.md).
+ * Trusted: the kernel relies on this file to report the machine's clocks as they are (spec/audit.md).
  */
 import * as nodeTimers from "node:timers";
 

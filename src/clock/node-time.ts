@@ -3,7 +3,7 @@
  * until a new one contradicts it, which means a clock step, or requests keep arriving later than it says, which means a slower network.
  * The estimate, τ (`tauUs`), is the median, so a minority of wrong clocks cannot move it. A pause of the client widens a bound at one end
  * only, so the estimate counts from the other: the sending of the request.
- * Kernel: mutual exclusion (S1) depends on this file, by which the restart guard compares clocks (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, by which the restart guard compares clocks (spec/audit.md).
  */
 import type { Instant } from "./clock.ts";
 import type { ClockAdvance, Offset, RateWatch } from "./rate-watch.ts";

@@ -1,6 +1,6 @@
 /**
  * Measures the client's clock against the nodes' clocks (K6).
- * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import type { Instant, Paced } from "./clock.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Timers on the elapsed clock. They share one alarm of the machine.
- * Trusted: the kernel relies on this file to report the machine's clocks as they are (docs/audit.md).
+ * Trusted: the kernel relies on this file to report the machine's clocks as they are (spec/audit.md).
  */
 import { outside } from "../support/callbacks.ts";
 import { messageOf } from "../support/text.ts";

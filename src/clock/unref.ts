@@ -1,6 +1,6 @@
 /**
  * Whether timers keep the process alive.
- * Kernel: mutual exclusion (S1) depends on this file, whose clock times quarantines and mandates (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, whose clock times quarantines and mandates (spec/audit.md).
  */
 import type { Clock } from "./clock.ts";
 

@@ -1,6 +1,6 @@
 /**
  * How long a lock can be trusted, given its ttl, clock drift and the clock window (C4, K2, K3).
- * Kernel: mutual exclusion (S1) depends on this file, by which a lease ends before its lock (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, by which a lease ends before its lock (spec/audit.md).
  */
 
 export interface ValidityRules {
@@ -18,7 +18,7 @@ const EXPIRY_GRID_MS = 2;
 
 /**
  * M, in windows: how much sooner than its ttl a lock can end on the node that two quorums share, if that node's clock is wrong. In each
- * quorum the node is within W of a good clock, and two good clocks are within W of each other: see "Why the margin is 3 W" in docs/algorithm.md.
+ * quorum the node is within W of a good clock, and two good clocks are within W of each other: see "Why the margin is 3 W" in spec/algorithm.md.
  */
 const MARGIN_WINDOWS = 3;
 

@@ -1,7 +1,7 @@
 /**
  * Cluster mode: routes each call to the node of its hash slot, and reports the masters as the fleet.
  * Trusted: the kernel relies on this file to pass on the client's key prefix unchanged, and to repeat a declaration of `init` only for
- * the incarnation that it first saw (G4, docs/audit.md).
+ * the incarnation that it first saw (G4, spec/audit.md).
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";

@@ -1,7 +1,7 @@
 /**
  * With a guard, a client also admits the slots that it does not use (D3). Otherwise a slot's quarantine would begin with its first lock,
  * hours after a failover. Clients pick slots at random, and slow down where others have done the work.
- * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, docs/audit.md).
+ * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, spec/audit.md).
  */
 import type { Timer } from "../clock/clock.ts";
 import { faultOf, mayHaveRun } from "../fleet/faults.ts";

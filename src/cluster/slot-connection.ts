@@ -1,7 +1,7 @@
 /**
  * Connects a hash slot to the master that serves it now. To the restart guard, a moved slot is a name that leads to another server.
  * Trusted: the kernel relies on this file to tell a hash slot when its server changes, and to pass on the client's key prefix
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import { type Clock, nextMicrotask, type Timer } from "../clock/clock.ts";

@@ -1,6 +1,6 @@
 /**
  * Parses CLUSTER SLOTS.
- * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (docs/audit.md).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
  */
 import type { OwnedSlots } from "../redis/mandate/cluster.ts";
 import type { Address } from "../redis/address/address-map.ts";

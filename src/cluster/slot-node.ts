@@ -2,7 +2,7 @@
  * A hash slot is a node whose server can change. It has the protocol, guard and marker of a single server.
  * Requests that no server executed are retried briefly, so callers do not notice a resharding (D2).
  * Trusted: the kernel relies on this file to forward requests, votes and the key prefix unchanged, with the facts of the slot's own
- * server (docs/audit.md).
+ * server (spec/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";

@@ -1,6 +1,6 @@
 /**
  * Hash slots and their tags. The tags are part of stored key names, so they must never change; a test pins them.
- * Trusted: the kernel relies on this file to keep one marker for each hash slot (docs/audit.md).
+ * Trusted: the kernel relies on this file to keep one marker for each hash slot (spec/audit.md).
  */
 import calculateSlot from "cluster-key-slot";
 

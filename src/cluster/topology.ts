@@ -1,6 +1,6 @@
 /**
  * Which master serves which slot. With a guard, every poll asks each server for its slot map, and the mandate rests on those (D1).
- * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (docs/audit.md).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
  */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";

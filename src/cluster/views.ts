@@ -1,6 +1,6 @@
 /**
  * What each server says about its cluster, and whose slot map a client follows. No vote depends on that choice (D1).
- * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (docs/audit.md).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
  */
 import type { Instant } from "../clock/clock.ts";
 import { MANDATE_MS } from "../redis/mandate/authority.ts";

@@ -1,7 +1,7 @@
 /**
  * The votes of a node that has failed, or was not asked.
  * Trusted: the kernel relies on this file to tell a refused request from one that may have run, since only the first lets `init`
- * repeat a declaration (docs/audit.md).
+ * repeat a declaration (spec/audit.md).
  */
 import type { Faulted } from "../node/lock-node.ts";
 import { ConnectionEndedError, NotServedError } from "../redis/connection.ts";

@@ -5,7 +5,7 @@
  * - schedule/ decides when the periodic checks run, and calls the `check…` methods.
  *
  * Trusted: the kernel relies on this file to forward requests, replies and `INFO` unchanged, and to report a lost connection
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";

@@ -1,6 +1,6 @@
 /**
  * The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid.
- * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (docs/audit.md).
+ * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import { OwnAbort } from "../support/callbacks.ts";

@@ -2,7 +2,7 @@
  * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal, by a local timer or at a check,
  * before the validity ends (K2), and never revives a lease that is lost or released. A lease whose lock outlasts its validity is in
  * doubt in between, unless its holder has been told (E6).
- * Kernel: mutual exclusion (S1) depends on this file, which decides `isHeld()` (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which decides `isHeld()` (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";

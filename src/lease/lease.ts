@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * The lock as its user sees it.
- * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (docs/audit.md).
+ * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";

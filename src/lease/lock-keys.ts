@@ -1,6 +1,6 @@
 /**
  * Which keys a call locks on the nodes, and which of them it shares with other readers.
- * Kernel: mutual exclusion (S1) depends on this file, by which a lease covers the keys that its caller named (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, by which a lease covers the keys that its caller named (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Configuration, Configured } from "../node/configuration.ts";

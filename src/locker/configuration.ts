@@ -1,7 +1,7 @@
 /**
  * Reads the user's options a second time, independently of the code that validates them and builds the locker. The kernel's parts work
  * with this reading alone, so no setting can be lost or changed on its way to them.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Configuration, Declaring, SafetyTerms, Voter } from "../node/configuration.ts";

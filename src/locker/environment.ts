@@ -1,6 +1,6 @@
 /**
  * The process around a locker: this machine, or a simulated one (lab/sim).
- * Trusted: the kernel relies on this file to pass on the user's options, the machine's clocks and unique names (docs/audit.md).
+ * Trusted: the kernel relies on this file to pass on the user's options, the machine's clocks and unique names (spec/audit.md).
  */
 import { type CallKind, type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../support/callbacks.ts";

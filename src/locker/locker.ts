@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * The public calls. Each is checked here and passed to the shard of its keys; CONTRIBUTING.md shows the rest of the path.
- * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (spec/audit.md).
  */
 import { setMaxListeners } from "node:events";
 

@@ -1,6 +1,6 @@
 /**
  * A locker's calls, bound to one key.
- * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (spec/audit.md).
  */
 import type { Attempt } from "../acquire/failures.ts";
 import { checkCalls, surplusOf, warnOfArgument } from "../call-forms.ts";

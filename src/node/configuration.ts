@@ -1,7 +1,7 @@
 /**
  * The settings that safety depends on, and the kernel's checks of what other code builds from them. Types only: options/safety-terms.ts has
  * the defaults, and locker/configuration.ts the checks.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { ValidityRules } from "../clock/validity.ts";
 import type { KeptTerms } from "./memory/stored-keys.ts";

@@ -1,6 +1,6 @@
 /**
  * Votes that mean "unknown".
- * Kernel: mutual exclusion (S1) depends on this file, since a request that was sent may have been executed (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, since a request that was sent may have been executed (spec/audit.md).
  */
 import type { Faulted } from "./lock-node.ts";
 

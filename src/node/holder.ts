@@ -1,7 +1,7 @@
 /**
  * A lock's value is `<owner>#<fence>.<unique>`, then optionally a space and a note. Other Redlock clients write arbitrary values.
  * The fence is there for inspection: the fence key may be higher, since failed attempts raise it (R2).
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which gives each attempt its own value (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which gives each attempt its own value (spec/audit.md).
  */
 
 export const SEPARATOR = "#";

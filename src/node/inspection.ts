@@ -1,7 +1,7 @@
 /**
  * Reads who holds a key, and which nodes can vote. Writes nothing.
  * Trusted: the kernel relies on this file to report each node's reply to a read once, and as that node's, since an adoption relies on
- * it (docs/audit.md).
+ * it (spec/audit.md).
  */
 import type { Clock } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";

@@ -1,7 +1,7 @@
 /**
  * The keys on a server. A lock has the name its user chose, so that other Redlock clients contend for the same key; the names of all other keys
  * are reserved. The fence, queue and readers of a lock share its hash tag, and so its cluster slot.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, by which all clients use the same keys (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, by which all clients use the same keys (spec/audit.md).
  */
 
 export const MARKER_KEY = "holdfast:node";

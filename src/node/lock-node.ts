@@ -1,7 +1,7 @@
 /**
  * Requests to a node, and its votes: the same for Redis, memory mode and the simulation.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which defines what requests and votes mean
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import type { Instant } from "../clock/clock.ts";

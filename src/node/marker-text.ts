@@ -1,6 +1,6 @@
 /**
  * The stored format of the marker, `holdfast:node`.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import { notedTtlMs, type NoteRules } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";

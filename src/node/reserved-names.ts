@@ -1,7 +1,7 @@
 /**
  * The names that hold this library's own data, which no lock may have.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which keeps locks from overwriting fences and markers
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import * as names from "./key-names.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Each check returns the value or its default, or throws an error that names the option, the rule and the value.
- * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (spec/audit.md).
  */
 import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:events";
 

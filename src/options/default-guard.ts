@@ -1,7 +1,7 @@
 /**
  * HOLDFAST_DEFAULT_GUARD replaces the default of `restartGuard` in a whole process, for tests that don't own the locker's options. It is not
  * HOLDFAST_RESTART_GUARD, which is set for the command line on hosts whose programs must stay strict.
- * Trusted: the kernel relies on this file to leave a guard that the user has chosen as it is (docs/audit.md).
+ * Trusted: the kernel relies on this file to leave a guard that the user has chosen as it is (spec/audit.md).
  */
 import { isObject, oneOf } from "./checks.ts";
 import type { LockerOptions } from "./options.ts";

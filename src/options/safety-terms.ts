@@ -1,6 +1,6 @@
 /**
  * The defaults of the options that safety depends on (S1–S3). settings.ts only rejects values; it never changes one.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { DRIFT_FACTOR, leadMs, QUARANTINE_TTL_MS_MAX, storedTtlMs, TTL_MS_MAX } from "../clock/validity.ts";
 import type { RestartGuard, SafetyValues } from "../node/configuration.ts";

@@ -1,6 +1,6 @@
 /**
  * Checks a locker's options and fills in defaults. Every accepted configuration leaves at least half the ttl as validity.
- * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (spec/audit.md).
  */
 import { hostname } from "node:os";
 

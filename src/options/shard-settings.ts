@@ -1,6 +1,6 @@
 /**
  * Checks the options `nodes` and `shards`.
- * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (spec/audit.md).
  */
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../support/text.ts";

@@ -1,7 +1,7 @@
 /**
  * Takes over a lock that another process detached (H1). That process sends no more top-ups, so a quorum that
  * has the lock now, and has lost no data since the detach, has had it all along (E6).
- * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import { leadMs, reliableMs } from "../clock/validity.ts";
 import type { KernelContext } from "./context.ts";

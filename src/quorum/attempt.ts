@@ -1,6 +1,6 @@
 /**
- * The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md).
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of spec/algorithm.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { reliableMs } from "../clock/validity.ts";
 import { holderOf } from "../node/holder.ts";

@@ -1,6 +1,6 @@
 /**
  * Everything that the kernel takes from outside. Types only.
- * Kernel: mutual exclusion (S1) depends on this file, which limits what other code can do to a vote (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which limits what other code can do to a vote (spec/audit.md).
  */
 import type { Clock, Entropy, Instant } from "../clock/clock.ts";
 import type { HorizonRules } from "../clock/validity.ts";

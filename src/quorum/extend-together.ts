@@ -1,6 +1,6 @@
 /**
  * For thousands of leases: one request extends many locks (K3), at a tenth of the client's cost per lock.
- * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import { validityMs } from "../clock/validity.ts";

@@ -1,6 +1,6 @@
 /**
  * Extends one lock (E2, E5, E6, K3, K4, K13). No other file prolongs a validity.
- * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";

@@ -1,7 +1,7 @@
 /**
  * A lock on the nodes, and the border of the kernel. Outside code gets a `Grant` with a `HeldLock`: it cannot
  * make either or set a validity, and assertions stop it from ending a lock under a valid lease.
- * Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";

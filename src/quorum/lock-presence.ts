@@ -1,7 +1,7 @@
 /**
  * What the client knows of one lock on each node: which nodes count in an extension (E2), need the lock restored by a top-up (K4), or need
  * a release (C5).
- * Kernel: mutual exclusion (S1) depends on this file, which notices an interrupted lock (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which notices an interrupted lock (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Refused, Vote } from "../node/lock-node.ts";

@@ -1,7 +1,7 @@
 /**
  * Connects the kernel to what can only cost time: the limits (C8), timeouts and the nodes' queues.
  * Trusted: the kernel relies on this file to report each node's reply to a read once, and as that node's, since an adoption relies on
- * it (docs/audit.md).
+ * it (spec/audit.md).
  */
 import { reliableMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";

@@ -1,7 +1,7 @@
 /**
  * Sends one request to the nodes and counts their votes (C3, C4). Each server votes at most once.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which decides whether a quorum has granted
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";

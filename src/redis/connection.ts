@@ -1,7 +1,7 @@
 /**
  * The types between lockers, connections and client libraries.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (docs/audit.md).
+ * reconnect (spec/audit.md).
  */
 import type { RedisOptions } from "ioredis";
 

@@ -1,7 +1,7 @@
 /**
  * One locker's use of a shared `Server`. A closed link sends and reports nothing, whatever the other lockers do.
  * Trusted: the kernel relies on this file to pass on the client's key prefix, and whether the server is behind Sentinel
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import { nextMicrotask } from "../clock/clock.ts";

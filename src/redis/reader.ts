@@ -1,6 +1,6 @@
 /**
  * How the restart guard reads a server. Types only.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which says how old a reply may be (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which says how old a reply may be (spec/audit.md).
  */
 
 /** A reading that runs no script. */

@@ -1,7 +1,7 @@
 /**
  * One Redis server, as all lockers of a process with equal inputs share it: a connection for requests, one for notices while a call
  * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
- * Trusted: the kernel relies on this file to give no older reading than was asked for (docs/audit.md).
+ * Trusted: the kernel relies on this file to give no older reading than was asked for (spec/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";

@@ -1,6 +1,6 @@
 /**
  * The registry of a process: one `Server` for all lockers with equal inputs.
- * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login (docs/audit.md).
+ * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login (spec/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { unrefed } from "../clock/unref.ts";

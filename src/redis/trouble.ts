@@ -2,7 +2,7 @@
  * Gives an error its cause. Only this file reads an error's text, and only the text as a server, Node or a client library wrote it. Those
  * put hosts, paths, users and keys after their own first words, so every pattern here is anchored at the start.
  * Trusted: the kernel relies on this file to tell a refused request from one that may have run, since only the first lets `init`
- * repeat a declaration (docs/audit.md).
+ * repeat a declaration (spec/audit.md).
  */
 import type { Cause } from "../support/cause.ts";
 import { messageOf } from "../support/text.ts";

@@ -1,7 +1,7 @@
 /**
  * Assertions.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, since the kernel checks its input with it
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 
 /** Stays on in production: a broken invariant must end in an error, not in a wrong lock. Pass a constant, which costs nothing to build. */

@@ -1,6 +1,6 @@
 /**
  * Why a connection or a request failed. redis/trouble.ts gives each error its cause as it enters; no other code reads an error's text.
- * Kernel: mutual exclusion (S1) depends on this file only in that faults carry this type. No grant depends on a cause (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file only in that faults carry this type. No grant depends on a cause (spec/audit.md).
  */
 export type Cause =
   // The network.

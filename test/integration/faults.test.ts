@@ -1,6 +1,6 @@
 /**
  * Under each fault of a real server, a lock is never granted twice, never hangs, reports its loss in time and leaves nothing
- * behind. Rule numbers refer to docs/algorithm.md. What depends on the timers of a lease is in scripted/server-faults.test.ts.
+ * behind. Rule numbers refer to spec/algorithm.md. What depends on the timers of a lease is in scripted/server-faults.test.ts.
  */
 import { stat } from "node:fs";
 

@@ -451,6 +451,7 @@ test("the package's top level contains no build leftovers", () => {
     "dist",
     "docs",
     "package.json",
+    "spec",
     "src",
   ]);
 });

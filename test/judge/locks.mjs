@@ -3,7 +3,7 @@ import { Refusal } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Lease} Lease */
 /** @typedef {import("./leases.mjs").Fact} Fact */
-/** @typedef {(promise: string) => boolean} Promised whether this promise of docs/algorithm.md applies to the run */
+/** @typedef {(promise: string) => boolean} Promised whether this promise of spec/algorithm.md applies to the run */
 
 /**
  * @typedef {object} LockState

@@ -10,7 +10,7 @@ import { judgeHistory } from "./verdict.mjs";
 
 const HELP = `usage: npm run judge -- FILE…
 
-Reads histories (lines of JSON) and looks for an order of all that happened that keeps the promises of docs/algorithm.md.
+Reads histories (lines of JSON) and looks for an order of all that happened that keeps the promises of spec/algorithm.md.
 A folder stands for its .jsonl files, and - for standard input.
 
 Exit codes: 0 each history has such an order, 1 one has none, 2 there was nothing to judge, or a file could not be judged.`;

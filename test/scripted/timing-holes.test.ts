@@ -1,6 +1,6 @@
 /**
  * Counterexamples of the models in spec/timing, played against the real Locker. Each gives two holders without its rule. The last ones do
- * anyway: they break an assumption of S1, and docs/safety.md lists them.
+ * anyway: they break an assumption of S1, and spec/limits.md lists them.
  */
 import { describe, expect, test } from "vitest";
 

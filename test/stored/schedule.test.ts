@@ -19,8 +19,8 @@ test("a daily job that failed seven hours ago is retried, and ends with that per
   expect((await locker.inspect("report")).remainingMs).toBeCloseTo((21.6 - 7) * HOUR_MS, -6);
 });
 
-test("the example of docs/keys.md is read without loss, also with a further field", () => {
+test("the example of spec/keys.md is read without loss, also with a further field", () => {
   const [text = ""] =
-    /period=.*/.exec(readFileSync(new URL("../../docs/keys.md", import.meta.url), "utf8")) ?? [];
+    /period=.*/.exec(readFileSync(new URL("../../spec/keys.md", import.meta.url), "utf8")) ?? [];
   for (const more of ["", " later=1"]) expect(scheduleText(parseSchedule(text + more)!)).toBe(text);
 });

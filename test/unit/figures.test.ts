@@ -177,7 +177,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   ],
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
   "options.md": () => [`Up to ${NOTE_LENGTH_MAX} characters`],
-  "safety.md": () => [`within ${INCARNATION_CHECK_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
+  "../spec/limits.md": () => [`within ${INCARNATION_CHECK_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
   "start.md": () => {
     const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
     return [

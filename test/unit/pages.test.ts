@@ -1,7 +1,7 @@
 /** The commands that pages mention exist, and their links resolve. `npm run lint` checks the paths that they name. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 // Pages name their paths with forward slashes, which Windows accepts too.
-import { dirname, join } from "node:path/posix";
+import { dirname, extname, join } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
@@ -9,10 +9,11 @@ import { expect, test } from "vitest";
 import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const PAGES = ["", "docs", "docs/guides", "scripts", "test", "test/chaos", "benchmarks"].flatMap((folder) =>
-  readdirSync(join(root, folder))
-    .filter((name) => name.endsWith(".md"))
-    .map((name) => join(folder, name)),
+const PAGES = ["", "docs", "docs/guides", "spec", "scripts", "test", "test/chaos", "benchmarks"].flatMap(
+  (folder) =>
+    readdirSync(join(root, folder))
+      .filter((name) => name.endsWith(".md"))
+      .map((name) => join(folder, name)),
 );
 
 function textOf(page: string): string {
@@ -66,17 +67,21 @@ test.each(PAGES.filter(isInManual))("every relative link in %s stays in the manu
 });
 
 function isIn(places: readonly string[], file: string): boolean {
-  return places.some((place) => file === place || file.startsWith(`${place}/`));
+  const pattern = join(dirname(file), `*${extname(file)}`);
+  return places.some((place) => place === file || place === pattern || file.startsWith(`${place}/`));
 }
 
 function isInManual(file: string): boolean {
   const isPacked = isIn([...FILES, "README.md", "LICENSE"], file) && !isIn(LEFT_OUT, file);
-  return isPacked && (dirname(file) === "." || isIn(["docs"], file));
+  return isPacked && (dirname(file) === "." || isIn(["docs", "spec"], file));
 }
 
-test.each(PAGES.filter((page) => page.startsWith("docs/")))("the site's navigation links to %s", (page) => {
-  expect(textOf("site/.vitepress/config.mjs")).toContain(`"/${page.replace(/\.md$/, "")}"`);
-});
+test.each(PAGES.filter((page) => page.includes("/") && isInManual(page)))(
+  "the site's navigation links to %s",
+  (page) => {
+    expect(textOf("site/.vitepress/config.mjs")).toContain(`"/${page.replace(/\.md$/, "")}"`);
+  },
+);
 
 test("the fault catalogue lists every chaos scenario", () => {
   const [, catalogue = ""] =

@@ -9,8 +9,8 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** A definition is an anchor followed by the rule's number. */
 const DEFINITION = /^<a id="([^"]*)"><\/a>\*\*([A-Z]\d+)\.\*\*/gm;
-const PAGE = "docs/algorithm.md";
-const OTHER_PAGES = ["docs/scheduling.md", "docs/keys.md"];
+const PAGE = "spec/algorithm.md";
+const OTHER_PAGES = ["spec/scheduling.md", "spec/keys.md"];
 
 const FOLDERS = ["src", "lab", "cli", "test", "docs", "scripts", "spec", "benchmarks", "demo", "examples"];
 const TEXT = /\.(?:ts|mjs|pml|md|svg)$/;

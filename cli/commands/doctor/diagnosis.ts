@@ -195,7 +195,7 @@ const ADVICE: Partial<Record<Cause, string>> = {
   "cannot-save":
     "check its disk and its log: it takes no writes until a snapshot or its append-only file is saved",
   "fence-ahead":
-    "wait until its clock has caught up, and don't set it forward; see docs/safety.md under Clocks",
+    "wait until its clock has caught up, and don't set it forward; see spec/limits.md#clocks",
   "lacks-replicas": "bring its replicas back, or ask for fewer: min-replicas-to-write, waitReplicas",
 };
 

@@ -235,7 +235,7 @@ function renderExpectations({ scenario, history, used }: PlayedScenario): Markup
   const { breaks, outcomes = [], check } = scenario.expect;
   const properties =
     breaks === undefined
-      ? `one holder at a time, and growing fences: the promises ${promises} (docs/algorithm.md)`
+      ? `one holder at a time, and growing fences: the promises ${promises} (spec/algorithm.md)`
       : `only the unconditional properties, since this assumption is broken: ${breaks}`;
   const items = [
     ...(used?.library === "other" ? [] : [properties]),

@@ -54,7 +54,7 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
   {
     name: "clocks-there-and-back",
     title: "Two of three clocks jump there and back five times a second: exclusion may fail, fences hold.",
-    // Most clocks are wrong here, so data must not be lost as well (docs/algorithm.md).
+    // Most clocks are wrong here, so data must not be lost as well (spec/algorithm.md).
     cluster: { aof: true },
     rows: [23],
     work: { kind: "register", sectionMs: [100, 600] },

@@ -1,6 +1,6 @@
 /**
  * The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, TTL_MS_MAX, type ValidityRules } from "../../clock/validity.ts";

@@ -1,7 +1,7 @@
 /**
  * The restart guard (G1–G8): which servers may vote, and from when. A new incarnation gets a marker with its start time, and
  * stays in quarantine until every lock that it may have forgotten has expired. The script checks the marker again with every vote.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import type { Clock } from "../../clock/clock.ts";

@@ -2,7 +2,7 @@
  * One call of `init`, which declares that no lock is outstanding and so ends the quarantines (G4). A declaration can fail by arriving
  * late, or because a busy process cannot compare the clocks, so it is repeated. Locks may be granted meanwhile, and a later incarnation
  * may have forgotten them. A repeat therefore declares only the incarnation that `init` first saw.
- * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, docs/audit.md).
+ * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, spec/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
 import { sleep, within } from "../../clock/latch.ts";

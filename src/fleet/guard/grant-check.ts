@@ -1,7 +1,7 @@
 /**
  * A script can't see an eviction, and one that skips INFO can't see a promotion either. The client then checks for it, by an INFO that
  * it sends after the script's reply (G19).
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { SafetyValues } from "../../node/configuration.ts";
 import type { Vote } from "../../node/lock-node.ts";

@@ -1,7 +1,7 @@
 /**
  * What this client has itself seen of the incarnations at one address (G3, G6, G8). A marker alone can overstate an
  * incarnation's age: the node's clock may jump, and the address may have led to another server in between.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 import type { Marker } from "../../node/lock-node.ts";

@@ -10,9 +10,9 @@
  * - a server that can be replaced has a mandate, which is a recent confirmation that it is still the primary (`#mandateFault`);
  * - as many replicas as `waitReplicas` demands have the lock (`#replicated`).
  *
- * `restartGuard: "trust"` does without quarantines and mandates. docs/glossary.md explains the terms, and docs/algorithm.md has the
+ * `restartGuard: "trust"` does without quarantines and mandates. spec/glossary.md explains the terms, and spec/algorithm.md has the
  * numbered rules.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";

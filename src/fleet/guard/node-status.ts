@@ -1,6 +1,6 @@
 /**
  * What a client has read from a server, and what it concluded.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";

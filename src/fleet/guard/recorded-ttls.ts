@@ -1,7 +1,7 @@
 /**
  * The ttls that other clients have recorded on a server, in its marker and its notes (list-record.ts) (G15). They stand in for the ttls
  * that the servers granted, once those are lost.
- * Kernel: mutual exclusion (S1) depends on this file if clients differ in their ttls (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file if clients differ in their ttls (spec/audit.md).
  */
 import { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 import type { Marker } from "../../node/lock-node.ts";

@@ -1,6 +1,6 @@
 /**
  * A grant counts only once `waitReplicas` replicas have it (G10). A release may be lost in a failover: the lock then expires.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { Faulted, Vote } from "../../node/lock-node.ts";

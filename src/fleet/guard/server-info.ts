@@ -1,6 +1,6 @@
 /**
  * Reads a server's identity and marker (G1), and decides whether it may vote (G2).
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
 import { departedReplicasIn } from "../../redis/mandate/address.ts";

@@ -1,6 +1,6 @@
 /**
  * Reads one node's INFO, time and marker, and drops a reading whose session has ended: it may describe another server.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { Reader } from "../../redis/reader.ts";

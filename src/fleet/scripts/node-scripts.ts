@@ -1,7 +1,7 @@
 /**
  * The scripts that a node runs, with their digests.
  * Trusted: the kernel relies on this file to run the script that was asked for, and to forward its arguments and reply unchanged
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import { createHash } from "node:crypto";
 

@@ -1,7 +1,7 @@
 /**
  * Runs the scripts of one node, turns errors into faults, and remembers whether the server refuses to vote.
  * Trusted: the kernel relies on this file to run the script that was asked for, and to forward its arguments and reply unchanged
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Cause } from "../../support/cause.ts";
 import { type Clock, nextMicrotask } from "../../clock/clock.ts";

@@ -1,6 +1,6 @@
 /**
  * Reads the record of a server's first mandate without the script (P5). What it reads can only postpone an admission.
- * Trusted: the kernel relies on this file to forward the record unchanged (docs/audit.md).
+ * Trusted: the kernel relies on this file to forward the record unchanged (spec/audit.md).
  */
 import {
   mandateKey,

@@ -1,7 +1,7 @@
 /**
  * `holdfast/node-redis`. Each connection is a duplicate of the user's client that never queues or reconnects.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (docs/audit.md).
+ * reconnect (spec/audit.md).
  */
 import { warnOfSurplus } from "../../call-forms.ts";
 import { syncResult } from "../../support/callbacks.ts";

@@ -1,6 +1,6 @@
 /** Which period a run of `oncePer` belongs to, and when that period ends (O2). Pure. All times are in ms, by the nodes' clocks. */
 
-/** What the nodes remember of a job's timers. docs/keys.md describes how it is stored. */
+/** What the nodes remember of a job's timers. spec/keys.md describes how it is stored. */
 export interface Schedule {
   readonly periodMs: number;
   /** When the last period with a run was due. The others are due whole periods later. */

@@ -1,6 +1,6 @@
 /**
  * One locker's side in the thread: a locker of its own, which adopts the leases, and a watch on the main thread's pulse (H2, H4).
- * Trusted: the kernel relies on this file to give each report to its own lease (docs/audit.md).
+ * Trusted: the kernel relies on this file to give each report to its own lease (spec/audit.md).
  */
 import type { Instant, Timer } from "../../clock/clock.ts";
 import { leadAfter, otherInstant } from "../../clock/other-clock.ts";

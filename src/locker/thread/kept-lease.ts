@@ -1,6 +1,6 @@
 /**
  * One lease in the thread that renews it. It is an ordinary adopted lease (H1), which reports every change to the main thread (H2).
- * Trusted: the kernel relies on this file to report the lease's own validity and loss (docs/audit.md).
+ * Trusted: the kernel relies on this file to report the lease's own validity and loss (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 import { LeaseLostError } from "../../errors.ts";

@@ -1,6 +1,6 @@
 /**
  * A locker's options as plain data, from which a thread can build a locker on the same servers.
- * Trusted: the kernel relies on this file to change no option that safety rests on (docs/audit.md).
+ * Trusted: the kernel relies on this file to change no option that safety rests on (spec/audit.md).
  */
 import { ConfigError } from "../../errors.ts";
 import type { LockerOptions } from "../../options/options.ts";

@@ -1,7 +1,7 @@
 /**
  * The main thread's side of a lease that a thread renews (H2). It sends the nodes no round. Its rules are those of any lease, applied
  * to the times that the thread has last reported.
- * Trusted: the kernel relies on this file to read the thread's reports before each check (docs/audit.md).
+ * Trusted: the kernel relies on this file to read the thread's reports before each check (spec/audit.md).
  */
 import type { Acquisition } from "../../acquire/acquirer.ts";
 import { type Instant, nextMicrotask } from "../../clock/clock.ts";

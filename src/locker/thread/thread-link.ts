@@ -1,6 +1,6 @@
 /**
  * A locker's side of the thread that renews its leases with `maxBlockMs` (H2). It starts at the first such call.
- * Trusted: the kernel relies on this file to give each report to its own lease (docs/audit.md).
+ * Trusted: the kernel relies on this file to give each report to its own lease (spec/audit.md).
  */
 import type { Acquisition, LeaseThread } from "../../acquire/acquirer.ts";
 import { type Clock, nextMicrotask } from "../../clock/clock.ts";

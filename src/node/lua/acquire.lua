@@ -3,7 +3,7 @@
   quarantine (N1, N2). EXCHANGE is an ACQUIRE that names the previous holder (X1). Begin with the function
   `acquire`, at the end.
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
 
   Fields, in order. All but the first two may be empty or missing.
     holder         v: the lock's value, unique to the attempt

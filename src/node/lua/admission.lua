@@ -3,7 +3,7 @@
   other cases.
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
-  (docs/audit.md).
+  (spec/audit.md).
 
   Takes  ARGV of vote.lua
   Gives  is_current_marker

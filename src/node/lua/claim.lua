@@ -2,7 +2,7 @@
   A waiter's claim, and the reservation that it leads to (Q9). memory/claims.ts describes both formats.
 
   Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock
-  (docs/audit.md).
+  (spec/audit.md).
 
   Takes  nothing
   Gives  reservation_for

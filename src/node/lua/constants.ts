@@ -2,7 +2,7 @@
  * The constants of the Lua files. `npm run lua` inlines their values.
  *
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, by which the scripts read their arguments and the stored
- * data (docs/audit.md).
+ * data (spec/audit.md).
  */
 import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";

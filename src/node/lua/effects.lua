@@ -3,7 +3,7 @@
   unless the script opts in to the replication of its effects.
 
   Kernel: mutual exclusion (S1) depends on this file, since a replica must store what its primary stored
-  (docs/audit.md).
+  (spec/audit.md).
 
   Takes  nothing
   Gives  nothing

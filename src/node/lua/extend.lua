@@ -2,7 +2,7 @@
   EXTEND moves the end of all keys of a request or none (E1 to E3). vote.lua has checked the incarnation and
   its quarantine (N1, N2). A writer that names its key as shared becomes a reader (J6).
 
-  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
   Fields
     holder        v: the lock's value

@@ -9,7 +9,7 @@
   End to end, on one node, it gives 1.1 times the locks per second with one lock in flight, and 1.2 times
   with 50 (benchmarks/costs.md).
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  fast_acquire

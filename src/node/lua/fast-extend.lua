@@ -9,7 +9,7 @@
   End to end, with 50 extensions in flight, it gives 1.3 times the extensions per second
   (benchmarks/costs.md).
 
-  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  fast_extend

@@ -8,7 +8,7 @@
   End to end, with 10 locks in flight, it gives 1.1 times the locks per second
   (benchmarks/costs.md).
 
-  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  fast_release

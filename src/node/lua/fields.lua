@@ -1,7 +1,7 @@
 --[[
   Splits the marker into its fields.
 
-  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
 
   Takes  nothing
   Gives  split_marker

@@ -3,7 +3,7 @@
   backup caused the change, and doesn't after a restart or a promotion.
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
-  (docs/audit.md).
+  (spec/audit.md).
 
   Takes  nothing
   Gives  read_history, has_stayed_primary

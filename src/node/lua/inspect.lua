@@ -2,7 +2,7 @@
   INSPECT reads keys, and writes nothing.
 
   Kernel: mutual exclusion (S1) depends on this file, by which a client verifies or adopts a lock
-  (docs/audit.md).
+  (spec/audit.md).
 
   KEYS   1   the marker
          2…  three for each key: its lock, its record, and its readers

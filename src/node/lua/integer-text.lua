@@ -1,7 +1,7 @@
 --[[
   Writes fences, ends and ttls as text.
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
 
   Takes  nothing
   Gives  integer_text

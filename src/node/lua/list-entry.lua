@@ -1,7 +1,7 @@
 --[[
   Writes a lock name as the list of records has it (record-list.lua).
 
-  Kernel: mutual exclusion (S1) depends on this file only in that it must change no key (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file only in that it must change no key (spec/audit.md).
 
   Takes  nothing
   Gives  escaped

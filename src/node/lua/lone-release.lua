@@ -5,7 +5,7 @@
   End to end, on one node, it gives 1.07 times the locks per second with one lock in flight
   (benchmarks/costs.md).
 
-  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
   KEYS   1  the waiting flag
          2  the lock

@@ -2,7 +2,7 @@
   LOWER_FENCES caps fences at now + B, and keeps the rest of each record (N10). Only an operator's reset of
   the fences runs it, since these keys may then get smaller fences than before (S2).
 
-  Trusted: the kernel relies on this file to lower only fences that lie in the future (docs/audit.md).
+  Trusted: the kernel relies on this file to lower only fences that lie in the future (spec/audit.md).
 
   KEYS   1…  records
   ARGV   1   B in µs

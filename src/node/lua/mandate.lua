@@ -3,7 +3,7 @@
   mandate that it obtained after it had read the incarnation.
 
   Kernel: mutual exclusion (S1) depends on this file, from whose time a new primary's quarantine counts
-  (docs/audit.md). mandate/record.ts has the same rules.
+  (spec/audit.md). mandate/record.ts has the same rules.
 
   KEYS   1  the record of the client's name for this node
          2  the marker

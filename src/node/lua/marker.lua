@@ -3,7 +3,7 @@
   quarantine and the recorded ttl (N1 to N3).
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss and
-  supplies the floor (docs/audit.md).
+  supplies the floor (spec/audit.md).
 
   Takes  the module store
   Gives  the table at the end

@@ -7,7 +7,7 @@
   A module's own variables last for one call.
 
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which connects the rules
-  (docs/audit.md).
+  (spec/audit.md).
 
   Takes  nothing
   Gives  load_module

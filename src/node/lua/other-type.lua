@@ -1,7 +1,7 @@
 --[[
   A key of another type is another library's lock (N6). Redisson keeps a hash, and Symfony a sorted set.
 
-  Kernel: mutual exclusion (S1) depends on this file (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
   Takes  nothing
   Gives  lock_of

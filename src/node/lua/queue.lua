@@ -6,7 +6,7 @@
   program's value nor a rejected write may fail a request.
 
   Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a
-  lock (docs/audit.md).
+  lock (spec/audit.md).
 
   Takes  the modules store and readers
   Gives  the table at the end

@@ -7,7 +7,7 @@
     a released reader  minus its proposal: its tombstone (J4)
     ''                 minus the bound, which a reader's proposal must exceed (J2)
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
 
   Takes  the modules store and queue
   Gives  the table at the end

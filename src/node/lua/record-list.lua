@@ -10,7 +10,7 @@
   lab/sim/record-list.ts has the same rules.
 
   Kernel: mutual exclusion (S1) depends on this file only in that it must write nothing but the list
-  (docs/audit.md).
+  (spec/audit.md).
 
   Takes  nothing
   Gives  add_to_list

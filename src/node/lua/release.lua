@@ -2,7 +2,7 @@
   RELEASE deletes the holder's locks (R1), and raises the fences so that a late acquire of the same attempt
   is refused (R2). It needs no admission.
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
 
   Fields
     holder    v: the lock's value

@@ -16,7 +16,7 @@
     has_yielded   whether it is reserved, but free for the current acquire (acquire.lua)
 
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which gives each request
-  its keys and fields (docs/audit.md).
+  its keys and fields (spec/audit.md).
 
   Takes  KEYS and ARGV of vote.lua
   Gives  each_request

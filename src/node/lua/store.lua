@@ -10,7 +10,7 @@
   At maxmemory, Redis rejects a write only if it is the script's first. That decides the order of writes
   in all files: a grant begins with a write that may be rejected, and a release with one that never is.
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
 
   Takes  `call` (vote.lua) and keys (requests.lua), as arguments
   Gives  the table at the end

@@ -1,7 +1,7 @@
 --[[
   Reads the keys of a call in one command.
 
-  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (docs/audit.md).
+  Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
 
   Takes  KEYS
   Gives  read_values

@@ -1,8 +1,8 @@
 --[[
   VOTE runs a batch of independent requests (acquire, extend, release, leave, stay), and answers each.
 
-  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md). Rules such
-  as N1 are those of docs/algorithm.md. node-state.ts has the same rules; test/contract/scripts.test.ts
+  Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md). Rules such
+  as N1 are those of spec/algorithm.md. node-state.ts has the same rules; test/contract/scripts.test.ts
   compares the two.
 
   KEYS

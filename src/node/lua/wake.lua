@@ -1,7 +1,7 @@
 --[[
   Notifies the waiters of a key that has become free.
 
-  Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
+  Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (spec/audit.md).
 
   Takes  nothing
   Gives  wake, hand_on, reservation_for of claim.lua, and may_reserve of open-time.lua

@@ -3,7 +3,7 @@
  *
  * A score in a queue is a time in µs. Its lowest bit marks a reader (J5). The next five say for how many steps a node reserves the key for
  * this waiter. The reservation is the value `<waiter><score>`, in place of a lock.
- * Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock (spec/audit.md).
  */
 
 /** The suffix of every waiter's name, by which a reservation is recognized. */

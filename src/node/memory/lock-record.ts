@@ -1,7 +1,7 @@
 /**
  * A lock ends by the record in its fence key, not by Redis's expiry, which a brief clock jump would make permanent (N10).
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode, and when a client reads a lock
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 
 import { isReservation } from "./claims.ts";

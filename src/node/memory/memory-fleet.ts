@@ -1,6 +1,6 @@
 /**
  * The fleet of `memory` mode: one node, in this process.
- * Trusted: the kernel relies on this file to use the one memory of the process (docs/audit.md).
+ * Trusted: the kernel relies on this file to use the one memory of the process (spec/audit.md).
  */
 import { ConfigError } from "../../errors.ts";
 import { shown } from "../../support/text.ts";

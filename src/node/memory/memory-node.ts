@@ -1,6 +1,6 @@
 /**
  * The node of memory mode: node-state.ts on the clock of this process.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import { nextMicrotask } from "../../clock/clock.ts";
 import { leadMs } from "../../clock/validity.ts";

@@ -1,7 +1,7 @@
 /**
  * Whether a node's incarnation continues or a new one begins (A1, A2, G1 to G8, N3). lua/admit.lua has the same rules.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which also computes the end of a quarantine for Redis
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Marker } from "../lock-node.ts";
 

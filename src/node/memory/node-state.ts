@@ -1,7 +1,7 @@
 /**
  * The rules of a node as a pure state machine, for memory mode and the simulation.
  * lua/vote.lua has the same rules; test/contract/scripts.test.ts compares the two.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import { notedTtlMs } from "../../clock/validity.ts";

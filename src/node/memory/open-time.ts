@@ -1,7 +1,7 @@
 /**
  * A node's limit on reservations (Q10). Clients that poll can't get a reserved key, and the node can't see them. So after a run of reserved
  * turns, it leaves the key open to all for twice as long. lua/open-time.lua has the same rule.
- * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (spec/audit.md).
  */
 
 /** The member of a queue whose score stores a key's run or open time. A waiter's name has a `#`, so none has this name. */

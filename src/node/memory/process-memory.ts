@@ -1,6 +1,6 @@
 /**
  * The one node of memory mode. All copies of this package in a thread must share it, or their locks would not exclude each other.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import { processMicros } from "../../clock/machine-time.ts";
 import { type Memory, MemoryNode } from "./memory-node.ts";

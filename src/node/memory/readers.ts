@@ -1,6 +1,6 @@
 /**
  * The readers of a shared key, each with its own end (J1 to J6). lua/readers.lua has the same rules.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import type { SharedKeys } from "../lock-node.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The four Redis keys of a lock, with their expiries: lock, record, readers and queue (N9, N10, E3, R1, R2, J1 to J4).
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "../lock-node.ts";

@@ -1,6 +1,6 @@
 /**
  * The waiters of a key (Q1 to Q5). They affect only fairness. lua/queue.lua has the same rules.
- * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (spec/audit.md).
  */
 import type { Waiter } from "../lock-node.ts";
 import { type Reservation, reservationFor } from "./claims.ts";

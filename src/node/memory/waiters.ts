@@ -1,6 +1,6 @@
 /**
  * What a node does for the waiters of its keys (Q1 to Q10, J5). lua/queue.lua has the same rules.
- * Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
+ * Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a lock (spec/audit.md).
  */
 import type { AcquireRequest, Refusal, SharedKeys, StayRequest, Waiter } from "../lock-node.ts";
 import { claimantIn, reservationFor } from "./claims.ts";

@@ -1,6 +1,6 @@
 /**
  * The requests of one script call. It hands each of them its own vote.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import type { Vote } from "../lock-node.ts";

@@ -1,6 +1,6 @@
 /**
  * Turns encoded arguments into what a socket or a client library takes.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, since it must leave every argument unchanged (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, since it must leave every argument unchanged (spec/audit.md).
  */
 import { sized, type Wire, wireOf } from "./wire.ts";
 

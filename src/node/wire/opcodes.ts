@@ -1,6 +1,6 @@
 /**
  * The argument order, opcodes and statuses of the scripts, shared by the encoder, the Lua and the simulation.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 
 export type Fields = Readonly<Record<string, "text" | "number" | "flag">>;

@@ -1,6 +1,6 @@
 /**
  * Decodes the replies of the scripts. A malformed reply, which a proxy may have made up, never counts as a vote.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import { failed } from "../faults.ts";

@@ -1,6 +1,6 @@
 /**
  * Encodes requests as calls of the scripts in lua/. replies.ts decodes what they return.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { assert } from "../../support/assert.ts";
 import { notedTtlMs } from "../../clock/validity.ts";

@@ -1,6 +1,6 @@
 /**
  * Calls that grant nothing: no-ops, the list of records, and their deletion (N11).
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which names the records that FORGET may delete (docs/audit.md).
+ * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which names the records that FORGET may delete (spec/audit.md).
  */
 import { argumentsOf, LOCKS_PER_CALL_MAX } from "./commands.ts";
 import { FENCE_SUFFIX, LIST_SUFFIX, MARKER_KEY, READERS_SUFFIX, taggedKey } from "../key-names.ts";

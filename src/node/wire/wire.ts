@@ -1,6 +1,6 @@
 /**
  * Arguments as RESP text. A request to five nodes is encoded once, and a batch is the concatenation of its requests.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { digitsOf } from "../holder.ts";
 

@@ -1,7 +1,7 @@
 /**
  * Translates an address that a cluster or a Sentinel announces into one that this client can reach.
  * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import { callGuarded, warn } from "../../support/callbacks.ts";
 import { messageOf } from "../../support/text.ts";

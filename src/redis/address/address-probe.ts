@@ -1,7 +1,7 @@
 /**
  * A host name, virtual address or proxy names the primary by where a new connection leads (P3). An open connection does not move.
  * Trusted: the kernel relies on this file to try the address again for each mandate, and to say when it last led to this server, and
- * what it refused (docs/audit.md).
+ * what it refused (spec/audit.md).
  */
 import { outside } from "../../support/callbacks.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";

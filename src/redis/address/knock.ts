@@ -2,7 +2,7 @@
  * A refused probe must leave a trace on the server that it reached (P6). A failed login is a poor one, since any program with an old
  * password leaves the same. A knock is a connection without a login that asks for protocol version 0, which no other program does.
  * Trusted: the kernel relies on this file to try the address again for each mandate, and to say when it last led to this server, and
- * what it refused (docs/audit.md).
+ * what it refused (spec/audit.md).
  */
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";

@@ -2,7 +2,7 @@
  * Redis URLs with unescaped passwords. A standard parser ends the host at `#`, `/` or `?`, which generated passwords contain.
  * Here the credentials end at the first `@` that is followed by a valid address and options.
  * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 
 import { flagIn } from "../../support/variables.ts";

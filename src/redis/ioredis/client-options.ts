@@ -1,7 +1,7 @@
 /**
  * What the options of ioredis and of its fork iovalkey have in common.
  * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { RedisOptions } from "ioredis";
 

@@ -2,7 +2,7 @@
  * Sends commands on the socket of a logged-in ioredis client, bypassing its queue. This saves 11 µs a command, a sixth of an
  * acquire and release (`npm run bench:profile`). The client still reports the socket's errors.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (docs/audit.md).
+ * reconnect (spec/audit.md).
  */
 import type { Socket } from "node:net";
 

@@ -1,7 +1,7 @@
 /**
  * Sessions over ioredis: a new client for each, made from the user's present options.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (docs/audit.md).
+ * reconnect (spec/audit.md).
  */
 import { Socket } from "node:net";
 

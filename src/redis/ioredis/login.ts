@@ -1,7 +1,7 @@
 /**
  * A login that shares its round trip with the first commands. Client libraries would wait for its replies before they send any other.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (docs/audit.md).
+ * reconnect (spec/audit.md).
  */
 import { ConnectionEndedError, type Session } from "../connection.ts";
 import { troubleOf } from "../trouble.ts";

@@ -1,6 +1,6 @@
 /**
  * The Sentinel options of ioredis and of its fork iovalkey, as options for plain connections to a Sentinel or to the primary.
- * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named (docs/audit.md).
+ * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named (spec/audit.md).
  */
 import { mapped } from "../address/address-map.ts";
 import type { ServerOptions } from "./client-options.ts";

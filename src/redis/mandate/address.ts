@@ -2,7 +2,7 @@
  * The mandate behind an address. A new connection, the probe, shows where the address leads (P3). A server that refuses the probe does
  * not say who it is, so two facts from the open session stand in: this server did the refusing, and no replica of it has been promoted (P6).
  * Replicas are counted and never named, since a sidecar or a NAT gives them all one address.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { SafetyValues } from "../../node/configuration.ts";

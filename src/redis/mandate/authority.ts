@@ -1,6 +1,6 @@
 /**
  * Whoever names a primary, and how long its word counts (P1).
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 

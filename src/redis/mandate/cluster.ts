@@ -1,7 +1,7 @@
 /**
  * The mandate of a cluster (P1, D1). A primary has one for a slot while a majority of the primaries names it, and may begin that slot's
  * quarantine only while all of them do.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
 import { quorumOf } from "../../node/majority.ts";

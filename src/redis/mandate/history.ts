@@ -1,6 +1,6 @@
 /**
  * What the readings under one name show of replicas and failovers. Behind an address, that decides which servers need a mandate (P1, P4).
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 
 /** The fields of INFO that bear on it. */

@@ -1,7 +1,7 @@
 /**
  * The mandate of one node. A replaced primary may go on granting locks, so its votes count only shortly after its authority has named it
  * (P1), and the next primary's quarantine is longer by that time (P4, P5). fleet/schedule/next-step.ts only decides when to ask.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { quarantineMs } from "../../clock/validity.ts";

@@ -1,6 +1,6 @@
 /**
  * Since when a name has led to an incarnation (P5). lua/mandate.lua has the same rules.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { failed } from "../../node/faults.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";

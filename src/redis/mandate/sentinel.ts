@@ -1,6 +1,6 @@
 /**
  * What Sentinels reply, and when their replies confirm a primary (P2).
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import { quorumOf } from "../../node/majority.ts";
 

@@ -1,7 +1,7 @@
 /**
  * The WAITs of one connection (G10). WAIT blocks its connection until its timeout while a replica is missing, so a WAIT for each call would
  * pile up. Here one is in flight at a time, and covers all calls that were answered before it was sent.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (docs/audit.md).
+ * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The queue of one server. A node's requests of one event-loop turn share a script call and keep their order; nodes take turns.
- * Trusted: the kernel relies on this file to give each request its own reply (docs/audit.md).
+ * Trusted: the kernel relies on this file to give each request its own reply (spec/audit.md).
  */
 import { nextMicrotask } from "../../clock/clock.ts";
 import { Batch, type Send } from "../../node/wire/batch.ts";

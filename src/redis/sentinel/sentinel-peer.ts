@@ -1,7 +1,7 @@
 /**
  * One address of a Sentinel: a connection for questions, and one that hears of failovers.
  * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { messageOf } from "../../support/text.ts";

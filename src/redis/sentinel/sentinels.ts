@@ -2,7 +2,7 @@
  * The Sentinels of one primary (P2). Client libraries ask one Sentinel when they connect, and stay with its answer. This class asks all of
  * them, opens sessions to the primary with the highest epoch, and ends those sessions as soon as another one is named.
  * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches
- * (docs/audit.md).
+ * (spec/audit.md).
  */
 import type { Cause } from "../../support/cause.ts";
 import type { Clock, Timer } from "../../clock/clock.ts";

@@ -1,7 +1,7 @@
 /**
  * A connection that dials until it is closed. A client library (`Dialler`) opens each session; this file decides when.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (docs/audit.md).
+ * reconnect (spec/audit.md).
  */
 import { outside } from "../../support/callbacks.ts";
 import type { Cause } from "../../support/cause.ts";

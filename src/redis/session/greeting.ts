@@ -1,7 +1,7 @@
 /**
  * The first queries on a new session (G12). They are sent right behind the login, before the session is known to work, so they must
  * change nothing on the server. Their replies count only if the session then comes up with this greeting.
- * Trusted: the kernel relies on this file to give no older reading than was asked for (docs/audit.md).
+ * Trusted: the kernel relies on this file to give no older reading than was asked for (spec/audit.md).
  */
 import type { Session } from "../connection.ts";
 import type { Query, Reader } from "../reader.ts";

@@ -62,7 +62,7 @@ const FAULTS = {
 
 type Choice = readonly [keyof typeof LAYOUTS, keyof typeof USES, keyof typeof FAULTS];
 
-/** Each stays within the assumptions of docs/safety.md. */
+/** Each stays within the assumptions of spec/limits.md. */
 const CHOICES: readonly Choice[] = [
   ["memory", "handOver", "none"],
   ["memory", "nested", "none"],
