@@ -17,7 +17,7 @@ import { holderOf } from "../../src/node/holder.ts";
 import { LIST_SUFFIX, MARKER_KEY, OWN_KEYS, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { knownNode, parseMarker } from "../../src/node/marker-text.ts";
-import { NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
+import { NEUTRAL_ADMISSION } from "../../src/node/format/admission.ts";
 import { decodeVotes } from "../../src/node/wire/replies.ts";
 import {
   admissionWire,

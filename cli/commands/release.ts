@@ -2,7 +2,7 @@
 import type { Locker, LockerOptions } from "../../src/index.ts";
 import { readersOwnedBy } from "../../src/listing/lock-filter.ts";
 import type { LockView } from "../../src/listing/lock-view.ts";
-import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
+import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
 import { counted, printableJson } from "../../src/support/text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";

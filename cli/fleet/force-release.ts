@@ -2,8 +2,8 @@
 import type { Locker } from "../../src/index.ts";
 import type { LockView } from "../../src/listing/lock-view.ts";
 import { fenceIn } from "../../src/node/holder-parts.ts";
-import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
-import { READERS } from "../../src/node/memory/readers.ts";
+import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
+import { READERS } from "../../src/node/format/readers.ts";
 import { messageOf, printable } from "../../src/support/text.ts";
 
 /** The lock as it was shown to the operator. */

@@ -1,7 +1,7 @@
 /** Who held a free key last, by its records on the nodes. A node also records an attempt that it granted and that then missed the quorum. */
 import type { Inspection } from "../../src/index.ts";
 import { fenceIn, noteIn, ownerIn } from "../../src/node/holder-parts.ts";
-import { READERS } from "../../src/node/memory/readers.ts";
+import { READERS } from "../../src/node/format/readers.ts";
 import { quorumOf } from "../../src/node/majority.ts";
 import { type KeyReading, lowerMedian, mostCommonHolder } from "../../src/listing/lock-view.ts";
 import { printable } from "../../src/support/text.ts";

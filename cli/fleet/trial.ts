@@ -11,7 +11,7 @@ import { machine } from "../../src/locker/environment.ts";
 import { TEST_LOCK_OWNER } from "../../src/node/client-name.ts";
 import { fenceKey } from "../../src/node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../src/node/lock-node.ts";
-import { NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
+import { NEUTRAL_ADMISSION } from "../../src/node/format/admission.ts";
 import { quorumOf } from "../../src/node/majority.ts";
 import { leastFenceTtlMs } from "../../src/options/safety-terms.ts";
 import { resolveOptions } from "../../src/options/settings.ts";

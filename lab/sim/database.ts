@@ -1,6 +1,6 @@
 /** The keys of a simulated server. In a cluster, each hash slot has a marker of its own, and so the state of a whole node. */
 import { slotOf } from "../../src/cluster/slots.ts";
-import type { ServerFacts } from "../../src/node/memory/node-admission.ts";
+import type { ServerFacts } from "../../src/node/format/admission.ts";
 import { NodeState } from "../../src/node/memory/node-state.ts";
 import type { Notify } from "../../src/node/memory/wait-queue.ts";
 

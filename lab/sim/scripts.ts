@@ -10,8 +10,8 @@ import type {
   NodeSnapshot,
   Vote,
 } from "../../src/node/lock-node.ts";
-import type { AdmitReply, AdmitRequest } from "../../src/node/memory/node-admission.ts";
-import type { ScriptTerms } from "../../src/node/memory/node-state.ts";
+import type { AdmitReply, AdmitRequest } from "../../src/node/format/admission.ts";
+import type { ScriptTerms } from "../../src/node/format/terms.ts";
 import {
   ADMIT,
   BID_FIELDS,

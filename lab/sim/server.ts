@@ -14,11 +14,12 @@ import {
   recordMandate,
 } from "../../src/redis/mandate/record.ts";
 import { markerText } from "../../src/node/marker-text.ts";
-import { scoreOf } from "../../src/node/memory/claims.ts";
-import { type ServerFacts } from "../../src/node/memory/node-admission.ts";
-import type { NodeState, ScriptTerms, WriteRefusal } from "../../src/node/memory/node-state.ts";
-import { OPEN_TIME_SCORE } from "../../src/node/memory/open-time.ts";
-import { isHeldBy } from "../../src/node/memory/readers.ts";
+import { scoreOf } from "../../src/node/format/claims.ts";
+import type { ServerFacts } from "../../src/node/format/admission.ts";
+import type { NodeState, WriteRefusal } from "../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../src/node/format/terms.ts";
+import { OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
+import { isHeldBy } from "../../src/node/format/readers.ts";
 import type { Notify } from "../../src/node/memory/wait-queue.ts";
 import { STATUS } from "../../src/node/wire/opcodes.ts";
 import { failed } from "../../src/node/faults.ts";

@@ -9,7 +9,7 @@ import * as grantCheck from "../../src/fleet/guard/grant-check.ts";
 import { incarnationOf, type ServerInfo } from "../../src/fleet/guard/node-status.ts";
 import { factsIn, objection } from "../../src/fleet/guard/server-info.ts";
 import type { Marker, Vote } from "../../src/node/lock-node.ts";
-import { admit, NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
+import { admit, NEUTRAL_ADMISSION } from "../../src/node/format/admission.ts";
 import { safetyValuesOf } from "../../src/options/safety-terms.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 

@@ -3,8 +3,8 @@
  * in which no claim counts (Q10). So a call claims only after it has lost races for the free key. Pure.
  */
 import type { Instant } from "../clock/clock.ts";
-import { claimantIn, isReservation } from "../node/memory/claims.ts";
-import { READERS } from "../node/memory/readers.ts";
+import { claimantIn, isReservation } from "../node/format/claims.ts";
+import { READERS } from "../node/format/readers.ts";
 import type { Denial } from "../quorum/contract.ts";
 import { hadQuorum } from "../quorum/denial.ts";
 

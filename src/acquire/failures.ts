@@ -11,7 +11,7 @@ import {
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { type Fleet, votersOf } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder-parts.ts";
-import { isShared } from "../node/memory/readers.ts";
+import { isShared } from "../node/format/readers.ts";
 import type { Denial } from "../quorum/contract.ts";
 import { hadQuorum } from "../quorum/denial.ts";
 import { reportsOfStates } from "../quorum/report.ts";

@@ -1,6 +1,6 @@
 /** A call for several keys that is blocked on one of them does not block the others: later calls overtake it. */
 import type { Instant } from "../clock/clock.ts";
-import { isShared } from "../node/memory/readers.ts";
+import { isShared } from "../node/format/readers.ts";
 import type { Ticket } from "./ticket.ts";
 
 /** How many tickets one decision looks at, for each key and in total. Beyond these limits, the order of arrival applies. */

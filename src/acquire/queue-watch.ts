@@ -4,7 +4,7 @@
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import type { Vote } from "../node/lock-node.ts";
-import { scoreOf } from "../node/memory/claims.ts";
+import { scoreOf } from "../node/format/claims.ts";
 import type { NoticeSubscription as Call, ReleaseNotices } from "./release-notices.ts";
 
 /** Fewer calls poll for themselves, which finds a dead holder sooner. */

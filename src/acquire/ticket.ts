@@ -2,7 +2,7 @@
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import type { Latch } from "../clock/latch.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
-import { isShared } from "../node/memory/readers.ts";
+import { isShared } from "../node/format/readers.ts";
 
 /** How long a ticket cannot be overtaken after overtakers have first starved it. The time doubles whenever that happens again. */
 const PROTECTED_MS_MIN = 100;

@@ -14,7 +14,7 @@ import type { Confirmation } from "../redis/mandate/authority.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
-import { type AdmitRequest, NEUTRAL_ADMISSION } from "../node/memory/node-admission.ts";
+import { type AdmitRequest, NEUTRAL_ADMISSION } from "../node/format/admission.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import { admissionWire, admitCall } from "../node/wire/script-codec.ts";
 import type { Wire } from "../node/wire/wire.ts";

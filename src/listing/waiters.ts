@@ -1,7 +1,7 @@
 /** Who waits for a key. A queue keeps a killed client until its turn, so only those count that still listen for notices (Q3). */
 import { parseLabel, type WaiterLabel } from "../node/client-name.ts";
 import { ownerIn } from "../node/holder-parts.ts";
-import { OPEN_TIME } from "../node/memory/open-time.ts";
+import { OPEN_TIME } from "../node/format/queue.ts";
 
 export interface Waiter {
   /** The name of its locker in the queue. */

@@ -12,7 +12,7 @@ import type { FleetNodeState } from "../node/fleet.ts";
 import { despitePauses, type Question, type Wait } from "../node/patience.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
 import type { LockNode, NodeSnapshot } from "../node/lock-node.ts";
-import { isHeldBy } from "../node/memory/readers.ts";
+import { isHeldBy } from "../node/format/readers.ts";
 import { quorumOf } from "../node/majority.ts";
 import type { DetachedLock } from "../quorum/contract.ts";
 import { shownName } from "../support/text.ts";

@@ -11,7 +11,7 @@ import { withCallersStack } from "../lease/lease-control.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
 import { assertCovers } from "../lease/lock-keys.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
-import { isShared } from "../node/memory/readers.ts";
+import { isShared } from "../node/format/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { BodyContext } from "./body-context.ts";

@@ -8,7 +8,7 @@ import { patiently } from "../clock/patiently.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import { despitePauses } from "../node/patience.ts";
 import { holderOf } from "../node/holder.ts";
-import { isReservation, scoreOf } from "../node/memory/claims.ts";
+import { isReservation, scoreOf } from "../node/format/claims.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
 import { namedOptions, number } from "../options/checks.ts";
 import type { FreeOptions } from "../options/options.ts";

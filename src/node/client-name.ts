@@ -1,5 +1,5 @@
 /** Names that identify a client in CLIENT LIST, queues and channels. */
-import { CLAIMING } from "./memory/claims.ts";
+import { CLAIMING } from "./format/claims.ts";
 
 /** The owner of the test locks of `doctor`, `ok-to-stop`, `serve` and `top`, which guard nothing. */
 export const TEST_LOCK_OWNER = "holdfast-cli/doctor";

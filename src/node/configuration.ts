@@ -4,7 +4,7 @@
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
 import type { ValidityRules } from "../clock/validity.ts";
-import type { KeptTerms } from "./memory/stored-keys.ts";
+import type { KeptTerms } from "./format/terms.ts";
 
 /** How a client treats a node that lost its data; see the locker's option. */
 export type RestartGuard = "strict" | "first-use" | "trust";

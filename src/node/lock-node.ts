@@ -6,7 +6,7 @@
 import type { Cause } from "../support/cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { Voter } from "./configuration.ts";
-import type { KeySnapshot } from "./memory/lock-record.ts";
+import type { KeySnapshot } from "./format/lock-record.ts";
 import type { EncodedRequest } from "./wire/script-codec.ts";
 
 /** Keys include the prefix. Times in `Us` are integer µs of node time. */
@@ -40,7 +40,7 @@ export type SharedKeys = readonly string[] | undefined;
 /** A waiting client. The oldest is notified first. */
 export interface Waiter {
   readonly id: string;
-  /** Its low bits carry the waiter's claim (Q9): see memory/claims.ts. */
+  /** Its low bits carry the waiter's claim (Q9): see format/claims.ts. */
   readonly sinceUs: number;
   /** Leaves the queues of the request's other keys (Q4). False if another call of this client waits there. */
   readonly leavesOthers: boolean;

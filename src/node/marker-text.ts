@@ -4,7 +4,7 @@
  */
 import { notedTtlMs, type NoteRules } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
-import { quarantineEndUs } from "./memory/node-admission.ts";
+import { quarantineEndUs } from "./format/admission.ts";
 
 /** The version of all stored data. A client does not use a node that has another one (A3). */
 export const MARKER_VERSION = 1;

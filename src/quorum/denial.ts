@@ -4,7 +4,7 @@ import { agreeing, leadMs } from "../clock/validity.ts";
 import { canVote } from "../errors.ts";
 import { fenceIn, ownerIn } from "../node/holder-parts.ts";
 import type { Vote } from "../node/lock-node.ts";
-import { isReservation } from "../node/memory/claims.ts";
+import { isReservation } from "../node/format/claims.ts";
 import type { RefusalKind } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";
 import type { Denial, Split } from "./contract.ts";

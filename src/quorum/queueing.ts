@@ -1,6 +1,6 @@
 /** What an attempt does for its call's place in the nodes' queues (Q1, Q2, Q9). It can only cost time: the nodes check every request. */
 import type { Vote, Waiter } from "../node/lock-node.ts";
-import { scoreOf } from "../node/memory/claims.ts";
+import { scoreOf } from "../node/format/claims.ts";
 import type { AttemptRequest } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";
 import type { QueuePlace } from "./contract.ts";

@@ -2,7 +2,7 @@
  * Reads whether the nodes have a lock. Writes nothing.
  * Kernel: mutual exclusion (S1) depends on this file, since an adoption relies on its replies (spec/audit.md).
  */
-import { isHeldBy } from "../node/memory/readers.ts";
+import { isHeldBy } from "../node/format/readers.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { quorumOf } from "../node/majority.ts";
 

@@ -12,7 +12,7 @@ import { waiterName } from "../../src/node/client-name.ts";
 import { MARKER_KEY, noticeChannel } from "../../src/node/key-names.ts";
 import type { AcquireRequest, Marker, Request } from "../../src/node/lock-node.ts";
 import { knownNode, markerText } from "../../src/node/marker-text.ts";
-import type { AdmitRequest } from "../../src/node/memory/node-admission.ts";
+import type { AdmitRequest } from "../../src/node/format/admission.ts";
 import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import * as codec from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";

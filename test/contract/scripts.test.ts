@@ -13,11 +13,13 @@ import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
-import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
-import { type AdmitRequest, type ServerFacts } from "../../src/node/memory/node-admission.ts";
-import { isReservation, scoreOf } from "../../src/node/memory/claims.ts";
-import { isRun, OPEN_TIME } from "../../src/node/memory/open-time.ts";
-import { NodeState, type ScriptTerms, type WriteRefusal } from "../../src/node/memory/node-state.ts";
+import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
+import type { AdmitRequest, ServerFacts } from "../../src/node/format/admission.ts";
+import { isReservation, scoreOf } from "../../src/node/format/claims.ts";
+import { isRun } from "../../src/node/memory/open-time.ts";
+import { OPEN_TIME } from "../../src/node/format/queue.ts";
+import { NodeState, type WriteRefusal } from "../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../src/node/format/terms.ts";
 import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import {
   admissionWire,

@@ -6,7 +6,7 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
-import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/memory/open-time.ts";
+import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
 import { PATIENT } from "../harness/patient.ts";
 

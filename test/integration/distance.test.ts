@@ -10,7 +10,7 @@ import { type Proxy, startProxy } from "../../lab/chaos/network/proxy.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { keepKeys } from "../../lab/chaos/servers/commands.ts";
 import { waiterName } from "../../src/node/client-name.ts";
-import { reservationFor, scoreOf } from "../../src/node/memory/claims.ts";
+import { reservationFor, scoreOf } from "../../src/node/format/claims.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { onNewServers } from "../harness/redlock.ts";

@@ -8,7 +8,7 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { AdapterProcess } from "../../lab/chaos/adapters/adapter-process.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
-import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
+import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
 import { failure } from "../harness/failure.ts";
 import { startFleet } from "../harness/fleet.ts";
 

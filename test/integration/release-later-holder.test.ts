@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { forceRelease } from "../../cli/fleet/force-release.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
-import { READERS } from "../../src/node/memory/readers.ts";
+import { READERS } from "../../src/node/format/readers.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";

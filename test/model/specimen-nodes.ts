@@ -1,5 +1,6 @@
 /** The nodes to explore: the library's own, and variants with a part of the fence rule removed. */
-import { NodeState, type ScriptTerms } from "../../src/node/memory/node-state.ts";
+import { NodeState } from "../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 import type { MakeNode } from "./node-table.ts";
 

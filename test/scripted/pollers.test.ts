@@ -7,7 +7,7 @@
 import { describe, expect, test } from "vitest";
 
 import { type Client, Simulation } from "../../lab/sim/simulation.ts";
-import { isReservation } from "../../src/node/memory/claims.ts";
+import { isReservation } from "../../src/node/format/claims.ts";
 
 interface Worker {
   readonly roundTripMs: number;

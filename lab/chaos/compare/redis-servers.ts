@@ -2,7 +2,7 @@
 import { Redis } from "ioredis";
 
 import { fenceKey } from "../../../src/node/key-names.ts";
-import { keySnapshotOf } from "../../../src/node/memory/lock-record.ts";
+import { keySnapshotOf } from "../../../src/node/format/lock-record.ts";
 import type { GivenNode } from "../servers/given.ts";
 import { within } from "../machine/wait-for.ts";
 

@@ -8,7 +8,7 @@ import { setTimeout } from "node:timers/promises";
 
 import { slotOf, tagOf } from "../../../src/cluster/slots.ts";
 import { fenceKey } from "../../../src/node/key-names.ts";
-import { keySnapshotOf } from "../../../src/node/memory/lock-record.ts";
+import { keySnapshotOf } from "../../../src/node/format/lock-record.ts";
 import { messageOf } from "../../../src/support/text.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";

@@ -2,7 +2,7 @@
 import type { Redis } from "ioredis";
 
 import { noticeChannel } from "../../../src/node/key-names.ts";
-import { claimantIn } from "../../../src/node/memory/claims.ts";
+import { claimantIn } from "../../../src/node/format/claims.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ChaosNode } from "./server-node.ts";
 

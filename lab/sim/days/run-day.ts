@@ -1,5 +1,5 @@
 /** The work of an ordinary day, and its verdict. */
-import { isReservation } from "../../../src/node/memory/claims.ts";
+import { isReservation } from "../../../src/node/format/claims.ts";
 import { type Answers, type Finding, judgeAnswers, REDLOCK } from "../../history/answers.ts";
 import type { HostOptions } from "../simulation.ts";
 import { Caller, CONTROL_PREFIX, type Form } from "./caller.ts";

@@ -6,7 +6,7 @@ import type { Instant } from "../../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, TTL_MS_MAX, type ValidityRules } from "../../clock/validity.ts";
 import type { SafetyValues } from "../../node/configuration.ts";
 import type { Marker } from "../../node/lock-node.ts";
-import type { AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { AdmitRequest } from "../../node/format/admission.ts";
 import type { ReportedFacts } from "../../node/wire/script-codec.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
 

@@ -10,7 +10,7 @@ import { unslewed } from "../../clock/validity.ts";
 import type { Confirmation } from "../../redis/mandate/authority.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker, QuarantineCause } from "../../node/lock-node.ts";
-import { type AdmitReply, type AdmitRequest, isTurnDue } from "../../node/memory/node-admission.ts";
+import { type AdmitReply, type AdmitRequest, isTurnDue } from "../../node/format/admission.ts";
 import * as rules from "./admission-rules.ts";
 import { watchesEvictions } from "./grant-check.ts";
 import type { NodeGuard } from "./node-guard.ts";

@@ -31,8 +31,8 @@ import type {
   Vote,
 } from "../../node/lock-node.ts";
 import { firstFloorOf, knownNode, parseMarker } from "../../node/marker-text.ts";
-import type { AdmitReply, AdmitRequest } from "../../node/memory/node-admission.ts";
-import { READERS } from "../../node/memory/readers.ts";
+import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
+import { READERS } from "../../node/format/readers.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";

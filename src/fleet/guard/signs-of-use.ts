@@ -8,7 +8,7 @@ import { FENCE_KEY_PATTERN, isFenceKey } from "../../node/key-scan.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import { parseMarker, textOf } from "../../node/marker-text.ts";
-import { parseRecord } from "../../node/memory/lock-record.ts";
+import { parseRecord } from "../../node/format/lock-record.ts";
 import { REDIAL_MS_MAX } from "../../redis/session/dialled-connection.ts";
 import { troubleOf } from "../../redis/trouble.ts";
 import { readMarker } from "./node-status.ts";

@@ -6,7 +6,7 @@ import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
 import { LIST_SUFFIX } from "../../node/key-names.ts";
 import type { AcquireRequest } from "../../node/lock-node.ts";
-import type { ForgetRequest } from "../../node/memory/node-state.ts";
+import type { ForgetRequest } from "../../node/format/terms.ts";
 import {
   decodeSpent,
   DUE_KEYS_MAX,

@@ -4,7 +4,7 @@ import { type MandateRecord, recordMandate, type RecordRequest } from "../../red
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker } from "../../node/lock-node.ts";
 import { markerText } from "../../node/marker-text.ts";
-import { type AdmitReply, admit, type AdmitRequest } from "../../node/memory/node-admission.ts";
+import { type AdmitReply, admit, type AdmitRequest } from "../../node/format/admission.ts";
 import type { Connection } from "../../redis/connection.ts";
 import type { ServerInfo } from "../guard/node-status.ts";
 import { faultOf } from "../faults.ts";

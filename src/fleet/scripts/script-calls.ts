@@ -13,7 +13,7 @@ import {
 } from "../../redis/mandate/record.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
-import type { AdmitReply, AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeAdmission, decodeSnapshot } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";

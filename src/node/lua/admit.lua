@@ -2,7 +2,7 @@
   ADMIT continues the node's incarnation (A1) or begins a new one (A2), and writes its marker.
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss and sets
-  the floor (spec/audit.md). node-admission.ts has the same rules.
+  the floor (spec/audit.md). format/admission.ts has the same rules.
 
   KEYS
     1   the marker. `MARKER.name` is the position of one of its fields (marker-text.ts).

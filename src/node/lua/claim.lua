@@ -1,5 +1,5 @@
 --[[
-  A waiter's claim, and the reservation that it leads to (Q9). memory/claims.ts describes both formats.
+  A waiter's claim, and the reservation that it leads to (Q9). format/claims.ts describes both formats.
 
   Kernel: mutual exclusion (S1) depends on this file only in that a reservation must differ from every lock
   (spec/audit.md).

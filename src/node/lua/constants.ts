@@ -8,17 +8,17 @@ import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";
 import * as opcodes from "../wire/opcodes.ts";
 import { LIST_TTL_MS } from "../wire/upkeep-codec.ts";
-import { QUEUE_TTL_MS } from "../memory/wait-queue.ts";
+import { QUEUE_TTL_MS } from "../format/queue.ts";
 
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
-export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../memory/claims.ts";
+export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../format/claims.ts";
 export { LIST_SUFFIX } from "../key-names.ts";
 export { DUE_KEYS_MAX, ENTRY_NAMES_MAX, ESCAPED_BAR, NAME_SEPARATOR } from "../wire/upkeep-codec.ts";
-export { FORGOTTEN_LEAD_US } from "../memory/stored-keys.ts";
-export { OTHER_TYPE } from "../memory/lock-record.ts";
-export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../memory/readers.ts";
-export * from "../memory/wait-queue.ts";
+export { FORGOTTEN_LEAD_US } from "../format/terms.ts";
+export { OTHER_TYPE } from "../format/lock-record.ts";
+export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../format/readers.ts";
+export * from "../format/queue.ts";
 
 type Numbers = Readonly<Record<string, number>>;
 

@@ -1,6 +1,6 @@
 --[[
   After a run of reserved turns, a key stays open to all clients for twice as long (Q10). The member
-  OPEN_TIME of the key's queue stores that. memory/open-time.ts describes its score.
+  OPEN_TIME of the key's queue stores that. format/queue.ts describes its score.
 
   Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (spec/audit.md).
 

@@ -5,8 +5,9 @@
 import { nextMicrotask } from "../../clock/clock.ts";
 import { leadMs } from "../../clock/validity.ts";
 import type { Faulted, LockNode, NodeSnapshot, Request, Vote } from "../lock-node.ts";
-import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "./node-admission.ts";
-import { NodeState, type ScriptTerms } from "./node-state.ts";
+import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "../format/admission.ts";
+import { NodeState } from "./node-state.ts";
+import type { ScriptTerms } from "../format/terms.ts";
 
 /** The shortest interval between sweeps. It grows with the number of entries, so the cost per request is constant. */
 const SWEEP_EVERY_REQUESTS = 10_000;

@@ -26,27 +26,13 @@ import {
   isSameIncarnation,
   quarantineEndUs,
   type ServerFacts,
-} from "./node-admission.ts";
-import { OPEN_TIME } from "./open-time.ts";
-import { isShared, READERS } from "./readers.ts";
-import { type KeptTerms, StoredKey } from "./stored-keys.ts";
+} from "../format/admission.ts";
+import { OPEN_TIME } from "../format/queue.ts";
+import { isShared, READERS } from "../format/readers.ts";
+import type { ForgetRequest, ScriptTerms } from "../format/terms.ts";
+import { StoredKey } from "./stored-keys.ts";
 import { type Notify, reservationAfterReaders } from "./wait-queue.ts";
 import { Waiters, type WriteRefusal } from "./waiters.ts";
-
-/** The client's settings, sent with every call. */
-export interface ScriptTerms extends KeptTerms {
-  /** The incarnation that this client admitted. */
-  readonly incarnation: string;
-  readonly clockWindowMs: number;
-  /** How far a proposal may be ahead of the node's clock (N8). */
-  readonly leadMs: number;
-  /** The length of the quarantine; 0 if the client trusts restarts (N2). */
-  readonly quarantineMs: number;
-  /** The longest ttl that the marker need record (N3). */
-  readonly horizonMs?: number;
-  /** The incarnation is not checked again before this time (G11). */
-  readonly provenUntilUs?: number;
-}
 
 export type { WriteRefusal };
 
@@ -56,15 +42,6 @@ type Done = Pick<Granted, "woke" | "owesTombstone" | "waiting">;
 type Outcome = Refusal | Faulted | Done | undefined;
 
 const UNWRITTEN = failed("the server refuses to write");
-
-/** Asks the node to delete the records of old keys, whose fences its floor then covers (N11). */
-export interface ForgetRequest {
-  readonly keys: readonly string[];
-  /** The floor may rise to this time, capped at the node's clock. */
-  readonly floor: number;
-  /** Room is short, so expired locks and readers go too. */
-  readonly isShort?: boolean;
-}
 
 /** An acquire or an exchange (X1). */
 type AcquireOrExchange = Omit<AcquireRequest, "op"> & { readonly from?: string };

@@ -4,17 +4,7 @@
  * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (spec/audit.md).
  */
 
-/** The member of a queue whose score stores a key's run or open time. A waiter's name has a `#`, so none has this name. */
-export const OPEN_TIME = "open-time";
-/**
- * That score is this plus twice the end of the open time, or minus twice the length of the run, both in ms. So it sorts after all waiters,
- * and is even like a writer's, at which a search for readers stops (J5).
- */
-export const OPEN_TIME_SCORE = 8e15;
-/** A node measures three quarters of a turn or more, so reserved turns get at most 40% of the time. A larger factor slows distant waiters. */
-export const OPEN_TIME_FACTOR = 2;
-/** Also limits what a wrong clock can cost. The queue that stores it expires after the same time. */
-export const OPEN_TIME_MS_MAX = 60_000;
+import { OPEN_TIME_FACTOR, OPEN_TIME_MS_MAX, OPEN_TIME_SCORE } from "../format/queue.ts";
 
 export interface Offer {
   readonly nowUs: number;

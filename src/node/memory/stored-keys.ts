@@ -4,22 +4,13 @@
  */
 import { assert } from "../../support/assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "../lock-node.ts";
-import { type Claimant, claimantIn, isReservation, type Reservation } from "./claims.ts";
-import { type KeyState, keyStateOf, type LockRecord, OTHER_TYPE } from "./lock-record.ts";
-import { Readers, READERS } from "./readers.ts";
-import { QUEUE_TTL_MS, WaitQueue } from "./wait-queue.ts";
-
-export interface KeptTerms {
-  readonly fenceTtlMs: number;
-  /** How long Redis keeps a lock past its end, to survive clock jumps (N10). 0 if other libraries wait for its expiry. */
-  readonly lingerMs: number;
-}
-
-/**
- * How far the floor must be beyond the end of a forgotten lock (N11). Without a clock window, a proposal may be this far ahead of the
- * node's clock; with one, the end itself would do.
- */
-export const FORGOTTEN_LEAD_US = 1_000_000;
+import { type Claimant, claimantIn, isReservation, type Reservation } from "../format/claims.ts";
+import { type KeyState, keyStateOf, type LockRecord, OTHER_TYPE } from "../format/lock-record.ts";
+import { FORGOTTEN_LEAD_US, type KeptTerms } from "../format/terms.ts";
+import { Readers } from "./readers.ts";
+import { READERS } from "../format/readers.ts";
+import { QUEUE_TTL_MS } from "../format/queue.ts";
+import { WaitQueue } from "./wait-queue.ts";
 
 type NewLock = Pick<AcquireRequest, "holder" | "proposal" | "ttlMs">;
 

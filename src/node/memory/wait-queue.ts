@@ -3,25 +3,17 @@
  * Kernel: mutual exclusion (S1) depends on this file only in that it must leave locks alone (spec/audit.md).
  */
 import type { Waiter } from "../lock-node.ts";
-import { type Reservation, reservationFor } from "./claims.ts";
-import { OPEN_TIME } from "./open-time.ts";
-
-export { OPEN_TIME, OPEN_TIME_FACTOR, OPEN_TIME_MS_MAX, OPEN_TIME_SCORE } from "./open-time.ts";
-
-/** A queue expires unless a waiter joins or renews it within this time (Q5). */
-export const QUEUE_TTL_MS = 60_000;
-/** Waiters beyond this number poll instead. */
-export const QUEUE_LENGTH_MAX = 10_000;
-/** How many unsubscribed waiters one release skips. */
-export const DEAD_WAITERS_MAX = 8;
-/** How long a key is reserved for the notified writer after its last reader left (J7). */
-export const KEPT_FOR_WRITER_MS = 100;
+import { type Reservation, reservationFor } from "../format/claims.ts";
+import {
+  DEAD_WAITERS_MAX,
+  KEPT_FOR_WRITER_MS,
+  OPEN_TIME,
+  QUEUE_LENGTH_MAX,
+  WRITERS_SOUGHT,
+} from "../format/queue.ts";
 
 /** Returns whether the waiter is subscribed. Without a key, it only checks. */
 export type Notify = (waiter: string, key?: string) => boolean;
-
-/** How many waiters are searched for a writer (J5). */
-export const WRITERS_SOUGHT = 100;
 
 /** What a release has notified. `reservation` is for the longest claim among these waiters (Q9). */
 export interface Woken {

@@ -3,9 +3,10 @@
  * Kernel: mutual exclusion (S1) depends on this file, which may delete or replace a reservation but never a lock (spec/audit.md).
  */
 import type { AcquireRequest, Refusal, SharedKeys, StayRequest, Waiter } from "../lock-node.ts";
-import { claimantIn, reservationFor } from "./claims.ts";
-import { isRun, type Offer, OPEN_TIME, scoreAfter } from "./open-time.ts";
-import { isShared, READERS } from "./readers.ts";
+import { claimantIn, reservationFor } from "../format/claims.ts";
+import { isRun, type Offer, scoreAfter } from "./open-time.ts";
+import { OPEN_TIME } from "../format/queue.ts";
+import { isShared, READERS } from "../format/readers.ts";
 import type { StoredKey } from "./stored-keys.ts";
 import { isReader, type Notify, scoreIn, type Woken } from "./wait-queue.ts";
 

@@ -5,11 +5,11 @@
 import { assert } from "../../support/assert.ts";
 import { failed } from "../faults.ts";
 import type { Faulted, Granted, NodeSnapshot, Refusal, Vote } from "../lock-node.ts";
-import { keySnapshotOf } from "../memory/lock-record.ts";
+import { keySnapshotOf } from "../format/lock-record.ts";
 import { otherVersionDetail, otherVersionOf, parseMarker } from "../marker-text.ts";
-import type { AdmitReply } from "../memory/node-admission.ts";
+import type { AdmitReply } from "../format/admission.ts";
 import { STATUS } from "./opcodes.ts";
-import { READERS } from "../memory/readers.ts";
+import { READERS } from "../format/readers.ts";
 import type { EncodedRequest } from "./script-codec.ts";
 
 export interface Votes {

@@ -18,8 +18,8 @@ import {
 } from "../key-names.ts";
 import type { AcquireRequest, Extended, Request, SharedKeys } from "../lock-node.ts";
 import type { KnownNode } from "../marker-text.ts";
-import type { AdmitRequest } from "../memory/node-admission.ts";
-import type { ScriptTerms } from "../memory/node-state.ts";
+import type { AdmitRequest } from "../format/admission.ts";
+import type { ScriptTerms } from "../format/terms.ts";
 import { ADMIT, BID_FIELDS, CALL_HEAD, type Fields, LETTER } from "./opcodes.ts";
 import { bulk, sized, type Wire, wireOf } from "./wire.ts";
 

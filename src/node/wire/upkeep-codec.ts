@@ -4,7 +4,7 @@
  */
 import { argumentsOf, LOCKS_PER_CALL_MAX } from "./commands.ts";
 import { FENCE_SUFFIX, LIST_SUFFIX, MARKER_KEY, READERS_SUFFIX, taggedKey } from "../key-names.ts";
-import type { ForgetRequest } from "../memory/node-state.ts";
+import type { ForgetRequest } from "../format/terms.ts";
 import { listOf } from "./replies.ts";
 import { type EncodedRequest, encodeRequest } from "./script-codec.ts";
 import { bulk, sized, type Wire, wireOf } from "./wire.ts";

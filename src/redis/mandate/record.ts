@@ -6,7 +6,7 @@ import { failed } from "../../node/faults.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Faulted } from "../../node/lock-node.ts";
 import { textOf } from "../../node/marker-text.ts";
-import { isOutside } from "../../node/memory/node-admission.ts";
+import { isOutside } from "../../node/format/admission.ts";
 import { STATUS } from "../../node/wire/opcodes.ts";
 import { type Wire, wireOf } from "../../node/wire/wire.ts";
 

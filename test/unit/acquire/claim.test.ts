@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { type Claim, claimAfter, gathering, NO_CLAIM } from "../../../src/acquire/claim.ts";
-import { READERS } from "../../../src/node/memory/readers.ts";
+import { READERS } from "../../../src/node/format/readers.ts";
 import type { Denial } from "../../../src/quorum/contract.ts";
 
 type Step = {

@@ -4,7 +4,7 @@ import { expect, test, vi } from "vitest";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import { firstFloorOf } from "../../../src/node/marker-text.ts";
-import { NEUTRAL_ADMISSION } from "../../../src/node/memory/node-admission.ts";
+import { NEUTRAL_ADMISSION } from "../../../src/node/format/admission.ts";
 import { STATUS } from "../../../src/node/wire/opcodes.ts";
 import { infoOf, safetyOf, ScriptedNode } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";

@@ -7,7 +7,7 @@ import type { Authority, Confirmation } from "../../../src/redis/mandate/authori
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Request, Vote } from "../../../src/node/lock-node.ts";
 import { markerText } from "../../../src/node/marker-text.ts";
-import { READERS } from "../../../src/node/memory/readers.ts";
+import { READERS } from "../../../src/node/format/readers.ts";
 import { settle } from "../support/attempts.ts";
 import { admittedAs, infoOf, type Place, safetyOf, ScriptedNode } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";

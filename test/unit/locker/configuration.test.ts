@@ -11,7 +11,7 @@ import { MemoryNode } from "../../../src/node/memory/memory-node.ts";
 import { processMicros } from "../../../src/clock/machine-time.ts";
 import { NodeTime } from "../../../src/clock/node-time.ts";
 import { RateWatch } from "../../../src/clock/rate-watch.ts";
-import { NEUTRAL_ADMISSION } from "../../../src/node/memory/node-admission.ts";
+import { NEUTRAL_ADMISSION } from "../../../src/node/format/admission.ts";
 import { admissionWire } from "../../../src/node/wire/script-codec.ts";
 import type { LockerOptions } from "../../../src/options/options.ts";
 import { AdmittingFleet } from "../support/admitting-fleet.ts";

@@ -3,7 +3,7 @@ import {
   type AdmitRequest,
   NEUTRAL_ADMISSION,
   type ServerFacts,
-} from "../../../src/node/memory/node-admission.ts";
+} from "../../../src/node/format/admission.ts";
 
 /** `incarnation`: `run_id:master_replid`. */
 export function serverOf(incarnation: string, more: Partial<ServerFacts> = {}): ServerFacts {

@@ -5,7 +5,7 @@ import { Admission, type AdmissionListener } from "../../../src/fleet/guard/admi
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/memory/node-admission.ts";
+import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/format/admission.ts";
 import { quorumOf } from "../../../src/node/majority.ts";
 import { serverOf } from "./admission.ts";
 import { infoOf, type Place, safetyOf, ScriptedNode } from "./guarded-nodes.ts";

@@ -1,5 +1,5 @@
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { admit } from "../../../src/node/memory/node-admission.ts";
+import { admit } from "../../../src/node/format/admission.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 /** The marker of an empty server that was admitted at `sinceUs`. */

@@ -7,7 +7,8 @@ import type {
   Vote,
   Waiter,
 } from "../../../src/node/lock-node.ts";
-import { NodeState, type ScriptTerms } from "../../../src/node/memory/node-state.ts";
+import { NodeState } from "../../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 export const START_US = 1_800_000_000_000_000;

@@ -13,7 +13,8 @@ import type {
   NodeSnapshot,
   Vote,
 } from "../../../src/node/lock-node.ts";
-import { NodeState, type ScriptTerms } from "../../../src/node/memory/node-state.ts";
+import { NodeState } from "../../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../../src/node/format/terms.ts";
 import { Quorum } from "../../../src/quorum/polling.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 

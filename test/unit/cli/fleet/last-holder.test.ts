@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { describeLastHolder, lastHolderOf } from "../../../../cli/fleet/last-holder.ts";
-import { READERS } from "../../../../src/node/memory/readers.ts";
+import { READERS } from "../../../../src/node/format/readers.ts";
 
 /** A sign for each node. `-`: no record · a letter: that owner's released lock, newer to the right · a capital: its expired lock · `r`: readers. */
 function told(picture: string, state: "free" | "held" | "unknown" = "free") {

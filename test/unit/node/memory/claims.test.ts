@@ -4,9 +4,10 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { waiterName } from "../../../../src/node/client-name.ts";
 import { holderOf } from "../../../../src/node/holder.ts";
 import type { Request, Waiter } from "../../../../src/node/lock-node.ts";
-import { claimantIn, isReservation, reservationFor, scoreOf } from "../../../../src/node/memory/claims.ts";
-import { keySnapshotOf } from "../../../../src/node/memory/lock-record.ts";
-import { NodeState, type ScriptTerms } from "../../../../src/node/memory/node-state.ts";
+import { claimantIn, isReservation, reservationFor, scoreOf } from "../../../../src/node/format/claims.ts";
+import { keySnapshotOf } from "../../../../src/node/format/lock-record.ts";
+import { NodeState } from "../../../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 
 const SERVER = "run:replication";

@@ -4,8 +4,9 @@ import { describe, expect, test } from "vitest";
 
 import { outstandingTtlMs } from "../../../../src/fleet/guard/admission-rules.ts";
 import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
-import type { AdmitRequest, ServerFacts } from "../../../../src/node/memory/node-admission.ts";
-import { NodeState, type ScriptTerms } from "../../../../src/node/memory/node-state.ts";
+import type { AdmitRequest, ServerFacts } from "../../../../src/node/format/admission.ts";
+import { NodeState } from "../../../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 import { START_US, SteppedNode, waiter } from "../../support/stepped-node.ts";
 

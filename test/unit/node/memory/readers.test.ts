@@ -3,8 +3,10 @@ import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../../src/node/client-name.ts";
 import type { Request, Vote } from "../../../../src/node/lock-node.ts";
-import { NodeState, type ScriptTerms } from "../../../../src/node/memory/node-state.ts";
-import { isHeldBy, Readers, RELEASED_MAX } from "../../../../src/node/memory/readers.ts";
+import { NodeState } from "../../../../src/node/memory/node-state.ts";
+import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
+import { isHeldBy, RELEASED_MAX } from "../../../../src/node/format/readers.ts";
+import { Readers } from "../../../../src/node/memory/readers.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 
 const SERVER = "run:replication";

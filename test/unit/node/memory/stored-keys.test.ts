@@ -1,7 +1,7 @@
 /** The ends and bounds of one key (N4, N10, E3, J2 to J4). */
 import { expect, test } from "vitest";
 
-import { OTHER_TYPE } from "../../../../src/node/memory/lock-record.ts";
+import { OTHER_TYPE } from "../../../../src/node/format/lock-record.ts";
 import { StoredKey } from "../../../../src/node/memory/stored-keys.ts";
 import { START_US, SteppedNode } from "../../support/stepped-node.ts";
 

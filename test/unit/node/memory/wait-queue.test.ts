@@ -1,7 +1,7 @@
 /** The order and the limits of a queue (Q1, Q3, J5). */
 import { expect, test } from "vitest";
 
-import { scoreOf } from "../../../../src/node/memory/claims.ts";
+import { scoreOf } from "../../../../src/node/format/claims.ts";
 import { WaitQueue } from "../../../../src/node/memory/wait-queue.ts";
 import { waiter } from "../../support/stepped-node.ts";
 

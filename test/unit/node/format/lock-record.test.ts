@@ -6,7 +6,7 @@ import {
   type KeyState,
   keyStateOf,
   parseRecord,
-} from "../../../../src/node/memory/lock-record.ts";
+} from "../../../../src/node/format/lock-record.ts";
 
 const LOCK = { holder: "web#17.a b", untilMs: 1_000 };
 

@@ -10,7 +10,7 @@ import {
   isTurnDue,
   NEUTRAL_ADMISSION,
   quarantineEndUs,
-} from "../../../../src/node/memory/node-admission.ts";
+} from "../../../../src/node/format/admission.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 import { markerOf } from "../../support/markers.ts";
 
