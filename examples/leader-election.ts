@@ -10,15 +10,11 @@ async function stand(name: string): Promise<void> {
   await using locker = createLocker(loadConfig());
   const options = { value: name, signal: end.signal };
   while (!end.signal.aborted)
-    await locker.lead(
-      "scheduler",
-      async ({ term, signal }) => {
-        terms.push({ name, term });
-        await sleep(50, undefined, { signal }); // Work here, and send `term` with every write.
-        if (terms.length === 6) end.abort();
-      },
-      options,
-    );
+    await locker.lead("scheduler", options, async ({ term, signal }) => {
+      terms.push({ name, term });
+      await sleep(50, undefined, { signal }); // Work here, and send `term` with every write.
+      if (terms.length === 6) end.abort();
+    });
 }
 
 await Promise.all(["anna", "ben", "cleo"].map(stand));

@@ -14,7 +14,7 @@ async function schedule({ term, signal }: Term): Promise<void> {
   }
 }
 
-await locker.lead("scheduler", schedule, { value: hostname(), onError: console.error });
+await locker.lead("scheduler", { value: hostname(), onError: console.error }, schedule);
 
 // From here on: what your application supplies.
 declare function doDueWork(term: number): Promise<void>;

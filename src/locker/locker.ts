@@ -8,7 +8,7 @@ import { setMaxListeners } from "node:events";
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf, renewalOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { assert } from "../support/assert.ts";
-import { checkCalls, warnOfSurplus } from "../call-forms.ts";
+import { checkCalls, optionsAndBody, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
 import { controlOf, Lease, ownLease } from "../lease/lease.ts";
 import { IN_USE, type LeaseToken } from "../lease/terms.ts";
@@ -54,7 +54,8 @@ import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
 export let partsIn: (locker: Locker) => LockerParts;
 
 /**
- * Creates a locker, which connects in the background (see `ready`). Throws `ConfigError` or `OptionRangeError`.
+ * Creates a locker, which connects in the background. Create one for each process, and take locks with its `using`, `tryUsing` or
+ * `acquire`. Only `mode` and `nodes` are required, and the defaults are safe. Throws `ConfigError` or `OptionRangeError`.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -68,7 +69,10 @@ export function createLocker(options: LockerOptions): Locker {
   return new Locker(options);
 }
 
-/** Locks on a quorum of Redis servers, on one server, or in memory. The calls are the same in every mode. */
+/**
+ * Most programs need three calls: `using` waits for a lock and runs a function under it, `tryUsing` skips the function if the lock is held,
+ * and `acquire` returns a lease for you to release. Options come before the function. The calls are the same in every mode.
+ */
 export class Locker implements AsyncDisposable {
   readonly #closing = new AbortController();
   readonly #closeTimeout = new AbortController();
@@ -95,12 +99,11 @@ export class Locker implements AsyncDisposable {
   }
 
   /**
-   * Locks one key, or several atomically, waiting while they are held. A locker serves calls for one key in arrival order. Rejects with
-   * `AcquireTimeoutError` after `waitMs`, `QuorumUnreachableError` if too few nodes can vote, `QueueFullError` if too many calls are
-   * waiting, or the reason of `options.signal`.
+   * Waits for the lock on one key or several, and returns a lease that you must release. Prefer `using` if the work fits in a function.
    *
    * The lease is extended until its release, unless the call names a `ttlMs` or `autoExtend: false`. One that is garbage-collected without a
-   * release expires, with a warning.
+   * release expires, with a warning. Rejects with `AcquireTimeoutError` after `waitMs`, `QuorumUnreachableError` if too few nodes can vote,
+   * `QueueFullError` if too many calls are waiting, or the reason of `options.signal`.
    *
    * @example
    * const lease = await locker.acquire(["account:1", "account:2"], { waitMs: 5_000 });
@@ -123,9 +126,8 @@ export class Locker implements AsyncDisposable {
   }
 
   /**
-   * Waits for no holder, and bypasses this locker's queue. Resolves to the lease, or to undefined if a key is held. Rejects with
-   * `QuorumUnreachableError` if that is unknown. A split vote, a short outage or a quarantine only delays it. The lease is extended as
-   * that of `acquire`.
+   * Like `acquire`, but resolves to undefined if a key is held. Prefer `tryUsing` if the work fits in a function. A short outage or a
+   * quarantine delays it, and it rejects with `QuorumUnreachableError` if it can't tell whether a key is held.
    *
    * @example
    * const lease = await locker.tryAcquire("report");
@@ -155,14 +157,11 @@ export class Locker implements AsyncDisposable {
   }
 
   /**
-   * Acquires a lease, extends it while `body` runs, then releases it. If the lease was lost, rejects with `LeaseLostError`, whose `cause`
-   * is the body's error, if any. A failed release never changes the result, and `awaitRelease: false` saves its round trip.
+   * Waits for the lock, extends it while `body` runs, then releases it. Resolves to the result of `body`. Stop the work when the lease's
+   * `signal` aborts, and send its `fence` with every write. Options go before the body: `using(key, { waitMs }, body)`.
    *
-   * Awaiting a nested `using` of the same key deadlocks, unless `within: lease` or `reentrant: true` lets it share the outer lease. That
-   * lease must hold all its keys, or the call rejects with `DeadlockError`. Nested bodies do not exclude each other, and the lock is
-   * released after the last one.
-   *
-   * The lock ends with `body`, so consume generators, streams and Observables inside it.
+   * Rejects with `AcquireTimeoutError` or `QuorumUnreachableError` if `body` never started, and with `LeaseLostError` if the lease was
+   * lost, even if `body` has done its work.
    *
    * @example
    * const pages = await locker.using("report", async ({ signal, fence }) => {
@@ -173,11 +172,11 @@ export class Locker implements AsyncDisposable {
    */
   using<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   /**
-   * Acquires a lease with these options, extends it while `body` runs, then releases it. Rejects like `acquire` before `body` starts. If
-   * the lease was lost, rejects with `LeaseLostError` even if `body` has done its work; its `cause` is the body's error, if any.
+   * Waits for the lock, extends it while `body` runs, then releases it. The usual options are `waitMs`, `signal`, `maxHoldMs` for work that
+   * can hang, `maxBlockMs` for synchronous work, and `within` for a nested call on the same key.
    *
-   * A nested `using` of the same key needs `within: lease` or `reentrant: true`. The lock ends with `body`, so consume generators, streams
-   * and Observables inside it.
+   * Rejects like `acquire` if `body` never started. If the lease was lost, rejects with `LeaseLostError` even if `body` has done its work;
+   * its `cause` is the body's error, if any. The lock ends with `body`, so consume generators, streams and Observables inside it.
    *
    * @example
    * await locker.using("report", { waitMs: 5_000 }, ({ fence }) => console.log(`locked, fencing token ${fence}`));
@@ -314,12 +313,28 @@ export class Locker implements AsyncDisposable {
    * const { ran } = await locker.oncePer("hour", "reminders", ({ signal }) => console.log("sends them", signal.aborted));
    * console.log(ran ? "here" : "elsewhere");
    */
+  oncePer<T>(period: Period, key: string, job: (lease: Lease) => T | Promise<T>): Promise<OncePer<T>>;
+  /**
+   * Runs `job` with these options, in only one of the processes that call this within a period.
+   *
+   * @example
+   * await locker.oncePer("day", "backup", { maxHoldMs: 3_600_000 }, ({ fence }) => console.log("backs up", fence));
+   */
+  oncePer<T>(
+    period: Period,
+    key: string,
+    options: OncePerOptions | undefined,
+    job: (lease: Lease) => T | Promise<T>,
+  ): Promise<OncePer<T>>;
+  /** The same with the options last. Prefer them before the job, where every call takes them. */
   oncePer<T>(
     period: Period,
     key: string,
     job: (lease: Lease) => T | Promise<T>,
     options?: OncePerOptions,
-  ): Promise<OncePer<T>> {
+  ): Promise<OncePer<T>>;
+  oncePer<T>(period: Period, key: string, first: unknown, second?: unknown): Promise<OncePer<T>> {
+    const [options, job] = optionsAndBody<OncePerOptions, Body<T>>(first, second);
     return oncePer(this.#parts, period, key, job, options);
   }
 
@@ -363,18 +378,30 @@ export class Locker implements AsyncDisposable {
    * successor takes over one round trip after a resignation, or within one ttl of a crash.
    *
    * @example
+   * const result = await locker.lead("migration", ({ term }) => `migrated in term ${term}`);
+   * console.log(result);
+   */
+  lead<T>(key: string, body: (term: Term) => T | Promise<T>): Promise<T | undefined>;
+  /**
+   * Runs `body` with these options once this process is the leader of `key`. Give `onError`, or the body's first error rejects the call.
+   *
+   * @example
    * const shutdown = new AbortController(); // In your program: abort it at SIGTERM.
    * const options = { signal: shutdown.signal, onError: console.error };
-   * await locker.lead("scheduler", async ({ term, signal }) => {
+   * await locker.lead("scheduler", options, async ({ term, signal }) => {
    *   console.log(`I am the leader of term ${term}.`);
    *   while (!signal.aborted) shutdown.abort(); // The work of the leader.
-   * }, options);
+   * });
    */
   lead<T>(
     key: string,
+    options: LeadOptions | undefined,
     body: (term: Term) => T | Promise<T>,
-    options: LeadOptions = {},
-  ): Promise<T | undefined> {
+  ): Promise<T | undefined>;
+  /** The same with the options last. Prefer them before the body, where every call takes them. */
+  lead<T>(key: string, body: (term: Term) => T | Promise<T>, options?: LeadOptions): Promise<T | undefined>;
+  lead<T>(key: string, first: unknown, second?: unknown): Promise<T | undefined> {
+    const [options = {}, body] = optionsAndBody<LeadOptions, (term: Term) => T | Promise<T>>(first, second);
     return lead(this.#parts, this, key, body, options);
   }
 

@@ -6,9 +6,12 @@ import type { RetryStrategy } from "./retry-strategies.ts";
 
 /** The options of all modes. Times are in milliseconds. */
 interface CommonOptions {
-  /** The lock expires on the nodes after this time unless it is extended. It also sets the quarantine. Integer, 1 … 86 400 000; default 10 000. */
+  /**
+   * How long a crashed holder blocks its key, and how long new locks pause after a server has lost its data. It doesn't limit your work,
+   * because leases are extended. Integer, 1 … 86 400 000; default 10 000.
+   */
   readonly ttlMs?: number | undefined;
-  /** The longest ttl a call may request. Integer, `ttlMs` … 2^52; default 2^52. If you set it, it is also the default of `quarantineTtlMs`. */
+  /** Rarely needed: refuses calls that request a longer ttl. Integer, `ttlMs` … 2^52; default 2^52. If you set it, it is also the default of `quarantineTtlMs`. */
   readonly maxTtlMs?: number | undefined;
   /**
    * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, within 25 … 250. If you set it, a single try
@@ -173,7 +176,7 @@ export interface MemoryOptions extends CommonOptions {
   readonly mode: "memory";
 }
 
-/** The options of `createLocker`; `mode` decides which. */
+/** The options of `createLocker`. Most programs set only `mode` and `nodes`, and perhaps `keyPrefix`, `ttlMs`, `waitMs` and `observer`. */
 export type LockerOptions = QuorumOptions | SingleOptions | ClusterOptions | ShardedOptions | MemoryOptions;
 
 /** Options of `ready`. */
@@ -184,7 +187,7 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of one acquire. Times are in milliseconds. */
+/** Options of one acquire. Most calls need at most `waitMs`, `signal`, `maxHoldMs` or `maxBlockMs`. Times are in milliseconds. */
 export interface AcquireOptions {
   /**
    * Takes a read lock, on all keys or on those listed. A key has many readers or one writer, and a waiting writer blocks new readers.
@@ -234,7 +237,7 @@ export interface AcquireOptions {
   readonly awaitRelease?: boolean | undefined;
 }
 
-/** Options of one `using`. */
+/** Options of one `using`. Most calls need at most `waitMs`, `signal`, `maxHoldMs` or `maxBlockMs`. */
 export interface UsingOptions extends AcquireOptions {
   /** Runs under this lease, which must come from the same locker and hold all keys. Only `signal` then applies. Default none. */
   readonly within?: Lease | undefined;

@@ -180,14 +180,29 @@ export class TestLocker extends Locker {
     );
   }
 
-  override async oncePer<T>(
+  override oncePer<T>(
+    period: Period,
+    key: string,
+    job: (lease: Lease) => T | Promise<T>,
+  ): Promise<OncePer<T>>;
+  override oncePer<T>(
+    period: Period,
+    key: string,
+    options: OncePerOptions | undefined,
+    job: (lease: Lease) => T | Promise<T>,
+  ): Promise<OncePer<T>>;
+  override oncePer<T>(
     period: Period,
     key: string,
     job: (lease: Lease) => T | Promise<T>,
     options?: OncePerOptions,
-  ): Promise<OncePer<T>> {
+  ): Promise<OncePer<T>>;
+  override async oncePer<T>(period: Period, key: string, ...call: readonly unknown[]): Promise<OncePer<T>> {
     if (typeof key === "string") this.#jobs.add(key);
-    return this.#skipIfRefused(key) ?? super.oncePer(period, key, job, options);
+    return (
+      this.#skipIfRefused(key) ??
+      super.oncePer(period, key, ...(call as [OncePerOptions, (lease: Lease) => T | Promise<T>]))
+    );
   }
 
   override async close(options?: CloseOptions): Promise<void> {
