@@ -197,6 +197,31 @@ describe.skipIf(why)(`the Lua scripts${notRun(why)}`, () => {
     });
   });
 
+  test("a call that names only a run ID votes under that process's marker, and gets it back (D4)", async () => {
+    const voteAs = async (name: string, quarantineMs = 0) => {
+      const requests = [codec.encodeRequest(bid("v"), TTL_MS)];
+      const head = codec.callHead(
+        { marker: name, floor: 0, votesFromUs: 0 },
+        { ...TERMS, quarantineMs },
+        TTL_MS,
+      );
+      const found = decodeVotes(await run(VOTE_SCRIPT, codec.voteCall(requests, head, nowUs)), requests);
+      return [
+        found?.votes[0]?.kind === "refused" ? found.votes[0].reason : found?.votes[0]?.kind,
+        found?.marker,
+      ];
+    };
+    const [runId, text] = [marker.incarnation.slice(0, 40), markerText(marker)];
+    expect(await voteAs("f".repeat(40))).toEqual(["unadmitted", undefined]);
+    expect(await voteAs("")).toEqual(["unadmitted", undefined]);
+    expect(await voteAs(runId, 1_001)).toEqual(["quarantined", text]);
+    expect(await voteAs(runId, 1_000)).toEqual(["granted", text]);
+    await promote();
+    expect(await voteAs(runId)).toEqual(["unadmitted", undefined]);
+    await redis.flushall();
+    expect(await voteAs(runId)).toEqual(["unadmitted", undefined]);
+  });
+
   test("an eviction starts a new incarnation unless allowEviction is set (A1)", async () => {
     const facts = { isAll: true, evictedKeys: 1 };
     expect([await admit({ allowEviction: true }, facts), await admit({}, facts)]).toEqual([

@@ -11,7 +11,6 @@ import {
   type MandateRecord,
   type RecordRequest,
 } from "../../redis/mandate/record.ts";
-import type { OwnKeys } from "../../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
 import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
@@ -31,14 +30,23 @@ import { standingOfConnection } from "../standing.ts";
 interface Refusal extends Trouble {
   /** If a whole call failed: a harmless request that shows when calls work again. */
   readonly noOp: codec.EncodedRequest | undefined;
+  readonly caller?: Caller;
+}
+
+/** Whose keys and marker a call has: the node's own, or those of one hash slot of a cluster's primary. */
+export interface Caller {
+  readonly markerKey: string;
+  readonly waitingKey: Wire;
+  vote(requests: Requests, answer: Answer): VoteCall;
+  /** The vote, if the error concerns this caller alone and says nothing about the server. */
+  ownFault?(error: unknown): Faulted | undefined;
 }
 
 export class ScriptCalls {
   readonly memory: ServerMemory = new ServerMemory();
   readonly #connection: Connection;
   readonly #guard: NodeGuard;
-  readonly #ownKeys: OwnKeys;
-  readonly #waitingKey: Wire;
+  readonly #own: Caller;
   readonly #nodeTime: NodeTerms["nodeTime"];
   readonly #clock: Clock;
   #refusal: Refusal | undefined;
@@ -46,8 +54,8 @@ export class ScriptCalls {
   constructor(connection: Connection, guard: NodeGuard, { ownKeys, nodeTime }: NodeTerms, clock: Clock) {
     this.#connection = connection;
     this.#guard = guard;
-    this.#ownKeys = ownKeys;
-    this.#waitingKey = wireOf([ownKeys.waiting]);
+    const vote: Caller["vote"] = (requests, answer) => guard.vote(requests, answer);
+    this.#own = { markerKey: ownKeys.marker, waitingKey: wireOf([ownKeys.waiting]), vote };
     this.#nodeTime = nodeTime;
     this.#clock = clock;
   }
@@ -63,16 +71,21 @@ export class ScriptCalls {
 
   /** Tries whether a server that refused a whole call takes one again. */
   recheckRefusal(): void {
-    if (this.#refusal?.noOp !== undefined) this.run(this.#guard.vote([this.#refusal.noOp], () => {}));
+    const { noOp, caller = this.#own } = this.#refusal ?? {};
+    if (noOp !== undefined)
+      this.run(
+        caller.vote([noOp], () => {}),
+        caller,
+      );
   }
 
   /** Takes a batch from the queue. */
-  readonly send = (requests: Requests, answer: Answer): void => {
+  readonly send = (requests: Requests, answer: Answer, caller: Caller = this.#own): void => {
     if (!this.#connection.isReady)
       return nextMicrotask(() => answer(requests.map(() => this.notConnected())));
     const only = requests.length === 1 && this.#refusal === undefined ? requests[0] : undefined;
-    if (only?.opcodes === codec.LONE_RELEASE) this.#release(only, answer);
-    else this.run(this.#guard.vote(requests, answer));
+    if (only?.opcodes === codec.LONE_RELEASE) this.#release(only, answer, caller);
+    else this.run(caller.vote(requests, answer), caller);
   };
 
   get hasLoggedIn(): boolean {
@@ -85,7 +98,7 @@ export class ScriptCalls {
     return unsent("unreachable", `not connected: ${withRemedy(lastError)}`, standing);
   }
 
-  run({ wire, requests, answer, decode }: VoteCall): void {
+  run({ wire, requests, answer, decode }: VoteCall, caller: Caller = this.#own): void {
     const { session } = this.#connection;
     const { skipsInfo, sessionWithoutList } = this.#guard;
     const fail = (fault: Faulted) => answer(requests.map(() => fault));
@@ -96,17 +109,19 @@ export class ScriptCalls {
         const isRoutine = typeof reply === "number" && this.#refusal === undefined && !this.memory.isFull;
         const onVotes: Answer | undefined = isRoutine
           ? undefined
-          : (votes) => this.#onVotes(requests, votes, session);
+          : (votes) => this.#onVotes(requests, votes, session, caller);
         if (!decode(reply, onVotes)) fail(oddReply(reply));
       },
       (error) => {
+        const own = caller.ownFault?.(error);
+        if (own !== undefined) return fail(own);
         const trouble = troubleOf(error);
         const canAskForLess =
           (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) ||
           (sessionWithoutList !== session && this.#doesWithoutList(trouble.cause, session));
-        if (canAskForLess) return this.run(this.#guard.vote(requests, answer));
+        if (canAskForLess) return this.run(caller.vote(requests, answer), caller);
         if (!(error instanceof ConnectionEndedError))
-          this.#noteRefusal({ ...trouble, noOp: requests[0] && noOpFor(requests[0]) }, session);
+          this.#noteRefusal({ ...trouble, noOp: requests[0] && noOpFor(requests[0]), caller }, session);
         fail(faultOf(error, trouble));
       },
     );
@@ -137,27 +152,32 @@ export class ScriptCalls {
   }
 
   /** `keys` have the client's prefix. */
-  inspect(keys: readonly string[], reply: (snapshot: NodeSnapshot | Faulted) => void): void {
+  inspect(
+    keys: readonly string[],
+    reply: (snapshot: NodeSnapshot | Faulted) => void,
+    caller: Caller = this.#own,
+  ): void {
     const { session } = this.#connection;
     this.#connection.run(
       INSPECT,
-      codec.inspectCall(keys, this.#ownKeys.marker),
+      codec.inspectCall(keys, caller.markerKey),
       (answer) => reply(decodeSnapshot(answer) ?? oddReply(answer)),
       (error) => {
         const trouble = troubleOf(error);
         // A session that has been replaced sends no EVAL. Unlike a vote, a read can move to the next session.
-        if (trouble.cause === "no-script" && session !== this.#connection.session) this.inspect(keys, reply);
-        else reply(faultOf(error, trouble));
+        if (trouble.cause === "no-script" && session !== this.#connection.session)
+          this.inspect(keys, reply, caller);
+        else reply(caller.ownFault?.(error) ?? faultOf(error, trouble));
       },
     );
   }
 
-  #release(request: codec.EncodedRequest, answer: Answer): void {
+  #release(request: codec.EncodedRequest, answer: Answer, caller: Caller): void {
     const askedAt = this.#clock.coarseNow();
-    const inFull = () => this.run(this.#guard.vote([request], answer));
+    const inFull = () => this.run(caller.vote([request], answer), caller);
     this.#connection.run(
       VOTE,
-      codec.loneReleaseCall(request, this.#waitingKey),
+      codec.loneReleaseCall(request, caller.waitingKey),
       (reply) => {
         const at = this.#clock.coarseNow();
         if (reply !== 1 && reply !== 2) return inFull();
@@ -190,7 +210,7 @@ export class ScriptCalls {
     return true;
   }
 
-  #onVotes(requests: Requests, votes: readonly Vote[], session: number): void {
+  #onVotes(requests: Requests, votes: readonly Vote[], session: number, caller: Caller): void {
     // A server that refused a lock must grant or deny one: a release proves less.
     const isVote = (request: codec.EncodedRequest, index: number) =>
       codec.acquiresOrExtends(request) && votes[index]?.kind !== "faulted";
@@ -198,7 +218,7 @@ export class ScriptCalls {
       this.#refusal = undefined;
       this.#guard.host.changed();
     }
-    for (const vote of votes) for (const each of vote.each ?? [vote]) this.#onVote(each, session);
+    for (const vote of votes) for (const each of vote.each ?? [vote]) this.#onVote(each, session, caller);
     this.#noteRoom(requests, votes);
   }
 
@@ -209,14 +229,14 @@ export class ScriptCalls {
     if ((isRefused || isGranted) && this.memory.noteAcquire(isRefused)) this.#guard.host.changed();
   }
 
-  #onVote(vote: Vote, session: number): void {
+  #onVote(vote: Vote, session: number, caller: Caller): void {
     if (vote.kind === "faulted") {
       // The error of one request enters here: the script has passed the server's words on.
       const trouble = troubleOf(vote.detail);
       Object.assign(vote, trouble);
       if (isMendedByRedial(trouble.cause)) this.#noteRefusal({ ...trouble, noOp: undefined }, session);
     }
-    if (vote.kind !== "refused" || vote.reason !== "unadmitted") return;
+    if (vote.kind !== "refused" || vote.reason !== "unadmitted" || caller !== this.#own) return;
     this.#guard.outdateReading();
     void this.#guard.host.reread();
   }

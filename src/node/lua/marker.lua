@@ -70,7 +70,10 @@ local function read_admission(call)
 
   -- The client sent a whole marker, whose third field is the incarnation, or only that field.
   local known_incarnation = string.match(ARGV[CALL.marker], '^[^|]*|[^|]*|([^|]*)') or ARGV[CALL.marker]
-  if marker.incarnation ~= known_incarnation then
+  -- For a hash slot, the run id that begins it will do: the client then judges the marker in the reply (D4).
+  local run_id = string.match(marker.incarnation or '', '^(%x+):')
+  local expected_incarnation = run_id == known_incarnation and marker.incarnation or known_incarnation
+  if marker.incarnation ~= expected_incarnation then
     return { is_admitted = false }
   end
   -- The client allows a recent check to stand (G11).

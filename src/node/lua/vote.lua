@@ -13,7 +13,7 @@
     last  the list of records, unless the client keeps every record for its fenceTtlMs (N11)
 
   ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
-    1   marker         the client's copy of the marker, or only the name of the incarnation
+    1   marker         the client's copy of the marker, or only the name of the incarnation, or its run id (D4)
     2   floor          the floor in that copy: every new fence must exceed it (N4)
     3   votesFromUs    the end of the quarantine by that copy, or 0 (N2)
     4   windowUs       W: how far the client's time may be from the node's, or 0 for no limit (N8)
