@@ -1,6 +1,6 @@
 /** Flags shared by the commands, and the format of durations. */
 import { loadConfig, type LockerOptions, type QuorumOptions } from "../src/index.ts";
-import { machine } from "../src/locker/environment.ts";
+import { type Environment, machine } from "../src/locker/environment.ts";
 import type { InitWatcher } from "../src/locker/init.ts";
 import { Locker } from "../src/locker/locker.ts";
 import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../src/options/default-guard.ts";
@@ -132,11 +132,14 @@ function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | 
 }
 
 /** A locker whose warnings name the options as a command line gives them. */
-export function openLocker(options: LockerOptions, watcher: InitWatcher = {}): Locker {
+export function openLocker(
+  options: LockerOptions,
+  more: InitWatcher & Pick<Environment, "callKinds"> = {},
+): Locker {
   const spell: Spelling = (option, value) => (option === "waitMs" ? "--wait" : asVariable(option, value));
   return new Locker(options, {
     ...machine,
-    ...watcher,
+    ...more,
     warn: (code, text) => machine.warn(code, respelled(text, spell)),
   });
 }
@@ -145,9 +148,10 @@ export async function withLocker<T>(
   flags: NodeFlags,
   work: (locker: Locker, options: LockerOptions) => Promise<T>,
   more: Partial<Pick<QuorumOptions, "readOnly" | "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">> = {},
+  environment: Pick<Environment, "callKinds"> = {},
 ): Promise<T> {
   const options = { ...lockerOptions(flags), ...more } as LockerOptions;
-  await using locker = openLocker(more.readOnly ? { ...options, owner: READER } : options);
+  await using locker = openLocker(more.readOnly ? { ...options, owner: READER } : options, environment);
   return await work(locker, options);
 }
 

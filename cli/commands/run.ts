@@ -1,4 +1,5 @@
 /** `holdfast run`: runs a command under a lock, and stops it before the lock expires. */
+import { type CallKind, type CallKinds, callKindsOf } from "../../src/acquire/call.ts";
 import type { Lease, Locker, Period } from "../../src/index.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { partsIn } from "../../src/locker/locker.ts";
@@ -30,9 +31,14 @@ const HELP = `usage: holdfast run --key KEY [options] -- COMMAND [ARGS]
 Acquires the lock, runs your command, extends the lock meanwhile, and releases
 it afterwards. If the lock cannot be extended, because too few nodes answer, the
 command gets SIGTERM, and SIGKILL after the grace, both before the lock expires.
-With the defaults, the servers may be silent for 10 s before that, or for 2.6 s
-on a quorum or with restartGuard "strict" in your config. If the lock was
-deleted, the command gets SIGKILL at once.
+With the defaults on a quorum, or with restartGuard "strict" in your config, the
+servers may be silent for 2.6 s before that. If the lock was deleted, the
+command gets SIGKILL at once.
+
+With the defaults on one server or a cluster, the command is paused instead when
+the server has been silent for about 8 s. It goes on if the server answers again
+without a restart, flush or failover, and otherwise gets SIGKILL after 18 s.
+Windows can't pause it, and stops it after 5 s.
 
   --key KEY       the key to lock. Several (--key A --key B) are locked
                   together, or none of them
@@ -44,9 +50,10 @@ deleted, the command gets SIGKILL at once.
                   short ttl). If yours does not fit into the ttl, holdfast raises
                   the ttl, or shortens the grace where a ttl is set or implied
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
-                  ttlMs, or 21s within quarantineTtlMs; 10s on a quorum or with
-                  restartGuard "strict" in your config). If you give more than 10s,
-                  programs that lock the same key need that quarantineTtlMs
+                  ttlMs, or 21s within quarantineTtlMs; 10s on a quorum, on
+                  Windows, or with restartGuard "strict" in your config). If you
+                  give more than 10s, programs that lock the same key need that
+                  quarantineTtlMs
   --max 10m       stop the command after this time
   --once-per day  run the command once in each minute, hour, day, or duration
                   such as 15m, so that a crontab on many machines runs it once.
@@ -69,9 +76,7 @@ Your command has these variables in its environment:
 The command gets the signals that holdfast gets. If the lock cannot be kept, all
 processes that the command has started are stopped with it; those that it leaves
 in the background keep the lock until they end. The command is also stopped if
-holdfast is killed, and paused while holdfast is (Ctrl-Z). Without --grace and
---ttl, it is paused when its one server has been silent for about 8 s, and killed
-if that lasts.
+holdfast is killed, and paused while holdfast is (Ctrl-Z).
 Run servers in the foreground: holdfast cannot find a daemon that has detached
 and overwritten its environment with a process title, as nginx does.
 
@@ -151,7 +156,16 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(values, work, limits);
+  return withLocker(values, work, limits, { callKinds });
+}
+
+/** The command has no signal. So its lease stays in doubt, with the command paused, where another would be lost (K13). */
+function callKinds(...terms: Parameters<typeof callKindsOf>): CallKinds {
+  const kinds = callKindsOf(...terms);
+  const untold =
+    (kind: CallKind): CallKind =>
+    (keys, options) => ({ ...kind(keys, options), cannotBeTold: true });
+  return { ...kinds, acquire: untold(kinds.acquire), work: untold(kinds.work) };
 }
 
 /** The lock stays for a command that has ended by itself, with any code. One that a signal has cut short may be repeated at once (O1). */

@@ -1,8 +1,7 @@
 /**
  * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
- * period in a row. The command relies on all of it (K13). So it stays within a quarantine that the options set, or within a quorum's
- * default, since other clients wait no longer after a data loss (G3). On one server, the default grace period gives way to the
- * quarantine, or else the command is paused beyond it. Only with the user's own grace does it run for longer than the quarantine.
+ * period in a row. The command runs only while its lease is valid, which is for at most a quarantine after an extension (K13). So the
+ * ttl stays within the quarantine, or the command is paused beyond it (E6). Only the user's own grace lengthens the quarantine.
  */
 import { guardMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
@@ -13,8 +12,6 @@ import { formatDuration } from "../flags.ts";
 export interface GracePlan {
   readonly graceMs: number;
   readonly ttlMs: number;
-  /** If set, the command spends this much of the time before its SIGKILL paused, and gets no grace period then. */
-  readonly pausedMs?: number;
   /** Options that let the command's locker take this ttl. */
   readonly limits: Partial<Pick<Settings, "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">>;
   /** A message for the user, if --grace does not fit: the ttl was raised, or the grace period shortened. */
@@ -38,21 +35,36 @@ const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS_PER_TTL = 10;
 
-/** `defaultTtlMs` applies if the options have no ttl. */
-export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTtlMs?: number): GracePlan {
-  const { graceMs } = wanted;
+/** `defaultTtlMs` applies if the options have no ttl. A command that has one is paused in doubt, except on Windows, which can't do that. */
+export function planGrace(
+  options: LockerOptions,
+  wanted: WantedGrace,
+  defaultTtlMs?: number,
+  platform: NodeJS.Platform = process.platform,
+): GracePlan {
   const settings = resolveOptions(options);
   const askedTtlMs = options.ttlMs ?? defaultTtlMs ?? settings.ttlMs;
-  const idealTtlMs = ttlCovering(() => graceMs + OUTAGE_FRACTION * askedTtlMs, askedTtlMs, settings);
-  const isGuarded = settings.restartGuard !== "trust";
-  const plan = (ttlMs: number) => ({ graceMs, ttlMs, limits: limitsFor(ttlMs, settings), notice: undefined });
-  const sharesQuarantine = isGuarded && (settings.mode === "quorum" || "restartGuard" in options);
-  if (!sharesQuarantine && !limitsTtl(options))
-    return {
-      ...plan(idealTtlMs),
-      ...withinQuarantine(wanted, OUTAGE_FRACTION * askedTtlMs, idealTtlMs, settings),
-    };
+  const idealTtlMs = ttlCovering(() => wanted.graceMs + OUTAGE_FRACTION * askedTtlMs, askedTtlMs, settings);
+  const ideal = { graceMs: wanted.graceMs, ttlMs: idealTtlMs, limits: {}, notice: undefined };
+  if (isBounded(options, settings)) return withinQuarantine(wanted, askedTtlMs, idealTtlMs, settings);
+  if (settings.restartGuard === "trust" || wanted.isExplicit)
+    return { ...ideal, limits: limitsFor(idealTtlMs, settings) };
+  if (defaultTtlMs !== undefined && platform !== "win32") return ideal;
+  // The default grace period gives way to the outage.
+  const { ttlMs } = settings;
+  const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - OUTAGE_FRACTION * ttlMs);
+  if (spareMs <= 0) return withinQuarantine(wanted, ttlMs, ttlMs, settings);
+  return { ...ideal, ttlMs, graceMs: Math.min(wanted.graceMs, spareMs) };
+}
 
+function withinQuarantine(
+  wanted: WantedGrace,
+  askedTtlMs: number,
+  idealTtlMs: number,
+  settings: Settings,
+): GracePlan {
+  const { graceMs } = wanted;
+  const plan = (ttlMs: number) => ({ graceMs, ttlMs, limits: limitsFor(ttlMs, settings), notice: undefined });
   const ttlMs = Math.min(idealTtlMs, settings.quarantineTtlMs);
   const availableMs = survivableOutageMs(ttlMs, settings);
   const roomyGraceMs = Math.max(
@@ -64,7 +76,7 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
     return { ...plan(ttlMs), graceMs: Math.min(roomyGraceMs, Math.floor(GRACE_FRACTION * availableMs)) };
 
   const misfit = `--grace ${formatDuration(graceMs)} does not fit into a ttl of ${formatDuration(ttlMs)}`;
-  if (!isGuarded)
+  if (settings.restartGuard === "trust")
     return { ...plan(idealTtlMs), notice: `${misfit}, so the ttl is ${formatDuration(idealTtlMs)}` };
   // With less to spare, one late extension would stop the command.
   const maxGraceMs = Math.max(roomyGraceMs, Math.floor(availableMs - extensionPauseMs(ttlMs)));
@@ -76,22 +88,9 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   return { ...plan(ttlMs), graceMs: roomyGraceMs, notice };
 }
 
-/** Keeps a command from running for longer than a default client's quarantine after its last extension. */
-function withinQuarantine(
-  wanted: WantedGrace,
-  outageMs: number,
-  idealTtlMs: number,
-  settings: Settings,
-): Partial<GracePlan> | undefined {
-  const { quarantineTtlMs: ttlMs, restartGuard } = settings;
-  const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - outageMs);
-  if (restartGuard === "trust" || wanted.isExplicit) return undefined;
-  const runsMs = (ms: number) => validityMs(ms, settings) - killMarginMs(ms);
-  if (spareMs <= 0) return { pausedMs: runsMs(idealTtlMs) - runsMs(ttlMs) };
-  return { ttlMs, graceMs: Math.min(wanted.graceMs, spareMs), limits: {} };
-}
-
-function limitsTtl(options: LockerOptions): boolean {
+/** Whether the options or a quorum limit the ttl to the quarantine. */
+function isBounded(options: LockerOptions, { mode, restartGuard }: Settings): boolean {
+  if (restartGuard !== "trust" && (mode === "quorum" || "restartGuard" in options)) return true;
   const given: Partial<Record<string, unknown>> = { ...options };
   return ["ttlMs", "maxTtlMs", "quarantineTtlMs"].some((name) => given[name] !== undefined);
 }

@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Lease } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
 import { shown } from "../../src/support/text.ts";
 import { Termination } from "./termination.ts";
@@ -11,7 +12,7 @@ import { formatDuration } from "../flags.ts";
 import { killMarginMs } from "./grace.ts";
 import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable, printableKey } from "../output/layout.ts";
-import { type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
+import { deadlinesOf, type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
 import { SignalCanary } from "./signal-canary.ts";
 import { isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
 import { Watchdog } from "./watchdog.ts";
@@ -65,16 +66,18 @@ export class Job {
     args: readonly string[],
     extraEnv: Readonly<Record<string, string>> = {},
   ): Promise<JobEnd> {
-    const { graceMs, pausedMs, ttlMs } = this.#options;
-    const watchdog = new Watchdog({ graceMs, pausedMs, delayMs: killMarginMs(ttlMs) / 4 });
+    const { graceMs, ttlMs } = this.#options;
+    const watchdog = new Watchdog({ graceMs, delayMs: killMarginMs(ttlMs) / 4 });
     const pauses = new Pauses();
     const canary = this.#hasOwnGroup ? new SignalCanary() : undefined;
+    let end = LOST;
     try {
       if (!(await watchdog.ready()) && !this.#options.interrupted.aborted) this.#options.remark(NO_WATCHDOG);
       const isLongEnough = await lastsLongEnough(this.#lease, this.#options);
       // Checked after the last await: once the command runs, signals are forwarded to it.
       this.#options.interrupted.throwIfAborted();
-      if (isLongEnough) return await this.#spawn(program, args, extraEnv, { watchdog, pauses, canary });
+      if (isLongEnough)
+        return (end = await this.#spawn(program, args, extraEnv, { watchdog, pauses, canary }));
       const { keys } = this.#lease;
       this.#options.remark(
         `the lock on ${keys.map(printableKey).join(", ")} expires too soon to start ${programName(program)}: try again, or raise --ttl`,
@@ -84,6 +87,8 @@ export class Job {
       canary?.close();
       pauses.close();
       watchdog.close();
+      // The command may have ended while this process was suspended. Its work is done unless the lease is lost (K10).
+      if (!end.isLost) await controlOf(this.#lease).resolveDoubt();
       // The exit code reports a loss, so the caller's `await using` must not throw it again.
       if (this.#lease.signal.aborted) await this.#lease.release();
     }
@@ -102,7 +107,7 @@ export class Job {
     const env = { ...process.env, ...lock, ...extraEnv };
     // Arm the watchdog first: this process may be suspended or killed right after the spawn.
     guards.watchdog.watch({ hasOwnGroup, holder });
-    guards.watchdog.allow(this.#lease.remainingMs() - killMarginMs(this.#options.ttlMs));
+    guards.watchdog.allow(deadlinesOf(this.#lease, this.#options.ttlMs));
     const child = spawn(program, args, {
       stdio: "inherit",
       detached: hasOwnGroup,
@@ -147,7 +152,7 @@ export class Job {
             : `the lock was extended, and ${program} goes on`,
         );
       },
-      allow: (leftMs) => watchdog.allow(leftMs),
+      allow: (deadlines) => watchdog.allow(deadlines),
     });
     const wasStopped = this.#forwardSignals(processes, termination, canary);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.

@@ -1,12 +1,19 @@
 /**
  * Extends a command's lock, and reports two deadlines if that fails: the start of the grace period, and the time to kill the
- * command. The lease's own signal (K2) only covers the second.
+ * command. The lease's own signal (K2) only covers the second. If the lock outlasts the lease's validity, the command is paused instead
+ * while the lease is in doubt, and the lease alone decides whether it goes on (E6).
  */
 import { messageOf, printableJson } from "../../src/support/text.ts";
 import { type Lease, QuorumUnreachableError } from "../../src/index.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { formatDuration } from "../flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
+
+/** How much longer the command may live. With `runsMs`, it is paused after that time, and gets no grace period. */
+export interface Deadlines {
+  readonly leftMs: number;
+  readonly runsMs?: number | undefined;
+}
 
 export interface JobControl {
   /** Called at most once, when the grace period must begin. */
@@ -15,33 +22,43 @@ export interface JobControl {
   readonly kill: (why: string) => void;
   /** Called when the command must pause, and when it may go on. */
   readonly pause: (isPaused: boolean) => void;
-  /** Reports how much longer the command may run. */
-  readonly allow: (leftMs: number) => void;
+  /** Called with each check. */
+  readonly allow: (deadlines: Deadlines) => void;
 }
 
 export interface KeeperOptions {
   /** The ttl of the lease, which each extension asks for. */
   readonly ttlMs: number;
   readonly graceMs: number;
-  /** See `GracePlan`. */
-  readonly pausedMs?: number | undefined;
   /** --max: the command is stopped after this time, even if the lock is held. */
   readonly maxMs?: number | undefined;
 }
 
 /** The polling interval, which bounds how late a suspension of this process is noticed. */
 const POLL_MS = 250;
-const LOST_IN_PAUSE =
-  "the server has lost the lock, and was out of reach for so long that another client may have had it";
+const NOT_VOUCHED =
+  "the server is back after a restart, flush or failover, but so late that another client may have had the key. " +
+  "To outlast that, raise quarantineTtlMs in all clients";
+
+/** The part of the ttl on which one extension lets the command run (K13). */
+function reliedMs(lease: Lease, ttlMs: number): number {
+  return Math.min(ttlMs, controlOf(lease).lock.horizonMs);
+}
+
+export function deadlinesOf(lease: Lease, ttlMs: number): Deadlines {
+  const leftMs = controlOf(lease).lastsMs() - killMarginMs(ttlMs);
+  if (reliedMs(lease, ttlMs) === ttlMs) return { leftMs };
+  return { leftMs, runsMs: lease.remainingMs() - killMarginMs(reliedMs(lease, ttlMs)) };
+}
 
 /** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
-export async function lastsLongEnough(
-  lease: Lease,
-  { ttlMs, graceMs, pausedMs }: KeeperOptions,
-): Promise<boolean> {
-  const leftMs = (): number => lease.remainingMs() - killMarginMs(ttlMs) - (pausedMs ?? graceMs);
-  if (leftMs() <= 0) await lease.extend(ttlMs).catch(() => {});
-  return leftMs() > 0;
+export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeeperOptions): Promise<boolean> {
+  const isEnough = (): boolean => {
+    const { leftMs, runsMs = leftMs } = deadlinesOf(lease, ttlMs);
+    return runsMs > graceMs;
+  };
+  if (!isEnough()) await lease.extend(ttlMs).catch(() => {});
+  return isEnough();
 }
 
 export class LockKeeper {
@@ -54,8 +71,7 @@ export class LockKeeper {
   #extendTimer: NodeJS.Timeout | undefined;
   #lastFailure = "";
   #killAt = Infinity;
-  /** As of the last check. */
-  #seen = { pauseAt: Infinity, proposal: Infinity };
+  #signal: AbortSignal | undefined;
   #isTerminating = false;
   #isStopped = false;
 
@@ -66,22 +82,18 @@ export class LockKeeper {
   }
 
   start(): void {
-    this.#lease.signal.addEventListener("abort", this.check);
+    // A lease whose signal is in use ends with its validity (K13). The polls then find any other loss.
+    if (deadlinesOf(this.#lease, this.#options.ttlMs).runsMs === undefined) this.#signal = this.#lease.signal;
+    this.#signal?.addEventListener("abort", this.check);
     this.check();
     this.#extendLater();
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#lease.signal.removeEventListener("abort", this.check);
+    this.#signal?.removeEventListener("abort", this.check);
     clearTimeout(this.#checkTimer);
     clearTimeout(this.#extendTimer);
-  }
-
-  /** The time until the command must be killed. */
-  get #leftMs(): number {
-    const validMs = this.#lease.remainingMs() - killMarginMs(this.#options.ttlMs);
-    return this.#lease.signal.aborted ? 0 : Math.min(validMs, this.#killAt - performance.now());
   }
 
   /** The time until --max is reached. */
@@ -94,35 +106,20 @@ export class LockKeeper {
   readonly check = (): void => {
     if (this.#isStopped) return;
     clearTimeout(this.#checkTimer);
-    const leftMs = this.#leftMs;
-    if (leftMs <= 0) {
+    const loss = controlOf(this.#lease).loss();
+    const { leftMs: lastsMs, runsMs } = deadlinesOf(this.#lease, this.#options.ttlMs);
+    const leftMs = Math.min(lastsMs, this.#killAt - performance.now());
+    if (loss !== undefined || leftMs <= 0) {
       this.stop();
-      const { aborted, reason } = this.#lease.signal;
-      return this.#control.kill(aborted ? messageOf(reason) : this.#describeExpiry(leftMs));
+      return this.#control.kill(loss === undefined ? this.#describeExpiry(leftMs) : messageOf(loss));
     }
-    if (this.#wasReclaimedInPause(leftMs)) {
-      this.stop();
-      return this.#control.kill(LOST_IN_PAUSE);
-    }
-    this.#control.allow(leftMs);
-    const isPaused = leftMs <= (this.#options.pausedMs ?? 0);
+    this.#control.allow({ leftMs, runsMs });
+    const isPaused = runsMs !== undefined && runsMs <= 0;
     if (isPaused !== this.isPaused) this.#control.pause((this.isPaused = isPaused));
-    const nextMs = isPaused ? leftMs : this.#terminateIfDue(leftMs);
+    const nextMs = isPaused ? leftMs : Math.min(runsMs ?? Infinity, this.#terminateIfDue(leftMs));
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
     this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
   };
-
-  /**
-   * A reclaim (E5) has a new proposal. It is refused only if a rival has had the key since the last data loss. But once a default
-   * quarantine can have passed, a rival may have got the key after an earlier one, and hold it still.
-   */
-  #wasReclaimedInPause(leftMs: number): boolean {
-    const { clock, lock } = controlOf(this.#lease);
-    const { pausedMs = -Infinity } = this.#options;
-    const { pauseAt, proposal } = this.#seen;
-    this.#seen = { pauseAt: clock.now() + leftMs - pausedMs, proposal: lock.largestProposal };
-    return lock.largestProposal > proposal && clock.now() >= pauseAt;
-  }
 
   /** Returns the time until the next deadline. */
   #terminateIfDue(leftMs: number): number {
@@ -144,11 +141,14 @@ export class LockKeeper {
   }
 
   #extendLater(): void {
-    this.#extendTimer = setTimeout(() => {
-      void this.#extend().then(() => {
-        if (!this.#isStopped) this.#extendLater();
-      });
-    }, extensionPauseMs(this.#options.ttlMs));
+    this.#extendTimer = setTimeout(
+      () => {
+        void this.#extend().then(() => {
+          if (!this.#isStopped) this.#extendLater();
+        });
+      },
+      extensionPauseMs(reliedMs(this.#lease, this.#options.ttlMs)),
+    );
   }
 
   async #extend(): Promise<void> {
@@ -156,7 +156,8 @@ export class LockKeeper {
       await this.#lease.extend(this.#options.ttlMs);
       this.#lastFailure = "";
     } catch (error) {
-      this.#lastFailure = `: ${messageOf(error)}`;
+      const { isInDoubt, lock } = controlOf(this.#lease);
+      this.#lastFailure = `: ${isInDoubt && lock.failure?.won === true ? NOT_VOUCHED : messageOf(error)}`;
       if (hasLostItsQuorum(error))
         this.#killAt = Math.min(this.#killAt, performance.now() + this.#options.graceMs);
     }

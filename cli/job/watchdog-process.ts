@@ -33,29 +33,28 @@ class Watch {
   readonly #termination: Termination;
   readonly #processes: JobProcesses;
   readonly #graceMs: number;
-  readonly #pausedMs: number | undefined;
   #isPaused = false;
   #timers: readonly Timer[] = [];
   #end: Instant = Infinity;
+  #pauseAt: Instant | undefined;
 
-  constructor(job: JobIdentity, graceMs: number, pausedMs: number | undefined) {
+  constructor(job: JobIdentity, graceMs: number) {
     this.#isStarting = job.pid === undefined;
     this.#processes = new JobProcesses(job);
     this.#termination = new Termination(this.#processes, graceMs);
-    this.#pausedMs = pausedMs;
     this.#graceMs = graceMs;
   }
 
-  /** Sets the deadline at which the command is killed. */
-  setDeadline(end: Instant): void {
+  /** Sets the deadline at which the command is killed. With `pauseAt`, it is paused then instead of getting a grace period. */
+  setDeadline(end: Instant, pauseAt: Instant | undefined): void {
     this.stop();
     this.#end = end;
-    const pausedMs = this.#pausedMs;
-    if (pausedMs !== undefined && clock.now() < end - pausedMs) this.#pause(false);
+    this.#pauseAt = pauseAt;
+    if (pauseAt !== undefined && clock.now() < pauseAt) this.#pause(false);
     this.#timers = [
-      pausedMs === undefined
+      pauseAt === undefined
         ? clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate()))
-        : clock.at(end - pausedMs, () => this.#pause(true)),
+        : clock.at(pauseAt, () => this.#pause(true)),
       clock.at(end, () => this.#act(() => this.#termination.kill())),
     ];
   }
@@ -63,7 +62,7 @@ class Watch {
   /** Passes the deadline to a watch that also knows the command's pid. */
   handOver(next: Watch): void {
     this.stop();
-    next.setDeadline(this.#end);
+    next.setDeadline(this.#end, this.#pauseAt);
   }
 
   stop(): void {
@@ -100,12 +99,16 @@ let watch: Watch | undefined;
 
 process.on("message", (message: ToWatchdog) => {
   if ("job" in message) {
-    const next = new Watch(message.job, message.graceMs, message.pausedMs);
+    const next = new Watch(message.job, message.graceMs);
     watch?.handOver(next);
     watch = next;
   } else if ("leftMs" in message) {
     // Subtract the time that the message was in transit.
-    watch?.setDeadline(clock.now() + message.leftMs - (machineMs() - message.sentAtMs));
+    const sentAt = clock.now() - (machineMs() - message.sentAtMs);
+    watch?.setDeadline(
+      sentAt + message.leftMs,
+      message.runsMs === undefined ? undefined : sentAt + message.runsMs,
+    );
   } else watch?.noteSigterm();
 });
 process.on("disconnect", () => {

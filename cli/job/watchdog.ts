@@ -3,12 +3,13 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 import type { JobIdentity } from "./job-processes.ts";
+import type { Deadlines } from "./lock-keeper.ts";
 
 export type ToWatchdog =
   /** The first message. */
-  | { readonly job: JobIdentity; readonly graceMs: number; readonly pausedMs: number | undefined }
-  /** The command may run for `leftMs`, counted from `sentAtMs`. */
-  | { readonly leftMs: number; readonly sentAtMs: number }
+  | { readonly job: JobIdentity; readonly graceMs: number }
+  /** They count from `sentAtMs`. */
+  | (Deadlines & { readonly sentAtMs: number })
   /** The command got its SIGTERM. */
   | { readonly isTerminating: true };
 
@@ -18,9 +19,7 @@ const SCRIPT_PATH = fileURLToPath(new URL("./watchdog-process.js", import.meta.u
 
 export interface WatchdogOptions {
   readonly graceMs: number;
-  /** See `GracePlan`. The watchdog pauses the command without a delay, whatever becomes of this process. */
-  readonly pausedMs?: number | undefined;
-  /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. */
+  /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. A pause is harmless, and isn't delayed. */
   readonly delayMs: number;
 }
 
@@ -47,18 +46,17 @@ export class Watchdog {
 
   watch(job: JobIdentity): void {
     this.#job = job;
-    const { graceMs, pausedMs, delayMs } = this.#options;
-    this.#send({ job, graceMs, pausedMs: pausedMs && pausedMs + delayMs });
+    this.#send({ job, graceMs: this.#options.graceMs });
   }
 
   /** Moves the deadline, and restarts the watchdog if it has died. */
-  allow(leftMs: number): void {
+  allow({ leftMs, runsMs }: Deadlines): void {
     if (this.#process === undefined && this.#job !== undefined) {
       this.#start();
       this.watch(this.#job);
       if (this.#isTerminating) this.noteSigterm();
     }
-    this.#send({ leftMs: leftMs + this.#options.delayMs, sentAtMs: machineMs() });
+    this.#send({ leftMs: leftMs + this.#options.delayMs, runsMs, sentAtMs: machineMs() });
   }
 
   noteSigterm(): void {

@@ -4,6 +4,9 @@
  * The model has no clocks. timing/data-loss.ts proves the one fact about time that it needs: a quarantine ends only after the validity of
  * every round that was sent before it began. Alice's lock never expires. Each round, proposal and incarnation takes the next number, as
  * S2 assumes of the nodes' clocks. A node loses its data to nothing or to any older disk, which also stands for a failover.
+ *
+ * Alice may be `holdfast run`. She then sends each validity to her watchdog, and can be frozen before any step. The watchdog reads it
+ * after any delay, and pauses her command before the validity that it knows has lapsed.
  */
 import { describe, expect, test } from "vitest";
 
@@ -44,6 +47,8 @@ interface State {
     /** By node, a top-up that is still in transit. */
     late: number[];
   };
+  /** The rounds whose validity is on its way to the watchdog, and known to it. The command begins as if it were paused. */
+  command: { sent: number; known: number; isRunning: boolean };
   bob: { sentAt: number; votes: number; isHolding: boolean; hasHeld: boolean; isDone: boolean };
 }
 
@@ -53,6 +58,8 @@ interface World {
   readonly rounds: number;
   /** Bob ignores quarantines, as under `trust`. */
   readonly isBobUnguarded?: boolean;
+  /** Only what her command does is checked then. */
+  readonly hasCommand?: boolean;
 }
 
 const WEAKENINGS = [
@@ -60,13 +67,18 @@ const WEAKENINGS = [
   "any incarnation vouches",
   "a top-up vouches before a round has counted",
   "a reclaim has a fresh proposal",
+  "any extension ends a pause",
+  "any extension ends a pause, unless the lock was reclaimed",
+  "the watchdog doesn't pause the command",
+  "the watchdog goes by a validity that has lapsed on its way",
 ] as const;
 type Weakening = (typeof WEAKENINGS)[number];
 
 const TWO_HOLDERS = "two valid leases";
 const GAP = "a round counted although another client had held the key";
+const LATE_WORK = "the command ran although another client had held the key";
 
-function copyOf({ nodes, alice, bob, ...counts }: State): State {
+function copyOf({ nodes, alice, bob, command, ...counts }: State): State {
   const { round, presence, hasLacked, isUnproven, late } = alice;
   const lists = {
     presence: [...presence],
@@ -79,15 +91,16 @@ function copyOf({ nodes, alice, bob, ...counts }: State): State {
     nodes: nodes.map((node) => ({ ...node })),
     alice: { ...alice, ...lists, round: round && { ...round, replies: [...round.replies] } },
     bob: { ...bob },
+    command: { ...command },
   };
 }
 
 /** Equal for states that differ only in the order of the nodes, or in numbers that compare alike. */
-function keyOf({ lapsed, losses, rounds, nodes, alice, bob }: State): string {
+function keyOf({ lapsed, losses, rounds, nodes, alice, bob, command }: State): string {
   const { round, late, proven } = alice;
   const live = (at: number) => (at > lapsed ? at : 0);
   const fences = nodes.map(({ fence, floor }) => (fence > floor ? fence : 0));
-  const times = [live(alice.confirmedAt), live(round?.sentAt ?? 0), bob.isDone ? 0 : live(bob.sentAt)];
+  const times = timesOf({ alice, bob, command }).map(live);
   const numbers = [
     0,
     ...times,
@@ -108,14 +121,24 @@ function keyOf({ lapsed, losses, rounds, nodes, alice, bob }: State): string {
     ].join(),
   );
   const ofBob = [bob.sentAt > 0, bob.votes, bob.isDone].map(Number);
-  return [losses, rounds, times.map(rank), round?.wasInDoubt, round?.followsBob, ofBob, ofNodes.sort()].join(
-    ";",
-  );
+  const ofAlice = [round?.wasInDoubt, round?.followsBob, command.sent > 0, command.isRunning];
+  return [losses, rounds, times.map(rank), ofAlice, ofBob, ofNodes.sort()].join(";");
+}
+
+/** The rounds whose validity somebody goes by. */
+function timesOf({ alice, bob, command }: Pick<State, "alice" | "bob" | "command">): number[] {
+  return [
+    alice.confirmedAt,
+    alice.round?.sentAt ?? 0,
+    bob.isDone ? 0 : bob.sentAt,
+    command.sent,
+    command.known,
+  ];
 }
 
 class Model {
   /** What Alice's counted rounds have been. */
-  readonly seen = new Set<"reclaimed" | "revived">();
+  readonly seen = new Set<"reclaimed" | "resumed" | "revived">();
   readonly #world: World;
   readonly #weakening: Weakening | undefined;
   readonly #quorum: number;
@@ -133,7 +156,7 @@ class Model {
     for (let state = open.pop(); state !== undefined; state = open.pop()) {
       for (const step of this.#steps(state)) {
         const after = copyOf(state);
-        const fault = step(after) ?? (this.#overlap(after) ? TWO_HOLDERS : undefined);
+        const fault = this.#faultAfter(step(after) ?? undefined, after);
         if (fault !== undefined) return fault;
         const key = keyOf(after);
         if (!known.has(key)) open.push(after);
@@ -167,12 +190,18 @@ class Model {
         round: undefined,
         late: each(() => 0),
       },
+      command: { sent: 0, known: 0, isRunning: false },
       bob: { sentAt: 0, votes: 0, isHolding: false, hasHeld: false, isDone: false },
     };
   }
 
   #isValid({ alice, lapsed }: State): boolean {
     return this.#weakening === "a lock is relied on for its whole TTL" || alice.confirmedAt > lapsed;
+  }
+
+  #faultAfter(ofStep: string | undefined, state: State): string | undefined {
+    if (this.#world.hasCommand) return state.command.isRunning && state.bob.hasHeld ? LATE_WORK : undefined;
+    return ofStep ?? (this.#overlap(state) ? TWO_HOLDERS : undefined);
   }
 
   #overlap(state: State): boolean {
@@ -182,12 +211,11 @@ class Model {
 
   *#steps(state: State): Generator<(state: State) => string | undefined | void> {
     const { alice, bob, nodes } = state;
-    const oldest = Math.min(
-      ...[alice.confirmedAt, alice.round?.sentAt ?? 0, bob.isDone ? 0 : bob.sentAt].filter(
-        (at) => at > state.lapsed,
-      ),
-    );
-    if (oldest < Infinity) yield (s) => void (s.lapsed = oldest);
+    const oldest = Math.min(...timesOf(state).filter((at) => at > state.lapsed));
+    if (oldest < Infinity) yield (s) => this.#lapse(s, oldest);
+    if (state.command.sent > 0) yield (s) => this.#readValidity(s);
+    else if (this.#world.hasCommand && this.#isValid(state))
+      yield (s) => void (s.command.sent = s.alice.confirmedAt);
     if (alice.round !== undefined) yield (s) => this.#judge(s);
     else if (state.rounds < this.#world.rounds && !this.#isGone(state)) yield (s) => this.#send(s);
     if (bob.sentAt === 0) yield (s) => void (s.bob.sentAt = s.next++);
@@ -204,6 +232,20 @@ class Model {
       if (mayAsk && (!node.isQuarantined || this.#world.isBobUnguarded))
         yield (s) => this.#serveBob(s, index);
     }
+  }
+
+  #lapse(state: State, round: number): void {
+    state.lapsed = round;
+    if (this.#weakening !== "the watchdog doesn't pause the command")
+      state.command.isRunning &&= state.command.known > round;
+  }
+
+  #readValidity({ command, lapsed }: State): void {
+    const isValid =
+      command.sent > lapsed ||
+      this.#weakening === "the watchdog goes by a validity that has lapsed on its way";
+    if (isValid && !command.isRunning && command.known > 0) this.seen.add("resumed");
+    Object.assign(command, { sent: 0, known: command.sent, isRunning: isValid });
   }
 
   #lose(state: State, index: number, lock: "alice" | undefined): void {
@@ -288,7 +330,7 @@ class Model {
     if (!isUnanimous && counted.filter((reply) => reply === "granted").length < this.#quorum)
       return undefined;
     const isInDoubt = wasInDoubt || !this.#isValid(state);
-    const vouching = replies.filter((reply, index) => reply === "granted" && this.#vouches(state, index));
+    const vouching = replies.filter((reply, index) => this.#vouches(state, index, reply));
     if (isInDoubt && vouching.length < this.#quorum) return undefined;
 
     if (isInDoubt) this.seen.add("revived");
@@ -312,11 +354,14 @@ class Model {
   }
 
   /** E6. */
-  #vouches({ alice, nodes }: State, index: number): boolean {
+  #vouches({ alice, nodes }: State, index: number, reply: Reply): boolean {
+    if (this.#weakening === "any extension ends a pause") return true;
+    if (this.#weakening === "any extension ends a pause, unless the lock was reclaimed")
+      return !alice.isUnproven[index];
     const isSame = nodes[index]!.floor < alice.proven || this.#weakening === "any incarnation vouches";
     const isProven =
       !alice.isUnproven[index] || this.#weakening === "a top-up vouches before a round has counted";
-    return isSame && isProven;
+    return reply === "granted" && isSame && isProven;
   }
 }
 
@@ -324,6 +369,7 @@ const ONE: World = { size: 1, losses: 3, rounds: 5 };
 const THREE: World = { size: 3, losses: 2, rounds: 2 };
 const THREE_FOR_LONGER: World = { size: 3, losses: 1, rounds: 3 };
 const BESIDE_TRUST: World = { size: 1, losses: 1, rounds: 4, isBobUnguarded: true };
+const RUN: World = { size: 1, losses: 2, rounds: 4, hasCommand: true };
 
 describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts after another holder", () => {
   test.each([
@@ -331,6 +377,7 @@ describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts afte
     ["on three nodes, of which two lose their data", THREE, ["revived"]],
     ["on three nodes, with a top-up that comes late", THREE_FOR_LONGER, ["revived"]],
     ["beside a client without a guard, which one restart lets in", BESIDE_TRUST, ["reclaimed", "revived"]],
+    ["nor does the command of `holdfast run`", RUN, ["reclaimed", "resumed", "revived"]],
   ])("%s", (_, world, reached) => {
     const model = new Model(world);
     expect(model.search()).toBeUndefined();
@@ -343,6 +390,10 @@ describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts afte
     [WEAKENINGS[1], THREE, GAP],
     [WEAKENINGS[2], THREE_FOR_LONGER, GAP],
     [WEAKENINGS[3], BESIDE_TRUST, GAP],
+    [WEAKENINGS[4], RUN, LATE_WORK],
+    [WEAKENINGS[5], RUN, LATE_WORK],
+    [WEAKENINGS[6], RUN, LATE_WORK],
+    [WEAKENINGS[7], RUN, LATE_WORK],
   ])("fails if %s", (weakening, world, fault) => {
     expect(new Model(world, weakening).search()).toBe(fault);
   });

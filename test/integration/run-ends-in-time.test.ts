@@ -2,7 +2,7 @@
  * The command of `holdfast run` never overlaps with the next holder, whatever happens to holdfast, its network or the command.
  * Each command keeps appending its fence to one file, so interleaved fences reveal an overlap.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -12,9 +12,11 @@ import { createLocker } from "../../src/index.ts";
 import { proxied, startProxy } from "../../lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
-import { startFleet } from "../harness/fleet.ts";
+import { initialize, startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 import { PATIENT_ENV } from "../harness/patient.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
@@ -127,13 +129,25 @@ test.concurrent("run neither waits for a daemon that was exempted, nor stops it"
   expect(process.kill(fences()[0] ?? NaN)).toBe(true);
 });
 
-test.concurrent(
-  "by default, run on one server keeps its command alive through a 10 s server pause",
-  async () => {
-    const cluster = await startFleet(1);
-    cleanUp(() => cluster.stop());
+/** One server that votes at once, alone or as a cluster. */
+async function startOne(mode: "single" | "cluster") {
+  const cluster = await (mode === "single"
+    ? startCluster(1)
+    : startRedisCluster({ masters: 1, replicas: 0 }));
+  cleanUp(() => cluster.stop());
+  await using operator = createLocker({ mode, nodes: cluster.urls });
+  await initialize(operator, { force: true });
+  return cluster;
+}
+
+const ON_ONE = ["single", "cluster"] as const;
+
+test.concurrent.each(ON_ONE)(
+  "by default, run in %s mode keeps its command alive through a 10 s server pause",
+  async (mode) => {
+    const cluster = await startOne(mode);
     const [node] = cluster.nodes;
-    const flags = ["--key", "job", "--nodes", ...cluster.urls];
+    const flags = ["--key", "job", "--mode", mode, "--nodes", ...cluster.urls];
     const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
     await waitFor(() => cli.out !== "", { what: "the command runs" });
     node?.pause();
@@ -211,27 +225,84 @@ test.concurrent.each(["is cut off", "is frozen"])(
   },
 );
 
-test.concurrent(
-  "run kills its paused command if a second data loss hides that a rival has the key",
-  async () => {
-    const cluster = await startFleet(1);
-    cleanUp(() => cluster.stop());
-    const [proxy] = await proxied(cluster);
-    cleanUp(() => proxy?.close());
-    const flags = ["--key", "job", "--nodes", proxy?.url ?? ""];
-    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+/** Second data losses, which leave no trace of a rival's lock. The disk has the lock of `run`. */
+const COVER_UPS: [string, (node: ServerNode) => Promise<unknown>][] = [
+  ["a flush", (node) => node.cli("FLUSHDB")],
+  ["a restart from an older disk", (node) => node.restart()],
+];
+
+/** Calls `then` once a rival has got the key after a data loss. */
+async function loseToRival(
+  mode: "single" | "cluster",
+  node: ServerNode,
+  then: () => Promise<unknown>,
+): Promise<void> {
+  await node.cli("SAVE");
+  await node.cli("FLUSHDB");
+  await using application = createLocker({ mode, nodes: [node.url] });
+  await (await application.acquire("job", { waitMs: 60_000 })).detach();
+  await then();
+}
+
+test.concurrent.each(ON_ONE.flatMap((mode) => COVER_UPS.map((each) => [mode, ...each] as const)))(
+  "in %s mode, the paused command of run never goes on if %s hides that a rival has the key (E6)",
+  async (mode, _, coverUp) => {
+    const node = (await startOne(mode)).nodes[0]!;
+    const flags = ["--key", "job", "--mode", mode, "--nodes", node.url];
+    const cli = startCli(cleanUp, [
+      "run",
+      ...flags,
+      "--",
+      "sh",
+      "-c",
+      "while :; do echo $$; sleep 0.02; done",
+    ]);
     await waitFor(() => cli.out !== "", { what: "the command runs" });
-    proxy?.blackhole(true);
-    await cluster.nodes[0]?.cli("FLUSHALL");
-    await using application = createLocker({ mode: "single", nodes: cluster.urls });
-    await application.acquire("job", { waitMs: 60_000, autoExtend: false });
-    await cluster.nodes[0]?.cli("FLUSHALL");
-    proxy?.blackhole(false);
-    await waitFor(() => /killing sh|sh goes on/.test(cli.err), { what: "the pause ends" });
+    cli.child.kill("SIGSTOP");
+    let written = "";
+    await loseToRival(mode, node, () => ((written = cli.out), coverUp(node)));
+    cli.child.kill("SIGCONT");
+    await waitFor(() => /killing sh|sh goes on|was stopped/.test(cli.err), { what: "the pause ends" });
     expect(cli.err).not.toContain("goes on");
-    expect((await cli.end()).code).toBe(74);
+    expect(await cli.end()).toMatchObject({ code: 74, out: written });
   },
 );
+
+test.concurrent(
+  "a job that ends while its run is frozen beyond the validity counts as done (E6, O1)",
+  async () => {
+    const { nodes, urls } = await startOne("single");
+    const flags = ["run", "--key", "job", "--once-per", "8784h", "--nodes", ...urls, "--"];
+    const cli = startCli(cleanUp, [...flags, "sh", "-c", "sleep 1; kill -STOP $PPID; echo $$"]);
+    await waitFor(() => cli.out !== "", { what: "the command ends" });
+    await sleep(10_000);
+    // It learns of the command's end before any reply.
+    nodes[0]?.pause();
+    cli.child.kill("SIGCONT");
+    await waitFor(() => !existsSync(`/proc/${Number(cli.out)}`), { what: "it has seen the end" });
+    await sleep(200);
+    nodes[0]?.resume();
+    expect((await cli.end()).code).toBe(0);
+    expect(await runCli([...flags, "echo", "again"])).toMatchObject({ out: "" });
+  },
+);
+
+test.concurrent("by default, run keeps its command running through a cluster's failover (E4)", async () => {
+  await using cluster = await startRedisCluster();
+  const flags = ["--key", "job", "--mode", "cluster", "--nodes", cluster.urls.join()];
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+  await waitFor(() => cli.out !== "", { what: "the command runs" });
+  const master = await cluster.ownerOf(Number(await cluster.nodes[0]?.cli("CLUSTER", "KEYSLOT", "job")));
+  const replica = await cluster.replicaOf(master!);
+  await cluster.failOverTo(replica);
+  // Each extension changes the key's record, and twelve take longer than a validity.
+  const records = new Set();
+  await waitFor(async () => records.add(await replica.cli("GET", "{job}:fence")).size > 12, {
+    what: "the lock was extended on the new primary",
+  });
+  cli.child.kill("SIGTERM");
+  expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
+});
 
 test("run pauses its command and lets it go on while its watchdog is out of action", async () => {
   skipFor(withoutLinux);
@@ -344,7 +415,7 @@ test.concurrent.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
   },
 );
 
-/** A preload for holdfast: before its watchdog starts, it stands still until the file $GO exists, and its wall clock then jumps. */
+/** A preload for holdfast: before its watchdog starts, it stands still until the file $GO exists, and its wall clock then jumps by $JUMP_MS. */
 const SUSPENDED_AT_START = `
   import childProcess from "node:child_process";
   import { existsSync, writeSync } from "node:fs";
@@ -356,7 +427,7 @@ const SUSPENDED_AT_START = `
     if (String(terms[1]).includes("watchdog")) {
       writeSync(2, "is suspended");
       while (!existsSync(process.env.GO)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
-      jumpMs = 400_000;
+      jumpMs = Number(process.env.JUMP_MS ?? 0);
     }
     return spawn(...terms);
   };
@@ -376,6 +447,7 @@ test.concurrent(
     const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 4"], {
       ...PATIENT_ENV,
       GO: go,
+      JUMP_MS: "400000",
       NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(SUSPENDED_AT_START)}`,
     });
     await waitFor(() => cli.err.includes("is suspended"), { what: "it has the lock" });
@@ -387,6 +459,24 @@ test.concurrent(
     await waitFor(() => cli.err.includes("has SIGTERM"), { what: "it has the signal" });
     proxy.flush();
     expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "" });
+  },
+);
+
+test.concurrent.each(COVER_UPS)(
+  "run doesn't start the command if %s hides that a rival has got the key since the acquire (E6)",
+  async (_, coverUp) => {
+    const node = (await startOne("single")).nodes[0]!;
+    const { folder, remove } = makeScratch("run");
+    cleanUp(remove);
+    const go = join(folder, "go");
+    const cli = startCli(cleanUp, ["run", "--key", "job", "--nodes", node.url, "--", "echo", "begins"], {
+      GO: go,
+      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(SUSPENDED_AT_START)}`,
+    });
+    await waitFor(() => cli.err.includes("is suspended"), { what: "it has the lock" });
+    await loseToRival("single", node, () => coverUp(node));
+    writeFileSync(go, "");
+    expect(await cli.end()).toMatchObject({ code: 74, out: "" });
   },
 );
 

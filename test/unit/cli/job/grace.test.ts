@@ -17,6 +17,7 @@ function termsOf(options: object, askedMs?: number): GracePlan {
     optionsOf(options),
     { graceMs: askedMs ?? 5_000, isExplicit: askedMs !== undefined },
     21_000,
+    "linux",
   );
 }
 
@@ -44,17 +45,10 @@ test.each(MODES)(
 );
 
 test.each(["single", "cluster"])(
-  "by default, %s mode has a TTL of 21 s, and a quarantine that covers it",
+  "by default, %s mode has a TTL of 21 s, and the usual quarantine (K13)",
   (mode) => {
-    expect(termsOf({ mode })).toMatchObject({
-      ttlMs: 21_000,
-      graceMs: 5_000,
-      limits: { quarantineTtlMs: 21_000 },
-    });
-    const runsMs = validityMs(21_000, resolveOptions(optionsOf({ mode }))) - killMarginMs(21_000);
-    expect(runsMs - (termsOf({ mode }).pausedMs ?? 0)).toBeCloseTo(8_647);
-    for (const chosen of [termsOf({ mode }, 5_000), termsOf({ mode, restartGuard: "trust" })])
-      expect(chosen.pausedMs).toBeUndefined();
+    expect(termsOf({ mode })).toEqual({ ttlMs: 21_000, graceMs: 5_000, limits: {} });
+    expect(termsOf({ mode }, 5_000).limits).toEqual({ quarantineTtlMs: 21_000 });
     expect(termsOf({ mode, quarantineTtlMs: 10_000 })).toMatchObject({ ttlMs: 10_000, limits: {} });
   },
 );
@@ -68,6 +62,15 @@ test.each(["single", "cluster"])(
     expect(formatDuration(planOf({ mode, restartGuard: "trust" }).ttlMs)).toBe("13.4 s");
   },
 );
+
+test.each(MODES)("in %s mode, a command that can't be paused has no TTL beyond the quarantine", (mode) => {
+  const grace = { graceMs: 5_000, isExplicit: false };
+  for (const options of [optionsOf({ mode }), optionsOf({ mode, clockWindowMs: 1_500 })]) {
+    const ofLead = planGrace(options, grace);
+    expect([ofLead.ttlMs, ofLead.limits]).toEqual([10_000, {}]);
+    expect(planGrace(options, grace, 21_000, "win32")).toEqual(ofLead);
+  }
+});
 
 test("a larger maxTtlMs raises the default TTL, up to quarantineTtlMs", () => {
   expect(termsOf({ maxTtlMs: 60_000 }).ttlMs).toBe(21_000);
@@ -122,9 +125,9 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
     }
     const own = resolveOptions(optionsOf({ ...options, ...raised }));
     checkTtl(own, ttlMs);
-    expect(ttlMs).toBeLessThanOrEqual(own.horizonMs);
     const isShared =
       options.mode === "quorum" || (options.quarantineTtlMs ?? options.maxTtlMs ?? options.ttlMs);
+    if (isShared || askedMs !== undefined) expect(ttlMs).toBeLessThanOrEqual(own.horizonMs);
     if (isShared) expect(ttlMs).toBeLessThanOrEqual(settings.quarantineTtlMs);
     expect(graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs)).toBeLessThan(validityMs(ttlMs, settings));
   });
