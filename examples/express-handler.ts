@@ -11,20 +11,9 @@ const app = express();
 
 app.post("/invoices/:id/charge", async ({ params }, response) => {
   const id = Number(params.id);
-  const attempt = await locker.attempt(`invoice:${id}`, { autoExtend: true });
-  if (attempt.outcome === "unknown") return void response.sendStatus(503);
-  if (attempt.outcome === "held") {
-    const seconds = Math.ceil(attempt.remainingMs / 1_000);
-    return void response.set("retry-after", `${seconds}`).sendStatus(409);
-  }
-  const { lease } = attempt;
-  let result: string;
-  try {
-    result = await chargeOnce(id, lease);
-  } finally {
-    await lease.release();
-  }
-  response.json(result);
+  const result = await locker.tryUsing(`invoice:${id}`, (lease) => chargeOnce(id, lease));
+  if (result.ran) response.json(result.value);
+  else response.sendStatus(409);
 });
 
 // From here on: a server, two requests at once, and one later. The payment is a stub.

@@ -13,5 +13,5 @@ if (doubtful.length > 0) {
 }
 copyFileSync("reports/chaos/calls.svg", "docs/images/modes.svg");
 console.log(
-  "Renewed docs/images/modes.svg. Check that README.md and docs/choosing-a-mode.md still describe it.",
+  "Renewed docs/images/modes.svg. Check that README.md and benchmarks/results.md still describe it.",
 );

@@ -122,21 +122,21 @@ function publish(tables: ReadonlyMap<string, Table>): void {
   const { version } = JSON.parse(readFileSync(`${ROOT}package.json`, "utf8")) as { version: string };
   const { redis, node } = environment;
   const measured = `**Measured** with \`npm run bench\` in the repository: holdfast ${version}, Redis ${redis} and Node ${node?.slice(1)}, with the client and all servers sharing ${availableParallelism()} cores.`;
-  const page = edit("docs/performance.md", (text) =>
+  const page = edit("benchmarks/results.md", (text) =>
     [...tables].reduce(
       (renewed, [heading, table]) => withTable(renewed, heading, table),
       withLine(text, measured),
     ),
   );
   edit("README.md", (text) => speedClaims(page).reduce(withLine, text));
-  console.log(`\nRenewed docs/performance.md and README.md:\n${speedClaims(page).join("\n")}`);
+  console.log(`\nRenewed benchmarks/results.md and README.md:\n${speedClaims(page).join("\n")}`);
 }
 
 async function compareRegions(): Promise<object> {
   const services: ServiceCosts[] = [];
   for (const place of REGIONS) services.push(await serviceCosts(place, build, 1, 0));
   const table = show("`using`, on three servers", regionsTable(services));
-  if (values.write) edit("docs/regions.md", (text) => withTable(text, "What a lock costs", table));
+  if (values.write) edit("benchmarks/results.md", (text) => withTable(text, "What a lock costs", table));
   return { services };
 }
 

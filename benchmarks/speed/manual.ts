@@ -46,7 +46,7 @@ function lastCells(page: string, heading: string, wanted: RegExp): number[] {
   return values;
 }
 
-/** The README's list under "Speed", from the text of docs/performance.md. */
+/** The README's lines on speed, from the text of benchmarks/results.md. */
 export function speedClaims(page: string): string[] {
   const range = (heading: string, wanted: RegExp): string => {
     const values = lastCells(page, heading, wanted);

@@ -13,7 +13,7 @@ import type { Peer } from "./using.ts";
 export interface Place {
   /** By server. 0 is loopback without a proxy. */
   readonly tripsMs: readonly number[];
-  /** For holdfast, as docs/regions.md advises. */
+  /** For holdfast, as docs/operations.md#zones-and-regions advises. */
   readonly options?: object;
 }
 

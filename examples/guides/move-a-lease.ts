@@ -10,7 +10,7 @@ export async function beginUpload(id: number): Promise<string> {
 
 // In the process that receives the message:
 export async function finishUpload(id: number, message: string): Promise<void> {
-  await using lease = await locker.adopt(JSON.parse(message), { autoExtend: true });
+  await using lease = await locker.adopt(JSON.parse(message));
   await storeUpload(id, lease.fence);
 }
 

@@ -310,7 +310,7 @@ test.each(SAFE)(
   },
 );
 
-// So a rule that closed this limit would also stop locks on every full primary, against docs/failover.md.
+// So a rule that closed this limit would also stop locks on every full primary, against docs/servers.md#failover.
 test("P6: if both servers are full, a move to a server that never attached changes no reply to the client", async () => {
   const repliesIf = async (movedAt: number) => {
     const world = await worldAfter(production, { ...START, ...BOTH_FULL, failover: ANYWHERE }, []);

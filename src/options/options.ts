@@ -147,7 +147,7 @@ export interface SingleOptions extends RedisModeOptions {
   readonly shards?: undefined;
 }
 
-/** Keys are spread over several fleets. Read docs/shards.md before adding or removing one. */
+/** Keys are spread over several fleets. Read docs/operations.md#shards before adding or removing one. */
 export interface ShardedOptions extends RedisModeOptions {
   /** Whether each shard is a quorum or one server. */
   readonly mode: "quorum" | "single";

@@ -58,8 +58,8 @@ describe("adapter templates", () => {
     });
 });
 
-test("every adapter message shown in testing-locks.md is valid", () => {
-  const page = readFileSync(join(docs, "testing-locks.md"), "utf8");
+test("every adapter message shown in fault-injection.md is valid", () => {
+  const page = readFileSync(join(docs, "fault-injection.md"), "utf8");
   const lines = [...page.matchAll(/```json\n(.*?)```/gs)].flatMap(([, code = ""]) => code.trim().split("\n"));
   const said = lines.filter((line) => !line.includes('"do":')).map(messageIn);
   expect(said.length).toBeGreaterThan(5);

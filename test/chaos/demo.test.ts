@@ -16,16 +16,16 @@ const CLUSTER_DEMO = fileURLToPath(new URL("../../build/demo/cluster.js", import
 const CLI = fileURLToPath(new URL("../../build/cli/main.js", import.meta.url));
 
 const withoutFigures = (text: string): string => text.replaceAll(/ *\d+(?:\.\d+)?/g, " 0");
-const README = readFileSync(new URL("../../README.md", import.meta.url), "utf8");
-/** The output quoted in the README. */
-const shown = [...README.matchAll(/^```text\n([^]*?)\n```$/gm)].flatMap(([, lines = ""]) =>
+const PAGE = readFileSync(new URL("../../docs/fault-injection.md", import.meta.url), "utf8");
+/** The output quoted in the manual. */
+const shown = [...PAGE.matchAll(/^```text\n([^]*?)\n```$/gm)].flatMap(([, lines = ""]) =>
   withoutFigures(lines).split("\n"),
 );
 
 test.concurrent.each([
   ["npm run demo", [DEMO]],
   ["holdfast demo", [CLI, "demo"]],
-])("%s passes all its checks and prints the output shown in the README", async (_, args) => {
+])("%s passes all its checks and prints the output shown in the manual", async (_, args) => {
   // If the demo fails, its output says which claim broke.
   const { stdout } = await promisify(execFile)(process.execPath, args).catch((error: { stdout: string }) => {
     throw new Error(error.stdout, { cause: error });

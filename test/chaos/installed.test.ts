@@ -68,10 +68,10 @@ test("--compare detects an installed library that deletes another client's lock"
   skip(isBusy, BUSY);
 });
 
-test("--compare detects that the example lock in testing-locks.md deletes another client's lock", async ({
+test("--compare detects that the example lock in fault-injection.md deletes another client's lock", async ({
   skip,
 }) => {
-  const page = readFileSync(join(root, "docs", "testing-locks.md"), "utf8");
+  const page = readFileSync(join(root, "docs", "fault-injection.md"), "utf8");
   writeFileSync(join(project, "lock.mjs"), /```mjs \[lock\.mjs\]\n(.*?)```/s.exec(page)?.[1] ?? "");
   const runs = async () => [await run("--compare", "--only", "./lock.mjs,late-release")];
   const isBusy = await isUnjudged("late-release", runs, ({ code, text }) =>

@@ -84,6 +84,6 @@ test("the output, the report and the summary say that a scenario's guard is not 
 });
 
 test("the manual describes each fault as the command does", () => {
-  const page = read("docs/choosing-a-mode.md").replaceAll(/ +/g, " ");
+  const page = read("benchmarks/results.md").replaceAll(/ +/g, " ");
   for (const { name, title } of MODE_FAULTS) expect(page).toContain(`| \`${name}\` | ${title} |`);
 });

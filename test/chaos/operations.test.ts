@@ -12,7 +12,7 @@ import { runCli } from "../harness/cli.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const page = (name: string) =>
-  readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8").replaceAll(/\s+/g, " ");
+  readFileSync(new URL(`../../${name}.md`, import.meta.url), "utf8").replaceAll(/\s+/g, " ");
 
 async function run(...args: string[]) {
   const { folder, remove } = makeScratch("operations");
@@ -26,14 +26,14 @@ async function run(...args: string[]) {
 }
 
 test("the restricted users have the permissions that the manual lists", () => {
-  expect(page("operations")).toContain(`-@all ${SERVER_PERMISSIONS} \`\`\``);
-  expect(page("failover")).toContain(`\`${SENTINEL_PERMISSIONS}\``);
+  expect(page("docs/operations")).toContain(`-@all ${SERVER_PERMISSIONS} \`\`\``);
+  expect(page("docs/servers")).toContain(`\`${SENTINEL_PERMISSIONS}\``);
 });
 
 test("the manual has the cost and the description of every operation", () => {
   for (const { name } of OPERATIONS) {
-    expect(page("routine-operations")).toMatch(new RegExp(`\\| ${name} \\| [\\d.]+ s`));
-    expect(page("routine-operations")).toContain(`| \`${name}\` |`);
+    expect(page("benchmarks/results")).toMatch(new RegExp(`\\| ${name} \\| [\\d.]+ s`));
+    expect(page("benchmarks/results")).toContain(`| \`${name}\` |`);
   }
 });
 

@@ -1,5 +1,5 @@
 /** Runs a program of the manual, as printed and with default options, in several processes on real servers. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -8,6 +8,7 @@ import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { startFleet } from "./fleet.ts";
 import { Gate } from "./gate.ts";
+import { pagesOf } from "./manual.ts";
 import { compile, HANG_MS } from "./program.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -16,8 +17,6 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 type Stub = (machine: Machine, ...args: never[]) => unknown;
 
 export interface GuideOptions {
-  /** Which `js` or `ts` block of the page; default the first. */
-  readonly block?: number;
   /** Async global functions, for those that the page leaves to its reader. */
   readonly stubs?: Readonly<Record<string, Stub>>;
   /** Runs in each process before the program, and may use the stubs. */
@@ -29,16 +28,18 @@ export interface GuideOptions {
   readonly servers?: number;
 }
 
-export function programIn(page: string, block = 0): string {
-  const blocks = [...readFileSync(join(root, "docs", page), "utf8").matchAll(/```[jt]s\b.*\n([^]*?)```/g)];
-  const code = blocks[block]?.[1];
-  if (code === undefined) throw new Error(`docs/${page} has only ${blocks.length} programs`);
+/** The program that the manual prints under this name, which is its path in examples/. */
+export function programIn(name: string): string {
+  const [code] = pagesOf(root).flatMap(
+    ([, text]) => text.split(`\`\`\`ts [${name}]\n`)[1]?.split("```", 1) ?? [],
+  );
+  if (code === undefined) throw new Error(`the manual prints no program named ${name}`);
   return code;
 }
 
-/** `page` is a path in docs/. No process runs until `start`. */
-export async function deployGuide(page: string, options: GuideOptions = {}): Promise<Deployment> {
-  const code = programIn(page, options.block).replaceAll(/"(\.\/[\w-]+)\.ts"/g, '"$1.mjs"');
+/** No process runs until `start`. */
+export async function deployGuide(name: string, options: GuideOptions = {}): Promise<Deployment> {
+  const code = programIn(name).replaceAll(/"(\.\/[\w-]+)\.ts"/g, '"$1.mjs"');
   const folder = mkdtempSync(join(root, "build", "program-"));
   await compile(folder, {
     ...options.modules,

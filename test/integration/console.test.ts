@@ -41,7 +41,7 @@ function inGeneral(text: string): string {
 }
 
 test("only docs/cli.md contains terminal sessions", () => {
-  const pages = ["docs", "docs/guides"].flatMap((folder) =>
+  const pages = ["docs"].flatMap((folder) =>
     readdirSync(join(root, folder)).map((name) => join(folder, name)),
   );
   const withSessions = [...pages.filter((page) => page.endsWith(".md")), "README.md"].filter(

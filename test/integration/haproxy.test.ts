@@ -15,7 +15,7 @@ import { connectedTo } from "../../lab/chaos/servers/connected.ts";
 import { startReplicaSet } from "../../lab/chaos/servers/replica-set.ts";
 import type { ChaosNode } from "../../lab/chaos/servers/server-node.ts";
 
-const MANUAL = readFileSync(new URL("../../docs/failover.md", import.meta.url), "utf8");
+const MANUAL = readFileSync(new URL("../../docs/servers.md", import.meta.url), "utf8");
 const ADVISED = /^```\w*\n(backend [^]*?)```$/m.exec(MANUAL)?.[1] ?? "the manual has no backend";
 const WITHOUT_STICKING = ADVISED.replaceAll(/^ *stick.*\n/gm, "");
 

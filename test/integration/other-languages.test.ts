@@ -1,4 +1,4 @@
-/** Another library's lock is a held lock (N6). The real libraries are tested against their rows in docs/other-languages.md. */
+/** Another library's lock is a held lock (N6). The real libraries are tested against their rows in docs/migrating.md#other-languages. */
 import { readFileSync } from "node:fs";
 
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -66,7 +66,7 @@ describe.each(["single", "quorum"] as const)("in %s mode", (mode) => {
   });
 });
 
-const ROWS = readFileSync(new URL("../../docs/other-languages.md", import.meta.url), "utf8")
+const ROWS = readFileSync(new URL("../../docs/migrating.md", import.meta.url), "utf8")
   .split("\n")
   .filter((line) => /\| (single|quorum) +\|/.test(line))
   .map((line) => {

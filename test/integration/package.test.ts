@@ -93,7 +93,7 @@ test("the package contains the required files, and no tests", () => {
   const shims = sourceFilesIn("lab", ".c");
   expect(shims).not.toEqual([]);
   for (const file of shims) expect(files).toContain(`dist/commonjs/${file}`);
-  expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual([]);
+  expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual(["benchmarks/results.md"]);
   // An alarm for something packed by mistake, such as a dependency, or sources copied into the source maps.
   expect(packed.unpackedSize).toBeLessThan(6_500_000);
 });
@@ -448,6 +448,7 @@ test("the package's top level contains no build leftovers", () => {
     "LICENSE",
     "README.md",
     "SECURITY.md",
+    "benchmarks",
     "dist",
     "docs",
     "package.json",

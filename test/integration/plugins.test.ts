@@ -1,5 +1,5 @@
 /**
- * Runs the job and calculation examples of docs/guides on three machines. One has a clock 5 s behind, and one is killed
+ * Runs the job and calculation examples of the manual on three machines. One has a clock 5 s behind, and one is killed
  * during its work.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** Shards are independent quorums. Also covers changing the set of shards (docs/shards.md). */
+/** Shards are independent quorums. Also covers changing the set of shards (docs/operations.md#shards). */
 import { describe, expect, test } from "vitest";
 
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -97,7 +97,7 @@ describe("changing the set of shards", () => {
     const [before, after] = [await client({ a }), await client({ a, b })];
     const moved = keysOf(after).find(({ home }) => home === "b")?.key ?? "";
     const [old, young] = [await before.acquire(moved), await after.acquire(moved)];
-    // Two holders at once, which is why docs/shards.md forbids this.
+    // Two holders at once, which is why docs/operations.md#shards forbids this.
     expect([old.isHeld(), young.isHeld()]).toEqual([true, true]);
   });
 

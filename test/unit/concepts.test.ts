@@ -1,4 +1,4 @@
-/** The figures of docs/concepts.md are those that the library computes. */
+/** The manual's figures on TTLs and majorities are those that the library computes. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
@@ -6,7 +6,9 @@ import { expect, test } from "vitest";
 import { guardMs, quarantineMs, validityMs } from "../../src/clock/validity.ts";
 import { resolveOptions } from "../../src/options/settings.ts";
 
-const page = readFileSync(new URL("../../docs/concepts.md", import.meta.url), "utf8");
+const page = ["options", "operations"]
+  .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8"))
+  .join("\n");
 
 /** The cells of all rows below a heading that begin with a number. */
 function figuresBelow(heading: string): string[][] {
@@ -16,7 +18,7 @@ function figuresBelow(heading: string): string[][] {
 
 const seconds = (text = ""): number => Number.parseFloat(text) * 1_000;
 
-test("the TTL table in concepts.md matches the computed values", () => {
+test("the TTL table in options.md matches the computed values", () => {
   const rows = figuresBelow("Which TTL\\?");
   expect(rows.length).toBeGreaterThan(3);
   for (const [ttl = "", valid, signal, pause, quarantine] of rows) {
@@ -30,7 +32,7 @@ test("the TTL table in concepts.md matches the computed values", () => {
   }
 });
 
-test("the server table in concepts.md has the right majorities", () => {
+test("the server table in operations.md has the right majorities", () => {
   const rows = figuresBelow("How many servers\\?");
   expect(rows.length).toBeGreaterThan(3);
   for (const [servers, majority, mayFail] of rows) {

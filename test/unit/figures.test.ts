@@ -86,11 +86,12 @@ function figuresOf(table: readonly string[][], label: RegExp): number[][] {
 const column = (rows: readonly number[][], index: number): number[] => rows.map((row) => row[index] ?? NaN);
 const most = (values: readonly number[]): string => Math.max(...values).toFixed(1);
 
+const RESULTS = "benchmarks/results.md";
+
 describe("README.md cites the measured figures", () => {
   const [, compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
-  const results = (label: RegExp) =>
-    figuresOf(tableOf("benchmarks/README.md", "redlock-universal"), label).flat();
-  const measured = (head: string, label: RegExp) => figuresOf(tableOf("docs/performance.md", head), label);
+  const results = (label: RegExp) => figuresOf(tableOf(RESULTS, "redlock-universal"), label).flat();
+  const measured = (head: string, label: RegExp) => figuresOf(tableOf(RESULTS, head), label);
 
   test("of a server that restarts empty", () => {
     const [own, ...others] = results(/restarts empty/);
@@ -102,10 +103,10 @@ describe("README.md cites the measured figures", () => {
   });
 
   test("of a replaced primary", () => {
-    const table = tableOf("docs/safety.md", "holdfast, `strict`");
+    const table = tableOf(RESULTS, "holdfast, `strict`");
     expect(new Set(column(figuresOf(table, /./), 0))).toEqual(new Set([0]));
     const others = figuresOf(table, /^(?:Sentinel|Primary)/).flatMap((row) => row.slice(2));
-    const [, ttl] = /one run with a (\S+ s) TTL/.exec(read("docs/safety.md")) ?? [];
+    const [, ttl] = /one run with a (\S+ s) TTL/.exec(read(RESULTS)) ?? [];
     expectFigures(compared, [`With a ${ttl} TTL`, `for up to ${most(others)} s behind Sentinel`]);
   });
 
@@ -119,13 +120,13 @@ describe("README.md cites the measured figures", () => {
 
   test("of speed, in the sentences that `npm run bench -- --write` derives from the tables", () => {
     const lines = read("README.md").split("\n");
-    for (const claim of speedClaims(read("docs/performance.md"))) expect(lines).toContain(claim);
+    for (const claim of speedClaims(read(RESULTS))) expect(lines).toContain(claim);
   });
 
   test("of a contended key", () => {
     const [, heldMs, held, empty] =
       /hold the key for (\d+) ms reach (.*?) of the best rate\. With empty work, they reach (.*?)\./.exec(
-        read("docs/performance.md"),
+        read(RESULTS),
       ) ?? [];
     expectFigures(compared, [
       `at ${held} of the best rate if they hold it for ${heldMs} ms, and at ${empty} with empty work`,
@@ -157,27 +158,27 @@ const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "cli.md": () => [`, such as ${RUN_TTL_MS.toLocaleString("en-US")}`],
-  "concepts.md": () => [`the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`],
-  "guides/semaphores.md": () => [`more than ${FOREIGN_SLOTS_MAX} permits`, `up to ${KEYS_MAX} permits`],
-  "guides/cache-stampedes.md": () => [`defaults to ${days(MAX_HOLD_MS)}`],
-  "guides/scheduled-jobs.md": () => [
+  "jobs.md": () => [
     `${100 * EARLY}% of its length before`,
-    `at least ${100 * LEAST_HOLD}% of the period`,
-    `${PERIODS_REMEMBERED} late periods in a row`,
-    `${PERIODS_STORED} periods without a run`,
     `${PERIODS_MAX} periods or ${MAX_HOLD_MS_MIN / HOUR_MS} hours`,
+    `blocks the others for ${days(MAX_HOLD_MS_MIN)}`,
   ],
-  "faq.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
-  "guides/fastify.md": () => [`servers for ${100 * PART_OF_TIMEOUT}%`, `at most ${START_MS_MAX / 1_000} s`],
-  "guides/cron.md": () => [`blocks the others for ${days(MAX_HOLD_MS_MIN)}`],
+  "troubleshooting.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
+  "integrations.md": () => [`servers for ${100 * PART_OF_TIMEOUT}%`, `at most ${START_MS_MAX / 1_000} s`],
   "migrating.md": () => [
     `can wait ${days(DEFAULTS.single.lingerMs)}`,
     `sits out for ${REDLOCK_QUARANTINE_TTL_MS.severalServers / 1_000} s`,
     `up to ${days(QUARANTINE_TTL_MS_MAX)}`,
   ],
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
-  "options.md": () => [`Up to ${NOTE_LENGTH_MAX} characters`],
-  "../spec/limits.md": () => [`within ${INCARNATION_CHECK_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
+  "options.md": () => [
+    `Up to ${NOTE_LENGTH_MAX} characters`,
+    `the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`,
+  ],
+  "../spec/limits.md": () => [
+    `within ${INCARNATION_CHECK_MS} ms`,
+    `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`,
+  ],
   "start.md": () => {
     const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
     return [
@@ -187,6 +188,15 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   },
   "usage.md": () => [
     `up to ${KEYS_MAX} keys`,
+    `up to ${KEYS_MAX} permits`,
+    `defaults to ${days(MAX_HOLD_MS)}`,
+    `${DEFAULTS.single.waitMs / 1_000} s; ${DEFAULTS.quorum.waitMs / 1_000} s on a quorum`,
+  ],
+  "../spec/calls.md": () => [
+    `more than ${FOREIGN_SLOTS_MAX} permits`,
+    `at least ${100 * LEAST_HOLD}% of the period`,
+    `${PERIODS_REMEMBERED} late periods in a row`,
+    `${PERIODS_STORED} periods without a run`,
     `After ${HAND_OVERS_MAX} handovers`,
     `or ${HELD_MS_MAX} ms`,
     `after ${BURST} consecutive failures`,

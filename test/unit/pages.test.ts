@@ -7,13 +7,13 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 
 import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";
+import { filesIn } from "../../scripts/sources.mjs";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const PAGES = ["", "docs", "docs/guides", "spec", "scripts", "test", "test/chaos", "benchmarks"].flatMap(
-  (folder) =>
-    readdirSync(join(root, folder))
-      .filter((name) => name.endsWith(".md"))
-      .map((name) => join(folder, name)),
+const PAGES = ["", "docs", "spec", "scripts", "test", "test/chaos", "benchmarks"].flatMap((folder) =>
+  readdirSync(join(root, folder))
+    .filter((name) => name.endsWith(".md"))
+    .map((name) => join(folder, name)),
 );
 
 function textOf(page: string): string {
@@ -73,7 +73,7 @@ function isIn(places: readonly string[], file: string): boolean {
 
 function isInManual(file: string): boolean {
   const isPacked = isIn([...FILES, "README.md", "LICENSE"], file) && !isIn(LEFT_OUT, file);
-  return isPacked && (dirname(file) === "." || isIn(["docs", "spec"], file));
+  return isPacked && (dirname(file) === "." || isIn(["docs", "spec", "benchmarks"], file));
 }
 
 test.each(PAGES.filter((page) => page.includes("/") && isInManual(page)))(
@@ -82,6 +82,19 @@ test.each(PAGES.filter((page) => page.includes("/") && isInManual(page)))(
     expect(textOf("site/.vitepress/config.mjs")).toContain(`"/${page.replace(/\.md$/, "")}"`);
   },
 );
+
+test("every page that a message or a comment names exists, with its anchor", () => {
+  const sources = ["src", "cli", "lab"].flatMap((folder) => filesIn(folder, ".ts", root));
+  const named = sources.flatMap(
+    (file) => textOf(file).match(/\b(?:docs|spec|benchmarks)\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? [],
+  );
+  expect(named).toContain("docs/servers.md#sentinel");
+  const isDead = (target: string): boolean => {
+    const [file = "", anchor] = target.split("#");
+    return !existsSync(join(root, file)) || (anchor !== undefined && !anchorsOf(file).includes(anchor));
+  };
+  expect([...new Set(named)].filter(isDead)).toEqual([]);
+});
 
 test("the fault catalogue lists every chaos scenario", () => {
   const [, catalogue = ""] =

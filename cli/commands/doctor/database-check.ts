@@ -10,6 +10,6 @@ export function checkDatabase(sample: KeySample | undefined, mode: string): Chec
     check: "database",
     verdict: "warning",
     detail: `shared with other programs, which own ${sample.others} of ${sample.size} sampled keys`,
-    advice: `a cache that clears its database deletes held locks, and one that iterates it fails on holdfast's keys: give the locks ${home}. Clients in different databases don't exclude each other, so see spec/keys.md#a-database-for-the-locks-alone`,
+    advice: `a cache that clears its database deletes held locks, and one that iterates it fails on holdfast's keys: give the locks ${home}. Clients in different databases don't exclude each other, so see docs/operations.md#a-database-for-the-locks-alone`,
   };
 }

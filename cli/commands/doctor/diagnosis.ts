@@ -185,7 +185,7 @@ function checkLock({ state, votes, detail, cause, quarantine }: NodeHealth): Che
 const ACL_ADVICE =
   "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
 
-const DISTANCE_ADVICE = "set those options, or use a nearer server; see docs/regions.md";
+const DISTANCE_ADVICE = "set those options, or use a nearer server; see docs/operations.md#zones-and-regions";
 
 /** For causes that may pass by themselves, and so have no remedy in a locker's errors. */
 const ADVICE: Partial<Record<Cause, string>> = {
@@ -194,8 +194,7 @@ const ADVICE: Partial<Record<Cause, string>> = {
   busy: "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL",
   "cannot-save":
     "check its disk and its log: it takes no writes until a snapshot or its append-only file is saved",
-  "fence-ahead":
-    "wait until its clock has caught up, and don't set it forward; see spec/limits.md#clocks",
+  "fence-ahead": "wait until its clock has caught up, and don't set it forward; see spec/limits.md#clocks",
   "lacks-replicas": "bring its replicas back, or ask for fewer: min-replicas-to-write, waitReplicas",
 };
 
@@ -233,7 +232,7 @@ const SENTINEL_AS_NODE: Check = {
   verdict: "bad",
   detail: "sentinel",
   advice:
-    "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/failover.md#sentinel",
+    "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/servers.md#sentinel",
 };
 
 /** A server can fail over if it has a replica. With Sentinels we assume that it can, since its replicas may only be down. */
@@ -256,8 +255,8 @@ function checkFailover(
     verdict: "warning",
     detail: `${topology}: after a failover, two processes can hold one lock (restartGuard: "trust")`,
     advice: allowsStrict
-      ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/failover.md'
-      : "check fences; see docs/failover.md",
+      ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/servers.md#failover'
+      : "check fences; see docs/servers.md#failover",
   };
 }
 

@@ -7,7 +7,7 @@ const HELP = `check-adapter: checks that an adapter follows the protocol. An ada
   check-adapter -- python3 my-adapter.py
 
 Starts three Redis servers of its own and two processes of the command. This takes some seconds.
-docs/testing-locks.md describes every message.
+docs/fault-injection.md describes every message.
 
 Exit codes: 0 nothing is wrong, 1 something is wrong, 2 a wrong argument.`;
 

@@ -1,4 +1,4 @@
-/** The adapter protocol, which lets a lock in any language be tested: JSON lines on standard input and output (docs/testing-locks.md). */
+/** The adapter protocol, which lets a lock in any language be tested: JSON lines on standard input and output (docs/fault-injection.md#adapters). */
 import { isObject } from "../definition/rules.ts";
 import type { SentinelOptions } from "../servers/sentinels.ts";
 

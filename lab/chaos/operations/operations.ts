@@ -1,4 +1,4 @@
-/** Events that every team has, on servers as the manual sets them up. docs/routine-operations.md has the results. */
+/** Events that every team has, on servers as the manual sets them up. benchmarks/results.md#routine-operations has the results. */
 import type { Site } from "../compare/site.ts";
 import type { StartServers } from "../real/real-world.ts";
 import { startCluster } from "../servers/cluster.ts";

@@ -28,7 +28,7 @@ const PACE: Pace = {
   isContended: true,
 };
 
-/** What docs/failover.md adds to the TTL, as the pause after a failover. */
+/** What docs/servers.md#failover adds to the TTL, as the pause after a failover. */
 const FAILOVER_PAUSE_MS = { sentinel: 2_000, address: 7_000 } as const;
 
 /** By their names in `--only`. Only `strict` promises one holder through a failover. */

@@ -1,4 +1,4 @@
-/** The ACL users of the manual (docs/operations.md, docs/failover.md), as lines of a config file. They need Redis 6.2. */
+/** The ACL users of the manual (docs/operations.md, docs/servers.md#failover), as lines of a config file. They need Redis 6.2. */
 
 export const PASSWORD = "secret";
 /** Has the permissions that the manual lists for exclusive locks, and no others. */

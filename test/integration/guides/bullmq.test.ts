@@ -1,4 +1,4 @@
-/** The worker of docs/guides/bullmq.md finishes every job, although each has only one attempt. */
+/** The worker of docs/integrations.md#bullmq finishes every job, although each has only one attempt. */
 import { Queue } from "bullmq";
 import { test } from "vitest";
 
@@ -20,7 +20,7 @@ async function deploy(servers = 1) {
     paid.push(invoice);
   };
   const options = { servers, stubs: { pay }, env: { QUEUE_URL: url } };
-  const site: Deployment = await deployGuide("guides/bullmq.md", options);
+  const site: Deployment = await deployGuide("bullmq-worker.ts", options);
   return {
     site,
     queue,

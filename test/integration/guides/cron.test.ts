@@ -1,4 +1,4 @@
-/** The programs of docs/guides/cron.md run no occurrence twice, and go on after a killed machine and a restart. */
+/** The programs of docs/jobs.md#with-node-cron-or-croner run no occurrence twice, and go on after a killed machine and a restart. */
 import { test } from "vitest";
 
 import { deployGuide, type Deployment, type Machine } from "../../harness/guide.ts";
@@ -30,7 +30,7 @@ test.concurrent.for([1, 3])("node-cron on %i servers", async (servers, { expect 
     atWork.delete(entry);
   };
   const setup = "globalThis.makeReport = ({ date }) => report(date);";
-  await using site: Deployment = await deployGuide("guides/cron.md", { servers, stubs: { report }, setup });
+  await using site: Deployment = await deployGuide("node-cron.ts", { servers, stubs: { report }, setup });
   await throughFaults(site, runs);
   expect([runs, overlaps]).toEqual([[...new Set(runs)], 0]);
 });
@@ -43,8 +43,7 @@ test.concurrent.for([1, 3])("croner on %i servers", async (servers, { expect }) 
     return site.work(machine);
   };
   const setup = "globalThis.makeReport = ({ fence }) => report(fence);";
-  await using site: Deployment = await deployGuide("guides/cron.md", {
-    block: 1,
+  await using site: Deployment = await deployGuide("cron-once.ts", {
     servers,
     stubs: { report },
     setup,

@@ -14,7 +14,7 @@ test("there is a leader again after every fault, and never two", async () => {
     failed.add(machine);
     throw new Error("the database is away");
   };
-  await using site: Deployment = await deployGuide("guides/leader-election.md", { stubs: { doDueWork } });
+  await using site: Deployment = await deployGuide("guides/leader.ts", { stubs: { doDueWork } });
   const machines = site.start(3);
   const nextLeader = () => site.duringWork(async () => {});
   await nextLeader();

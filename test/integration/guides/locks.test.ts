@@ -10,7 +10,7 @@ test.concurrent(
   async ({ expect }) => {
     let runs = 0;
     const deleteOldRows = (machine: Machine) => site.work(machine).then(() => ++runs);
-    await using site: Deployment = await deployGuide("guides/skip-if-held.md", { stubs: { deleteOldRows } });
+    await using site: Deployment = await deployGuide("guides/skip-if-held.ts", { stubs: { deleteOldRows } });
     const { results, errors } = await callThroughFaults(site, (machine) => machine.run("cleanUp()"));
     expect([errors, overlapsIn(site)]).toEqual([[], []]);
     const reports = Array.from({ length: runs }, (_, run) => `${run + 1} rows deleted`);
@@ -24,7 +24,7 @@ test.concurrent(
     const done: number[] = [];
     const callPartner = (machine: Machine, account: string, article: number) =>
       site.work(machine, account, 50).then(() => done.push(article));
-    await using site: Deployment = await deployGuide("guides/semaphores.md", { stubs: { callPartner } });
+    await using site: Deployment = await deployGuide("guides/semaphore.ts", { stubs: { callPartner } });
     const calls = await callThroughFaults(site, (machine, number) => machine.run(`order(${number})`), 5);
     expect([calls.errors, overlapsIn(site), notDoneOnce(calls, done)]).toEqual([[], [], []]);
     expect([...site.mostAtOnce.keys()].toSorted()).toEqual([0, 1, 2, 3, 4].map((slot) => `account-${slot}`));
@@ -51,7 +51,7 @@ test.concurrent("read-write-locks: readers share the index, and never meet a wri
       writer = undefined;
     },
   };
-  await using site: Deployment = await deployGuide("guides/read-write-locks.md", { stubs });
+  await using site: Deployment = await deployGuide("guides/read-write.ts", { stubs });
   const { errors } = await callThroughFaults(site, (machine, number) =>
     machine.run(number % 4 === 0 ? "rebuild()" : 'search("word")'),
   );
@@ -66,7 +66,7 @@ test.concurrent("nested-locks: no other call comes between the steps of a shipme
     sendParcel: (machine: Machine, _: number, fence: number) =>
       site.work(machine).then(() => shipped.push(fences.at(-1) === fence)),
   };
-  await using site: Deployment = await deployGuide("guides/nested-locks.md", { stubs });
+  await using site: Deployment = await deployGuide("guides/nested.ts", { stubs });
   const calls = await callThroughFaults(site, (machine, number) =>
     machine.run(number % 2 === 0 ? "ship(7)" : "reserve(7)"),
   );
@@ -78,7 +78,7 @@ test.concurrent("early-return: every article is saved once, one at a time", asyn
   const done: number[] = [];
   const saveArticle = (machine: Machine, _: number, article: number) =>
     site.work(machine).then(() => done.push(article));
-  await using site: Deployment = await deployGuide("guides/early-return.md", { stubs: { saveArticle } });
+  await using site: Deployment = await deployGuide("guides/early-return.ts", { stubs: { saveArticle } });
   const calls = await callThroughFaults(site, (machine, number) => machine.run(`addToCart(7, ${number})`));
   expect([besidesTimeouts(calls), overlapsIn(site), notDoneOnce(calls, done)]).toEqual([[], [], []]);
 });
@@ -89,7 +89,7 @@ test.concurrent("move-a-lease: another process works under the lease, and alone"
     fences.push(fence),
     site.work(machine)
   );
-  await using site: Deployment = await deployGuide("guides/move-a-lease.md", { stubs: { storeUpload } });
+  await using site: Deployment = await deployGuide("guides/move-a-lease.ts", { stubs: { storeUpload } });
   const [sender] = site.start() as [Machine];
   const calls = await callThroughFaults(
     site,
@@ -115,7 +115,7 @@ test.concurrent(
       return `price ${asked.push(article)}`;
     };
     const options = { stubs: { askSupplier }, env: { CACHE_URL: cache.urls[0] ?? "" } };
-    await using site: Deployment = await deployGuide("guides/cache-stampedes.md", options);
+    await using site: Deployment = await deployGuide("guides/cache.ts", options);
     // All ask for the first article without a price.
     const { errors, results } = await callThroughFaults(
       site,
@@ -136,7 +136,7 @@ test.concurrent("streams: no other export comes between the pages of one", async
     fences.push(fence),
     site.work(machine).then(() => page)
   );
-  await using site: Deployment = await deployGuide("guides/streams.md", { stubs: { exportPage } });
+  await using site: Deployment = await deployGuide("guides/pages.ts", { stubs: { exportPage } });
   const calls = await callThroughFaults(site, (machine) =>
     machine.run("(async (all) => { for await (const page of pages(3)) all += page; return all; })('')"),
   );
@@ -147,7 +147,7 @@ test.concurrent("streams: no other export comes between the pages of one", async
 test.concurrent(
   "list-and-release: only the dead process's locks go, also after a restart",
   async ({ expect }) => {
-    await using site = await deployGuide("guides/list-and-release.md");
+    await using site = await deployGuide("guides/release-locks.ts");
     const [dead, alive, operator] = site.start(3) as [Machine, Machine, Machine];
     const hold = (machine: Machine, key: string) =>
       machine.run<string>(
@@ -177,7 +177,7 @@ test.concurrent(
       done.push(batch);
       return !isLast;
     };
-    await using site: Deployment = await deployGuide("guides/shutdown.md", { stubs: { importNextBatch } });
+    await using site: Deployment = await deployGuide("guides/shutdown.ts", { stubs: { importNextBatch } });
     const machines = site.start(3);
     const imports = machines.map((machine) => machine.run("importAll().then(() => true)").catch(() => false));
     const holderNow = async () => String(await site.servers.nodes[0]?.cli("GET", "import"));
@@ -201,10 +201,23 @@ test.concurrent("synchronous-work: exports never overlap, and their fences grow"
   const fences: number[] = [];
   const upload = (machine: Machine, _: string, fence: number) => (fences.push(fence), site.work(machine));
   const setup = "globalThis.buildArchive = (month) => month;";
-  await using site: Deployment = await deployGuide("guides/synchronous-work.md", {
+  await using site: Deployment = await deployGuide("guides/long-export.ts", {
     stubs: { upload },
     setup,
   });
   const calls = await callThroughFaults(site, (machine) => machine.run('exportMonths(["May", "June"])'));
   expect([besidesTimeouts(calls), overlapsIn(site), isAscending(fences)]).toEqual([[], [], true]);
+});
+
+test.concurrent("the service: deposits never overlap, and their fences grow", async ({ expect }) => {
+  const fences: number[] = [];
+  const deposit = (machine: Machine, _: string, fence: number) => (fences.push(fence), site.work(machine));
+  const options = { stubs: { deposit }, env: { PORT: "0" } };
+  await using site: Deployment = await deployGuide("guides/service.ts", options);
+  const { results, errors } = await callThroughFaults(site, async (machine) => {
+    const port = Number(await machine.run("server.address().port"));
+    return (await fetch(`http://127.0.0.1:${port}/wallets/1/deposit`, { method: "POST" })).status;
+  });
+  const unexpected = [...results.values()].filter((status) => ![204, 409, 503].includes(Number(status)));
+  expect([errors, unexpected, overlapsIn(site), isAscending(fences)]).toEqual([[], [], [], true]);
 });

@@ -42,14 +42,17 @@ type Provider = (machine: Machine, body: never, idempotencyKey: string) => Promi
 
 /** Gives the program a database, and a `fetch` that reaches only `provider`. */
 function deploy(
-  page: string,
+  program: string,
   provider: Provider,
   { setup = "", ...options }: GuideOptions,
 ): Promise<Deployment> {
-  return deployGuide(page, {
+  return deployGuide(program, {
     ...options,
     stubs: { provider, query: (_, sql: string, values: unknown[]) => db.query(sql, values) },
-    modules: { db: "export const db = { query };", payment: programIn("once.md").replace("db.ts", "db.mjs") },
+    modules: {
+      db: "export const db = { query };",
+      payment: programIn("once/payment.ts").replace("db.ts", "db.mjs"),
+    },
     setup: `${setup}
       globalThis.fetch = (url, { body, headers }) =>
         provider(JSON.parse(body), headers?.["idempotency-key"]).then(() => new Response());`,
@@ -90,28 +93,28 @@ const byCall = (call: string) => async (machine: Machine, id: number) =>
   (await machine.run(`${call}(${id})`)) === "charged";
 
 test.concurrent.for([
-  ["once.md", byCall("pay")],
-  ["guides/nestjs.md", byCall("app.get(Invoices).charge")],
+  ["once/payment.ts", byCall("pay")],
+  ["nest-module.ts", byCall("app.get(Invoices).charge")],
   [
-    "guides/express.md",
+    "express-handler.ts",
     overHttp(
       'new Promise((resolve) => { const server = app.listen(0, "127.0.0.1", () => resolve(server)); })',
     ),
   ],
-  ["guides/fastify.md", overHttp('app.listen({ host: "127.0.0.1", port: 0 }).then(() => app.server)')],
+  ["fastify-plugin.ts", overHttp('app.listen({ host: "127.0.0.1", port: 0 }).then(() => app.server)')],
 ] as const)(
   "%s: every invoice is charged once, by one process at a time",
-  async ([page, finish], { expect }) => {
+  async ([program, finish], { expect }) => {
     const charges = new Map<string, number>();
     const charge = (machine: Machine, { amount }: { amount: number }, key: string) => {
       charges.set(key, amount); // The money has moved when a fault strikes.
       return site.work(machine, String(amount));
     };
     const setup =
-      page === "once.md"
+      program === "once/payment.ts"
         ? ""
         : 'import { chargeOnce } from "./payment.mjs"; globalThis.chargeOnce = chargeOnce;';
-    await using site: Deployment = await deploy(page, charge, { setup });
+    await using site: Deployment = await deploy(program, charge, { setup });
     const { ids, errors } = await finishInTurn(site, finish);
     expect([errors, overlapsIn(site), [...charges.values()]]).toEqual([[], [], ids]);
     const { rows } = await db.query("SELECT DISTINCT state FROM invoices WHERE id = ANY($1)", [ids]);
@@ -125,7 +128,7 @@ test.concurrent("every email is sent once, and only the killed sender's is in do
     sent.push(Number(address));
     return site.work(machine, address);
   };
-  await using site: Deployment = await deploy("once.md", send, { block: 1 });
+  await using site: Deployment = await deploy("once/mail.ts", send, {});
   const { ids, errors } = await finishInTurn(site, (machine, id) =>
     machine.run(`sendMail(${id}).then(() => true)`),
   );
@@ -135,13 +138,13 @@ test.concurrent("every email is sent once, and only the killed sender's is in do
 });
 
 test.concurrent.for([
-  ["file", 2, (id: number) => `writeOnce(${JSON.stringify(join(folder, String(id)))}, MAKE)`],
-  ["report", 3, (id: number) => `closeDay("${id}", MAKE)`],
-] as const)("every %s is made and stored once", async ([kind, block, callOf], { expect }) => {
+  ["file", "once/file.ts", (id: number) => `writeOnce(${JSON.stringify(join(folder, String(id)))}, MAKE)`],
+  ["report", "once/job.ts", (id: number) => `closeDay("${id}", MAKE)`],
+] as const)("every %s is made and stored once", async ([kind, program, callOf], { expect }) => {
   const made: number[] = [];
   const make = (machine: Machine, id: number) =>
     site.work(machine, String(id)).then(() => `made ${made.push(id)}`);
-  await using site: Deployment = await deploy("once.md", make, { block });
+  await using site: Deployment = await deploy(program, make, {});
   const { ids, errors } = await finishInTurn(site, (machine, id) =>
     machine.run(`${callOf(id).replace("MAKE", `() => provider(${id})`)}.then(() => true)`),
   );

@@ -1,4 +1,4 @@
-/** The nightly job of docs/guides/scheduled-jobs.md is done once. The test plays the night's ticks. */
+/** The nightly job of docs/jobs.md#a-nightly-job is done once. The test plays the night's ticks. */
 import { test } from "vitest";
 
 import { deployGuide, type Deployment, type Machine } from "../../harness/guide.ts";
@@ -10,7 +10,7 @@ async function deploy(servers: number, failures = 0) {
     await site.work(machine);
     counts.done++;
   };
-  const site: Deployment = await deployGuide("guides/scheduled-jobs.md", { servers, stubs: { makeReport } });
+  const site: Deployment = await deployGuide("nightly-job.ts", { servers, stubs: { makeReport } });
   const tick = () => Promise.allSettled(site.machines.map((machine) => machine.run("job.trigger()")));
   const votes = async (machine: Machine) =>
     (await machine.run("locker.ready().then(() => 1, () => 0)")) === 1;

@@ -69,7 +69,7 @@ test("a failed call, or a machine whose speed changed, puts a load in doubt", ()
 });
 
 test("renewing the manual keeps its prose and Prettier's layout, and the README follows the tables", async () => {
-  const page = read("docs/performance.md");
+  const page = read("benchmarks/results.md");
   const services = DATA_CENTERS.map((place, index): ServiceCosts => ({
     place,
     libraries: [3 + index, 4, 2].map((ms) => ({

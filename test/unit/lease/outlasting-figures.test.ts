@@ -1,4 +1,4 @@
-/** The TTLs that docs/failover.md gives for a failover are those of the code (E4). */
+/** The TTLs that docs/servers.md#failover gives for a failover are those of the code (E4). */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
@@ -7,7 +7,7 @@ import { SENTINEL_OUTAGE_MS, ttlThatOutlasts } from "../../../src/lease/outlasti
 import { handOverMs } from "../../../src/redis/mandate/mandate.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 
-const page = readFileSync(new URL("../../../docs/failover.md", import.meta.url), "utf8").replaceAll(
+const page = readFileSync(new URL("../../../docs/servers.md", import.meta.url), "utf8").replaceAll(
   / +/g,
   " ",
 );

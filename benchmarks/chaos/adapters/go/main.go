@@ -1,4 +1,4 @@
-// The adapter of the Go libraries; the argument selects one. Protocol: docs/testing-locks.md.
+// The adapter of the Go libraries; the argument selects one. Protocol: docs/fault-injection.md#adapters.
 package main
 
 import (

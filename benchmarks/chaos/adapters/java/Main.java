@@ -1,4 +1,4 @@
-// The adapter of the Java libraries; the argument selects one. Protocol: docs/testing-locks.md.
+// The adapter of the Java libraries; the argument selects one. Protocol: docs/fault-injection.md#adapters.
 import java.util.*;
 import java.util.stream.Collectors;
 import org.yaml.snakeyaml.Yaml;

@@ -1,4 +1,4 @@
-// The adapter of more libraries for Node.js; the argument selects one. Protocol: docs/testing-locks.md.
+// The adapter of more libraries for Node.js; the argument selects one. Protocol: docs/fault-injection.md#adapters.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 

@@ -1,5 +1,5 @@
 <?php
-// The adapter of Symfony Lock: stores on one server, or on several with a majority. Protocol: docs/testing-locks.md.
+// The adapter of Symfony Lock: stores on one server, or on several with a majority. Protocol: docs/fault-injection.md#adapters.
 require_once 'Symfony/Component/Lock/autoload.php';
 
 use Symfony\Component\Lock\LockFactory;

@@ -1,4 +1,4 @@
-"""The adapter of the Python libraries; the argument selects one. Protocol: docs/testing-locks.md."""
+"""The adapter of the Python libraries; the argument selects one. Protocol: docs/fault-injection.md#adapters."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-//! The adapter of rslock. Protocol: docs/testing-locks.md.
+//! The adapter of rslock. Protocol: docs/fault-injection.md#adapters.
 use rslock::{Lock, LockManager};
 use serde_json::{json, Value};
 use std::io::BufRead;
