@@ -40,7 +40,7 @@ class Client {
     const owner = {
       dialler: diallerTo(this.#next),
       diallersByAddress: () => byAddress.map((server) => diallerTo(() => server)),
-      times: { connectTimeoutMs: 1_000 },
+      times: { connectTimeoutMs: 1_000, silenceMs: 1_000 },
     };
     this.#check = new SeveralServers(owner as real.AddressOwner, new VirtualClock());
   }

@@ -1,5 +1,5 @@
 /**
- * The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts.
+ * The restart guard's pure decisions (N2, G1–G4, G6–G8): whether a marker still describes its server, and how long a quarantine lasts.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";

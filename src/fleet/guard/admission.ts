@@ -1,5 +1,5 @@
 /**
- * The restart guard (G1–G8): which servers may vote, and from when. A new incarnation gets a marker with its start time, and
+ * The restart guard (G1–G4, G6–G8): which servers may vote, and from when. A new incarnation gets a marker with its start time, and
  * stays in quarantine until every lock that it may have forgotten has expired. The script checks the marker again with every vote.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */

@@ -1,4 +1,4 @@
-/** The decisions of the restart guard, by tables (N2, N3, G1–G8). Node times are µs after `NODE_US`, instants ms of the client. */
+/** The decisions of the restart guard, by tables (N2, N3, G1–G4, G6–G8). Node times are µs after `NODE_US`, instants ms of the client. */
 import { describe, expect, test } from "vitest";
 
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../../src/clock/validity.ts";
