@@ -2,6 +2,10 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** `npm run lua` copies its binary into the simulation. */
+export const LUA_PACKAGE = "wasmoon-lua5.1";
 
 const PACKAGE_FOLDER = /^.*[/\\]node_modules[/\\](?:@[^/\\]+[/\\])?[^/\\]+/;
 
@@ -10,6 +14,7 @@ export function licensesOf(files) {
   const folders = files
     .flatMap((file) => (file.type === "chunk" ? file.moduleIds : []))
     .flatMap((id) => PACKAGE_FOLDER.exec(id) ?? []);
+  folders.push(fileURLToPath(new URL(`../node_modules/${LUA_PACKAGE}`, import.meta.url)));
   return [...new Set([...new Set(folders)].map(licenseIn))].sort().join("\n\n");
 }
 

@@ -12,6 +12,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import luaparse from "luaparse";
 
 import { bundle, update } from "./bundle.mjs";
+import { LUA_PACKAGE } from "./licenses.mjs";
 import { filesIn, withoutEnding } from "./sources.mjs";
 
 /** @import { Node } from "luaparse" */
@@ -45,6 +46,15 @@ const scripts = files
 const text = `/** ${HEADER} */\n${scripts.join("")}`;
 
 update(join(root, TARGET), text);
+
+// The simulation's interpreter. As a module, it reaches every place that its code does, such as a user's bundle.
+const binary = readFileSync(join(root, "node_modules", LUA_PACKAGE, "dist/liblua5.1.wasm")).toString(
+  "base64",
+);
+update(
+  join(root, "lab/sim/redis/lua-binary.ts"),
+  `/** Lua 5.1 for WebAssembly, in base64. \`npm run lua\` copies it from ${LUA_PACKAGE}. */\nexport const LUA_BINARY: string =\n  "${binary}";\n`,
+);
 
 /**
  * The one module of src/ whose header has this sentence.

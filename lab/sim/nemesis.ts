@@ -1,7 +1,7 @@
 /** Injects and heals faults at random times. Records each data loss and the end of its quarantine for the checkers. */
 import type { Timer } from "../../src/clock/clock.ts";
 import type { Condition } from "../history/history.ts";
-import type { WriteRefusal } from "../../src/node/memory/node-state.ts";
+import type { WriteRefusal } from "./redis/commands.ts";
 import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
 import { type ClockFault, type Fault, isClockFault, isExtra, shortestQuarantineMs } from "./plan.ts";

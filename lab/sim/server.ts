@@ -1,63 +1,30 @@
-/**
- * A simulated Redis server with its own wall clock and the commands that holdfast uses. It recognizes scripts by their text and runs
- * node-state.ts instead. A test against real servers checks that both behave alike.
- */
+/** A simulated Redis server with its own wall clock and the commands that holdfast uses. It runs the real scripts. */
 import { leadMs } from "../../src/clock/validity.ts";
 import type { VirtualClock } from "../../src/clock/virtual-clock.ts";
-import { fenceIn, ownerIn } from "../../src/node/holder-parts.ts";
-import { LIST_SUFFIX, noticeChannel } from "../../src/node/key-names.ts";
-import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
-import {
-  keptRecord,
-  type MandateRecord,
-  mandateText,
-  recordMandate,
-} from "../../src/redis/mandate/record.ts";
-import { markerText } from "../../src/node/marker-text.ts";
-import { scoreOf } from "../../src/node/format/claims.ts";
-import type { ServerFacts } from "../../src/node/format/admission.ts";
-import type { NodeState, WriteRefusal } from "../../src/node/memory/node-state.ts";
-import type { ScriptTerms } from "../../src/node/format/terms.ts";
-import { OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
-import { isHeldBy } from "../../src/node/format/readers.ts";
-import type { Notify } from "../../src/node/memory/wait-queue.ts";
-import { STATUS } from "../../src/node/wire/opcodes.ts";
-import { failed } from "../../src/node/faults.ts";
+import { ownKeysOf } from "../../src/node/reserved-names.ts";
+import { slotOf, tagOf } from "../../src/cluster/slots.ts";
+import { isSameIncarnation, type ServerFacts } from "../../src/node/format/admission.ts";
+import { isReservation } from "../../src/node/format/claims.ts";
+import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
+import { isHeldBy, READERS } from "../../src/node/format/readers.ts";
+import { LIST_SUFFIX, MARKER_KEY, QUEUE_SUFFIX, taggedKey } from "../../src/node/key-names.ts";
+import type { Marker } from "../../src/node/lock-node.ts";
+import { parseMarker } from "../../src/node/marker-text.ts";
+import { ADMIT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
+import { ADMIT } from "../../src/node/wire/opcodes.ts";
+import { decodeAdmission } from "../../src/node/wire/replies.ts";
 import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
-import { Database } from "./database.ts";
+import { type Execution, observeVote } from "./executions.ts";
 import type { Prng } from "./prng.ts";
-import { RecordList } from "./record-list.ts";
-import {
-  admissionReply,
-  inspectionReply,
-  KNOWN_SCRIPTS,
-  parseCall,
-  type ScriptCall,
-  shaOf,
-  votesReply,
-} from "./scripts.ts";
+import { Commands, type Surroundings, type WriteRefusal } from "./redis/commands.ts";
+import { historyOf, infoOf } from "./redis/info.ts";
+import { Keyspace } from "./redis/keyspace.ts";
+import { isFailure, type Value } from "./redis/lua.ts";
+import { dropClaim, parseVote, shaOf } from "./scripts.ts";
+
+export type { Execution };
 
 export type ServerState = "up" | "paused" | "dead";
-
-/** The effect of one request on a server's locks. Requests that only touch the queue are not reported. */
-export interface Execution {
-  readonly server: string;
-  readonly request: Extract<Request, { readonly holder: string }>;
-  /** @internal What the client has asked the server to check. */
-  readonly terms?: ScriptTerms;
-  readonly vote: Vote;
-  /** The holder of each key, before and after. */
-  readonly before: readonly (string | undefined)[];
-  readonly after: readonly (string | undefined)[];
-  /** The other readers of each key, before and after; undefined where no key is shared. */
-  readonly readers: { readonly before: readonly string[][]; readonly after: readonly string[][] } | undefined;
-}
-
-/** The holders of a request's keys. For a shared request, other readers do not count as holders. */
-interface Holders {
-  readonly holders: readonly (string | undefined)[];
-  readonly readers: readonly string[][];
-}
 
 /** A node can grant a lock if its clock is within `clockWindowMs` and its incarnation is older than `silenceMs`. */
 export interface OpenTerms {
@@ -71,16 +38,12 @@ export type Disk = "everything" | "nothing" | "old-snapshot";
 /** Wall clocks start here; any time would do. */
 const EPOCH_MS = 1_800_000_000_000;
 
-const REFUSALS: Record<WriteRefusal, string> = {
-  growth: "OOM command not allowed when used memory > 'maxmemory'.",
-  everything: "NOREPLICAS Not enough good replicas to write.",
-};
-
-const READ_ONLY = "READONLY You can't write against a read only replica.";
-
 /** For INFO: the limit of a server that evicts or is full, unless it has its own, and the size of a listed key. */
 const SOME_LIMIT_BYTES = 1_000_000;
 const KEY_BYTES = 500;
+
+const UNOBSERVED = (): void => {};
+const NOT_BEFORE = Object.keys(ADMIT).indexOf("notBeforeUs");
 
 /** The facts that INFO reports about the process. `calls` counts the commands that made it a replica or a master. */
 class Facts implements ServerFacts {
@@ -137,7 +100,7 @@ export class SimServer {
   readonly name: string;
   state: ServerState = "up";
   /** Called with every request of a script, right after its execution. */
-  executed: (execution: Execution) => void = () => {};
+  executed: (execution: Execution) => void = UNOBSERVED;
   /** @internal G6: called when a client begins a new incarnation, because it heard from another one `agoMs` ago. */
   superseded: (agoMs: number) => void = () => {};
   noticeWeather: NoticeFaults = NO_NOTICE_FAULTS;
@@ -177,15 +140,10 @@ export class SimServer {
   readonly #clock: VirtualClock;
   readonly #prng: Prng;
   readonly #scripts = new Map<string, string>();
-  #data: Database;
-  #markerText: { readonly of: Marker; readonly text: string } | undefined;
-  /** P5, by key. A record of another incarnation counts as none, so no data loss needs to clear them. */
-  readonly #mandates = new Map<string, MandateRecord>();
-  /** N11, by key. FORGET unlists a key that has no record, so no data loss needs to clear them. */
-  readonly #lists = new Map<string, RecordList>();
-  #snapshot: Database;
+  #data = new Keyspace();
+  #snapshot = new Keyspace();
   /** The database that SWAPDB exchanges with `#data`; empty at first. */
-  #otherDatabase: Database | undefined;
+  #otherDatabase: Keyspace | undefined;
   /** The keys of all requests: candidates for eviction. */
   readonly #locks = new Set<string>();
   readonly #facts: Facts;
@@ -201,8 +159,6 @@ export class SimServer {
     this.#prng = prng;
     this.#facts = new Facts(prng, clock.now());
     this.#channels = new Channels(clock, prng);
-    this.#data = this.#emptyData();
-    this.#snapshot = this.#data.copy();
   }
 
   /** The facts that INFO reports about the process, which outlive a flush. */
@@ -256,35 +212,43 @@ export class SimServer {
 
   /** The holder of the key on this server now. */
   holderOf(key: string): string | undefined {
-    return this.#data.of(key).holders([key], this.nowUs())[0];
+    const nowUs = this.nowUs();
+    const [value, { holder }] = [this.#data.textOf(key, nowUs), this.#data.snapshotOf(key, nowUs)];
+    return value !== undefined && isReservation(value) ? value : holder;
   }
 
   /** @internal For how much longer the key is open to all clients, whatever the waiters claim (Q10). */
   openMsOf(key: string): number {
-    const score = this.#data.of(key).openTimeOf(key, this.nowUs()) ?? OPEN_TIME_SCORE;
+    const score =
+      this.#data.setOf(taggedKey(key) + QUEUE_SUFFIX, this.nowUs())?.scoreOf(OPEN_TIME) ?? OPEN_TIME_SCORE;
     return Math.max(0, (score - OPEN_TIME_SCORE) / 2 - this.nowUs() / 1_000);
   }
 
   /** Whether the holder has the key on this server now, alone or with other readers. */
   isHeldBy(key: string, holder: string): boolean {
-    const [state] = this.#data.of(key).inspect([key], this.nowUs()).keys;
-    return state !== undefined && isHeldBy(state, holder);
+    return isHeldBy(this.#data.snapshotOf(key, this.nowUs()), holder);
   }
 
   /** Whether the server could grant one of these keys to a client other than `holder`. */
   isOpenTo(keys: readonly string[], holder: string, { clockWindowMs, silenceMs }: OpenTerms): boolean {
-    const { isAdmitted, marker } = this.#data.of(keys[0] ?? "");
-    if (this.state === "dead" || !isAdmitted || marker === undefined) return false;
+    const marker = this.#markerFor(keys[0] ?? "");
+    const facts = { ...this.#facts, history: historyOf(this.#facts, this.cluster !== undefined) };
+    if (this.state === "dead" || marker === undefined || !isSameIncarnation(marker, facts)) return false;
     const isOld = marker.declared === "init" || this.nowUs() >= marker.sinceUs + silenceMs * 1_000;
     const isInTime = clockWindowMs === 0 || Math.abs(this.skewMs) <= clockWindowMs;
-    const isFree = (key: string) => !this.isHeldBy(key, holder) && this.#hasRoomForFence(key, clockWindowMs);
+    // N7, N8: a fence or floor that is B ahead of the clock leaves no proposal to accept. N4 and N11 rely on that after an early expiry.
+    const proposalMax = this.nowUs() + leadMs(clockWindowMs) * 1_000;
+    const isFree = (key: string) => {
+      const state = this.#data.snapshotOf(key, this.nowUs());
+      return !isHeldBy(state, holder) && Math.max(state.fence, marker.floor) < proposalMax;
+    };
     return isOld && isInTime && keys.some(isFree);
   }
 
-  /** N7, N8: a fence or floor that is B ahead of the clock leaves no proposal to accept. N4 and N11 rely on that after an early expiry. */
-  #hasRoomForFence(key: string, clockWindowMs: number): boolean {
-    const { keys, marker } = this.#data.of(key).inspect([key], this.nowUs());
-    return Math.max(keys[0]?.fence ?? 0, marker?.floor ?? 0) < this.nowUs() + leadMs(clockWindowMs) * 1_000;
+  /** In a cluster, each hash slot has a marker of its own. */
+  #markerFor(key: string): Marker | undefined {
+    const name = this.cluster === undefined ? MARKER_KEY : ownKeysOf(tagOf(slotOf(key))).marker;
+    return parseMarker(this.#data.textOf(name, this.nowUs()));
   }
 
   forgetScripts(): void {
@@ -320,14 +284,14 @@ export class SimServer {
   /** FLUSHALL: deletes all data, including the marker. The run id stays. */
   flush(): void {
     this.#facts.flushes++;
-    this.#data = this.#emptyData();
+    this.#data = new Keyspace();
     this.#otherDatabase = undefined;
   }
 
   /** SWAPDB: exchanges the database of the locks with another one; a second call brings the first back, marker and all. */
   swapDatabases(): void {
     this.#facts.flushes++;
-    [this.#data, this.#otherDatabase] = [this.#otherDatabase ?? this.#emptyData(), this.#data];
+    [this.#data, this.#otherDatabase] = [this.#otherDatabase ?? new Keyspace(), this.#data];
   }
 
   /** Evicts one lock that is held, as a memory policy may do. */
@@ -341,14 +305,15 @@ export class SimServer {
 
   /** @internal `SET <key> <value> NX PX <ttl>` of another library. Returns whether the key has that value now. */
   setIfAbsent(key: string, value: string, ttlMs: number): boolean {
-    this.#data.of(key).setIfAbsent(key, value, ttlMs, this.nowUs());
+    const nowUs = this.nowUs();
+    if (this.#data.peek(key, nowUs) === undefined)
+      this.#data.entries.set(key, { value, endMs: Math.floor(nowUs / 1_000) + ttlMs });
     return this.holderOf(key) === value;
   }
 
   /** @internal Removes a lock as an eviction or another library does: without a tombstone or a notice. */
   deleteIfEqual(key: string, holder: string): void {
-    const release = { op: "release", keys: [key], holder, proposal: 0, wakes: false } as const;
-    this.#data.of(key).apply(release, NO_TERMS, this.nowUs());
+    if (holder !== READERS && this.#data.textOf(key, this.nowUs()) === holder) this.#data.entries.delete(key);
   }
 
   /** The number of connected subscribers, over all channels. */
@@ -382,7 +347,7 @@ export class SimServer {
   /** @internal A replica catches up with its primary. */
   copyFrom(primary: SimServer): void {
     Object.assign(this.#facts, { replicationId: primary.facts.replicationId });
-    this.#data = primary.#data.copy(this.#facts, this.#notify);
+    this.#data = primary.#data.copy();
   }
 
   /** @internal A replica reports that it has the whole stream. Its first report follows a new sync. */
@@ -393,7 +358,7 @@ export class SimServer {
 
   /** @internal Resharding: the keys of a hash slot leave `source` for this server. */
   importSlot(slot: number, source: SimServer): void {
-    this.#data.take(slot, source.#data);
+    this.#data.take(source.#data, (name) => slotOf(name) === slot);
   }
 
   /** @internal CLIENT KILL, or the end of the process on a host that stays up. */
@@ -463,8 +428,6 @@ export class SimServer {
         return { value: this.#info() };
       case "WAIT":
         return { value: this.replicas };
-      case "MGET":
-        return this.#readOwnKey(String(args[0]));
       case "PUBLISH":
         this.#facts.offset++;
         return {
@@ -476,59 +439,17 @@ export class SimServer {
             error: "ERR This instance has cluster support disabled",
           }
         );
-      case "ZADD":
-      case "ZREM":
-      case "PEXPIRE":
-        return this.#changeList(command, args.map(String));
       case "SCRIPT":
         return { value: this.#askForScript(String(args[0]), String(args[1])) };
-      case "EVAL":
-        this.#load(String(args[0]));
-        return this.#runScript(String(args[0]), args.slice(1));
-      case "EVALSHA":
-        return this.#runKnownScript(String(args[0]), args.slice(1));
       default:
-        return { error: `ERR unknown command '${command}'` };
+        return this.#onKeys(command, args.map(String));
     }
   }
 
   #restore(disk: Disk): void {
     const kept = disk === "old-snapshot" ? this.#snapshot : this.#data;
-    this.#data = disk === "nothing" ? this.#emptyData() : kept.copy();
+    this.#data = disk === "nothing" ? new Keyspace() : kept.copy();
   }
-
-  #emptyData(): Database {
-    return new Database(this.#facts, this.#notify, () => this.cluster !== undefined);
-  }
-
-  #readOwnKey(key: string): Reply {
-    const error = this.cluster?.refusalOf(key);
-    if (error !== undefined) return { error };
-    const record = this.#mandates.get(key);
-    if (record !== undefined) return { value: [mandateText(record)] };
-    const { marker } = this.#data.of(key);
-    return { value: [marker === undefined ? null : markerText(marker)] };
-  }
-
-  /** Outside of scripts, clients write only to the list of crowded slots (N11). */
-  #changeList(command: string, [key = "", first = "", second = ""]: readonly string[]): Reply {
-    const error = this.cluster?.refusalOf(key);
-    if (error !== undefined) return { error };
-    if (command === "ZADD") this.#list(key).scores.set(second, Number(first));
-    if (command === "ZREM") this.#list(key).scores.delete(first);
-    return { value: 1 };
-  }
-
-  get #refuses(): WriteRefusal | undefined {
-    return this.isReplica ? "everything" : this.refuses;
-  }
-
-  get #writeError(): string {
-    return this.isReplica ? READ_ONLY : REFUSALS[this.refuses ?? "everything"];
-  }
-
-  readonly #notify: Notify = (waiter, key) =>
-    this.#channels.publish(noticeChannel(waiter), key, this.noticeWeather);
 
   #askForScript(command: string, script: string): unknown {
     return command === "EXISTS" ? [this.#scripts.has(script) ? 1 : 0] : this.#load(script);
@@ -540,132 +461,64 @@ export class SimServer {
     return sha;
   }
 
-  #runKnownScript(sha: string, args: readonly (string | number)[]): Reply {
-    const text = this.#scripts.get(sha);
-    if (text === undefined) return { error: "NOSCRIPT No matching script. Please use EVAL." };
-    return this.#runScript(text, args);
+  #onKeys(command: string, [first = "", ...words]: string[]): Reply {
+    const sha = command === "EVAL" ? this.#load(first) : command === "EVALSHA" ? first : undefined;
+    const script = sha === undefined ? undefined : this.#scripts.get(sha);
+    if (sha !== undefined && script === undefined)
+      return { error: "NOSCRIPT No matching script. Please use EVAL." };
+    const error = this.cluster?.refusalOf(script === undefined ? first : (words[1] ?? ""));
+    if (error !== undefined) return { error };
+    const commands = new Commands(this.#data, this.#surroundings(), this.nowUs());
+    const value =
+      script === undefined
+        ? commands.run([command, first, ...words])
+        : this.#evaluate(commands, script, words);
+    return isFailure(value) ? { error: value.err } : { value };
   }
 
-  #runScript(text: string, args: readonly (string | number)[]): Reply {
-    const script = KNOWN_SCRIPTS.get(text);
-    if (script === undefined) return { error: "ERR this simulated server runs only holdfast's scripts" };
-    const call = parseCall(script, args);
-    const firstKey = String(args[1]);
-    const error = this.cluster?.refusalOf(firstKey) ?? this.#refusalOf(call);
-    return error === undefined ? { value: this.#apply(call, firstKey) } : { error };
+  #surroundings(): Surroundings {
+    const { refuses, isReplica } = this;
+    return {
+      refuses,
+      isReplica,
+      info: (section) => infoOf(section, this.#facts, { isReplica, isCluster: this.cluster !== undefined }),
+      publish: (channel, message) => this.#channels.publish(channel, message, this.noticeWeather),
+    };
   }
 
-  /** These scripts fail as a whole. The others report a refused write in their reply. */
-  #refusalOf({ kind }: ScriptCall): string | undefined {
-    if (this.isReplica) return kind === "admit" || kind === "mandate" ? READ_ONLY : undefined;
-    return kind === "admit" && this.refuses !== undefined ? REFUSALS[this.refuses] : undefined;
-  }
-
-  #admit({ request, terms }: ScriptCall & { kind: "admit" }, data: NodeState, nowUs: number): unknown {
-    const isTooOld = (data.marker?.sinceUs ?? Infinity) < request.notBeforeUs;
-    const admission = data.admit(request, terms, nowUs);
-    if (admission.kind === "admitted" && isTooOld) this.superseded((nowUs - request.notBeforeUs) / 1_000);
-    return admissionReply(admission);
-  }
-
-  #recordMandate(call: ScriptCall & { kind: "mandate" }, data: NodeState, nowUs: number): unknown {
-    const old = this.#mandates.get(call.key);
-    const record = recordMandate(old, call, nowUs);
-    if ("detail" in record) return STATUS.clock;
-    this.#mandates.set(call.key, keptRecord(old, record, data.marker?.incarnation));
-    return mandateText(record);
-  }
-
-  /** All keys of a call are in the hash slot of its first. */
-  #apply(call: ScriptCall, firstKey: string): unknown {
-    const nowUs = this.nowUs();
-    const data = this.#data.of(firstKey);
+  #evaluate(commands: Commands, script: string, words: string[]): Value {
     this.#facts.offset++;
-    switch (call.kind) {
-      case "vote":
-        this.#busyUntil = this.#clock.now() + this.requestMs * call.requests.length;
-        return votesReply(nowUs, this.#votes(call, firstKey, nowUs), this.#markerUpdateFor(call, data));
-      case "lone release":
-        this.#busyUntil = this.#clock.now() + this.requestMs;
-        if (this.#refuses === "everything" || !data.isPlainRelease(call.request, nowUs)) return 0;
-        return "woke" in this.#vote(call.request, NO_TERMS, nowUs) ? 2 : 1;
-      case "admit":
-        return this.#admit(call, data, nowUs);
-      case "mandate":
-        return this.#recordMandate(call, data, nowUs);
-      case "forget": {
-        data.refuses = this.#refuses;
-        const count = data.forget(call.request, nowUs);
-        this.#list(firstKey + LIST_SUFFIX).update(call.request, data, nowUs);
-        return count;
-      }
-      case "spent":
-        return this.#list(firstKey).takeDue(call.request, nowUs);
-      case "inspect":
-        return inspectionReply(data.inspect(call.keys, nowUs));
+    if (script === VOTE_SCRIPT) return this.#vote(commands, words);
+    return script === ADMIT_SCRIPT ? this.#admit(commands, words) : commands.evaluate(script, words);
+  }
+
+  #admit(commands: Commands, words: readonly string[]): Value {
+    const [nowUs, notBeforeUs] = [this.nowUs(), Number(words[2 + NOT_BEFORE])];
+    const sinceUs = parseMarker(this.#data.textOf(words[1] ?? "", nowUs))?.sinceUs ?? Infinity;
+    const reply = commands.evaluate(ADMIT_SCRIPT, words);
+    if (sinceUs < notBeforeUs && decodeAdmission(reply)?.kind === "admitted")
+      this.superseded((nowUs - notBeforeUs) / 1_000);
+    return reply;
+  }
+
+  #vote(commands: Commands, words: string[]): Value {
+    const call = parseVote(words);
+    this.#busyUntil = this.#clock.now() + this.requestMs * call.parts.length;
+    for (const part of call.parts) {
+      for (const key of part.request.keys) this.#locks.add(key);
+      if (part.request.keys.some(this.ignoresClaimsOn)) dropClaim(part, words);
     }
-  }
-
-  #list(name: string): RecordList {
-    const list = this.#lists.get(name) ?? new RecordList();
-    this.#lists.set(name, list);
-    return list;
-  }
-
-  #votes(
-    { requests, terms, listsAtUs }: ScriptCall & { kind: "vote" },
-    markerKey: string,
-    nowUs: number,
-  ): Vote[] {
-    const data = this.#data.of(markerKey);
-    const hasRecord = (key: string) => data.recordOf(key, nowUs).fence > 0;
-    const unrecorded = requests.flatMap(({ keys }) => keys.filter((key) => !hasRecord(key)));
-    const votes = requests.map((request) => this.#vote(request, terms, nowUs));
-    if (listsAtUs !== undefined && unrecorded.length > 0)
-      this.#list(markerKey + LIST_SUFFIX).add(unrecorded.filter(hasRecord), Math.min(listsAtUs, nowUs));
-    return votes;
-  }
-
-  /** The marker's text, if the client knows this incarnation but its copy is outdated. */
-  #markerUpdateFor({ known, terms }: ScriptCall & { kind: "vote" }, data: NodeState): string | undefined {
-    const { isAdmitted, marker } = data;
-    if (!isAdmitted || marker?.incarnation !== terms.incarnation) return undefined;
-    // Markers are immutable, so identity is a valid cache key.
-    if (this.#markerText?.of !== marker) this.#markerText = { of: marker, text: markerText(marker) };
-    const { text } = this.#markerText;
-    return text === known ? undefined : text;
-  }
-
-  #vote(request: Request, terms: ScriptTerms, nowUs: number): Vote {
-    const before = this.#holdersFor(request, nowUs);
-    for (const key of request.keys) this.#locks.add(key);
-    const data = this.#data.of(request.keys[0] ?? "");
-    data.refuses = this.#refuses;
-    const obeyed = request.keys.some(this.ignoresClaimsOn) ? withoutClaim(request) : request;
-    const applied = data.apply(obeyed, terms, nowUs);
-    const vote = applied.kind === "faulted" ? failed(this.#writeError) : applied;
-    if (!("holder" in request)) return vote;
-    const after = vote.kind === "granted" ? this.#holdersFor(request, nowUs) : before;
-    const isShared = [before, after].some(({ readers }) => readers.some(({ length }) => length > 0));
-    const readers = isShared ? { before: before.readers, after: after.readers } : undefined;
-    const holders = { before: before.holders, after: after.holders, readers };
-    this.executed({ server: this.name, request, terms, vote, ...holders });
-    return vote;
-  }
-
-  #holdersFor(request: Request, nowUs: number): Holders {
-    const holder = "holder" in request ? request.holder : "";
-    const shared = "shared" in request ? (request.shared ?? []) : [];
-    const { keys } = this.#data.of(request.keys[0] ?? "").inspect(request.keys, nowUs);
-    const holders = keys.map((key, index) => {
-      if (isHeldBy(key, holder)) return holder;
-      if (key.readers !== undefined && shared.includes(request.keys[index] ?? "")) return undefined;
-      return isKeptForWriter(key.holder) ? undefined : key.holder;
-    });
-    const readers = keys.map((key) =>
-      (key.readers ?? []).map((reader) => reader.holder).filter((each) => each !== holder),
-    );
-    return { holders, readers };
+    if (this.executed === UNOBSERVED) return commands.evaluate(VOTE_SCRIPT, words);
+    const place = {
+      name: this.name,
+      data: this.#data,
+      surroundings: this.#surroundings(),
+      nowUs: this.nowUs(),
+    };
+    const executionsIn = observeVote(call, words, place);
+    const reply = commands.evaluate(VOTE_SCRIPT, words);
+    for (const execution of executionsIn(reply)) this.executed(execution);
+    return reply;
   }
 
   #info(): string {
@@ -696,13 +549,22 @@ export class SimServer {
   #memoryInfo(): string[] {
     const isFull = this.refuses === "growth";
     const limit = this.maxMemory || (isFull || this.mayEvict ? SOME_LIMIT_BYTES : 0);
-    let used = 0;
-    for (const { size } of this.#lists.values()) used += size * KEY_BYTES;
+    const used = this.#listedKeys() * KEY_BYTES;
     return [
       `used_memory:${isFull ? limit + 1 : Math.min(used, limit || Infinity)}`,
       `maxmemory:${limit}`,
       `maxmemory_policy:${this.mayEvict ? "allkeys-lru" : "noeviction"}`,
     ];
+  }
+
+  /** lua/record-list.lua describes the scores. That of the tally is negative. */
+  #listedKeys(): number {
+    let count = 0;
+    for (const name of this.#data.entries.keys())
+      if (name.endsWith(LIST_SUFFIX))
+        for (const [, score] of this.#data.setOf(name, this.nowUs())?.members ?? [])
+          count += score < 0 ? 0 : 1 + (score % 1_000);
+    return count;
   }
 
   #replicationInfo(): string[] {
@@ -715,27 +577,4 @@ export class SimServer {
       `master_replid2:${Number(this.#facts.wasReplica)}`,
     ];
   }
-}
-
-/** For releases that write no tombstone. */
-const NO_TERMS: ScriptTerms = {
-  incarnation: "",
-  clockWindowMs: 0,
-  leadMs: 0,
-  fenceTtlMs: 0,
-  lingerMs: 0,
-  quarantineMs: 0,
-};
-
-/** J7: the key is reserved for a waiting writer, and has no holder. */
-function isKeptForWriter(holder: string | undefined): boolean {
-  return holder !== undefined && ownerIn(holder) !== undefined && fenceIn(holder) === undefined;
-}
-
-function withoutClaim(request: Request): Request {
-  if (request.op === "acquire" && request.waiter !== undefined)
-    return { ...request, waiter: { ...request.waiter, sinceUs: scoreOf(request.waiter.sinceUs) } };
-  if (request.op === "stay" && request.sinceUs !== undefined)
-    return { ...request, sinceUs: scoreOf(request.sinceUs) };
-  return request;
 }

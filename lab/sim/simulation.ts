@@ -179,7 +179,7 @@ function environmentOf(process: SimProcess, prng: Prng): Omit<Environment, "warn
   return {
     clocks: () => process.clocks(),
     entropy: entropyFrom(prng),
-    memory: (fenceTtlMs) => (memory ??= new MemoryNode(() => process.micros(), fenceTtlMs)),
+    memory: () => (memory ??= new MemoryNode(() => process.micros())),
     servers: () => servers,
     ignoresGarbage: true,
   };

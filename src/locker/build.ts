@@ -131,7 +131,7 @@ function createFleet(
   const { settings, clock, background, events, memory } = context;
   if (settings.mode === "memory") {
     const onTime = (nowUs: number) => nodeTime.observe(0, nowUs, clock.coarseNow(), clock.coarseNow());
-    const fleet = memoryFleet(memory(settings.fenceTtlMs), onTime);
+    const fleet = memoryFleet(memory(), onTime);
     return { fleet, links: [], noticeSources: fleet.nodes };
   }
   const terms = fleetTermsOf(context);

@@ -36,7 +36,7 @@ export interface Environment extends Embedding {
   readonly clocks: () => ClockSource;
   readonly entropy: Entropy;
   /** The store of the memory mode: the same object for all lockers that exclude each other. */
-  readonly memory: (fenceTtlMs: number) => Memory;
+  readonly memory: () => Memory;
   /** The same registry for all lockers that may share connections and timers. */
   readonly servers: () => Servers;
   readonly warn: (code: string, message: string) => void;

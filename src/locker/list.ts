@@ -117,8 +117,8 @@ function holdingsOf(key: string, states: readonly NodeState[], readings: Reading
   });
 }
 
-function locksInMemory({ memory, settings: { fenceTtlMs, keyPrefix } }: LockerParts): Holding[] {
-  const listing = memory(fenceTtlMs).list?.();
+function locksInMemory({ memory, settings: { keyPrefix } }: LockerParts): Holding[] {
+  const listing = memory().list?.();
   if (listing === undefined)
     throw new ConfigError(
       "list cannot read the locks in memory, which an older version of holdfast in this process keeps: load one version of holdfast",

@@ -1,5 +1,6 @@
 /**
- * Gives the Lua scripts and node-state.ts the same random requests, and compares their replies to the microsecond. The server's
+ * Runs the scripts on a real server and on a simulated one, with the same random requests, and compares their replies to the microsecond.
+ * The simulated one gets the requests of a batch one by one. The real server's
  * clock is frozen between requests, so expiries are exact. Some requests run at maxmemory, or with too few replicas.
  */
 
@@ -16,9 +17,9 @@ import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.t
 import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
 import type { AdmitRequest, ServerFacts } from "../../src/node/format/admission.ts";
 import { isReservation, scoreOf } from "../../src/node/format/claims.ts";
-import { isRun } from "../../src/node/memory/open-time.ts";
-import { OPEN_TIME } from "../../src/node/format/queue.ts";
-import { NodeState, type WriteRefusal } from "../../src/node/memory/node-state.ts";
+import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
+import { LuaNode } from "../unit/support/lua-node.ts";
+import type { WriteRefusal } from "../../lab/sim/redis/commands.ts";
 import type { ScriptTerms } from "../../src/node/format/terms.ts";
 import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import {
@@ -44,13 +45,19 @@ const WINDOW_MS = 100;
 
 const why = clockShimUnavailable();
 
-describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`, () => {
+describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
   let cluster: Cluster;
   let redis: Redis;
   let listener: Redis;
   /** The server's INFO, read again after every change. */
   const server: { -readonly [fact in keyof ServerFacts]: ServerFacts[fact] } = serverOf(":");
   const notices: Record<"redis" | "model", string[]> = { redis: [], model: [] };
+  let info = "";
+  class Simulated extends LuaNode {
+    override info(): string {
+      return info;
+    }
+  }
   let endHeard = () => {};
   /** Redis before 6.0.17 and 6.2.7 lets scripts write without enough replicas. */
   let checksReplicas = true;
@@ -95,14 +102,11 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   const incarnationOf = ({ runId, replicationId }: ServerFacts) => `${runId}:${replicationId}`;
 
   async function look(): Promise<void> {
-    const info = await redis.info("all");
+    await redis.info("server"); // After a reset, the statistics must count one INFO again.
+    info = await redis.info("all");
     const fact = (name: string) => new RegExp(`^${name}:(\\w+)`, "m").exec(info)?.[1] ?? "";
-    const calls = (name: string) => new RegExp(`cmdstat_${name}:calls=(\\d+)`).exec(info)?.[1] ?? "0";
-    const reset = /cmdstat_config(?:\|resetstat)?:(calls=\d+,usec=\d+)/.exec(info)?.[1] ?? "-";
     server.runId = fact("run_id");
     server.replicationId = fact("master_replid");
-    server.wasReplica = fact("master_replid2") !== "0".repeat(40);
-    server.history = [...["replicaof", "slaveof", "failover"].map(calls), reset].join("/");
   }
 
   /** On Redis 6.2, CONFIG SET also changes the history. */
@@ -122,7 +126,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     await look();
   }
 
-  test("the Lua scripts and the TypeScript model give the same replies to random requests", async () => {
+  test("a real and a simulated server give the same replies to random requests", async () => {
     const seen = new Map<string, number>();
     const replies = EVERY_REPLY.filter((kind) => checksReplicas || !kind.startsWith("everything refused"));
     const isReached = () => replies.every((kind) => seen.has(kind));
@@ -136,7 +140,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
         async (steps, windowMs, relic) => {
           await redis.flushall();
           known = undefined;
-          const state = new NodeState(server, relic, (waiter, key) => {
+          const state = new Simulated(server, relic, (waiter, key) => {
             const isHeard = PRESENT.includes(waiter);
             if (isHeard && key !== undefined) notices.model.push(`${waiter} ${key}`);
             return isHeard;
@@ -186,7 +190,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
   });
 
   async function both(
-    state: NodeState,
+    state: LuaNode,
     action: Exclude<Action, { kind: "disturbance" | "stranger" }>,
     terms: ScriptTerms,
     nowUs: number,
@@ -225,12 +229,11 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     }
     if (action.kind === "forget") {
       const request = { keys: action.keys, floor: nowUs + action.floorUs, isShort: action.isShort };
-      state.refuses = undefined;
       const model = state.forget(request, nowUs);
       return {
         redis: await run(FORGET_SCRIPT, forgetCall(request)),
         model,
-        kinds: [`forget ${model > 0 ? "some" : "nothing"}`],
+        kinds: [`forget ${model !== 0 ? "some" : "nothing"}`],
       };
     }
     const refuses = action.refuses === "everything" && !checksReplicas ? undefined : action.refuses;
@@ -242,6 +245,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     if (refuses !== undefined) await limit(LIMITS[refuses].off);
     state.refuses = refuses;
     const model = requests.map((request) => withoutDetail(state.apply(request, terms, nowUs)));
+    state.refuses = undefined;
     const kinds = model.flatMap((each, index) => {
       // Refusals do not depend on whether the node can write.
       if (refuses !== undefined && each.kind === "refused") return [];
@@ -351,7 +355,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     expect(await endOf()).toBe(100 + 2 * USUAL_TTL_MS);
   });
 
-  test("the Lua scripts match the model on fast-path batches with repeated keys", async () => {
+  test("a batch of plain requests with repeated keys does what they do one by one", async () => {
     const request = fc.record({
       op: fc.constantFrom("acquire", "acquire", "extend", "extend", "release"),
       keys: fc.constantFrom(["a"], ["a"], ["b"], ["c"], ["a", "b"]),
@@ -364,7 +368,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
       const start = await startAnew();
       const terms = { ...start.terms, lingerMs: 3_000 };
       known = parseMarker(await redis.get(MARKER_KEY));
-      const state = new NodeState(server, known);
+      const state = new Simulated(server, known);
       let { nowUs } = start;
       for (const [ms, batch] of all) {
         clock()?.setMicros(BigInt((nowUs += 1_000 * ms)));
@@ -386,7 +390,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
     await fc.assert(property, { numRuns: extent(100, 1_000) });
   });
 
-  test("the Lua scripts match the model on claims, reservations and open times (Q9, Q10)", async () => {
+  test("a real and a simulated server agree on claims, reservations and open times (Q9, Q10)", async () => {
     const request = fc.record({
       op: fc.constantFrom("acquire", "acquire", "acquire", "release", "release", "leave", "stay"),
       keys: fc.constantFrom(["a"], ["a"], ["a"], ["a", "b"], ["b"]),
@@ -407,7 +411,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
       const start = await startAnew();
       const terms = { ...start.terms, lingerMs: 3_000 };
       known = parseMarker(await redis.get(MARKER_KEY));
-      const state = new NodeState(server, known, (waiter) => PRESENT.includes(waiter));
+      const state = new Simulated(server, known, (waiter) => PRESENT.includes(waiter));
       const proposals = new Map<string, number>();
       let { nowUs } = start;
       for (const { op, keys, holder, id, sinceUs, flags, pauseMs } of all) {
@@ -431,7 +435,7 @@ describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`,
         expect(votes).toEqual([state.apply(made[op], terms, nowUs)]);
         if (op === "acquire" && votes?.[0]?.kind === "granted") proposals.set(holder, nowUs);
         const [value, modelled = ""] = [(await redis.get("a")) ?? "", ...state.holders(["a"], nowUs)];
-        if (!isRun(Number(await redis.zscore("{a}:line", OPEN_TIME)))) openTimes++;
+        if (Number(await redis.zscore("{a}:line", OPEN_TIME)) > OPEN_TIME_SCORE) openTimes++;
         if (!isReservation(value) && !isReservation(modelled)) continue;
         expect(value).toBe(modelled);
         reservations++;

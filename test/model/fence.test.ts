@@ -20,7 +20,7 @@ import { FENCE_RULE, nodeWith, productionNode } from "./specimen-nodes.ts";
 const ordersOf = (attempts: number) =>
   proposalOrders(attempts).filter((order) => isWhole || new Set(order).size === attempts);
 
-describe("model check of the fence rule with NodeState", () => {
+describe("model check of the fence rule with the real scripts", () => {
   test.each(ordersOf(3))(
     "the fence rule holds in every interleaving on three nodes with proposals %i %i %i",
     (...proposals) => {
@@ -77,7 +77,7 @@ describe("deliberately wrong protocols", () => {
 describe("a node's transition table", () => {
   const proposals = [1, 2, 2, 3];
 
-  test("the model's transition table matches NodeState for any message sequence", () => {
+  test("the model's transition table matches the scripts for any message sequence", () => {
     const table = tabulate(productionNode, proposals);
     const messages = messagesByColumn(proposals.length);
     const sequences = fc.array(fc.nat(messages.length - 1), { maxLength: 60 });
@@ -96,7 +96,7 @@ describe("a node's transition table", () => {
   });
 
   test.each(proposalOrders(4))(
-    "the unmutated fence rule has the same transition table as NodeState for proposals %i %i %i %i",
+    "the unmutated fence rule has the same transition table as the scripts for proposals %i %i %i %i",
     (...each) => {
       expect(tabulate(nodeWith(FENCE_RULE), each)).toEqual(tabulate(productionNode, each));
     },

@@ -21,7 +21,7 @@ const found = refuted.map(({ name, property, model }) => refute(name, property, 
 process.exitCode = [...held, ...found].every(Boolean) ? 0 : 1;
 
 async function checkScope(nodes: number, attempts: number): Promise<boolean> {
-  console.log(`\nThe fence rule over NodeState: ${nodes} nodes, ${attempts} attempts in any overlap`);
+  console.log(`\nThe fence rule over the scripts: ${nodes} nodes, ${attempts} attempts in any overlap`);
   const orders = proposalOrders(attempts);
   const results = await exploreAll(orders.map((proposals) => ({ nodes, proposals })));
   for (const [index, result] of results.entries()) report(`proposals ${at(orders, index).join(" ")}`, result);

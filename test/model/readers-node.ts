@@ -1,5 +1,5 @@
 /** The library's node with one shared key (J1–J6). */
-import type { NodeState } from "../../src/node/memory/node-state.ts";
+import type { LuaNode } from "../unit/support/lua-node.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { type MakeNode, type Message, messagesByColumn } from "./node-table.ts";
 import type { Manner } from "./orders.ts";
@@ -9,22 +9,34 @@ import { admittedState, KEY, START_US, TERMS, TTL_MS } from "./specimen-nodes.ts
 const LOOKAHEAD = 3;
 
 export function readersNode(manners: readonly Manner[]): MakeNode {
+  /** By proposals, depth and stored data. Most sequences lead to the same few states. */
+  const futures = new Map<string, string>();
   return (proposals) => {
     const state = admittedState();
     const messages = messagesByColumn(proposals.length).filter(
       ({ kind, attempt }) => kind !== "share" || manners[attempt] === "downgrades",
     );
-    const readHolders = (node: NodeState) => {
-      const seen = node.inspect([KEY], START_US).keys[0];
-      const holders = seen?.readers ?? (seen?.holder === undefined ? [] : [{ holder: seen.holder }]);
+    const readHolders = (node: LuaNode) => {
+      const seen = node.data.snapshotOf(KEY, START_US);
+      const holders = seen.readers ?? (seen.holder === undefined ? [] : [{ holder: seen.holder }]);
       return {
         holders: holders.map(({ holder }) => Number(holder)).sort((one, other) => one - other),
-        fence: Math.max(0, (seen?.fence ?? 0) - START_US),
+        fence: Math.max(0, seen.fence - START_US),
       };
     };
-    const ask = (node: NodeState, message: Message) =>
+    const ask = (node: LuaNode, message: Message) =>
       node.apply(toRequest(message, manners, proposals), TERMS, START_US).kind === "granted";
-    const futureReplies = (node: NodeState, depth: number): string =>
+    const futureReplies = (node: LuaNode, depth: number): string => {
+      const stored = [...node.data.entries].map(([name, { value }]) => [
+        name,
+        typeof value === "string" ? value : value.members,
+      ]);
+      const name = JSON.stringify([proposals, depth, stored]);
+      const replies = futures.get(name) ?? explore(node, depth);
+      futures.set(name, replies);
+      return replies;
+    };
+    const explore = (node: LuaNode, depth: number): string =>
       messages
         .map((message) => {
           const copy = node.copy();

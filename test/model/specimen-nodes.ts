@@ -1,31 +1,30 @@
 /** The nodes to explore: the library's own, and variants with a part of the fence rule removed. */
-import { NodeState } from "../../src/node/memory/node-state.ts";
+import { IDS, LuaNode } from "../unit/support/lua-node.ts";
 import type { ScriptTerms } from "../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 import type { MakeNode } from "./node-table.ts";
 
 export const KEY = "key";
 export const TTL_MS = 1_000;
-const SERVER = "model:1";
 export const TERMS: ScriptTerms = {
   // The incarnation after an admission at time 0.
-  incarnation: `${SERVER}:0`,
+  incarnation: `${IDS}:0`,
   clockWindowMs: 0,
   leadMs: 1_000,
   // Fences must outlive every jump of the clock.
-  fenceTtlMs: 2 ** 50,
+  fenceTtlMs: 2 ** 40,
   lingerMs: 0,
   quarantineMs: 0,
 };
 /** Far above the floor that the admission at 0 leaves. */
-export const START_US = 1e12;
+export const START_US = 1.8e15;
 
 /** The library's node. Its clock moves only to expire a lock. */
 export const productionNode: MakeNode = (proposals) => {
   const state = admittedState();
   let nowUs = START_US;
   const holder = () => {
-    const seen = state.inspect([KEY], nowUs).keys[0]?.holder;
+    const seen = state.data.snapshotOf(KEY, nowUs).holder;
     return seen === undefined ? undefined : Number(seen);
   };
   const request = (attempt: number) => ({
@@ -57,15 +56,15 @@ export const productionNode: MakeNode = (proposals) => {
     },
     memory() {
       const present = holder();
-      const { fence = 0 } = state.inspect([KEY], nowUs).keys[0] ?? {};
+      const { fence } = state.data.snapshotOf(KEY, nowUs);
       return { holders: present === undefined ? [] : [present], fence: Math.max(0, fence - START_US) };
     },
   };
 };
 
-export function admittedState(): NodeState {
-  const state = new NodeState(serverOf(SERVER));
-  state.admit(admissionOf(SERVER), TERMS, 0);
+export function admittedState(): LuaNode {
+  const state = new LuaNode(serverOf(IDS));
+  state.admit(admissionOf(IDS), TERMS, 0);
   return state;
 }
 

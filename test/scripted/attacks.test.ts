@@ -165,10 +165,10 @@ describe("G1: a node that lost no data is not quarantined", () => {
 });
 
 describe("N3: the quarantine depends on the TTLs in use", () => {
-  it("one 61 s holdfast/redlock lock doesn't stretch later quarantines to its one-day maxTtlMs", async () => {
+  it("one 61 s holdfast/redlock lock doesn't stretch later quarantines to its maxTtlMs", async () => {
     const here = await fleet("61 s");
     const { simulation, b } = here;
-    const facade = simulation.start("facade", { ...FACADE, maxTtlMs: 86_400_000 });
+    const facade = simulation.start("facade", FACADE);
     const long = await simulation.run(facade.locker.acquire("long", { ttlMs: 61_000 }));
     await simulation.run(long.release());
     await simulation.run(facade.locker.close());

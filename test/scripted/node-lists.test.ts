@@ -37,9 +37,10 @@ test.each([
 ])(
   "clients with consecutive node lists exclude each other when %s, one node at a time",
   async (what, nodes, lists) => {
-    const here = await world(what, nodes);
-    const { simulation, start } = here;
     for (const [step, list] of lists.slice(0, -1).entries()) {
+      // The clients of an earlier step must be gone, or the next list is refused.
+      const here = await world(what, nodes);
+      const { simulation, start } = here;
       for (const without of list.split(" ")) {
         const key = `${list} without ${without}`;
         const old = await start(`old ${key}`, list);

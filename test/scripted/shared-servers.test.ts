@@ -1,10 +1,12 @@
 /** Lockers of one process share their servers, and none of them slows down or disturbs another. */
-import { afterEach, expect, test, vi } from "vitest";
+import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 
 import { type HoldfastEvent, type Locker, QuorumUnreachableError } from "../../src/index.ts";
 import { SimAdapter } from "../../lab/sim/adapter.ts";
 import type { SimLockerOptions } from "../../lab/sim/index.ts";
-import { NodeState } from "../../src/node/memory/node-state.ts";
+import { ADMIT_SCRIPT } from "../../src/node/scripts.ts";
+import { ADMIT } from "../../src/node/wire/opcodes.ts";
+import { Commands } from "../../lab/sim/redis/commands.ts";
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../unit/support/sim-world.ts";
 
 afterEach(() => vi.restoreAllMocks());
@@ -61,13 +63,18 @@ test("after a server restart, lockers with equal options share one admission req
   const { simulation, host, add, first, second } = await twoLockers();
   const lockers = [first, second, add({ allowEviction: true }), ...Array.from({ length: 17 }, () => add())];
   await simulation.pass(100);
-  const admit = vi.spyOn(NodeState.prototype, "admit");
+  const evaluate = vi.spyOn(Commands.prototype, "evaluate");
+  onTestFinished(() => evaluate.mockRestore());
   simulation.server("n1").kill();
   simulation.server("n1").start("nothing");
   host.disconnect("n1");
   await simulation.pass(90);
   expect(lockers.map((locker) => locker.nodes()[0]?.state)).toEqual(lockers.map(() => "quarantined"));
-  expect(admit.mock.calls.map(([request]) => request.allowEviction)).toEqual([false, true]);
+  const admissions = evaluate.mock.calls.filter(([script]) => script === ADMIT_SCRIPT);
+  expect(admissions.map(([, words]) => words[2 + Object.keys(ADMIT).indexOf("allowEviction")])).toEqual([
+    "0",
+    "1",
+  ]);
 });
 
 test(

@@ -63,7 +63,7 @@ test(
   async () => {
     const locker = memoryLocker();
     const held = await locker.acquire("bounded:held", { autoExtend: true });
-    const memory = sharedMemory(1_000) as MemoryNode;
+    const memory = sharedMemory() as MemoryNode;
     const fences: number[] = [];
     for (let key = 0; key < 40_000; key++) {
       const lease = await locker.acquire(`bounded:${key}`);

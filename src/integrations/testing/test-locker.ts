@@ -80,7 +80,7 @@ export class TestLocker extends Locker {
 
   /** @internal */
   constructor(options: TestLockerOptions) {
-    const memory = new MemoryNode(processMicros, FENCE_TTL_MS);
+    const memory = new MemoryNode(processMicros);
     const environment: Environment = { ...machine, memory: () => memory };
     super({ ...options, mode: "memory" }, environment);
     this.#memory = memory;
@@ -229,7 +229,6 @@ export class TestLocker extends Locker {
   }
 }
 
-const FENCE_TTL_MS = 86_400_000;
 const RIVAL = "somebody else";
 const REMAINING_MS = 10_000;
 

@@ -9,8 +9,8 @@ import type { LockNode } from "../lock-node.ts";
 import { type Memory, memoryVoter } from "./memory-node.ts";
 import { MEMORY_VERSION, processMemory } from "./process-memory.ts";
 
-export function sharedMemory(fenceTtlMs: number): Memory {
-  return processMemory(fenceTtlMs, versionConflict);
+export function sharedMemory(): Memory {
+  return processMemory(versionConflict);
 }
 
 function versionConflict(version: number): ConfigError {

@@ -1,34 +1,15 @@
 /**
- * The node of memory mode: node-state.ts on the clock of this process.
+ * The node of memory mode: a lock table on the clock of this process.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import { nextMicrotask } from "../../clock/clock.ts";
-import { leadMs } from "../../clock/validity.ts";
 import type { Faulted, LockNode, NodeSnapshot, Request, Vote } from "../lock-node.ts";
-import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "../format/admission.ts";
-import { NodeState } from "./node-state.ts";
-import type { ScriptTerms } from "../format/terms.ts";
+import { LockTable } from "./lock-table.ts";
 
 /** The shortest interval between sweeps. It grows with the number of entries, so the cost per request is constant. */
 const SWEEP_EVERY_REQUESTS = 10_000;
 /** The fences of free keys that are kept, about 4 MB. The floor covers older ones. */
 const FENCES_MAX = 10_000;
-
-/** There is only one incarnation: data and holders end with the process. */
-const SERVER: ServerFacts = {
-  runId: "memory",
-  replicationId: "1",
-  wasReplica: false,
-  history: "",
-  evictedKeys: 0,
-};
-
-const ADMISSION: AdmitRequest = {
-  ...NEUTRAL_ADMISSION,
-  incarnation: `${SERVER.runId}:${SERVER.replicationId}`,
-  allowEviction: true,
-  options: "memory",
-};
 
 export interface MemoryListing {
   readonly nowUs: number;
@@ -42,40 +23,32 @@ export interface MemoryListing {
 
 export class MemoryNode {
   readonly #listeners = new Map<string, (key: string) => void>();
-  readonly #state = new NodeState(SERVER, undefined, (waiter, key) => this.#notify(waiter, key));
+  readonly #table = new LockTable((waiter, key) => this.#notify(waiter, key));
   readonly #nowUs: () => number;
-  readonly #terms: ScriptTerms;
   #requests = 0;
   #sweepAt = SWEEP_EVERY_REQUESTS;
 
   /** `nowUs` must never go back. */
-  constructor(nowUs: () => number, fenceTtlMs: number) {
+  constructor(nowUs: () => number) {
     this.#nowUs = nowUs;
-    // This clock never steps, so locks need not linger (N10).
-    const terms = { clockWindowMs: 0, leadMs: leadMs(0), fenceTtlMs, lingerMs: 0, quarantineMs: 0 };
-    this.#state.admit(ADMISSION, terms, 0);
-    this.#terms = { ...terms, incarnation: this.#state.marker?.incarnation ?? "" };
   }
 
   ask(request: Request, reply: (vote: Vote) => void): void {
     if (++this.#requests >= this.#sweepAt) this.#sweep();
-    nextMicrotask(() => reply(this.#state.apply(request, this.#terms, this.#nowUs())));
+    nextMicrotask(() => reply(this.#table.apply(request, this.#nowUs())));
   }
 
   get size(): number {
-    return this.#state.size;
+    return this.#table.size;
   }
 
   inspect(keys: readonly string[], reply: (answer: NodeSnapshot | Faulted) => void): void {
-    nextMicrotask(() => reply(this.#state.inspect(keys, this.#nowUs())));
+    nextMicrotask(() => reply(this.#table.inspect(keys, this.#nowUs())));
   }
 
   list(): MemoryListing {
     const nowUs = this.#nowUs();
-    const keys = this.#state
-      .keys(nowUs)
-      .map(({ name, snapshot, queue }) => ({ name, snapshot, queue: [...(queue ?? [])] }));
-    return { nowUs, keys, listeners: [...this.#listeners.keys()] };
+    return { nowUs, keys: this.#table.list(nowUs), listeners: [...this.#listeners.keys()] };
   }
 
   listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
@@ -88,8 +61,8 @@ export class MemoryNode {
   }
 
   #sweep(): void {
-    this.#state.sweep(this.#nowUs(), FENCES_MAX);
-    this.#sweepAt = this.#requests + Math.max(SWEEP_EVERY_REQUESTS, this.#state.size);
+    this.#table.sweep(this.#nowUs(), FENCES_MAX);
+    this.#sweepAt = this.#requests + Math.max(SWEEP_EVERY_REQUESTS, this.#table.size);
   }
 
   #notify(waiter: string, key: string | undefined): boolean {

@@ -9,10 +9,10 @@ import { type Memory, MemoryNode } from "./memory-node.ts";
 export const MEMORY_VERSION = 1;
 const REGISTRY = Symbol.for("holdfast.memory");
 
-/** The first caller's `fenceTtlMs` applies. Throws the result of `conflict` if a copy with another version came first. */
-export function processMemory(fenceTtlMs: number, conflict: (version: number) => Error): Memory {
+/** Throws the result of `conflict` if a copy with another version came first. */
+export function processMemory(conflict: (version: number) => Error): Memory {
   const global = globalThis as { [REGISTRY]?: { readonly version: number; readonly memory: Memory } };
-  global[REGISTRY] ??= { version: MEMORY_VERSION, memory: new MemoryNode(processMicros, fenceTtlMs) };
+  global[REGISTRY] ??= { version: MEMORY_VERSION, memory: new MemoryNode(processMicros) };
   const { version, memory } = global[REGISTRY];
   if (version === MEMORY_VERSION) return memory;
   throw conflict(version);

@@ -10,7 +10,6 @@ import { SimProcess } from "../../../lab/sim/process.ts";
 import type { SimServer } from "../../../lab/sim/server.ts";
 import { Simulation } from "../../../lab/sim/simulation.ts";
 import { releasedModule } from "../release.ts";
-import { ScriptServer, startRedis } from "./script-server.ts";
 
 export interface Client {
   readonly name: string;
@@ -18,8 +17,6 @@ export interface Client {
   readonly locker: Locker;
   readonly events: readonly HoldfastEvent[];
 }
-
-const redis = startRedis();
 
 export interface Fleet {
   readonly simulation: Simulation;
@@ -39,14 +36,10 @@ const RELEASED = Object.assign(
   )),
 ) as typeof TODAY;
 
-export async function fleetOf(seed: string, nodes: number): Promise<Fleet> {
-  const lua = await redis;
+export function fleetOf(seed: string, nodes: number): Fleet {
   const prng = new Prng(`clients of ${seed}`);
   const simulation = new Simulation({ seed, nodes });
-  const servers = simulation.servers as SimServer[];
-  servers.forEach(({ name }, index) => {
-    servers[index] = new ScriptServer(lua, name, simulation.clock, `${seed} on ${nodes}`);
-  });
+  const { servers } = simulation;
   const start = (name: string, more: Partial<LockerOptions>): Client => {
     const process = new SimProcess(name, simulation.clock, 1 + prng.between(-0.003, 0.003));
     const place = { process, network: simulation.network, prng: prng.fork(`network of ${name}`) };
@@ -63,7 +56,7 @@ export async function fleetOf(seed: string, nodes: number): Promise<Fleet> {
     const environment = {
       clocks: () => process.clocks(),
       entropy: entropyFrom(prng.fork(`chance of ${name}`)),
-      memory: (fenceTtlMs: number) => new MemoryNode(() => process.micros(), fenceTtlMs),
+      memory: () => new MemoryNode(() => process.micros()),
       servers: () =>
         (registry ??= new build.Servers(new build.SystemClock(process.clocks()), () => place.prng.next())),
       warn: () => {},

@@ -13,7 +13,7 @@ const NOTIFIED_MS = 125;
 const ROUNDS = 5;
 
 test.each(SIZES)("both builds notify each other's waiters on %i servers", async (nodes) => {
-  const { simulation, start } = await fleetOf("hand-over", nodes);
+  const { simulation, start } = fleetOf("hand-over", nodes);
   await simulation.run(start("operator", {}).locker.init());
   const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
   for (const holder of BUILDS.map((build) => start(`${build} holder`, PATIENT)))
@@ -46,7 +46,7 @@ const AHEAD_MS = 600_000;
 test.each(SIZES)(
   "new keys can still be locked by both builds after a clock jump on %i servers is corrected",
   async (nodes) => {
-    const { simulation, servers, start } = await fleetOf("clocks", nodes);
+    const { simulation, servers, start } = fleetOf("clocks", nodes);
     const using = (client: Client, key: string) =>
       simulation.run(client.locker.using(`${key} of ${client.name}`, () => "locked"));
     const workers = BUILDS.map((build) => start(`${build} worker`, PATIENT));

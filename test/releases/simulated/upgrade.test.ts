@@ -57,7 +57,7 @@ class Resource {
 
 test.each(SEEDS)("both builds stay mutually exclusive under random faults, seed %s", async (seed) => {
   const prng = new Prng(seed);
-  const { simulation, servers, start } = await fleetOf(seed, prng.pick([1, 3, 3, 5]));
+  const { simulation, servers, start } = fleetOf(seed, prng.pick([1, 3, 3, 5]));
   const clients = CLIENTS.map((name) =>
     start(name, { mode: "quorum", ttlMs: prng.int(800, 2_500), maxTtlMs: 3_000, notify: prng.chance(0.7) }),
   );

@@ -153,7 +153,7 @@ describe("declarations (G4)", () => {
 describe("a locker in memory mode", () => {
   function setUp() {
     const closing = new AbortController();
-    const memory = new MemoryNode(processMicros, 60_000);
+    const memory = new MemoryNode(processMicros);
     const parts = partsOf({ mode: "memory" }, { ...machine, memory: () => memory }, closing.signal);
     onTestFinished(() => {
       closing.abort();

@@ -1,7 +1,7 @@
 /** One attempt (C1–C7). */
 import { describe, expect, test } from "vitest";
 
-import { NodeState } from "../../../src/node/memory/node-state.ts";
+import { LuaNode } from "../support/lua-node.ts";
 import { attempt as attemptOn } from "../../../src/quorum/attempt.ts";
 import { serverOf } from "../support/admission.ts";
 import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
@@ -88,7 +88,7 @@ describe("an attempt", () => {
     await settle(other.release(), clock);
     await clock.advance(10);
     if (gate) gate.isMute = true;
-    if (next) next.state = new NodeState(serverOf("another:memory"));
+    if (next) next.state = new LuaNode(serverOf("another:memory"));
     const began = clock.now();
     const lock = await granted(protocol.attempt(REQUEST, { breaksTie: true }), clock);
     expect(clock.now() - began).toBe(3 * 2 + 2 + 3 * 2); // The silent node gets three round trips of 2 ms, 1 ms and a turn; the others one round trip each.

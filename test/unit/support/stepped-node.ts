@@ -7,7 +7,7 @@ import type {
   Vote,
   Waiter,
 } from "../../../src/node/lock-node.ts";
-import { NodeState } from "../../../src/node/memory/node-state.ts";
+import { IDS, LuaNode } from "./lua-node.ts";
 import type { ScriptTerms } from "../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
@@ -23,8 +23,8 @@ export class SteppedNode {
   nowUs = START_US;
   /** `<waiter> <key>` for each notice. */
   readonly notices: string[] = [];
-  readonly server = serverOf("run:id");
-  state = new NodeState(
+  readonly server = serverOf(IDS);
+  state = new LuaNode(
     this.server,
     undefined,
     (id, key) => key === undefined || this.notices.push(`${id} ${key}`) > 0,
@@ -33,8 +33,8 @@ export class SteppedNode {
 
   constructor(terms: Partial<ScriptTerms> = {}) {
     const times = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 100_000, lingerMs: 0, quarantineMs: 0 };
-    this.terms = { incarnation: "run:id:0", ...times, ...terms };
-    this.state.admit(admissionOf("run:id"), this.terms, 0);
+    this.terms = { incarnation: `${IDS}:0`, ...times, ...terms };
+    this.state.admit(admissionOf(IDS), this.terms, 0);
   }
 
   pass(ms: number): void {

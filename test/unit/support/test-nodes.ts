@@ -13,16 +13,15 @@ import type {
   NodeSnapshot,
   Vote,
 } from "../../../src/node/lock-node.ts";
-import { NodeState } from "../../../src/node/memory/node-state.ts";
+import { IDS, LuaNode } from "./lua-node.ts";
 import type { ScriptTerms } from "../../../src/node/format/terms.ts";
 import { Quorum } from "../../../src/quorum/polling.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 const EPOCH_US = 1_800_000_000_000_000;
-const INCARNATION = "test:1";
 const TERMS: ScriptTerms = {
   // The incarnation of a node that is admitted at time 0.
-  incarnation: `${INCARNATION}:0`,
+  incarnation: `${IDS}:0`,
   clockWindowMs: 0,
   leadMs: 1_000,
   fenceTtlMs: 86_400_000,
@@ -35,7 +34,7 @@ export class TestNode implements LockNode {
   readonly identity: string;
   readonly isHealthy = true;
   readonly #clock: VirtualClock;
-  state: NodeState;
+  state: LuaNode;
   /** The one-way network delay. */
   delayMs = 1;
   /** The node executes requests, but its replies are lost. */
@@ -54,7 +53,7 @@ export class TestNode implements LockNode {
   }
 
   holder(key: string): string | undefined {
-    return this.state.inspect([key], this.nowUs).keys[0]?.holder;
+    return this.state.data.snapshotOf(key, this.nowUs).holder;
   }
 
   /** Loses all data, and is admitted again without a quarantine. */
@@ -86,9 +85,9 @@ export class TestNode implements LockNode {
     this.#clock.at(this.#clock.now() + this.delayMs, run);
   }
 
-  #admitted(): NodeState {
-    const state = new NodeState(serverOf(INCARNATION));
-    state.admit(admissionOf(INCARNATION), TERMS, 0);
+  #admitted(): LuaNode {
+    const state = new LuaNode(serverOf(IDS));
+    state.admit(admissionOf(IDS), TERMS, 0);
     return state;
   }
 }

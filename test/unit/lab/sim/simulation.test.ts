@@ -193,7 +193,7 @@ test("init() is recorded on all nodes however long the client was idle before (G
     await simulation.run(locker.ready());
     await simulation.pass(idleMs);
     await simulation.run(locker.init());
-    const markers = simulation.servers.map((server) => server.execute("MGET", []));
+    const markers = simulation.servers.map((server) => server.execute("MGET", ["holdfast:node"]));
     expect(markers.map((marker) => /first-use|init/.exec(JSON.stringify(marker))?.[0])).toEqual([
       "init",
       "init",

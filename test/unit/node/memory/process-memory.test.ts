@@ -9,7 +9,7 @@ function memoryAfter(version: number): unknown {
   const before: unknown = Reflect.get(globalThis, REGISTRY);
   onTestFinished(() => void Reflect.set(globalThis, REGISTRY, before));
   Reflect.set(globalThis, REGISTRY, { version, memory: "theirs" });
-  return processMemory(1_000, (other) => new Error(`version ${other}`));
+  return processMemory((other) => new Error(`version ${other}`));
 }
 
 test("copies of the same version share the memory store, and another version is rejected", () => {

@@ -1,19 +1,17 @@
-/** Each rule of shared keys (J1–J7). contract/scripts.test.ts checks that the Lua agrees. */
+/** Each rule of shared keys (J1–J7). */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../../src/node/client-name.ts";
 import type { Request, Vote } from "../../../../src/node/lock-node.ts";
-import { NodeState } from "../../../../src/node/memory/node-state.ts";
+import { IDS, LuaNode } from "../../support/lua-node.ts";
 import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
 import { isHeldBy, RELEASED_MAX } from "../../../../src/node/format/readers.ts";
-import { Readers } from "../../../../src/node/memory/readers.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 
-const SERVER = "run:replication";
 const TTL_MS = 1_000;
 const DAY_MS = 86_400_000;
 const TERMS: ScriptTerms = {
-  incarnation: `${SERVER}:0`,
+  incarnation: `${IDS}:0`,
   clockWindowMs: 0,
   leadMs: 10_000,
   fenceTtlMs: DAY_MS,
@@ -21,7 +19,7 @@ const TERMS: ScriptTerms = {
   quarantineMs: 0,
 };
 
-let node: NodeState;
+let node: LuaNode;
 /** In µs. */
 let now: number;
 /** Waiters that are not subscribed. */
@@ -32,12 +30,12 @@ beforeEach(() => {
   deaf.clear();
   notified = [];
   now = 1_800_000_000_000_000;
-  node = new NodeState(serverOf(SERVER), undefined, (waiter, key) => {
+  node = new LuaNode(serverOf(IDS), undefined, (waiter, key) => {
     if (deaf.has(waiter)) return false;
     if (key !== undefined) notified.push(waiter);
     return true;
   });
-  node.admit(admissionOf(SERVER), TERMS, 0);
+  node.admit(admissionOf(IDS), TERMS, 0);
 });
 
 const SHARED = ["k"];
@@ -64,6 +62,9 @@ const extend = (holder: string, shared?: readonly string[]) => ask({ op: "extend
 const end = (holder: string, after = 0, shared: readonly string[] | undefined = SHARED) =>
   ask({ op: "release", ...bid(holder, after), wakes: true, shared });
 const readers = () => node.inspect(["k"], now).keys[0]?.readers?.map(({ holder }) => holder);
+const scoreOf = (member: string) => node.scoreOf("{k}:shared-by", member, now) ?? 0;
+const isReleased = (holder: string) => scoreOf(holder) < 0;
+const bound = () => -scoreOf("");
 const pass = (ms: number) => (now += ms * 1_000);
 
 describe("J1, J3: many readers, or one writer", () => {
@@ -204,16 +205,16 @@ describe("J4: dropping old reader tombstones", () => {
   });
 
   test("keeps recent reader tombstones, and never raises the bound above the fence", () => {
-    const readers = new Readers(now);
-    readers.noteReleased("old", now + 1, now + 1, now);
-    expect(readers.isReleased("old")).toBe(true);
-    const later = now + MINUTE_MS * 1_000;
-    readers.noteReleased("new", later, later, later);
-    expect([readers.isReleased("old"), readers.isReleased("new")]).toEqual([false, true]);
-    expect(readers.bound).toBeLessThan(later);
+    read("old", 1, { ttlMs: 10 * MINUTE_MS });
+    read("stays", 2, { ttlMs: 10 * MINUTE_MS });
+    end("old", 1);
+    pass(MINUTE_MS);
+    end("new");
+    expect([isReleased("old"), isReleased("new"), bound()]).toEqual([false, true, now - 10_000_000]);
     // The clock jumps ahead.
-    readers.noteReleased("newer", later + 1, later + 1, later + MINUTE_MS * 1_000);
-    expect(readers.bound).toBe(later + 1);
+    pass(MINUTE_MS);
+    end("newer", 1 - MINUTE_MS * 1_000);
+    expect(bound()).toBe(now + 1 - MINUTE_MS * 1_000);
   });
 });
 
@@ -314,8 +315,6 @@ describe("J6: downgrading a writer to a reader", () => {
 });
 
 describe("the set of readers, and its tombstones (J3, J4)", () => {
-  const NOW_US = 1_800_000_000_000_000;
-
   test("a shared key counts as held only by its listed readers", () => {
     const key = { holder: "readers#shared", readers: [{ holder: "ann" }] };
     expect([isHeldBy(key, "ann"), isHeldBy(key, "bob"), isHeldBy({ holder: "ann" }, "bob")]).toEqual([
@@ -325,21 +324,13 @@ describe("the set of readers, and its tombstones (J3, J4)", () => {
     ]);
   });
 
-  test("a reader is present through its last millisecond, and never both present and released", () => {
-    const readers = new Readers(NOW_US);
-    const standing = () => [readers.has("ann"), readers.isReleased("ann")];
-    readers.keep("ann", 0);
-    expect([readers.has("ann", 0), readers.has("ann", 1), ...standing()]).toEqual([true, false, true, false]);
-    readers.noteReleased("ann", NOW_US + 1, NOW_US + 1, NOW_US);
-    expect(standing()).toEqual([false, true]);
-    readers.keep("ann", 5);
-    expect(standing()).toEqual([true, false]);
-  });
-
-  test.each(["abc", "cba", "bca"])("lists readers with the same expiry by name (join order %s)", (order) => {
-    const readers = new Readers(0);
-    for (const holder of order) readers.keep(holder, 5);
-    expect(readers.unexpired(5).map(({ holder }) => holder)).toEqual(["a", "b", "c"]);
+  test("a reader is present through its last millisecond", () => {
+    read("ann");
+    read("stays", 1, { ttlMs: 9 * TTL_MS });
+    pass(TTL_MS);
+    expect(extend("ann", SHARED)).toBe("granted");
+    pass(TTL_MS + 1);
+    expect(extend("ann", SHARED)).toBe("missing");
   });
 
   test.each([
@@ -348,23 +339,19 @@ describe("the set of readers, and its tombstones (J3, J4)", () => {
   ])(
     "J4: a release moves a readers' fence bound that is %d µs old to an age of %d µs",
     (beforeUs, afterUs) => {
-      const readers = new Readers(NOW_US - beforeUs);
-      readers.noteReleased("ann", NOW_US, NOW_US, NOW_US);
-      expect(readers.bound).toBe(NOW_US - afterUs);
+      end("writer", -beforeUs, []);
+      read("ann");
+      end("ann");
+      expect(bound()).toBe(now - afterUs);
     },
   );
 
   test("J4: beyond 1,000 released readers, drops the older half and raises the fence bound", () => {
-    const readers = new Readers(NOW_US);
-    const release = (index: number) =>
-      readers.noteReleased(`r${index}`, NOW_US + index, NOW_US + index, NOW_US);
-    for (let index = 1; index <= 1_000; index++) release(index);
-    expect(readers.bound).toBe(NOW_US);
-    release(1_001);
-    expect([readers.bound, readers.isReleased("r500"), readers.isReleased("r502")]).toEqual([
-      NOW_US + 501,
-      false,
-      true,
-    ]);
+    end("writer", 0, []);
+    read("stays", 1);
+    for (let index = 1; index <= 1_000; index++) end(`r${index}`, index);
+    expect(bound()).toBe(now);
+    end("r1001", 1_001);
+    expect([bound(), isReleased("r500"), isReleased("r502")]).toEqual([now + 501, false, true]);
   });
 });

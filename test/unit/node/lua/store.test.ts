@@ -2,8 +2,7 @@
 import { expect, test } from "vitest";
 
 import { OTHER_TYPE } from "../../../../src/node/format/lock-record.ts";
-import { StoredKey } from "../../../../src/node/memory/stored-keys.ts";
-import { START_US, SteppedNode } from "../../support/stepped-node.ts";
+import { START_US, SteppedNode, waiter } from "../../support/stepped-node.ts";
 
 const SHARED = { shared: ["k"] };
 
@@ -14,12 +13,6 @@ test("N4: after a lock expires without a release, the next fence must exceed its
   node.pass(1_001);
   expect(node.acquire("next", { proposal: endUs })).toMatchObject({ reason: "stale", fence: endUs });
   expect(node.acquire("next", { proposal: endUs + 1 })).toEqual(node.granted());
-});
-
-test("extending an unused key stores nothing", () => {
-  const key = new StoredKey("k", START_US);
-  key.extend(1_000, { fenceTtlMs: 1, lingerMs: 1 });
-  expect([key.bound, key.size, key.isRecorded]).toEqual([0, 0, false]);
 });
 
 test("N10: extends another library's lock without writing a record", () => {
@@ -56,16 +49,13 @@ test.each([
 );
 
 test("J3: once only expired readers remain, the shared value lasts 1 ms, Redis's shortest expiry", () => {
-  const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
-  const first = new StoredKey("k", 0);
-  first.addReader({ holder: "crashed", proposal: 1, ttlMs: 10 }, terms);
-  first.addReader({ holder: "last", proposal: 2, ttlMs: 1_000 }, terms);
-  const later = new StoredKey("k", 500_000, first);
-  later.release("last", terms);
-  expect([501_000, 502_000].map((nowUs) => new StoredKey("k", nowUs, later).value)).toEqual([
-    "readers#shared",
-    undefined,
-  ]);
+  const node = new SteppedNode();
+  node.read("crashed", { ttlMs: 10 });
+  node.read("last");
+  node.pass(500);
+  node.release("last", SHARED);
+  const values = [1_000, 2_000].map((us) => node.state.data.textOf("k", node.nowUs + us));
+  expect(values).toEqual(["readers#shared", undefined]);
 });
 
 test("J2: each writer raises the fence bound for the readers that follow it", () => {
@@ -163,12 +153,11 @@ test.each([
 });
 
 test("J1: after a manual DEL and a writer's grant, the old reader no longer holds the key", () => {
-  const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
-  const key = new StoredKey("k", 0);
-  key.addReader({ holder: "reader", proposal: 1, ttlMs: 1_000 }, terms);
-  key.free();
-  key.grant({ holder: "writer", proposal: 2, ttlMs: 1_000 }, terms);
-  expect(key.hasReader("reader")).toBe(false);
+  const node = new SteppedNode();
+  node.read("reader");
+  node.state.data.entries.delete("k");
+  node.acquire("writer", { proposal: START_US + 1 });
+  expect(node.extend("reader", SHARED)).toMatchObject({ reason: "missing", holder: "writer" });
 });
 
 test("R2, N10: after another attempt's tombstone, the fence outlives the lock by fenceTtlMs", () => {
@@ -180,10 +169,13 @@ test("R2, N10: after another attempt's tombstone, the fence outlives the lock by
 });
 
 test("N4, J7: a reservation keeps the end of an expired lock as the fence", () => {
-  const terms = { fenceTtlMs: 100_000, lingerMs: 10_000 };
-  const earlier = new StoredKey("k", START_US);
-  earlier.grant({ holder: "crashed", proposal: START_US, ttlMs: 1_000 }, terms);
-  const key = new StoredKey("k", START_US + 1_001_000, earlier);
-  key.reserve({ value: "writer", ttlMs: 100 }, terms);
-  expect([key.value, key.fence]).toEqual(["writer", START_US + 1_000_000]);
+  const node = new SteppedNode({ lingerMs: 10_000 });
+  for (const holder of ["crashed", "late"]) node.read(holder);
+  node.acquire("writer#1", { waiter: waiter("writer#+", 0) });
+  node.pass(1_001);
+  node.release("late", { ...SHARED, proposal: START_US });
+  expect([...node.state.holders(["k"], node.nowUs), node.key()?.fence]).toEqual([
+    "writer#+",
+    START_US + 1_000_000,
+  ]);
 });

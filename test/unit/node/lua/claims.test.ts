@@ -1,4 +1,4 @@
-/** Claims and reservations on one node (Q9). contract/scripts.test.ts checks that the Lua agrees. */
+/** Claims and reservations on one node (Q9). */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../../src/node/client-name.ts";
@@ -6,16 +6,16 @@ import { holderOf } from "../../../../src/node/holder.ts";
 import type { Request, Waiter } from "../../../../src/node/lock-node.ts";
 import { claimantIn, isReservation, reservationFor, scoreOf } from "../../../../src/node/format/claims.ts";
 import { keySnapshotOf } from "../../../../src/node/format/lock-record.ts";
-import { NodeState } from "../../../../src/node/memory/node-state.ts";
+import { OPEN_TIME } from "../../../../src/node/format/queue.ts";
+import { IDS, LuaNode } from "../../support/lua-node.ts";
 import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 
-const SERVER = "run:replication";
 const START_US = 1_800_000_000_000_000;
 const TTL_MS = 1_000;
 const DAY_MS = 86_400_000;
 const TERMS: ScriptTerms = {
-  incarnation: `${SERVER}:0`,
+  incarnation: `${IDS}:0`,
   clockWindowMs: 0,
   leadMs: 10_000,
   fenceTtlMs: DAY_MS,
@@ -23,19 +23,19 @@ const TERMS: ScriptTerms = {
   quarantineMs: 0,
 };
 
-let node: NodeState;
+let node: LuaNode;
 let now: number;
 let notified: string[];
 let unsubscribed: string[];
 
 beforeEach(() => {
   [now, notified, unsubscribed] = [START_US, [], []];
-  node = new NodeState(serverOf(SERVER), undefined, (waiter, key) => {
+  node = new LuaNode(serverOf(IDS), undefined, (waiter, key) => {
     if (unsubscribed.includes(waiter)) return false;
     if (key !== undefined) notified.push(waiter);
     return true;
   });
-  node.admit(admissionOf(SERVER), TERMS, 0);
+  node.admit(admissionOf(IDS), TERMS, 0);
 });
 
 function waiterOf(owner: string, agoMs: number, claimMs = 320): Waiter {
@@ -267,10 +267,10 @@ describe("the open time (Q10)", () => {
     acquire("y", young);
     expect(extend()).toMatchObject({ waiting: 1 });
     leave(young);
-    expect(node.openTimeOf("k", now)).toBeDefined();
+    expect(node.scoreOf("{k}:line", OPEN_TIME, now)).toBeDefined();
     pass(200);
     release("next");
-    expect([node.openTimeOf("k", now), notified]).toEqual([undefined, [old.id]]);
+    expect([node.scoreOf("{k}:line", OPEN_TIME, now), notified]).toEqual([undefined, [old.id]]);
   });
 });
 

@@ -1,11 +1,11 @@
-/** Each rule of a node. contract/scripts.test.ts checks that the Lua agrees. */
+/** Each rule of a node. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { outstandingTtlMs } from "../../../../src/fleet/guard/admission-rules.ts";
 import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
 import type { AdmitRequest, ServerFacts } from "../../../../src/node/format/admission.ts";
-import { NodeState } from "../../../../src/node/memory/node-state.ts";
+import { IDS, LuaNode } from "../../support/lua-node.ts";
 import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
 import { START_US, SteppedNode, waiter } from "../../support/stepped-node.ts";
@@ -14,9 +14,11 @@ const NOW_US = 1_800_000_000_000_000;
 const WINDOW_MS = 100;
 const LEAD_US = 100_000;
 const TTL_MS = 1_000;
+const NEW_ID = "c".repeat(40);
+const RESTARTED = `${NEW_ID}:${NEW_ID}`;
 
 const TERMS: ScriptTerms = {
-  incarnation: "run:replication",
+  incarnation: IDS,
   clockWindowMs: WINDOW_MS,
   leadMs: WINDOW_MS,
   fenceTtlMs: 86_400_000,
@@ -25,7 +27,7 @@ const TERMS: ScriptTerms = {
 };
 
 /** Requests name the current incarnation by default. */
-class Node extends NodeState {
+class Node extends LuaNode {
   override apply(request: Request, terms: ScriptTerms, nowUs: number): Vote {
     const met = terms.incarnation === TERMS.incarnation ? this.marker?.incarnation : undefined;
     return super.apply(request, { ...terms, incarnation: met ?? terms.incarnation }, nowUs);
@@ -57,11 +59,11 @@ describe("A2: the floor of a node that lost its data", () => {
   });
 
   test("readmitting a node with an old marker never lowers the floor", () => {
-    const restored = new Node(serverOf("other:replication"), {
+    const restored = new Node(serverOf(RESTARTED), {
       ...markerOf(admitted(NOW_US)),
       floor: NOW_US + 50 * LEAD_US,
     });
-    restored.admit(admissionOf("other:replication", { tauUs: NOW_US }), TERMS, NOW_US);
+    restored.admit(admissionOf(RESTARTED, { tauUs: NOW_US }), TERMS, NOW_US);
     expect(restored.marker?.floor).toBe(NOW_US + 50 * LEAD_US);
   });
 
@@ -219,23 +221,26 @@ describe("G1: recognizing an incarnation", () => {
   const marker = markerOf(admitted(NOW_US));
 
   test("a new replication id alone, as after a backup, keeps the incarnation", () => {
-    const state = new Node(server({ replicationId: "backup" }), marker);
+    const state = new Node(server({ replicationId: NEW_ID }), marker);
     expect(state.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US).kind).toBe("granted");
-    expect(state.marker).toMatchObject({ incarnation: marker.incarnation, replicationId: "backup" });
+    expect(state.marker).toMatchObject({ incarnation: marker.incarnation, replicationId: NEW_ID });
   });
 
   test.each([
-    ["the server process has changed", { runId: "other" }],
-    ["the server has been a replica", { replicationId: "new", wasReplica: true }],
-    ["the server has been a replica and has since freed its backlog", { replicationId: "new", history: "2" }],
-    ["the replication id changed and the command history is unknown", { replicationId: "new", history: "" }],
+    ["the server process has changed", { runId: NEW_ID, replicationId: NEW_ID }],
+    ["the server has been a replica", { replicationId: NEW_ID, wasReplica: true }],
+    [
+      "the server has been a replica and has since freed its backlog",
+      { replicationId: NEW_ID, history: "2" },
+    ],
+    ["the replication id changed and the command history is unknown", { replicationId: NEW_ID, history: "" }],
   ])("detects a new incarnation if %s", (_name, facts) => {
     expect(votes(marker, server(facts))).toMatchObject({ reason: "unadmitted" });
   });
 
   test("a new replication id ends the incarnation if the history was unknown both then and now", () => {
     const unknown = { ...marker, history: "" };
-    expect(votes(unknown, server({ replicationId: "new", history: "" }))).toMatchObject({
+    expect(votes(unknown, server({ replicationId: NEW_ID, history: "" }))).toMatchObject({
       reason: "unadmitted",
     });
   });
@@ -402,50 +407,6 @@ describe("N8: requests with the wrong time", () => {
   });
 });
 
-describe("bounded fence storage in memory mode", () => {
-  const AHEAD_US = LATER_US + LEAD_US;
-
-  /** A node on which each key was held once, with the largest fence allowed. */
-  function used(keys: number): Node {
-    const node = admitted(NOW_US);
-    for (let key = 0; key < keys; key++) {
-      const names = { keys: [`k${key}`], holder: "v" };
-      node.apply(acquire(AHEAD_US - key, LATER_US, names), TERMS, LATER_US);
-      node.apply({ op: "release", proposal: AHEAD_US - key, wakes: false, ...names }, TERMS, LATER_US);
-    }
-    return node;
-  }
-
-  test("a sweep drops fences beyond the limit, and the floor still rejects them", () => {
-    const node = used(100);
-    node.sweep(LATER_US, 10);
-    expect(node.size).toBe(10);
-    expect(node.marker?.floor).toBe(AHEAD_US);
-    for (let key = 0; key < 100; key++) {
-      const again = acquire(AHEAD_US - key, LATER_US, { keys: [`k${key}`], holder: "w" });
-      expect(node.apply(again, TERMS, LATER_US)).toMatchObject({ reason: "stale", fence: AHEAD_US });
-    }
-    const laterUs = LATER_US + 1_000;
-    expect(node.apply(acquire(AHEAD_US + 1, laterUs, { keys: ["k0"] }), TERMS, laterUs).kind).toBe("granted");
-  });
-
-  test("a sweep keeps a held lock and its fence", () => {
-    const node = used(20);
-    const held = acquire(AHEAD_US, LATER_US, { keys: ["held"] });
-    node.apply(held, TERMS, LATER_US);
-    node.sweep(LATER_US, 0);
-    expect(node.size).toBe(2);
-    expect(node.apply(held, TERMS, LATER_US).kind).toBe("granted"); // N5: a duplicate delivery.
-    expect(node.inspect(["held"], LATER_US).keys).toMatchObject([{ holder: "v", fence: AHEAD_US }]);
-  });
-
-  test("a sweep without a limit, or within it, drops no unexpired fence", () => {
-    const node = used(20);
-    for (const bound of [undefined, 20]) node.sweep(LATER_US, bound);
-    expect([node.size, node.marker?.floor]).toEqual([20, admitted(NOW_US).marker?.floor]);
-  });
-});
-
 describe("N10: a lock expires by its record", () => {
   const LINGERS = { ...TERMS, lingerMs: 86_400_000 };
   const bid = (holder: string, atUs: number) => acquire(atUs, atUs, { holder });
@@ -596,7 +557,7 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
 
   test("Q3: a node without subscribers sends no notice", () => {
     const node = new SteppedNode();
-    node.state = new NodeState(node.server, node.state.marker);
+    node.state = new LuaNode(node.server, node.state.marker);
     node.acquire("holder");
     node.acquire("ann#1", { waiter: waiter("ann") });
     expect(node.release("holder")).toEqual(node.granted());
@@ -697,12 +658,6 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
 });
 
 describe("storage", () => {
-  test("N1: a node is admitted only while its marker matches its server", () => {
-    const { state, server } = new SteppedNode();
-    const nodes = [state, new NodeState(server), state.copy(serverOf("restarted:id"))];
-    expect(nodes.map(({ isAdmitted }) => isAdmitted)).toEqual([true, false, false]);
-  });
-
   test("a snapshot preserves readers, released readers and waiters", () => {
     const node = new SteppedNode();
     node.read("stays");
@@ -717,21 +672,10 @@ describe("storage", () => {
     expect(node.stay("ann")).toEqual(node.granted());
   });
 
-  test("N4: a sweep raises the floor to cover every fence that it drops", () => {
-    const node = new SteppedNode();
-    node.release("late", { proposal: 1 });
-    node.state.sweep(node.nowUs, 0);
-    expect(node.state.size).toBe(0);
-    node.release("late");
-    node.state.sweep(node.nowUs, 0);
-    expect(node.acquire("late")).toMatchObject({ reason: "stale", fence: START_US });
-  });
-
   test("a node without a marker never drops a fence", () => {
     const node = new SteppedNode();
-    node.state = new NodeState(node.server);
+    node.state = new LuaNode(node.server);
     node.release("late");
-    node.state.sweep(node.nowUs, 0);
     expect(node.state.forget({ keys: ["k"], floor: START_US }, node.nowUs)).toBe(0);
     expect([node.key()?.fence, node.state.marker]).toEqual([START_US, undefined]);
   });
@@ -741,21 +685,9 @@ describe("storage", () => {
     node.release("late", { proposal: 1 });
     const forget = () => node.state.forget({ keys: ["k", "unused"], floor: START_US }, node.nowUs);
     node.state.refuses = "everything";
-    expect(forget()).toBe(0);
+    expect(forget()).toHaveProperty("err");
     node.state.refuses = undefined;
     expect(forget()).toBe(1);
-  });
-
-  test.each([
-    ["holder", START_US, true],
-    ["holder", START_US + 1, false],
-    ["other", START_US, false],
-  ])("a release by '%s' with proposal %d needs only a delete: %s", (holder, proposal, isPlain) => {
-    const node = new SteppedNode();
-    node.acquire("holder");
-    expect(
-      node.state.isPlainRelease({ op: "release", keys: ["k"], holder, proposal, wakes: true }, node.nowUs),
-    ).toBe(isPlain);
   });
 
   test("a read-only replica fails an extension and leaves the lock unchanged", () => {
@@ -784,27 +716,6 @@ describe("storage", () => {
     expect(node.release("late", { proposal: START_US + 1_000_001 })).toEqual(
       node.granted({ owesTombstone: true }),
     );
-  });
-
-  test("a sweep removes every trace of a key that was never written", () => {
-    const node = new SteppedNode();
-    node.leave("ann");
-    node.state.sweep(node.nowUs);
-    for (const key of ["older", "k"]) node.release("late", { keys: [key] });
-    node.state.sweep(node.nowUs, 1);
-    expect([node.key("older")?.fence, node.key("k")?.fence]).toEqual([0, START_US]);
-  });
-
-  test("a sweep drops nothing below its size limit, and keeps keys that have waiters", () => {
-    const node = new SteppedNode();
-    for (const key of ["l", "m"]) node.release("late", { keys: [key] });
-    node.acquire("holder");
-    node.acquire("ann#1", { waiter: waiter("ann") });
-    node.release("holder", { wakes: false });
-    node.state.sweep(node.nowUs, 4);
-    expect(node.state.size).toBe(4);
-    node.state.sweep(node.nowUs, 0);
-    expect([node.state.size, node.notices]).toEqual([2, []]);
   });
 
   test("N3: the marker records a TTL of at most a day", () => {
