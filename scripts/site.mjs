@@ -22,8 +22,8 @@ for (const each of ["docs", "benchmarks/results.md", "CHANGELOG.md", "SECURITY.m
 // The specification's pages ship too, but not the models beside them.
 for (const name of readdirSync(`${root}spec`))
   if (name.endsWith(".md") && name !== "README.md") cpSync(`${root}spec/${name}`, `${PAGES}spec/${name}`);
-// The README is the site's home page.
-for (const page of filesIn("site/pages", ".md"))
+// The README is the site's home page. The API reference has READMEs of its own.
+for (const page of filesIn("site/pages", ".md").filter((path) => !path.includes("/api/")))
   writeFileSync(root + page, readFileSync(root + page, "utf8").replaceAll("](../README.md", "](../index.md"));
 // Linked downloads: adapters, dashboard and alerts.
 const isDownload = (/** @type {string} */ path) => !path.endsWith(".md");
