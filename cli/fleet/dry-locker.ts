@@ -4,7 +4,6 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Slot } from "../../src/cluster/slot-node.ts";
 import { RedisNode } from "../../src/fleet/redis-node.ts";
 import type { FleetNodeState, LockerOptions } from "../../src/index.ts";
 import { type LockerParts, machine, partsOf } from "../../src/locker/environment.ts";
@@ -131,8 +130,7 @@ function isJudged({ voter, health }: Member): boolean {
 
 function voterOf(home: Shard, index: number): Voter | undefined {
   const node = home.fleet.nodes[index];
-  const server = node instanceof Slot ? node.fleet.nodes[0] : node;
-  return node !== undefined && server instanceof RedisNode ? { home, node, server } : undefined;
+  return node instanceof RedisNode ? { home, node, server: node } : undefined;
 }
 
 function distanceOf(voter: Voter | undefined): Pick<NodeHealth, "tooFar"> {

@@ -1,9 +1,10 @@
 /** Collects what `doctor` and `ok-to-stop` judge: the servers of a real locker, their INFO, and a test lock on each. */
+import { stuckSlots } from "../../src/cluster/open-slots.ts";
 import type { OwnList } from "../../src/fleet/lists/rival-lists.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import type { Settings } from "../../src/options/settings.ts";
 import type { SentinelReport } from "../../src/redis/sentinel/report.ts";
-import type { Member } from "./dry-locker.ts";
+import type { DryLocker, Member } from "./dry-locker.ts";
 import { type NoticeResult, NoticeTrial } from "./notice-trial.ts";
 import { buildOwnList } from "./own-list.ts";
 import { type KeySample, sampleKeys } from "./other-keys.ts";
@@ -17,6 +18,8 @@ export interface CheckedNode {
   /** Undefined unless Sentinels name the server. */
   readonly sentinels: SentinelReport | undefined;
   readonly keySample?: KeySample | undefined;
+  /** The hash slots that it has left half moved (D5). */
+  readonly stuckSlots?: readonly number[];
   readonly trial: NodeHealth;
   /** The one that the trial was about. The report may be of an earlier one. */
   readonly incarnation: string | undefined;
@@ -38,6 +41,7 @@ interface Visit {
   readonly server: ServerReport;
   readonly sentinels: SentinelReport | undefined;
   readonly keySample: KeySample | undefined;
+  readonly stuckSlots: readonly number[];
   readonly noticeTrial: NoticeTrial | undefined;
 }
 
@@ -50,7 +54,7 @@ export async function examine(options: LockerOptions, testLockPrefix: string): P
     const known = visits.get(own);
     if (known !== undefined) return known;
     const link = new ServerLink(own.input, settings);
-    const visiting = visitServer(link, settings.notify);
+    const visiting = visitServer(link, locker);
     links.push(link);
     visits.set(own, visiting);
     return visiting;
@@ -87,17 +91,19 @@ export async function examine(options: LockerOptions, testLockPrefix: string): P
   }
 }
 
-async function visitServer(link: ServerLink, triesNotices: boolean): Promise<Visit> {
+async function visitServer(link: ServerLink, { settings, clock }: DryLocker): Promise<Visit> {
   const authority = link.server?.authority;
   const [server, sentinels] = await Promise.all([
     readServer(link),
     authority?.kind === "sentinel" ? authority.report() : undefined,
   ]);
   const keySample = server.trouble === undefined ? await sampleKeys(link) : undefined;
+  const hasSlots = settings.mode === "cluster" && server.trouble === undefined;
   return {
     server,
     sentinels,
     keySample,
-    noticeTrial: triesNotices ? await NoticeTrial.subscribed(link) : undefined,
+    stuckSlots: hasSlots ? await stuckSlots(() => link.call("CLUSTER", "NODES"), clock, -Infinity) : [],
+    noticeTrial: settings.notify ? await NoticeTrial.subscribed(link) : undefined,
   };
 }

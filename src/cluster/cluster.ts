@@ -6,13 +6,15 @@
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
-import { Activity } from "../fleet/schedule/activity.ts";
 import { readAgain } from "../fleet/guard/declaration.ts";
-import { incarnationOf } from "../fleet/guard/node-status.ts";
+import { Activity } from "../fleet/schedule/activity.ts";
+import { PendingReleases, RETRIES_MAX } from "../fleet/schedule/pending-releases.ts";
+import { VOTE } from "../fleet/scripts/node-scripts.ts";
 import { firstPause, type Standing, standingOfSeed } from "../fleet/standing.ts";
-import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
-import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
+import type { Fleet, FleetNodeState, NoticeSource, Part, Pause } from "../node/fleet.ts";
+import type { LeaveRequest, LockNode, ReleaseRequest, Vote } from "../node/lock-node.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
+import { callKeysOf, voteCall } from "../node/wire/script-codec.ts";
 import { withCause } from "../node/with-cause.ts";
 import type {
   Adoption,
@@ -27,30 +29,39 @@ import type {
 } from "../quorum/contract.ts";
 import type { NodeInput } from "../redis/connection.ts";
 import { keyPrefixOf } from "../redis/ioredis/ioredis-dialler.ts";
-import { declareSlots, type AdmittedMaster, UnusedSlots } from "./slot-admissions.ts";
-import { type ClusterContext, Slot } from "./slot-node.ts";
+import { type ClusterContext, Primary } from "./primary.ts";
+import { declareSlots, UnusedSlots } from "./slot-admissions.ts";
+import { Slot, type SlotHome } from "./slot-node.ts";
 import { slotOf, tagOf } from "./slots.ts";
 import { type Member, Topology } from "./topology.ts";
 
-/** An idle slot is dropped after this time; reopening it takes one round trip. */
-const IDLE_MS = 30_000;
+/** A slot that is remembered has its marker in each call, which spares the script a third of its work. So many are, beside those in trouble. */
+const RECENT_SLOTS = 128;
+const CLEANING_MS = 30_000;
+const RELEASES_MS = 250;
 const CHANGE_MS_MAX = 1_000;
 const DECLARATION_TURNS = 3;
 
-export class Cluster implements Fleet, LockProtocol, NoticeSource {
+export class Cluster implements Fleet, LockProtocol, NoticeSource, SlotHome {
   readonly activity: Activity;
-  readonly #context: ClusterContext;
+  readonly context: ClusterContext;
   readonly #topology: Topology;
   /** Set while a call waits. */
   #listenAt: ((link: Member) => void) | undefined;
   readonly #slots = new Map<number, Slot>();
-  /** One slot of each master, which reports that master's state. */
-  #reporters: readonly Slot[] = [];
+  #slotsMax = RECENT_SLOTS;
+  /** In the order of the masters. */
+  #primaries: readonly Primary[] = [];
+  #byMaster: ReadonlyMap<Member | undefined, Primary> = new Map();
+  /** Stands in for all slots that have no server, so that their calls wait and fail like any other. */
+  #unserved: Primary | undefined;
   /** Aborts at the next change. */
   #change = new AbortController();
   readonly #unused: UnusedSlots;
+  readonly #releases: PendingReleases;
   readonly #firstPause: Pause;
   #cleaning: Timer | undefined;
+  #releasing: Timer | undefined;
   #isClosed = false;
 
   constructor(seeds: readonly NodeInput[], context: Omit<ClusterContext, "keyPrefix" | "masterChanged">) {
@@ -60,61 +71,95 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     this.#firstPause = firstPause(background.coarseNow());
     const terms = { ...context.terms, activity: this.activity };
     const masterChanged = () => this.#admitUnused();
-    this.#unused = new UnusedSlots(context, () => this.#admittedMasters());
-    this.#context = { ...context, terms, keyPrefix: keyPrefixOf(first), masterChanged };
+    this.#unused = new UnusedSlots(context);
+    this.context = { ...context, terms, keyPrefix: keyPrefixOf(first), masterChanged };
+    this.#releases = new PendingReleases(
+      background,
+      (request, reply) => this.slotOf(request.keys).askOnce(request, reply),
+      () => this.#planReleases(),
+    );
+    const leaveLimits = () => this.#primaries.forEach((primary) => primary.leaveLimits());
+    context.closing.addEventListener("abort", leaveLimits, { once: true });
     this.#topology = new Topology(seeds, terms, background, () => this.#changed());
     this.#topology.open();
     this.#planCleaning();
   }
 
+  /** One for each primary, with the marker of its home slot. */
   get nodes(): readonly LockNode[] {
-    return this.#reporters;
+    return this.#primaries.map(({ node }) => node);
   }
 
   /** The masters, or the seeds while the slots are unknown. */
   get links(): readonly Member[] {
-    return this.#reporters.length > 0 ? this.#topology.masters : this.#topology.servers;
+    return this.#primaries.length > 0 ? this.#topology.masters : this.#topology.servers;
   }
 
   attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial> {
     const slot = this.slotOf(request.nodeKeys);
     return this.#isAwake(slot)
       ? slot.protocol.attempt(request, options)
-      : this.#slotOpened(slot).then(() => slot.protocol.attempt(request, options));
+      : this.#primaryOpened(slot).then(() => slot.protocol.attempt(request, options));
   }
 
   async adopt(lock: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
-    const slot = this.slotOf(lock.nodeKeys);
-    await this.#slotOpened(slot);
+    const slot = await this.#examinedSlot(lock.nodeKeys);
     return slot.protocol.adopt(lock, ttlMs, minValidityMs);
   }
 
   handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
-    return this.slotOf(from.nodeKeys).protocol.handOver(from, request);
+    // The lock's own slot, so that the exchange follows its earlier requests.
+    const [own] = from.nodes;
+    return (own instanceof Slot ? own : this.slotOf(from.nodeKeys)).protocol.handOver(from, request);
   }
 
   protocolThrough(node: LockNode): LockProtocol {
-    return this.#reporter(node).protocol;
+    return this.#slot(this.#homeOf(node)).protocol;
   }
 
   tagFor(node: LockNode): string {
-    return `{${tagOf(this.#reporter(node).number)}}`;
+    return `{${tagOf(this.#homeOf(node))}}`;
   }
 
-  #reporter(node: LockNode): Slot {
-    const reporter = this.#reporters.find((slot) => slot === node);
-    if (reporter === undefined) throw new Error("bug: a node of another cluster");
-    return reporter;
+  #homeOf(node: LockNode): number {
+    const primary = this.#primaries.find((each) => each.node === node);
+    if (primary === undefined) throw new Error("bug: a node of another cluster");
+    return primary.home;
   }
 
-  async home(nodeKey: string): Promise<Fleet> {
-    const slot = this.slotOf([nodeKey]);
-    if (!this.#isAwake(slot)) await this.#slotOpened(slot);
-    return slot.fleet;
+  home(nodeKey: string): Promise<Part> {
+    return this.#examinedSlot([nodeKey]);
   }
 
   slotOf([nodeKey = ""]: readonly string[]): Slot {
-    return this.#slot(slotOf(this.#context.keyPrefix + nodeKey));
+    return this.partFor(nodeKey);
+  }
+
+  partFor(nodeKey: string): Slot {
+    return this.#slot(slotOf(this.context.keyPrefix + nodeKey));
+  }
+
+  primaryOf(slot: number): Primary {
+    const primary = this.#byMaster.get(this.#topology.ownerOf(slot));
+    if (primary !== undefined) return primary;
+    if (this.#unserved !== undefined) return this.#unserved;
+    this.#unserved = new Primary(slot, this.#topology, this.context, this.pause);
+    if (this.#isClosed) void this.#unserved.close();
+    return this.#unserved;
+  }
+
+  keep(slot: Slot): void {
+    this.#slots.set(slot.number, slot);
+  }
+
+  noteUnadmitted(primary: Primary): void {
+    if (!this.#admitsUnused) return;
+    // Its home slot may have been flushed too.
+    void primary.node.reread().then(() => this.#unused.consider(primary, true));
+  }
+
+  ensureReleased(request: ReleaseRequest, until: Instant): void {
+    this.#releases.ensureReleased(request, until, () => {});
   }
 
   /** True while notices arrive from every master that can be reached. */
@@ -125,7 +170,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   /** PUBLISH counts only the subscribers of its own server, so a waiter subscribes at every master, and ignores forwarded copies. */
   listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
-    const ownerOf = (key: string) => this.#topology.ownerOf(slotOf(this.#context.keyPrefix + key));
+    const ownerOf = (key: string) => this.#topology.ownerOf(slotOf(this.context.keyPrefix + key));
     this.#listenAt ??= (link) => link.listen(waiter, (key) => ownerOf(key) === link && heard(key), ready);
     this.#topology.masters.forEach(this.#listenAt);
   }
@@ -146,40 +191,36 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   /** The latest of the masters' pauses. An outage concerns only the slots of its master. */
   get pause(): Pause {
-    const [last] = this.#reporters.map(({ fleet }) => fleet.pause).sort((a, b) => b.endsAt - a.endsAt);
+    const [last] = this.#primaries.map(({ fleet }) => fleet.pause).sort((a, b) => b.endsAt - a.endsAt);
     return last === undefined ? this.#firstPause : { ...last, outSince: undefined };
-  }
-
-  partFor(nodeKey: string): Fleet | undefined {
-    return this.#slots.get(slotOf(this.#context.keyPrefix + nodeKey))?.fleet;
   }
 
   async opened(): Promise<void> {
     await this.#wake();
     while (!this.#isClosed && this.misconfigured() === undefined && !this.#isDecided())
       await this.#nextChange();
-    await Promise.all(this.#reporters.map((slot) => slot.opened()));
+    await Promise.all(this.#primaries.map((primary) => primary.opened()));
   }
 
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
-    const { clock, terms } = this.#context;
+    const { clock, terms } = this.context;
     const waking = this.#wake()?.then(() => true);
     const wakingMs = Math.max(deadline - clock.now(), terms.safety.nodeTimeoutMs);
     if (waking !== undefined && (await within(clock, wakingMs, waking, [signal])) !== true) return false;
-    while (!this.#isClosed && this.#reporters.length === 0) {
+    while (!this.#isClosed && this.#primaries.length === 0) {
       const fault = this.misconfigured();
       if (fault !== undefined) throw fault;
       if (clock.now() >= deadline || signal?.aborted === true || this.#needsOperator()) return false;
       await this.#nextChange(deadline - clock.now(), signal);
     }
-    const ready = await Promise.all(this.#reporters.map(({ fleet }) => fleet.ready(deadline, signal)));
+    const ready = await Promise.all(this.#primaries.map((primary) => primary.ready(deadline, signal)));
     return ready.every(Boolean);
   }
 
   async examined(): Promise<void> {
-    const { clock, terms } = this.#context;
+    const { clock, terms } = this.context;
     await within(clock, 2 * terms.times.connectTimeoutMs, this.opened());
-    await Promise.all(this.#reporters.map(({ fleet }) => fleet.examined()));
+    await Promise.all(this.#primaries.map(({ fleet }) => fleet.examined()));
   }
 
   markerKeysOf(index: number): readonly string[] {
@@ -189,9 +230,10 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
     await this.examined();
-    const reporting = this.#reporters.map(({ number }) => number);
-    await Promise.all(this.#reporters.map(({ fleet }) => fleet.init(resetsFences)));
+    const reporting = this.#primaries.map(({ home }) => home);
+    await Promise.all(this.#primaries.map(({ fleet }) => fleet.init(resetsFences)));
     await this.#declareAllBut(reporting, resetsFences);
+    for (const slot of this.#slots.values()) slot.forgetMarker();
     return this.state();
   }
 
@@ -201,46 +243,45 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
    * which is safe.
    */
   async #declareAllBut(declared: readonly number[], resetsFences: boolean): Promise<void> {
-    const { clock, terms } = this.#context;
-    const declaredIn = ({ server: { marker } }: AdmittedMaster) =>
-      marker?.declared === "init" ? marker.incarnation : undefined;
-    const first = this.#admittedMasters().flatMap((master) => declaredIn(master) ?? []);
+    const declaredIn = ({ guard: { status } }: Primary) =>
+      status.kind === "admitted" && status.marker.declared === "init" ? status.marker.incarnation : undefined;
+    const first = new Set(this.#primaries.flatMap((primary) => declaredIn(primary) ?? []));
     let left: ReadonlySet<number> | undefined;
     for (let turns = 1; ; turns++) {
       const isLeft = (slot: number) => left?.has(slot) ?? !declared.includes(slot);
-      const masters = this.#admittedMasters()
-        .filter((master) => first.some((name) => name === declaredIn(master)))
-        .map((master) => ({ ...master, slots: master.slots.filter(isLeft) }));
-      const refused = await Promise.all(
-        masters.map((each) => declareSlots(each, terms.safety, resetsFences)),
-      );
-      left = new Set(refused.flat());
+      const declaring = this.#primaries.flatMap((primary) => {
+        const { server } = primary.guard.status;
+        if (server === undefined || !first.has(declaredIn(primary) ?? "")) return [];
+        return declareSlots(
+          primary,
+          { server, slots: primary.slots.filter(isLeft), resetsFloor: resetsFences },
+          this.context,
+        );
+      });
+      left = new Set((await Promise.all(declaring)).flat());
       if (left.size === 0 || turns === DECLARATION_TURNS || this.#isClosed) return;
       this.#topology.noteMove();
       await this.#nextChange();
       // Only a new reading shows a flush.
-      await readAgain(this.#reporters, clock);
+      await readAgain(
+        this.#primaries.map(({ node }) => node),
+        this.context.clock,
+      );
     }
-  }
-
-  #admittedMasters(): AdmittedMaster[] {
-    return this.#reporters.flatMap(({ number, server, guard }) => {
-      const link = this.#topology.ownerOf(number);
-      if (server === undefined || link === undefined) return [];
-      const confirmAdmission = (slot: number) =>
-        this.#topology.confirmAdmission(slot, link, incarnationOf(server));
-      return [{ connection: link, server, guard, slots: this.#topology.slotsOf(link), confirmAdmission }];
-    });
   }
 
   /** With a guard, the quarantines of all slots of a server begin together (D3). */
   #admitUnused(): void {
-    const { restartGuard, access } = this.#context.terms.safety;
-    if (restartGuard !== "trust" && access === "writer" && !this.#isClosed) this.#unused.startWalks();
+    if (this.#admitsUnused) for (const primary of this.#primaries) this.#unused.consider(primary);
+  }
+
+  get #admitsUnused(): boolean {
+    const { restartGuard, access } = this.context.terms.safety;
+    return restartGuard !== "trust" && access === "writer";
   }
 
   state(): readonly FleetNodeState[] {
-    if (this.#reporters.length > 0) return this.#reporters.flatMap(({ fleet }) => fleet.state());
+    if (this.#primaries.length > 0) return this.#primaries.flatMap((primary) => primary.state());
     return this.#topology.servers.map((link) => stateOf(link));
   }
 
@@ -261,20 +302,35 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     this.#unused.close();
     this.stopListening();
     this.#changed();
-    await Promise.all([...this.#slots.values()].map((slot) => slot.close()));
+    this.#releasing?.cancel();
+    this.#releases.close((request) => this.#leaveRelease(request));
+    await Promise.all([...this.#primaries, this.#unserved].map(async (primary) => primary?.close()));
     await this.#topology.close();
+  }
+
+  /** Leaves an unconfirmed release to the shared connection, which sends it when the server is back (K7). The call can grant nothing. */
+  #leaveRelease(request: ReleaseRequest): void {
+    const { number } = this.slotOf(request.keys);
+    const { guard, connection } = this.primaryOf(number);
+    const keys = callKeysOf(ownKeysOf(tagOf(number)));
+    const call = voteCall([guard.encode(request)], guard.unadmittedHead, 0, 0, keys);
+    connection.server?.leftReleases.add({ script: VOTE, call });
   }
 
   #slot(number: number): Slot {
     let slot = this.#slots.get(number);
     if (slot === undefined) {
-      // An outage is as old for a new slot as for its server (L10).
-      const owner = this.#topology.ownerOf(number);
-      const reporter = this.#reporters.find((each) => this.#topology.ownerOf(each.number) === owner);
-      slot = new Slot(number, this.#topology, this.#context, reporter?.fleet.pause ?? this.pause);
+      if (this.#slots.size >= this.#slotsMax) this.#dropIdleSlots();
+      slot = new Slot(number, this);
       this.#slots.set(number, slot);
     }
     return slot;
+  }
+
+  /** A lease keeps its own. */
+  #dropIdleSlots(): void {
+    for (const [number, slot] of this.#slots) if (slot.isIdle) this.#slots.delete(number);
+    this.#slotsMax = 2 * this.#slots.size + RECENT_SLOTS;
   }
 
   /** Counts as a use (G13). After a quiet time, settles when the map is current again. */
@@ -283,19 +339,30 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.#topology.waking;
   }
 
-  #isAwake(slot: Slot): boolean {
-    return slot.isOpen && this.activity.phase !== "quiet" && this.#topology.waking === undefined;
+  #isAwake({ number }: Slot): boolean {
+    return (
+      this.primaryOf(number).isOpen && this.activity.phase !== "quiet" && this.#topology.waking === undefined
+    );
   }
 
-  /** A new slot gets as much time for its admission as a new connection. */
-  async #slotOpened(slot: Slot): Promise<void> {
-    const { clock, terms } = this.#context;
+  /** A new primary gets as much time for its admission as a new connection. */
+  async #primaryOpened({ number }: Slot): Promise<void> {
+    const { clock, terms } = this.context;
     await this.#wake();
-    await within(clock, 2 * terms.times.connectTimeoutMs, slot.opened());
+    await within(clock, 2 * terms.times.connectTimeoutMs, this.primaryOf(number).opened());
+  }
+
+  async #examinedSlot(nodeKeys: readonly string[]): Promise<Slot> {
+    const { clock, terms } = this.context;
+    const slot = this.slotOf(nodeKeys);
+    if (!this.#isAwake(slot)) await this.#primaryOpened(slot);
+    const examining = slot.examined();
+    if (examining !== undefined) await within(clock, terms.safety.nodeTimeoutMs, examining);
+    return slot;
   }
 
   #isDecided(): boolean {
-    return this.#reporters.length > 0 || this.state().every(({ state }) => state !== "connecting");
+    return this.#primaries.length > 0 || this.state().every(({ state }) => state !== "connecting");
   }
 
   /** Only an operator can help. */
@@ -304,40 +371,55 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   #changed(): void {
-    if (!this.#isClosed) this.#chooseReporters();
+    if (!this.#isClosed) this.#choosePrimaries();
     this.#admitUnused();
     for (const link of this.#topology.masters) this.#listenAt?.(link);
-    this.#context.attachTo(this.#topology.masters);
     this.#change.abort("changed");
     this.#change = new AbortController();
   }
 
-  #chooseReporters(): void {
-    const former = this.#reporters;
-    this.#reporters = this.#topology.masters.flatMap((link) => {
-      const known = former.find(({ number }) => this.#topology.ownerOf(number) === link);
-      const [number = known?.number] = known === undefined ? this.#topology.slotsOf(link) : [];
-      return number === undefined ? [] : [this.#slot(number)];
+  /** Each master keeps its primary, or takes over the one whose home slot has come to it, unless that slot is leaving again. */
+  #choosePrimaries(): void {
+    const topology = this.#topology;
+    const former = this.#unserved === undefined ? this.#primaries : [...this.#primaries, this.#unserved];
+    const chosen = topology.masters.flatMap((master): [Member, Primary][] => {
+      const home = topology.homeOf(master);
+      const able = former.filter(
+        (each) =>
+          topology.ownerOf(each.home) === master && (!topology.isOpen(each.home) || each.home === home),
+      );
+      const known = able.find((each) => each.master === master) ?? able[0];
+      // An outage is as old for a new primary as for its server (L10).
+      const pause = this.#byMaster.get(master)?.fleet.pause ?? this.pause;
+      return home === undefined ? [] : [[master, known ?? new Primary(home, topology, this.context, pause)]];
     });
-    for (const slot of former) slot.events.reportsServer = false;
-    for (const slot of this.#reporters) slot.events.reportsServer = true;
-    for (const slot of this.#reporters) if (!former.includes(slot)) slot.fleet.reportAgain();
+    this.#byMaster = new Map(chosen);
+    this.#primaries = chosen.map(([, primary]) => primary);
+    if (topology.ownerOf(this.#unserved?.home ?? -1) !== undefined) this.#unserved = undefined;
+    for (const primary of former)
+      if (!this.#primaries.includes(primary) && primary !== this.#unserved) void primary.close();
+    for (const [master, primary] of chosen) primary.report(master);
   }
 
   async #nextChange(withinMs: number = CHANGE_MS_MAX, signal?: AbortSignal): Promise<void> {
-    await sleep(this.#context.clock, Math.min(withinMs, CHANGE_MS_MAX), [this.#change.signal, signal]);
+    await sleep(this.context.clock, Math.min(withinMs, CHANGE_MS_MAX), [this.#change.signal, signal]);
   }
 
   #planCleaning(): void {
-    const { background } = this.#context;
-    this.#cleaning = background.at(background.coarseNow() + IDLE_MS, () => {
-      for (const [number, slot] of this.#slots) {
-        if (!slot.isIdle(IDLE_MS) || this.#reporters.includes(slot)) continue;
-        this.#slots.delete(number);
-        void slot.close();
-      }
+    const { background } = this.context;
+    this.#cleaning = background.at(background.coarseNow() + CLEANING_MS, () => {
+      if (this.#slots.size > RECENT_SLOTS) this.#dropIdleSlots();
       this.#admitUnused();
       this.#planCleaning();
+    });
+  }
+
+  #planReleases(): void {
+    const { background } = this.context;
+    this.#releasing ??= background.at(background.coarseNow() + RELEASES_MS, () => {
+      this.#releasing = undefined;
+      this.#releases.collect(RETRIES_MAX);
+      if (this.#releases.size > 0) this.#planReleases();
     });
   }
 }

@@ -4,107 +4,109 @@
  * Trusted: the kernel relies on this file to repeat a declaration of `init` only for the incarnation that it first saw (G4, spec/audit.md).
  */
 import type { Timer } from "../clock/clock.ts";
-import { faultOf, mayHaveRun } from "../fleet/faults.ts";
-import { guardWords } from "../fleet/guard/admission-report.ts";
-import { namesIncarnationOf, reportedFacts } from "../fleet/guard/admission-rules.ts";
-import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
-import type { NodeGuard } from "../fleet/guard/node-guard.ts";
+import { mayHaveRun } from "../fleet/faults.ts";
 import { incarnationOf, type ServerInfo } from "../fleet/guard/node-status.ts";
-import type { Confirmation } from "../redis/mandate/authority.ts";
-import type { SafetyTerms } from "../node/configuration.ts";
-import type { Marker } from "../node/lock-node.ts";
-import { parseMarker } from "../node/marker-text.ts";
-import { type AdmitRequest, NEUTRAL_ADMISSION } from "../node/format/admission.ts";
+import { SlotGuard } from "../fleet/guard/slot-guard.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
-import { admissionWire, admitCall } from "../node/wire/script-codec.ts";
-import type { Wire } from "../node/wire/wire.ts";
-import type { Connection } from "../redis/connection.ts";
-import type { ClusterContext } from "./slot-node.ts";
-import { tagOf } from "./slots.ts";
+import type { ClusterContext, Primary } from "./primary.ts";
+import { SLOT_COUNT, tagOf } from "./slots.ts";
 
 /** A larger batch would delay locks on the same connection by more than a few ms. */
 const SLOTS_AT_ONCE = 32;
 /** The pause after a batch that needed no admission, doubled each time. */
 const PAUSE_MS = 50;
 const PAUSE_MS_MAX = 2_000;
+/** A job that is shorter than this takes no sample of a healthy primary. */
+const SAMPLE_AFTER_MS = 1_000;
 
-export interface AdmittedMaster {
-  readonly connection: Connection;
-  readonly server: ServerInfo;
-  /** That of the slot which reports the master. */
-  readonly guard: Pick<NodeGuard, "skipsInfo" | "status" | "mayVote">;
-  readonly slots: readonly number[];
-  readonly confirmAdmission: (slot: number) => Promise<Confirmation>;
-}
+type Context = Pick<ClusterContext, "terms" | "clock" | "background" | "entropy">;
 
-/** One pass over the slots of a master's incarnation. */
+/** The pass over the slots of one incarnation of a primary. */
 interface Walk {
   readonly key: string;
+  /** By slot: 1 if it has been checked, or is taken for admitted. */
+  readonly checked: Uint8Array;
+  /** Until a slot needs its admission, one sample stands for all that the primary serves. */
+  isSample: boolean;
+  /** Whether it has had a reason to check every slot. */
+  isThorough: boolean;
   pauseMs: number;
-  next: Timer | undefined;
+  isUnderWay: boolean;
 }
 
 export class UnusedSlots {
-  readonly #context: Pick<ClusterContext, "terms" | "background" | "entropy">;
-  readonly #masters: () => readonly AdmittedMaster[];
-  /** By slot: the incarnation for which it was checked. */
-  readonly #checkedFor: (string | undefined)[] = [];
-  readonly #walks = new Map<string, Walk>();
+  readonly #context: Context;
+  readonly #walks = new WeakMap<Primary, Walk>();
+  readonly #timers = new Set<Timer>();
   #isClosed = false;
 
-  constructor(
-    context: Pick<ClusterContext, "terms" | "background" | "entropy">,
-    masters: () => readonly AdmittedMaster[],
-  ) {
+  constructor(context: Context) {
     this.#context = context;
-    this.#masters = masters;
   }
 
-  startWalks(): void {
-    for (const master of this.#masters()) {
-      if (mayStillEvict(master)) continue;
-      const key = walkKeyOf(master);
-      if (this.#walks.has(key) || this.#unchecked(master).length === 0) continue;
-      const walk: Walk = { key, pauseMs: 0, next: undefined };
-      this.#walks.set(key, walk);
-      void this.#continueWalk(walk);
+  /** Call when the primary or its slots may have changed. `hasUnadmitted`: a slot of it has needed an admission. */
+  consider(primary: Primary, hasUnadmitted = false): void {
+    const { status } = primary.guard;
+    if (status.kind !== "admitted" || mayStillEvict(primary) || this.#isClosed) return;
+    const walk = this.#walkOf(primary, walkKeyOf(status.server));
+    if (!walk.isThorough && (hasUnadmitted || !primary.guard.mayVote())) {
+      walk.checked.fill(0);
+      [walk.isSample, walk.isThorough] = [false, true];
     }
+    if (!walk.isUnderWay) this.#plan(primary, walk, walk.isSample ? SAMPLE_AFTER_MS : 0);
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const { next } of this.#walks.values()) next?.cancel();
+    for (const timer of this.#timers) timer.cancel();
   }
 
-  #unchecked(master: AdmittedMaster): number[] {
-    const key = walkKeyOf(master);
-    return master.slots.filter((slot) => this.#checkedFor[slot] !== key);
+  #walkOf(primary: Primary, key: string): Walk {
+    const last = this.#walks.get(primary);
+    if (last?.key === key) return last;
+    const walk = {
+      key,
+      checked: new Uint8Array(SLOT_COUNT),
+      isSample: true,
+      isThorough: false,
+      pauseMs: 0,
+      isUnderWay: false,
+    };
+    this.#walks.set(primary, walk);
+    return walk;
   }
 
-  async #continueWalk(walk: Walk): Promise<void> {
-    const master = this.#masters().find((each) => walkKeyOf(each) === walk.key);
-    const left = master === undefined ? [] : this.#unchecked(master);
-    if (master === undefined || left.length === 0 || !master.connection.isReady || this.#isClosed) {
-      this.#walks.delete(walk.key);
-      return;
-    }
-    const { terms, background } = this.#context;
-    const turn = this.#sample(left);
-    const admit = admitting(master, terms.safety);
-    let admitted = 0;
-    const refused = await admitInBatches(turn, master, async (slot, marker) => {
-      if (isPresent(master, marker, terms.safety)) return;
-      // The quarantine may begin only once the cluster names this master, or the former one could grant locks that outlast it (D1).
-      const reply = await master.confirmAdmission(slot);
-      if ("fault" in reply) throw new Error(reply.fault);
-      await admit(slot, marker);
-      admitted++;
+  #plan(primary: Primary, walk: Walk, afterMs: number): void {
+    const { background } = this.#context;
+    walk.isUnderWay = true;
+    const timer = background.at(background.coarseNow() + afterMs, () => {
+      this.#timers.delete(timer);
+      void this.#step(primary, walk);
     });
-    for (const slot of turn) if (!refused.includes(slot)) this.#checkedFor[slot] = walk.key;
-    // Where the server refuses everything, the next change or the next cleaning begins another walk.
-    if (this.#isClosed || refused.length === turn.length) return void this.#walks.delete(walk.key);
-    walk.pauseMs = admitted > 0 ? 0 : Math.min(Math.max(PAUSE_MS, 2 * walk.pauseMs), PAUSE_MS_MAX);
-    walk.next = background.at(background.coarseNow() + walk.pauseMs, () => void this.#continueWalk(walk));
+    this.#timers.add(timer);
+  }
+
+  async #step(primary: Primary, walk: Walk): Promise<void> {
+    const isCurrent = this.#walks.get(primary) === walk && primary.connection.isReady;
+    const left = isCurrent ? primary.slots.filter((slot) => walk.checked[slot] === 0) : [];
+    const turn = this.#sample(left);
+    const results = await Promise.all(
+      turn.map((slot) =>
+        guardOf(slot, this.#context)
+          .examine(primary)
+          .catch(() => undefined),
+      ),
+    );
+    const checked = turn.filter((_, index) => typeof results[index] === "boolean");
+    const hasAdmitted = results.includes(true);
+    const isClean = walk.isSample && checked.length > 0 && !hasAdmitted;
+    for (const slot of isClean ? left : checked) walk.checked[slot] = 1;
+    walk.isUnderWay = false;
+    // Where the server refuses everything, the next change or the next cleaning goes on.
+    if (checked.length === 0 || this.#isClosed) return;
+    walk.isSample = false;
+    walk.pauseMs = hasAdmitted ? 0 : Math.min(Math.max(PAUSE_MS, 2 * walk.pauseMs), PAUSE_MS_MAX);
+    this.#plan(primary, walk, walk.pauseMs);
   }
 
   /** A random sample, which also shows how far the other clients have got. */
@@ -117,81 +119,46 @@ export class UnusedSlots {
   }
 }
 
-/** An eviction ends the incarnations of all slots (G2). Once this client has noted the server's history in one marker (G1), the others may lack it. */
-function walkKeyOf({ server }: AdmittedMaster): string {
-  const { history, evictedKeys } = server.marker ?? {};
-  return `${incarnationOf(server)} ${evictedKeys} ${history === "" ? "unknown" : "known"}`;
+function guardOf(slot: number, { terms, clock }: Context): SlotGuard {
+  return new SlotGuard(slot, ownKeysOf(tagOf(slot)), terms.safety, clock);
+}
+
+/** A flush or an eviction ends the incarnations of all slots (G2). Once one marker has the server's history (G1), the others may lack it. */
+function walkKeyOf(server: ServerInfo): string {
+  const { incarnation, history } = server.marker ?? {};
+  return `${incarnationOf(server)} ${incarnation} ${history === "" ? "unknown" : "known"}`;
 }
 
 /** A full cache evicts all the time, and each eviction would start another walk. So the walk waits for one quarantine without any. */
-function mayStillEvict({ guard }: AdmittedMaster): boolean {
+function mayStillEvict({ guard }: Primary): boolean {
   return guard.status.kind === "admitted" && guard.status.cause === "eviction" && !guard.mayVote();
 }
 
-/** Declares all slots of a master new (G4). Returns those whose declaration can't have run. */
-export function declareSlots(
-  master: AdmittedMaster,
-  terms: SafetyTerms,
-  resetsFloor: boolean,
-): Promise<number[]> {
-  const declare = admitting(master, terms, { declared: "init", resetsFloor });
-  return admitInBatches(master.slots, master, (slot, marker) =>
-    declare(slot, marker).catch((error: unknown) => {
-      // Only the reply may be lost. The slot could then vote, and be flushed before a repeat.
-      if (!mayHaveRun(faultOf(error))) throw error;
-    }),
-  );
-}
-
-/** Returns the slots for which `admit` failed. */
-async function admitInBatches(
-  slots: readonly number[],
-  { connection }: AdmittedMaster,
-  admit: (slot: number, marker: Marker | undefined) => Promise<unknown>,
+/** Declares slots of a primary new, by this reading of it (G4). Returns those whose declaration can't have run. */
+export async function declareSlots(
+  primary: Primary,
+  {
+    server,
+    slots,
+    resetsFloor,
+  }: Readonly<{ server: ServerInfo; slots: readonly number[]; resetsFloor: boolean }>,
+  context: Context,
 ): Promise<number[]> {
   const refused: number[] = [];
-  const look = async (slot: number): Promise<void> => {
-    const answer = await connection.call("MGET", ownKeysOf(tagOf(slot)).marker);
-    await admit(slot, parseMarker(Array.isArray(answer) ? answer[0] : ""));
+  const { session } = primary;
+  const declare = async (slot: number): Promise<void> => {
+    const guard = guardOf(slot, context);
+    const reading = await primary.readMarker(guard.keys.marker).catch(() => undefined);
+    const isAsked = reading !== undefined && primary.session === session;
+    const result =
+      isAsked && (await guard.admit(primary, server, reading.marker, { declared: "init", resetsFloor }));
+    // Only the reply may be lost. The slot could then vote, and be flushed before a repeat.
+    if (result !== true && (result === false || !mayHaveRun(result))) refused.push(slot);
   };
   for (let from = 0; from < slots.length; from += SLOTS_AT_ONCE) {
     // Without a connection all turns would fail at once, and thousands of errors hold up the whole process.
-    if (!connection.isReady) return [...refused, ...slots.slice(from)];
-    const turn = slots.slice(from, from + SLOTS_AT_ONCE);
-    await Promise.all(turn.map((slot) => look(slot).catch(() => refused.push(slot))));
+    if (!primary.connection.isReady || primary.session !== session) return [...refused, ...slots.slice(from)];
+    await Promise.all(slots.slice(from, from + SLOTS_AT_ONCE).map(declare));
   }
   return refused;
-}
-
-/** A stored marker may lack the history, and is renewed if the server reports one (G1). */
-function isPresent({ server }: AdmittedMaster, marker: Marker | undefined, terms: SafetyTerms): boolean {
-  if (!terms.allowEviction && (marker?.evictedKeys ?? 0) < (server.marker?.evictedKeys ?? 0)) return false;
-  return namesIncarnationOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
-}
-
-/** Admits slots of one master. */
-function admitting(
-  { connection, server, guard }: AdmittedMaster,
-  terms: SafetyTerms,
-  declared?: Pick<AdmitRequest, "declared" | "resetsFloor">,
-): (slot: number, marker: Marker | undefined) => Promise<unknown> {
-  // The one clock of a master agrees with itself, so no time is compared.
-  const request = {
-    ...NEUTRAL_ADMISSION,
-    ...declared,
-    incarnation: incarnationOf(server),
-    staleAfterMs: terms.staleAfterMs,
-    allowEviction: terms.allowEviction,
-    options: guardWords(terms, 1),
-  };
-  const node = { clockWindowMs: 0, leadMs: terms.leadMs, configuration: terms.configuration };
-  // Thousands of slots have only two different sets of facts.
-  const wires = new Map<string, Wire>();
-  return (slot, marker) => {
-    const facts = reportedFacts(server, marker, guard.skipsInfo);
-    const key = JSON.stringify(facts);
-    const wire = wires.get(key) ?? admissionWire(request, node, facts);
-    wires.set(key, wire);
-    return runScript(connection, ADMIT, admitCall(ownKeysOf(tagOf(slot)).marker, wire));
-  };
 }

@@ -1,5 +1,5 @@
 /**
- * Connects a hash slot to the master that serves it now. To the restart guard, a moved slot is a name that leads to another server.
+ * Connects the hash slot that stands for a primary (D4) to the master that serves it now. To the restart guard, a moved slot is a name that leads to another server.
  * Trusted: the kernel relies on this file to tell a hash slot when its server changes, and to pass on the client's key prefix
  * (spec/audit.md).
  */
@@ -57,6 +57,11 @@ export class SlotConnection implements Connection, SlotUser {
 
   get name(): string {
     return this.#link?.name ?? `slot ${this.slot}`;
+  }
+
+  /** The master that serves the slot. */
+  get link(): Member | undefined {
+    return this.#link;
   }
 
   get isReady(): boolean {
@@ -136,8 +141,14 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#ask((link) => link.call(command, ...args));
   }
 
-  read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T> {
-    return this.#ask((link) => link.read(reading, maxAgeMs));
+  async read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T> {
+    try {
+      return await this.#ask((link) => link.read(reading, maxAgeMs));
+    } catch (error) {
+      // Only the primary's own readings come here. Its marker has left, so another slot must stand for it.
+      if (error instanceof SlotRefusal && error.refusal === "migrating") this.#topology.noteOpen(this.slot);
+      throw error;
+    }
   }
 
   async #ask<T>(ask: (link: Member) => Promise<T>): Promise<T> {
@@ -157,16 +168,26 @@ export class SlotConnection implements Connection, SlotUser {
 
   close(): Promise<void> {
     this.#isUp = false;
+    this.session++;
     this.#again?.cancel();
     this.#topology.detach(this);
     return Promise.resolve();
   }
 
   #translated(error: unknown): unknown {
-    const meaning = REFUSALS[troubleOf(error).cause];
-    if (meaning === undefined) return error;
-    this.#topology.noteMove();
-    return new NotServedError(`${meaning} (slot ${this.slot})`);
+    const { cause } = troubleOf(error);
+    if (REFUSALS[cause] === undefined) return error;
+    if (cause !== "migrating") this.#topology.noteMove();
+    return new SlotRefusal(cause, this.slot);
+  }
+}
+
+export class SlotRefusal extends NotServedError {
+  readonly refusal: Cause;
+
+  constructor(refusal: Cause, slot: number) {
+    super(`${REFUSALS[refusal]} (slot ${slot})`);
+    this.refusal = refusal;
   }
 }
 

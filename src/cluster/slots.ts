@@ -15,20 +15,30 @@ export function slotOf(nodeKey: string): number {
   return calculateSlot(nodeKey);
 }
 
-/** By slot: the smallest whole number whose text hashes there. */
-const tags: (string | undefined)[] = Array<undefined>(SLOT_COUNT).fill(undefined);
-let tried = 0;
+/** By slot: 1 more than the smallest whole number whose text hashes there, or 0 until that is found. */
+let tags: Uint32Array | undefined;
+let hundreds = 0;
+/** The checksum is linear, so the last two digits change it in the same way after any others. */
+let byLastDigits: readonly number[] = [];
 
-/** Searches lazily: all tags need about 170,000 hashes, a few ms. */
+/** Searches lazily, 100 numbers with each checksum. All tags are below 170,000. */
 export function tagOf(slot: number): string {
   if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT)
     throw new Error(`bug: there is no slot ${slot}`);
-  for (;;) {
-    const tag = tags[slot];
-    if (tag !== undefined) return tag;
-    const text = String(tried++);
-    tags[calculateSlot(text)] ??= text;
+  if (tags === undefined) {
+    tags = new Uint32Array(SLOT_COUNT);
+    for (let number = 0; number < 100; number++) tags[calculateSlot(String(number))] ||= number + 1;
+    byLastDigits = Array.from(
+      { length: 100 },
+      (_, last) => calculateSlot(String(100 + last)) ^ calculateSlot("100"),
+    );
   }
+  while (tags[slot] === 0) {
+    const first = 100 * ++hundreds;
+    const sum = calculateSlot(String(first));
+    for (let last = 0; last < 100; last++) tags[sum ^ (byLastDigits[last] ?? 0)] ||= first + last + 1;
+  }
+  return String((tags[slot] ?? 0) - 1);
 }
 
 /** Refuses keys in different slots, since a script runs on one server. */

@@ -7,6 +7,7 @@ import { Latch } from "../clock/latch.ts";
 import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
 import { messageOf } from "../support/text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
+import type { Address } from "../redis/address/address-map.ts";
 import { atAddress } from "../redis/address/other-address.ts";
 import { hasRemedy } from "../redis/remedies.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../redis/trouble.ts";
@@ -33,6 +34,8 @@ export class Member extends Link {
   refusal: Trouble | undefined;
   /** Why the servers that it names cannot be dialled. */
   mapFault: Trouble | undefined;
+  /** Until then it stays connected even without slots, since one is being moved to it. */
+  wantedUntil: Instant = -Infinity;
 }
 
 export interface TopologyTerms {
@@ -57,6 +60,8 @@ const POLL_IN_TROUBLE_MS = 200;
 const POLLS_PER_MANDATE = 4;
 /** How long a candidate may count votes: twice the default `cluster-node-timeout`. */
 const ELECTION_MS = 30_000;
+/** Longer than the time between two extensions of most leases. */
+const TARGET_MS = 60_000;
 const NOT_SERVED: Confirmation = { fault: "it no longer serves the slot" };
 
 export class Topology {
@@ -68,7 +73,11 @@ export class Topology {
   readonly #changed: () => void;
   readonly #links = new Map<string, Member>();
   readonly #seedNames: string[] = [];
-  readonly #users = new Map<number, SlotUser>();
+  readonly #users = new Set<SlotUser>();
+  /** The slots whose marker has left for another server, although their owner hasn't changed yet. */
+  readonly #open = new Set<number>();
+  /** By master, while all masters have the same map: its mandate for any of its slots. */
+  #mandates: Map<Member, Confirmation> | undefined;
   /** The map that this client follows. */
   #map: SignedMap = { ranges: [], signature: "" };
   /** By slot. */
@@ -140,6 +149,44 @@ export class Topology {
     return range?.replicas.flatMap(({ host, port }) => this.#links.get(`${host}:${port}`) ?? []) ?? [];
   }
 
+  /** The slot that is to stand for this master (D4). A resharding begins with the lowest. */
+  homeOf(link: Member): number | undefined {
+    const slots = this.slotsOf(link);
+    const middle = slots.length >> 1;
+    const isStable = (slot: number) => !this.#open.has(slot);
+    return this.#open.size === 0
+      ? slots[middle]
+      : (slots.slice(middle).find(isStable) ?? slots.find(isStable) ?? slots[0]);
+  }
+
+  /** The server to which `source` is moving a slot. */
+  targetAt({ host, port }: Address, source: Member): Member {
+    const address = { host: host || hostOf(source), port };
+    const link = this.#links.get(`${address.host}:${port}`) ?? this.#linkTo(atAddress(source.input, address));
+    link.wantedUntil = this.#clock.coarseNow() + TARGET_MS;
+    return link;
+  }
+
+  isOpen(slot: number): boolean {
+    return this.#open.has(slot);
+  }
+
+  noteOpen(slot: number): void {
+    if (this.#open.has(slot)) return;
+    this.#open.add(slot);
+    this.#changed();
+  }
+
+  /** The last mandate of this master for the slot, however old, by the maps that have come (D1). */
+  mandateFor(slot: number, link: Member | undefined): Confirmation {
+    if (link === undefined || this.#owners[slot] !== link) return NOT_SERVED;
+    const reply =
+      this.#mandates?.get(link) ??
+      this.#mandate.confirm(slot, ownerIn(this.#map.ranges, slot) ?? "", -Infinity);
+    this.#mandates?.set(link, reply);
+    return reply;
+  }
+
   /** The mandate of this master for the slot (D1). */
   confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
     const askedAt = this.#clock.now();
@@ -157,12 +204,12 @@ export class Topology {
   }
 
   attach(user: SlotUser): void {
-    this.#users.set(user.slot, user);
+    this.#users.add(user);
     user.servedBy(this.#owners[user.slot]);
   }
 
   detach(user: SlotUser): void {
-    if (this.#users.get(user.slot) === user) this.#users.delete(user.slot);
+    this.#users.delete(user);
   }
 
   noteMove(): void {
@@ -194,21 +241,21 @@ export class Topology {
   }
 
   #up(link: Member): void {
-    link.view = link.map = undefined;
+    link.view = link.map = this.#mandates = undefined;
     void this.#ask(link);
     this.#notify(link, (user) => user.up());
     this.#forgetOthers();
   }
 
   #down(link: Member, trouble: Trouble): void {
-    link.view = link.map = undefined;
+    link.view = link.map = this.#mandates = undefined;
     this.#notify(link, (user) => user.down(trouble));
     this.#planPoll(0);
     this.#changed();
   }
 
   #notify(link: Member, notify: (user: SlotUser) => void): void {
-    for (const user of this.#users.values()) if (this.#owners[user.slot] === link) notify(user);
+    for (const user of this.#users) if (this.#owners[user.slot] === link) notify(user);
   }
 
   #planPoll(withinMs: number): void {
@@ -316,6 +363,7 @@ export class Topology {
     if (this.masters.length > 0 && this.#map.signature !== link.name) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
     const all = { first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port), id: link.name };
+    this.#mandates = undefined;
     link.map = { ranges: [{ ...all, replicas: [] }], signature: link.name, askedAt };
     if (this.masters.length === 0) this.#tryToApplyMap(link.map, link);
   }
@@ -331,10 +379,15 @@ export class Topology {
 
   #noteMap(link: Member, map: ReadMap | undefined): void {
     link.map = map;
+    this.#mandates = undefined;
     const source = bestSource(this.servers, this.#isGuarded);
-    if (source?.map === undefined || (!this.#isStale && source.map.signature === this.#map.signature)) return;
-    this.#isStale = false;
-    this.#tryToApplyMap(source.map, source);
+    if (source?.map === undefined) return;
+    if (this.#isStale || source.map.signature !== this.#map.signature) {
+      this.#isStale = false;
+      this.#tryToApplyMap(source.map, source);
+    }
+    const agrees = (each: Member) => each.map === undefined || each.map.signature === this.#map.signature;
+    if (this.masters.every(agrees)) this.#mandates = new Map();
   }
 
   /** Creating a client runs the user's code, which may throw. */
@@ -372,10 +425,12 @@ export class Topology {
     this.#slotsByOwner = slotsByOwner;
     this.#mastersById = mastersById;
     const isNew = owners.some((owner, slot) => owner !== former[slot]) || former.length === 0;
-    for (const user of this.#users.values())
+    for (const user of this.#users)
       if (former[user.slot] !== owners[user.slot]) user.servedBy(owners[user.slot]);
     this.#forgetOthers();
-    if (isNew) this.#changed();
+    if (!isNew) return;
+    for (const slot of this.#open) if (owners[slot] !== former[slot]) this.#open.delete(slot);
+    this.#changed();
   }
 
   /** Drops servers without slots once a master is reachable. A replica stays until its master has accepted the credentials (T1). */
@@ -386,7 +441,7 @@ export class Topology {
       ...(master.session === 0 ? this.replicasOf(master) : []),
     ]);
     for (const [address, link] of this.#links) {
-      if (kept.includes(link)) continue;
+      if (kept.includes(link) || this.#clock.coarseNow() < link.wantedUntil) continue;
       this.#links.delete(address);
       void link.close();
     }

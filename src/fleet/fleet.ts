@@ -27,17 +27,15 @@ import { firstPause, pauseAfter, type Standing } from "./standing.ts";
 export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs"> {
   /** The age at which an outage counts as long (L10). */
   readonly outageMs?: number;
-  /** What a cluster knows of the server of a new slot. */
+  /** What a cluster knows of a new primary. */
   readonly pause?: Pause | undefined;
   readonly safety: SafetyTerms;
   readonly learnFloor: (floor: number) => void;
   readonly times: ConnectionTimes;
   readonly servers: Servers;
-  /** See `FleetFacts`. */
-  readonly beatShift?: number;
-  /** Shared by the slots of a cluster. Any other fleet has its own. */
+  /** Shared by the primaries of a cluster. Any other fleet has its own. */
   readonly activity?: Activity;
-  /** Differ for each slot of a cluster. */
+  /** In a cluster, those of the slot that stands for its primary (D4). */
   readonly ownKeys?: OwnKeys | undefined;
   /** Absent in a cluster, whose clients have no list of nodes. */
   readonly lists?: ListTerms;

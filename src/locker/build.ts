@@ -9,7 +9,7 @@ import { listTermsOf } from "../fleet/lists/list-watch.ts";
 import { FORGET_AFTER_MS } from "../fleet/schedule/spent-records.ts";
 import { clientName } from "../node/client-name.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
-import type { Fleet, NoticeSource } from "../node/fleet.ts";
+import type { Fleet, NoticeSource, Part } from "../node/fleet.ts";
 import { outageMsOf } from "../node/patience.ts";
 import type { LockNode } from "../node/lock-node.ts";
 import { memoryFleet } from "../node/memory/memory-fleet.ts";
@@ -47,7 +47,7 @@ export interface Backend extends Voting {
   /** The ways to the servers, in the order of `fleet.state()`. */
   readonly links: () => readonly Link[];
   /** The nodes that decide about a key: in a cluster, the master of its slot. */
-  readonly fleetOf: (nodeKey: string) => Promise<Fleet>;
+  readonly fleetOf: (nodeKey: string) => Promise<Part>;
   /** For `doctor`: a grant of this protocol is the vote of one node, not a lock. */
   readonly protocolThrough: (node: LockNode) => LockProtocol;
   /** A key prefix that leads to this node: a hash tag in a cluster, otherwise empty. */
@@ -95,17 +95,17 @@ function createVotingBackend({ name: shardName, nodes }: ShardSettings, context:
 function createClusterBackend(seeds: readonly NodeInput[], context: ShardContext): Backend {
   const fleet = fleetTermsOf(context);
   const times = { ...fleet.times, isBusy: true };
-  const limits = createShares(context.clock, context.closing);
+  // Each primary limits its own attempts and extensions.
+  const { releaseLimit } = createShares(context.clock, context.closing);
   const cluster = new Cluster(seeds, {
     ...context,
     terms: { ...fleet, times },
-    ...limits,
     createNodeTime: () => createNodeTime(1, context),
   });
   return {
     fleet: cluster,
     protocol: cluster,
-    releaseLimit: limits.releaseLimit,
+    releaseLimit,
     noticeSources: [cluster],
     quorum: 1,
     links: () => cluster.links,

@@ -6,7 +6,7 @@ import { checkKey, nodeKeyOf, PERMITS_MAX } from "../acquire/call.ts";
 import { Latch } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
-import type { Fleet, FleetNodeState } from "../node/fleet.ts";
+import type { FleetNodeState, Part } from "../node/fleet.ts";
 import { fenceIn } from "../node/holder-parts.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { ReleaseRequest } from "../node/lock-node.ts";
@@ -118,7 +118,7 @@ async function releaseHolder(holder: string, inspection: Inspection, parts: Lock
 
 /** One round. Resolves to the number of confirmations that count. */
 async function releaseOn(
-  fleet: Fleet,
+  fleet: Part,
   quorum: number,
   request: ReleaseRequest,
   { clock, settings: { nodeTimeoutMs, ttlMs } }: LockerParts,

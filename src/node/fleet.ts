@@ -53,8 +53,8 @@ export interface Fleet {
   recovery?(): Promise<void> | undefined;
   /** The last time in which too few nodes could vote. */
   readonly pause?: Pause | undefined;
-  /** In a cluster: the hash slot of this key, if this client has used it. */
-  partFor?(nodeKey: string): Fleet | undefined;
+  /** In a cluster: the hash slot of this key. */
+  partFor?(nodeKey: string): Part;
   /** Absent in memory and in a cluster. Its owner says how long its leases last, for a note on quarantined servers (G16). */
   readonly notes?: { heldTtlMs: () => number } | undefined;
   /** Settles when every server has been read just now, or has failed. Absent in memory. */
@@ -72,11 +72,14 @@ export interface Fleet {
   close(): Promise<void>;
 }
 
+/** The nodes that decide about a key: a whole fleet, or one hash slot of a cluster. */
+export type Part = Pick<Fleet, "nodes" | "outlook" | "pause" | "recovery" | "ready" | "state" | "partFor">;
+
 /** The nodes that vote on these keys, and report their recovery. */
 export function votersOf<Whole extends Pick<Fleet, "partFor">>(
   fleet: Whole,
   [nodeKey]: readonly string[],
-): Whole | Fleet {
+): Whole | Part {
   return (nodeKey === undefined ? undefined : fleet.partFor?.(nodeKey)) ?? fleet;
 }
 

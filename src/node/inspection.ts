@@ -6,7 +6,7 @@
 import type { Clock } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
-import type { Fleet, FleetNodeState } from "./fleet.ts";
+import type { FleetNodeState, Part } from "./fleet.ts";
 import { fenceIn, noteIn } from "./holder-parts.ts";
 import type { Faulted, LockNode, NodeSnapshot } from "./lock-node.ts";
 
@@ -59,7 +59,7 @@ export interface NodeInspection extends FleetNodeState {
 export async function inspectAll(
   key: string,
   nodeKey: string,
-  fleet: Fleet,
+  fleet: Part,
   quorum: number,
   timeoutMs: number,
   clock: Clock,

@@ -28,8 +28,8 @@ export class Servers {
   }
 
   /** The next beat of the process. Lockers that check their servers on it share the readings; processes differ at random. */
-  nextBeat(periodMs: number, shift = 0): Instant {
-    const origin = this.#openedAt - (this.#phase + shift) * periodMs;
+  nextBeat(periodMs: number): Instant {
+    const origin = this.#openedAt - this.#phase * periodMs;
     return origin + periodMs * Math.ceil((this.#clock.coarseNow() + 1 - origin) / periodMs);
   }
 

@@ -33,6 +33,12 @@ export function troubleOf(error: unknown): Trouble {
   return { cause: causeOfLibrary(detail) ?? causeOfCode(error) ?? causeOfReply(detail), detail };
 }
 
+/** Where a cluster's ASK points. An empty host is that of the server which replied. */
+export function askedAddressOf(error: unknown): { readonly host: string; readonly port: number } | undefined {
+  const [, host = "", port] = /^ASK \d+ (\S*):(\d+)$/.exec(messageOf(error)) ?? [];
+  return port === undefined ? undefined : { host, port: Number(port) };
+}
+
 /** For a failure that holdfast notices itself, and from which nothing follows. */
 export function otherTrouble(detail: string): Trouble {
   return { cause: "other", detail };

@@ -1,4 +1,5 @@
 /** Turns server reports and test locks into the findings of `doctor`. Pure. */
+import { describeOpenSlots, OPEN_SLOT_ADVICE } from "../../../src/cluster/open-slots.ts";
 import { quarantineAdvice } from "../../../src/errors.ts";
 import { counted } from "../../../src/support/text.ts";
 import {
@@ -118,6 +119,11 @@ function checkOtherClients({ trial }: CheckedNode, readiness: Readiness | undefi
   ];
 }
 
+function checkSlots(stuck: readonly number[] = []): Check | undefined {
+  if (stuck.length === 0) return undefined;
+  return { check: "slots", verdict: "bad", detail: describeOpenSlots(stuck), advice: OPEN_SLOT_ADVICE };
+}
+
 function checkStop({ isOk, reason }: StopVerdict): Check {
   if (isOk) return { check: "ok-to-stop", verdict: "good", detail: reason };
   const advice = "stop no other server now; `holdfast ok-to-stop --wait 5m` waits until one may";
@@ -135,7 +141,7 @@ function sentinelFindings({ server, sentinels, trial }: CheckedNode, settings: D
 }
 
 function checkNode(
-  { server, trial, notice, keySample }: CheckedNode,
+  { server, trial, notice, keySample, stuckSlots }: CheckedNode,
   median: ClockReading,
   settings: DoctorSettings,
 ): Check[] {
@@ -160,6 +166,7 @@ function checkNode(
     checkDistance(trial),
     checkAdmission(server, trial, settings),
     checkLock(trial),
+    checkSlots(stuckSlots),
     notice && checkNotices(notice),
   ];
   return checks.filter((finding) => finding !== undefined);

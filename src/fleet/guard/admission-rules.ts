@@ -25,7 +25,11 @@ export type MarkerVerdict = "known" | "doubtful" | "new";
 /** A start further in the future means that the clock was set back; less may be latency. */
 const FUTURE_US = 1_000_000;
 
-export function verdictOn(server: ServerInfo, firstHand: FirstHand, terms: GuardTerms): MarkerVerdict {
+export function verdictOn(
+  server: Pick<ServerInfo, "runId" | "replicationId" | "evictedKeys" | "marker" | "nodeUs">,
+  firstHand: FirstHand,
+  terms: Pick<GuardTerms, "allowEviction" | "staleAfterMs">,
+): MarkerVerdict {
   const { marker, evictedKeys } = server;
   if (marker === undefined || !marker.incarnation.startsWith(server.runId)) return "new";
   if (evictedKeys > marker.evictedKeys && !terms.allowEviction) return "new";

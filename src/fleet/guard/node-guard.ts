@@ -16,7 +16,7 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
-import { mandateEnd, type MandateState } from "../../redis/mandate/authority.ts";
+import { MANDATE_MS, mandateEnd, type MandateState } from "../../redis/mandate/authority.ts";
 import { Mandate, type NamedConnection, type WriteRecord } from "../../redis/mandate/mandate.ts";
 import type { Reader } from "../../redis/reader.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
@@ -38,12 +38,12 @@ import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
 import type { Wire } from "../../node/wire/wire.ts";
 import type { ReplicaWaits } from "../../redis/requests/replica-waits.ts";
-import { uncheckedQuarantineEndUs } from "./admission-rules.ts";
+import { quarantineOf, uncheckedQuarantineEndUs } from "./admission-rules.ts";
 import { changesBetween, type Checks, checksFor, needsCheck } from "./grant-check.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import { mayEvict, type NodeStatus, type ServerInfo } from "./node-status.ts";
 import { REPLICA_LEFT, ReplicaWatch, withEach, withoutGrant } from "./replica-wait.ts";
-import { outdateInfo, readContinuity } from "./server-info.ts";
+import { readContinuity } from "./server-info.ts";
 
 export interface NodeTerms {
   readonly safety: SafetyTerms;
@@ -125,6 +125,8 @@ export class NodeGuard {
   readonly database: number | undefined;
   readonly watch: IncarnationWatch = new IncarnationWatch();
   readonly mandate: Mandate;
+  /** The leading arguments of a call while the node may not vote. They name no incarnation, so the script grants no lock (N1). */
+  readonly unadmittedHead: Wire;
   status: NodeStatus = { kind: "connecting" };
   /** Whether the node had already been admitted on the same session when it got its present status. */
   wasJustAdmitted = false;
@@ -145,9 +147,8 @@ export class NodeGuard {
   readonly #markerKey: string;
   readonly #callKeys: codec.CallKeys;
   readonly #keysWithoutList: codec.CallKeys;
-  /** The leading arguments of a call while the node may not vote. They name no incarnation, so the script grants no lock (N1). */
-  readonly #unadmittedHead: Wire;
   #head: Wire;
+  #anySlotHead: Wire | undefined;
   #incarnationCheck = { session: -1, until: -Infinity, untilUs: 0 };
   /** Set once the quarantine is over and no `staleAfterMs` applies, so that `mayVote` need not read the clock. */
   #votesForGood = false;
@@ -174,7 +175,7 @@ export class NodeGuard {
     this.#markerKey = ownKeys.marker;
     this.#callKeys = codec.callKeysOf(ownKeys, Number.isFinite(terms.forgetAfterMs));
     this.#keysWithoutList = codec.callKeysOf(ownKeys);
-    this.#head = this.#unadmittedHead = this.#headFor(undefined, 0);
+    this.#head = this.unadmittedHead = this.headFor(undefined, 0);
   }
 
   get name(): string {
@@ -200,6 +201,7 @@ export class NodeGuard {
     this.status = status;
     this.server = status.server ?? this.server;
     this.#votesForGood = false;
+    this.#anySlotHead = undefined;
     this.wasAdmitted ||= status.kind === "admitted";
     if (status.kind === "admitted") this.#learn(status.marker);
     // A new session may reach another server, or pass the login.
@@ -311,7 +313,7 @@ export class NodeGuard {
   }
 
   vote(requests: Requests, answer: Answer): VoteCall {
-    const head = this.mayVote() ? this.#head : this.#unadmittedHead;
+    const head = this.mayVote() ? this.#head : this.unadmittedHead;
     return this.#call(requests, head, uncheckedQuarantineEndUs(this.status), this.mayVote, answer);
   }
 
@@ -332,7 +334,7 @@ export class NodeGuard {
       if (vote.kind === "granted") return counts() ? { ...vote, quarantine: refusal } : UNCONFIRMED;
       return vote.kind === "refused" ? withReply(refusal, vote, marker) : vote;
     };
-    return this.#call([this.encode(request)], this.#headFor(marker, 0), 0, counts, ([vote = refusal]) =>
+    return this.#call([this.encode(request)], this.headFor(marker, 0), 0, counts, ([vote = refusal]) =>
       reply(withEach(vote, counted)),
     );
   }
@@ -358,7 +360,7 @@ export class NodeGuard {
     const keys = session === this.sessionWithoutList ? this.#keysWithoutList : this.#callKeys;
     const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const incarnation =
-      head === this.#unadmittedHead ? undefined : this.#unconfirmedIncarnation(requests, askedAt);
+      head === this.unadmittedHead ? undefined : this.#unconfirmedIncarnation(requests, askedAt);
     if (incarnation !== undefined) void this.host.reread(askedAt - READING_MS);
     const decode: Decode = (reply, onVotes) => {
       const at = this.#clock.coarseNow();
@@ -460,7 +462,6 @@ export class NodeGuard {
     const changes = changesBetween(admitted, now, checks);
     if (!changes.ids && !changes.evictions) return votes;
     // The call then finds the quarantine, and waits for its end.
-    outdateInfo(this.#transport);
     this.outdateReading();
     await this.host.reread();
     return without(changes, now.evictedKeys > admitted.evictedKeys ? EVICTED : UNCONFIRMED);
@@ -526,22 +527,61 @@ export class NodeGuard {
   #learn(marker: Marker): void {
     const { status } = this;
     if (status.kind !== "admitted" || marker.incarnation !== status.marker.incarnation) return;
-    this.#head = this.#headFor(marker, status.quarantineMs);
+    this.#head = this.headFor(marker, status.quarantineMs);
     this.watch.needsMandate = this.mandate.isNeeded(status.server, marker);
   }
 
-  #headFor(marker: Marker | undefined, quarantineMs: number): Wire {
-    // A lock whose record is evicted ends only by Redis's expiry (N10).
-    const lingerMs = this.server && mayEvict(this.server) ? 0 : this.#terms.lingerMs;
+  /** A lock whose record is evicted ends only by Redis's expiry (N10). */
+  get lingerMs(): number {
+    return this.server && mayEvict(this.server) ? 0 : this.#terms.lingerMs;
+  }
+
+  /** `marker`: or only a name for it (D4). */
+  headFor(marker: Marker | string | undefined, quarantineMs: number): Wire {
+    const { lingerMs } = this;
     const terms = { ...this.#terms, lingerMs, quarantineMs, usualTtlMs: this.#terms.ttlMs };
-    const known = marker ? knownNode(marker, terms) : { marker: "", floor: 0, votesFromUs: 0 };
+    const known =
+      typeof marker === "object"
+        ? knownNode(marker, terms)
+        : { marker: marker ?? "", floor: 0, votesFromUs: 0 };
     return codec.callHead(known, terms, terms.usualTtlMs);
+  }
+
+  /** For a hash slot whose marker is unknown: any incarnation of this process may vote, after the shortest quarantine (D4). */
+  get anySlotHead(): Wire {
+    const ownMs = quarantineOf(0, this.#terms);
+    return (this.#anySlotHead ??= this.headFor(this.server?.runId, ownMs && ownMs + MANDATE_MS));
+  }
+
+  /**
+   * Call before a request is sent in one of this primary's hash slots. The result applies the server's own checks to the votes, which came
+   * under the slot's `marker` (G10, G14, G19). slot-guard.ts has the rest.
+   */
+  checksOfSlot(
+    requests: Requests,
+    skippedInfo: boolean,
+  ): (votes: readonly Vote[], marker: Marker | undefined, answer: Answer) => void {
+    const [{ session }, { status: own }, askedAt] = [this.#transport, this, this.#clock.coarseNow()];
+    const incarnation = this.#unconfirmedIncarnation(requests, askedAt);
+    if (incarnation !== undefined) void this.host.reread(askedAt - READING_MS);
+    return (votes, marker, answer) => {
+      const status = marker !== undefined && own.kind === "admitted" ? { ...own, marker } : own;
+      const sent = { session, askedAt, mandated: undefined, status, skippedInfo };
+      if (incarnation === undefined) this.#checkAndAnswer(requests, votes, sent, answer);
+      else
+        void this.#answerAfterReading(
+          requests,
+          votes,
+          { ...sent, incarnation, isAllowed: () => true },
+          answer,
+        );
+    };
   }
 }
 
 type Decode = (reply: unknown, onVotes?: Answer) => boolean;
 
-const UNCONFIRMED: Faulted = {
+export const UNCONFIRMED: Faulted = {
   kind: "faulted",
   reason: "not-admitted",
   detail: "granted, but the server has changed since it was last checked",
@@ -550,13 +590,16 @@ const UNCONFIRMED: Faulted = {
 
 const EVICTED: Faulted = { ...UNCONFIRMED, detail: "it has evicted keys, which may have included this lock" };
 
-const IN_QUARANTINE: Faulted = { ...UNCONFIRMED, detail: "granted, but before its quarantine had ended" };
+export const IN_QUARANTINE: Faulted = {
+  ...UNCONFIRMED,
+  detail: "granted, but before its quarantine had ended",
+};
 
-function continuesLease(request: Request): request is AcquireRequest | ExtendRequest {
+export function continuesLease(request: Request): request is AcquireRequest | ExtendRequest {
   return request.op === "extend" || (request.op === "acquire" && request.isTopUp === true);
 }
 
-function withReply(refusal: Vote, reply: Refused, { evictedKeys }: Marker): Vote {
+export function withReply(refusal: Vote, reply: Refused, { evictedKeys }: Marker): Vote {
   if (refusal.kind !== "refused" || refusal.reason !== "quarantined") return refusal;
   // Other readers may have reclaimed a shared key first (E5).
   const holder = reply.reason === "missing" && reply.holder !== READERS ? reply.holder : undefined;
@@ -564,7 +607,7 @@ function withReply(refusal: Vote, reply: Refused, { evictedKeys }: Marker): Vote
 }
 
 /** Replaces each grant of an acquire or extension with `fault`. Other votes stand, since they give no client a lock. */
-function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
+export function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
   const isAffected = requests.map(codec.acquiresOrExtends);
   return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
 }
@@ -592,7 +635,7 @@ function withoutChecked(
 }
 
 /** Whether the votes show that the admitted incarnation replied. The script checks that only for acquires and extensions (G6, G11). */
-function passedIncarnationCheck(requests: Requests, votes: readonly Vote[]): boolean {
+export function passedIncarnationCheck(requests: Requests, votes: readonly Vote[]): boolean {
   const passed = (vote?: Vote) =>
     vote?.kind === "granted" || (vote?.kind === "refused" && vote.reason !== "unadmitted");
   return requests.some((request, index) => codec.acquiresOrExtends(request) && passed(votes[index]));

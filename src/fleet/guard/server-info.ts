@@ -22,8 +22,6 @@ const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;
 
 /** All default sections: INFO takes several section names only since Redis 7.0. */
 const INFO: Query<Fields> = { name: "INFO", ask: (server) => server.call("INFO").then(parseInfo) };
-/** Each new key of a cluster may open a slot, so slots reuse a recent INFO. If it misses a change, the check of each grant notices (N1, G19). */
-const SLOT_INFO_MS = 250;
 
 /** Rejects if the connection ends, or if a server in the expected mode refuses a command. */
 export async function readServerInfo(
@@ -31,9 +29,8 @@ export async function readServerInfo(
   clock: Clock,
   markerKey: string,
   serverMode: ServerMode = "standalone",
-  maxAgeMs: number = serverMode === "cluster" ? SLOT_INFO_MS : 0,
 ): Promise<ServerInfo> {
-  const reading = connection.read(INFO, maxAgeMs);
+  const reading = connection.read(INFO);
   // For a Sentinel or a cluster node, the mode explains more than the refused command.
   const [info, moment] = await Promise.all([reading, readMoment(connection, clock, markerKey)]).catch(
     async (error: unknown) => {
@@ -50,18 +47,12 @@ export async function readServerInfo(
       return [known, nothing] as const;
     },
   );
-  const [facts, { marker }] = [factsIn(info), moment];
-  // The marker may be newer than a reused INFO, and an ADMIT by that INFO would fail or undo it.
-  const isOlder =
-    marker && (marker.replicationId !== facts.replicationId || marker.evictedKeys > facts.evictedKeys);
-  if (maxAgeMs > 0 && isOlder) return readServerInfo(connection, clock, markerKey, serverMode, 0);
-  return { ...facts, ...moment };
+  return { ...factsIn(info), ...moment };
 }
 
 /** What a grant is checked against (G19). */
 export type Continuity = Pick<ServerInfo, "runId" | "replicationId" | "evictedKeys">;
 
-/** Under a name of its own, so that it doesn't displace the INFO that slots reuse. */
 const CONTINUITY: Query<Continuity> = {
   name: "INFO after a grant",
   ask: async (server) => {
@@ -73,11 +64,6 @@ const CONTINUITY: Query<Continuity> = {
 /** By an INFO that is sent after this call, and shared by all callers of this turn (G19). */
 export function readContinuity(connection: Reader): Promise<Continuity> {
   return connection.read(CONTINUITY);
-}
-
-/** Replaces the INFO that slots reuse, once a grant has shown it to be outdated. The reading that follows reports any error. */
-export function outdateInfo(connection: Reader): void {
-  connection.read(INFO).catch(() => {});
 }
 
 /** Under a name of its own, so that only quiet lockers get an old reply. */
@@ -148,7 +134,7 @@ function evictedKeysIn(info: Fields): number {
   return Number(info.get("evicted_keys") ?? 0);
 }
 
-function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
+export function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
   const read = (command: string, ...args: string[]) =>
     connection.read({ name: args.join(" ") || command, ask: (server) => server.call(command, ...args) });
   return readMarker(read, clock, markerKey);

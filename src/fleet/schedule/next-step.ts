@@ -38,9 +38,7 @@ export interface FleetFacts {
   /** Before the last of these. A busy process is late for every node, so the fastest one measures it. */
   readonly fastestReadingMs: number;
   /** The next beat of the process with this period. Lockers that ask on one beat share the question. */
-  readonly nextBeat: (periodMs: number, shift?: number) => Instant;
-  /** Moves the check-ups by this fraction of their period, so that thousands of slots are not checked at once. */
-  readonly beatShift: number;
+  readonly nextBeat: (periodMs: number) => Instant;
 }
 
 export interface StepFacts {
@@ -77,7 +75,7 @@ export function nextSteps(node: StepFacts, fleet: FleetFacts, now: Instant): Ste
   const { quarantineLeftMs, replicaChecks } = node;
   const isQuarantined = fleet.admits && quarantineLeftMs !== undefined;
   return {
-    "check-up": fleet.isQuiet ? now + QUIET_CHECK_MS : fleet.nextBeat(checkUpMs(fleet), fleet.beatShift),
+    "check-up": fleet.isQuiet ? now + QUIET_CHECK_MS : fleet.nextBeat(checkUpMs(fleet)),
     clocks: clocksAt(fleet, now),
     // Also at its end, which only a reading makes final (G3) and reports.
     quarantine: isQuarantined ? now + Math.min(QUARANTINE_MS, quarantineLeftMs) : undefined,

@@ -124,15 +124,14 @@ export class Schedule {
   }
 
   #facts(): FleetFacts {
-    const { safety, servers, beatShift = 0 } = this.#terms;
+    const { safety, servers } = this.#terms;
     return {
       states: this.#fleet.states(),
       admits: safety.access !== "reader",
       isQuiet: this.#fleet.activity.phase === "quiet",
       staleAfterMs: safety.staleAfterMs,
       ...this.#clocks,
-      nextBeat: (periodMs, shift) => servers.nextBeat(periodMs, shift),
-      beatShift,
+      nextBeat: (periodMs) => servers.nextBeat(periodMs),
     };
   }
 

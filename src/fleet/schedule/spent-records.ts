@@ -20,7 +20,6 @@ import { troubleOf } from "../../redis/trouble.ts";
 import type { NodeTerms } from "../guard/node-guard.ts";
 import { FORGET, runScript, SPENT } from "../scripts/node-scripts.ts";
 import type { ServerMemory } from "../server-memory.ts";
-import { CrowdedSlots } from "./crowded-slots.ts";
 
 /** While there is room, a clock that steps back by less than this blocks only the keys used meanwhile. */
 export const FORGET_AFTER_MS = 3_600_000;
@@ -35,7 +34,7 @@ const PERIOD_MS_MAX = 60_000;
 const STEP = 1 / 64;
 /** The keys of one FORGET, which keeps its server busy for about a ms. */
 const KEYS_PER_CALL = 200;
-const CLOSE_MS_MAX = 250;
+export const CLOSE_MS_MAX = 250;
 /** What Redis 7 needs for a key with an expiry, or for an entry of the list, besides its name and the holder. */
 const ENTRY_BYTES = 150;
 /** What Redis 7 needs for a hash slot's marker, and for its list of records while that is empty. */
@@ -43,32 +42,29 @@ const SLOT_BYTES = 700;
 /** Until the locker has asked for a key of its own. */
 const USUAL_KEY_BYTES = 700;
 
+type Limits = Readonly<Record<"keysMax" | "keysPerList" | "keptUs" | "keptIfShortUs" | "floorLagUs", number>>;
+
+export type Asked = Pick<AcquireRequest, "keys" | "holder" | "shared">;
+
+/** The sweeps of a server that has one list. slot-records.ts has those of a cluster's primary. */
 export class SpentRecords {
-  readonly #connection: Connection;
   readonly #memory: ServerMemory;
-  readonly #terms: NodeTerms;
+  readonly #sweeper: Sweeper;
+  readonly #markerKey: string;
   readonly #clock: Clock;
   readonly #keptMs: number;
-  readonly #crowded: CrowdedSlots | undefined;
-  /** What this locker has asked for since its last sweep. */
-  #added = { keys: 0, bytes: 0 };
-  #keyBytes = USUAL_KEY_BYTES;
   #sweptAt: Instant = -Infinity;
   /** The last sweep that followed requests of this locker. */
   #addedAt: Instant = -Infinity;
   #isShort = false;
-  /** Whether the server may have exceeded the budget at the last sweep. */
-  #wasCrowded = false;
   #sweeping: Promise<void> | undefined;
 
   constructor(connection: Connection, memory: ServerMemory, terms: NodeTerms, clock: Clock) {
-    this.#connection = connection;
     this.#memory = memory;
-    this.#terms = terms;
+    this.#sweeper = new Sweeper(connection, memory, terms, clock);
+    this.#markerKey = terms.ownKeys.marker;
     this.#clock = clock;
-    this.#keptMs = terms.safety.access === "writer" ? (terms.forgetAfterMs ?? Infinity) : Infinity;
-    const hasSlots = terms.safety.serverMode === "cluster" && this.#keptMs < Infinity;
-    this.#crowded = hasSlots ? new CrowdedSlots(connection, terms.ownKeys.marker) : undefined;
+    this.#keptMs = this.#sweeper.keptMs;
   }
 
   /** Whether the check-ups must go on without a call: the keys of a burst are not due before it has ended. */
@@ -77,29 +73,22 @@ export class SpentRecords {
   }
 
   /** Call before the request is sent. A process may exit on its first reply, and by then its first sweep has written FORGET. */
-  note({ keys, holder, shared }: Pick<AcquireRequest, "keys" | "holder" | "shared">): void {
-    // The most that a key can leave: its entry in the list, its record, an expired lock, and its readers.
-    const entries = shared === undefined ? 3 : 4;
-    const bytes = entries * (ENTRY_BYTES + this.#connection.keyPrefix.length) + 2 * Buffer.byteLength(holder);
-    for (const key of keys) this.#added.bytes += bytes + entries * Buffer.byteLength(key);
-    this.#added.keys += keys.length;
-    const isFirst = this.#memory.mayExceedBudget && !this.#wasCrowded;
-    if (isFirst || this.#added.bytes >= STEP * this.#memory.budget) this.#sweep();
-    if (this.#crowded?.add(keys.length) === true) this.#noteCrowded(this.#crowded).catch(() => {}); // It does so again later.
+  note(request: Asked): void {
+    if (this.#sweeper.add(request)) this.#sweep();
   }
 
   /** Called at each check-up. */
   collect(): void {
-    const hasAdded = this.#added.keys > 0;
+    const { hasAdded, wasCrowded } = this.#sweeper;
     // The check-ups of a quiet locker are rare, so the last turn may come long after its keys are due.
     const isWatched = hasAdded || this.#sweptAt < this.#addedAt + this.#keptMs + 2 * this.#periodMs;
-    const isUnchecked = this.#memory.mayExceedBudget && (hasAdded || !this.#wasCrowded);
+    const isUnchecked = this.#memory.mayExceedBudget && (hasAdded || !wasCrowded);
     const isDue = isWatched && (isUnchecked || this.#clock.coarseNow() - this.#sweptAt >= this.#periodMs);
     if (isDue || this.#isShort || this.#memory.isFull) this.#sweep();
   }
 
   async close(): Promise<void> {
-    if (this.#added.keys > 0 || this.#isShort) this.#sweep();
+    if (this.#sweeper.hasAdded || this.#isShort) this.#sweep();
     if (this.#sweeping !== undefined) await within(this.#clock, CLOSE_MS_MAX, this.#sweeping);
   }
 
@@ -109,38 +98,67 @@ export class SpentRecords {
 
   #sweep(): void {
     if (this.#keptMs === Infinity || this.#sweeping !== undefined) return;
-    const { keys, bytes } = this.#added;
+    const hasAdded = this.#sweeper.takeAdded();
     this.#sweptAt = this.#clock.coarseNow();
-    this.#wasCrowded = this.#memory.mayExceedBudget;
-    this.#added = { keys: 0, bytes: 0 };
-    if (keys > 0) {
-      this.#keyBytes = bytes / keys;
-      this.#addedAt = this.#sweptAt;
-    }
-    this.#sweeping = this.#forgetDue(this.#terms.ownKeys.marker, keys > 0)
+    if (hasAdded) this.#addedAt = this.#sweptAt;
+    this.#sweeping = this.#sweeper
+      .forgetDue(this.#markerKey, hasAdded)
       .then((isShort) => void (this.#isShort = isShort))
       .catch(() => {}) // The keys stay listed for the next sweep.
       .finally(() => (this.#sweeping = undefined));
   }
+}
 
-  /** A locker that crowds a slot also sweeps those that others have crowded and left. */
-  async #noteCrowded(crowded: CrowdedSlots): Promise<void> {
-    const list = this.#connection.slotsOfServer?.crowdedKey;
-    if (list === undefined) return;
-    const times = { tauUs: this.#tauUs(), ageUs: this.#limits().keptIfShortUs };
-    // While the server has room, no slot is short of it, however many keys it has.
-    const sweep = async (markerKey: string) =>
-      (await this.#forgetDue(markerKey, false)) || !this.#memory.mayExceedBudget;
-    await Promise.all([
-      crowded.note(list, times.tauUs),
-      this.#memory.mayExceedBudget && crowded.sweepLeft(list, times, sweep),
-    ]);
+/** Counts what a locker adds to a server, and sweeps one list at a time. */
+export class Sweeper {
+  /** Infinity if this locker sweeps nothing. */
+  readonly keptMs: number;
+  /** Whether the server may have exceeded the budget at the last sweep. */
+  wasCrowded = false;
+  readonly #connection: Connection;
+  readonly #memory: ServerMemory;
+  readonly #terms: NodeTerms;
+  readonly #clock: Clock;
+  /** What this locker has asked for since its last sweep. */
+  #added = { keys: 0, bytes: 0 };
+  #keyBytes = USUAL_KEY_BYTES;
+
+  constructor(connection: Connection, memory: ServerMemory, terms: NodeTerms, clock: Clock) {
+    this.#connection = connection;
+    this.#memory = memory;
+    this.#terms = terms;
+    this.#clock = clock;
+    this.keptMs = terms.safety.access === "writer" ? (terms.forgetAfterMs ?? Infinity) : Infinity;
+  }
+
+  get hasAdded(): boolean {
+    return this.#added.keys > 0;
+  }
+
+  /** Returns whether a sweep is due now. */
+  add({ keys, holder, shared }: Asked): boolean {
+    // The most that a key can leave: its entry in the list, its record, an expired lock, and its readers.
+    const entries = shared === undefined ? 3 : 4;
+    const bytes = entries * (ENTRY_BYTES + this.#connection.keyPrefix.length) + 2 * Buffer.byteLength(holder);
+    for (const key of keys) this.#added.bytes += bytes + entries * Buffer.byteLength(key);
+    this.#added.keys += keys.length;
+    const isFirst = this.#memory.mayExceedBudget && !this.wasCrowded;
+    return isFirst || this.#added.bytes >= STEP * this.#memory.budget;
+  }
+
+  /** Call with each sweep. Returns whether keys were added since the last one. */
+  takeAdded(): boolean {
+    const { keys, bytes } = this.#added;
+    this.wasCrowded = this.#memory.mayExceedBudget;
+    this.#added = { keys: 0, bytes: 0 };
+    if (keys > 0) this.#keyBytes = bytes / keys;
+    return keys > 0;
   }
 
   /** Sweeps the list of the node with this marker. Resolves with whether it was short of room. */
-  async #forgetDue(markerKey: string, hasAdded: boolean): Promise<boolean> {
+  async forgetDue(markerKey: string, hasAdded: boolean): Promise<boolean> {
     for (;;) {
-      const request = { tauUs: this.#tauUs(), ...this.#limits() };
+      const request = { tauUs: this.tauUs(), ...this.limits() };
       const due = decodeSpent(
         await runScript(this.#connection, SPENT, spentCall(request, markerKey + LIST_SUFFIX)),
       );
@@ -155,22 +173,23 @@ export class SpentRecords {
     }
   }
 
-  #tauUs(): number {
+  tauUs(): number {
     return this.#terms.nodeTime.estimateUs(this.#clock.now());
   }
 
-  #limits() {
+  limits(): Limits {
     const { budget, mayExceedBudget, isHalfFull, databases } = this.#memory;
     // No script sees the lists of other databases or hash slots, so they are limited once they may be too much together.
     const slots = mayExceedBudget ? (this.#connection.slotsOfServer?.count ?? 0) : 0;
     const lists = mayExceedBudget ? Math.max(slots, databases) : 1;
     const keysOfServer = Math.max(0, budget - slots * SLOT_BYTES) / this.#keyBytes;
     // The time in which 1,000 keys a second take half of the room. They may all be in one list, so several lists share only the other half.
-    const fittingMs = isHalfFull ? 0 : Math.min(keysOfServer / 2, KEPT_IF_SHORT_MS, this.#keptMs / 2);
+    const fittingMs = isHalfFull ? 0 : Math.min(keysOfServer / 2, KEPT_IF_SHORT_MS, this.keptMs / 2);
     const keptIfShortMs = Math.max(fittingMs, KEPT_MS_MIN, 2 * this.#terms.safety.clockWindowMs);
     return {
       keysMax: Math.floor(lists === 1 ? keysOfServer : keysOfServer / 2 / lists),
-      keptUs: 1_000 * Math.max(this.#keptMs, Math.ceil(keptIfShortMs)),
+      keysPerList: keysOfServer / lists,
+      keptUs: 1_000 * Math.max(this.keptMs, Math.ceil(keptIfShortMs)),
       keptIfShortUs: 1_000 * Math.ceil((1 + FLOOR_STEP) * keptIfShortMs),
       floorLagUs: 1_000 * Math.ceil(keptIfShortMs),
     };

@@ -10,8 +10,8 @@ import { ClusterDeployment } from "../../../lab/sim/topologies/cluster.ts";
 import { parseMarker } from "../../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 
-/** The two slots of n1. The lower one reports for the master. */
-const SLOTS = ["red", "amber"].map(slotOf).sort((a, b) => a - b);
+/** The two slots of n1. The higher one reports for the master. */
+const SLOTS = ["red", "amber"].map(slotOf).sort((a, b) => b - a);
 
 /** The declarations of both slots, after an `init` that `disturb` has prepared for. */
 async function declaredAfter(disturb: (server: SimServer, simulation: Simulation) => void) {

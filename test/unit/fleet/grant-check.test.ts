@@ -96,8 +96,7 @@ test.each([
     const node = nodeOf(EVICTS, {}, shown);
     const read = vi.spyOn(node.transport, "read");
     expect(await node.granting()).toMatchObject([{ detail: expect.stringContaining(why) }]);
-    // The second replaces the INFO that a cluster's slots share.
-    expect([read.mock.calls.length, node.isReadingOldAt(0)]).toEqual([2, true]);
+    expect([read.mock.calls.length, node.isReadingOldAt(0)]).toEqual([1, true]);
   },
 );
 

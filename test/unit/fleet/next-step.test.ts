@@ -29,7 +29,6 @@ const FLEET: FleetFacts = {
   clockChecks: 0,
   fastestReadingMs: 1,
   nextBeat: (periodMs) => periodMs * Math.ceil(NOW / periodMs),
-  beatShift: 0,
 };
 
 test.each<[Partial<StepFacts>, Partial<FleetFacts>, Partial<Steps>]>([

@@ -12,7 +12,6 @@ import {
   readServerAgain,
   readServerInfo,
 } from "../../../src/fleet/guard/server-info.ts";
-import type { Connection, Reading } from "../../../src/redis/connection.ts";
 import type { Reader } from "../../../src/redis/reader.ts";
 import { safetyOf } from "../support/guarded-nodes.ts";
 
@@ -100,31 +99,6 @@ test.each<[Partial<ServerInfo>, object, boolean[]]>([
   }
 });
 
-test("a slot doesn't reuse a cached INFO that has counted fewer evictions than its marker", async () => {
-  const marker = `1|master_replid:${MET.replicationId}|${MET.runId}||1||1|0|0|0|2|1||`;
-  const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
-    const INFO = `master_replid:${MET.replicationId}\r\nevicted_keys:${maxAgeMs > 0 ? 1 : 2}`;
-    const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
-    return ask({ call: async (command) => replies[command], run: () => {} });
-  };
-  const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
-  expect(server.evictedKeys).toBe(2);
-});
-
-test.each(["b", "c"])(
-  "a slot reuses a cached INFO only if its marker has the same replication id (%s)",
-  async (digit) => {
-    const marker = `1|master_replid:${digit.repeat(40)}|${MET.runId}||1||1|0|0|0|0|1||`;
-    const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
-      const INFO = `master_replid:${(maxAgeMs > 0 ? "b" : "c").repeat(40)}`;
-      const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
-      return ask({ call: async (command) => replies[command], run: () => {} });
-    };
-    const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
-    expect(server.replicationId).toBe(digit.repeat(40));
-  },
-);
-
 describe("reading a server", () => {
   const IDS = `run_id:${MET.runId}\r\nmaster_replid:${MET.replicationId}\r\n`;
   const markerOf = (incarnation = MET.runId, id = MET.replicationId, evictedKeys = 0) =>
@@ -168,13 +142,10 @@ describe("reading a server", () => {
     expect([IDS, `run_id:${MET.runId}`].map(isOfService)).toEqual([false, true]);
   });
 
-  test.each([
-    ["standalone", "INFO 0"],
-    ["cluster", "INFO 250"],
-  ] as const)("only a hash slot accepts an earlier INFO: %s", async (mode, info) => {
+  test.each(["standalone", "cluster"] as const)("accepts no earlier INFO: %s", async (mode) => {
     const reader = readerOf(IDS);
     await readServerInfo(reader, clock, "marker", mode);
-    expect(reader.asked).toEqual([info, "TIME 0", "marker 0"]);
+    expect(reader.asked).toEqual(["INFO 0", "TIME 0", "marker 0"]);
   });
 
   test("a refused command is an error, unless the server's mode explains it", async () => {

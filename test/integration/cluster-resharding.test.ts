@@ -1,0 +1,150 @@
+/** D5 on a real cluster: a hash slot that stays half moved. */
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import { slotOf, tagOf } from "../../src/cluster/slots.ts";
+import { createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
+import { ownKeysOf } from "../../src/node/reserved-names.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { runCli } from "../harness/cli.ts";
+import { failure } from "../harness/failure.ts";
+
+const OPTIONS = { mode: "cluster", ttlMs: 200_000, nodeTimeoutMs: 3_000, connectTimeoutMs: 10_000 } as const;
+
+const cleanUp = afterEachTest();
+let cluster: RedisCluster;
+
+beforeAll(async () => {
+  cluster = await startRedisCluster();
+  await using operator = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  await operator.init();
+});
+afterAll(() => cluster.stop());
+
+async function client(): Promise<Locker> {
+  const locker = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.ready({ timeoutMs: Infinity });
+  return locker;
+}
+
+/** Begins to move the slot of `key`, and calls that off after the test. */
+async function open(key: string) {
+  const slot = slotOf(key);
+  const [from, to] = (await Promise.all(
+    [slot, (slot + 8_000) % 16_384].map((each) => cluster.ownerOf(each)),
+  )) as [ServerNode, ServerNode];
+  await to.cli("CLUSTER", "SETSLOT", slot, "IMPORTING", String(await from.cli("CLUSTER", "MYID")));
+  await from.cli("CLUSTER", "SETSLOT", slot, "MIGRATING", String(await to.cli("CLUSTER", "MYID")));
+  const callOff = () => Promise.all([from, to].map((node) => node.cli("CLUSTER", "SETSLOT", slot, "STABLE")));
+  cleanUp(async () => void (await callOff()));
+  const names = {
+    lock: key,
+    record: `{${key}}:fence`,
+    readers: `{${key}}:shared-by`,
+    marker: ownKeysOf(tagOf(slot)).marker,
+  };
+  type Part = keyof typeof names;
+  const moved = new Set<Part>();
+  return {
+    slot,
+    callOff,
+    move: async (parts: readonly Part[]) => {
+      for (const part of parts) await from.cli("MIGRATE", to.host, to.port, names[part], 0, 60_000);
+      for (const part of parts) moved.add(part);
+    },
+    ask: (command: string, part: Part, ...args: string[]) =>
+      (moved.has(part) ? to : from).connected(async (redis) => {
+        await redis.asking();
+        return redis.call(command, names[part], ...args).catch(() => null);
+      }),
+  };
+}
+
+test.each([[[]], [["lock"]], [["record"]], [["marker"]], [["lock", "record", "marker"]]] as const)(
+  "a lease is extended and released while its slot is half moved, with %j on the target",
+  async (parts) => {
+    const key = `half:${parts.join()}`;
+    const lease = await (await client()).acquire(key, { ttlMs: 100_000 });
+    const { move, ask } = await open(key);
+    await move(parts);
+    const endOf = async () => Number(String(await ask("GET", "record")).split(" ")[1]);
+    const [end, expiry] = [await endOf(), Number(await ask("PTTL", "lock"))];
+    await lease.extend(200_000);
+    expect(await endOf()).toBeGreaterThanOrEqual(end + 100_000);
+    expect(await ask("PTTL", "lock")).toBeGreaterThan(expiry);
+    expect(lease.remainingMs()).toBeGreaterThan(100_000);
+    expect(await lease.release()).toMatchObject({ outcome: "released" });
+    expect(await ask("GET", "lock")).toBeNull();
+  },
+);
+
+test("so is a reader's, and the other readers stay", async () => {
+  const locker = await client();
+  const read = () => locker.acquire("read", { ttlMs: 100_000, shared: true });
+  const [mine, other] = [await read(), await read()];
+  const { move, ask } = await open("read");
+  await move(["readers"]);
+  const endOf = async ({ holder }: typeof mine) => Number(await ask("ZSCORE", "readers", holder));
+  const [end, othersEnd] = [await endOf(mine), await endOf(other)];
+  await mine.extend(200_000);
+  expect(await endOf(mine)).toBeGreaterThanOrEqual(end + 100_000);
+  expect(await mine.release()).toMatchObject({ outcome: "released" });
+  expect([await endOf(mine), await endOf(other), await ask("GET", "lock")]).toEqual([
+    -mine.fence,
+    othersEnd,
+    "readers#shared",
+  ]);
+});
+
+test("no extension counts, and no release deletes, once the lock is another's", async () => {
+  const lease = await (await client()).acquire("taken", { ttlMs: 100_000 });
+  const { move, ask } = await open("taken");
+  await move(["lock"]);
+  await ask("SET", "lock", "rival");
+  expect(await failure(lease.extend(200_000))).toBeInstanceOf(QuorumUnreachableError);
+  await lease.release().catch(() => {});
+  expect(await ask("GET", "lock")).toBe("rival");
+});
+
+test("a lease is lost if the move is called off, and its lock is left on the target", async () => {
+  const lease = await (await client()).acquire("stranded", { ttlMs: 100_000 });
+  const { move, callOff } = await open("stranded");
+  await move(["lock"]);
+  await lease.extend();
+  await callOff();
+  await failure(lease.extend());
+  expect(lease.isHeld()).toBe(false);
+});
+
+test("ready() and doctor name the slot, other slots lock, and so does that one once the move has ended", async () => {
+  const locker = await client();
+  const { slot, callOff } = await open("named");
+  const words = `slot ${slot} is being moved to another server`;
+  expect((await failure(locker.ready({ timeoutMs: 1 }))).message).toContain(words);
+  const doctor = await runCli(["doctor", "--mode", "cluster", "--nodes", cluster.urls.join(), "--json"]);
+  expect([doctor.code, doctor.out]).toEqual([1, expect.stringContaining(words)]);
+  for (const key of ["a", "b", "c"]) await locker.using(key, () => {});
+  const waiting = Promise.all([
+    locker.ready({ timeoutMs: Infinity }),
+    locker.using("named", { waitMs: Infinity }, () => "done"),
+  ]);
+  await callOff();
+  expect(await waiting).toEqual([undefined, "done"]);
+});
+
+test("a primary goes on locking while the slot that stands for it is half moved (D4)", async () => {
+  const [locker, marker] = [await client(), 2_731];
+  const key = `{${tagOf(marker)}}`;
+  const { move } = await open(key);
+  await move(["marker"]);
+  await using fresh = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  const owner = await cluster.ownerOf(marker);
+  expect(await cluster.ownerOf(slotOf("b"))).toBe(owner);
+  for (const each of [locker, fresh]) await each.using("b", () => {});
+  await waitFor(() => fresh.nodes().every(({ state }) => state === "admitted"), {
+    what: "all primaries vote",
+  });
+});
