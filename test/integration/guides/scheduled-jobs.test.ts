@@ -38,7 +38,7 @@ test.concurrent.for([1, 3])(
     site.start(1);
     await run.tickWhenReady();
     site.start(3);
-    await Promise.all([site.killHolder(), run.tick()]);
+    await Promise.all([site.killHolder(), run.tickWhenReady()]);
     expect(counts).toEqual({ begun: 2, done: 0 });
 
     await Promise.all([
