@@ -7,7 +7,7 @@ test("a waiter gets the lock after its release, with a larger fence (S1, S2)", a
   await using alice = createLocker({ mode: "memory" });
   await using bob = createLocker({ mode: "memory" });
 
-  const first = await alice.acquire("first-test", { autoExtend: true });
+  const first = await alice.acquire("first-test");
   expect(await bob.tryAcquire("first-test")).toBeUndefined();
 
   // Await the event itself. A sleep would make the test depend on timing.
