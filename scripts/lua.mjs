@@ -27,8 +27,8 @@ const INCLUDE = /^( *)-- include (\S+)\n/gm;
 const GLOBALS = new Set(
   "ARGV KEYS ipairs math pairs redis string table tonumber tostring type unpack".split(" "),
 );
-/** The only name that a file may use without declaring or including it: modules.lua gives it to the files that it includes. */
-const MODULE_LOADER = "load_module";
+/** The only names that a file may use without declaring or including them: vote.lua gives them to its modules. */
+const SHARED = new Set(["load_module", "values"]);
 
 const constants = await constantsOf(withoutEnding(CONSTANTS));
 const files = readdirSync(join(root, FOLDER))
@@ -81,7 +81,7 @@ function sourceOf(file) {
  * @param {string} file
  */
 function checkNames(file) {
-  const unknown = read(withIncludes(file)).unknown.filter((name) => name !== MODULE_LOADER);
+  const unknown = read(withIncludes(file)).unknown.filter((name) => !SHARED.has(name));
   if (unknown.length > 0) throw new Error(`${FOLDER}/${file} does not declare ${unknown.join(", ")}`);
 }
 

@@ -129,28 +129,25 @@ async function perLock(server: Counted, work: () => Promise<void>): Promise<numb
 interface Voting {
   /** The requests in each call. */
   readonly size: number;
-  readonly hasFastPaths?: boolean;
+  /** Whether each call checks the incarnation, as under every guard but `trust` (G11). */
+  readonly isGuarded?: boolean;
   readonly listsRecords?: boolean;
 }
 
 /** Gives a function that takes one step of every lock, and returns its instructions per request. */
 async function locksOn(server: Counted, prefix: string, voting: Voting) {
-  const { size, hasFastPaths = true, listsRecords = true } = voting;
+  const { size, isGuarded = true, listsRecords = true } = voting;
   const { redis } = server;
-  const script = hasFastPaths
-    ? VOTE_SCRIPT
-    : VOTE_SCRIPT.replace("first_letter = string.byte(opcodes)", "first_letter = nil");
-  if (!hasFastPaths && script === VOTE_SCRIPT) throw new Error("the fast path was not found in the script");
-  const vote = await loaded(redis, script);
+  const vote = await loaded(redis, VOTE_SCRIPT);
   const marker = parseMarker(await redis.get(MARKER_KEY));
   if (marker === undefined) throw new Error("the server was not admitted");
   const head = callHead(knownNode(marker, TERMS), TERMS, ttlMs);
   const tauUs = (Date.now() + 1) * 1_000;
   const locks = Array.from({ length: LOCKS }, (_, index) => stepsOf(prefix + index, tauUs + index, tauUs));
   const callOf = (batch: EncodedRequest[]): Wire =>
-    hasFastPaths && size === 1 && batch[0]?.opcodes === LONE_RELEASE
+    size === 1 && batch[0]?.opcodes === LONE_RELEASE
       ? loneReleaseCall(batch[0], wireOf([WAITING_KEY]))
-      : voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs, callKeysOf(OWN_KEYS, listsRecords));
+      : voteCall(batch, head, tauUs, isGuarded ? 0 : tauUs + 1_000 * ttlMs, callKeysOf(OWN_KEYS, listsRecords));
   return async (step: keyof ReturnType<typeof stepsOf>): Promise<number> => {
     const expected = locks[0]![step][1];
     const requests = locks.map((lock) => encodeRequest(lock[step][0], ttlMs));
@@ -210,10 +207,9 @@ export async function printInstructions(): Promise<void> {
   await countsOf(server, { size: 64 }); // Leaves a record for each key, and the ttl in the marker.
   console.table({
     "1 per call": await countsOf(server, { size: 1 }),
-    "1, no fast path": await countsOf(server, { size: 1, hasFastPaths: false }),
+    "1, trust": await countsOf(server, { size: 1, isGuarded: false }),
     "5 per call": await countsOf(server, { size: 5 }),
     "64 per call": await countsOf(server, { size: 64 }),
-    "64, no fast path": await countsOf(server, { size: 64, hasFastPaths: false }),
   });
   console.table({
     "new keys, 1 per call": await newKeyCountsOf(server, 1),

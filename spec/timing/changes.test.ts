@@ -68,14 +68,14 @@ test.each<Change>([
   ["handOverMs", "_move / (1 - _.driftFactor)", "_move"],
   ["Mandate.extraQuarantineMs", "it + handOverMs()", "0"],
   ["callHead", "{ silenceUs: _ * it }", "1"],
-  ["lua:check_admission", "_call.now_us < _end", "_call.now_ms > _end"],
+  ["lua:VOTE", "_now < _end and STATUS.quarantined", "false"],
   ["lua:VOTE", "ARGV[CALL.leadUs]", "2 * ARGV[CALL.leadUs]"],
   ["lua:holder_of", "_end >= _call.now_ms", "_end > _call.now_ms"],
   ["lua:examine_keys", "math.max(_, _ * it)", "1"],
-  ["lua:acquire", "_proposal <= _fence", "_proposal < _fence"],
-  ["lua:acquire", "_ > _.proposal_max", "false"],
-  ["lua:fast_acquire", "not _ or it", "false"],
-  ["lua:fast_extend", "_ > string.format()", "false"],
+  ["lua:grant", "_proposal <= _fence", "_proposal < _fence"],
+  ["lua:grant", "_ > _.proposal_max", "false"],
+  ["lua:grant", "_.floor", "0"],
+  ["lua:prolong", "_old > _.now_ms + _ttl", "false"],
   ["lua:floor_for", "_end * 1000 + FORGOTTEN_LEAD_US", "_end * 1000"],
   ["lua:floor_for", "math.max", "math.min"],
   ["lua:floor_for", "_lock == _holder", "true"],
@@ -97,7 +97,7 @@ test.each<readonly [...Change, RegExp]>([
   ["validityMs", "it - EXPIRY_GRID_MS", "it ** 1", /\.ts:\d+: .*the operator \*\* is unknown/],
   ["attempt(context)", "it + reliableMs()", "context.clock.coarseNow()", /\.ts:\d+: can't translate/],
   ["withTopUps", "_.noteTopUp()", "", /withTopUps has 0 places/],
-  ["lua:acquire", "_.put_back()", "while true do end", /\.lua:\d+: can't translate this statement/],
+  ["lua:acquire", "_.claim()", "while true do end", /\.lua:\d+: can't translate this statement/],
 ])("in %s, it is an error if `%s` becomes `%s`", async (signature, pattern, replacement, message) => {
   await expect(isNoticed(signature, pattern, replacement)).rejects.toThrow(message);
 });

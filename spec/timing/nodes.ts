@@ -1,5 +1,5 @@
 /**
- * What the Lua scripts do with times, on their general and their fast paths, for one key. The node's clock may show anything.
+ * What the Lua scripts do with times, for one key. The node's clock may show anything.
  * A `key` has a `lock` or none, the `end` in its record, and a `fence`.
  */
 import type { Model } from "./terms.ts";
@@ -9,7 +9,24 @@ const VOTE = {
   where: {
     ARGV: "voteArguments",
     "read_time_us()": "1000 * now",
-    "string.find(_, LOCKING_OPS) and is_current_marker()": "isMarkerKnown",
+    "string.find(_, LOCKING_OPS)": "true",
+    "is_current_marker()": "isMarkerKnown",
+    "load_module('marker').read_admission()": "readAdmission",
+  },
+};
+/** VOTE's loop, at a request that has one key and no further fields. */
+const PLAIN = {
+  ...VOTE,
+  where: {
+    ...VOTE.where,
+    "_next ~= ZERO": "true",
+    "_letter == OP.acquire and _digit == ZERO + BID_FIELDS": "isAcquire",
+    "_letter == OP.release": "false",
+    "_letter == OP.extend and _digit == ZERO + 1": "!isAcquire",
+    "not _values[2] or redis.pcall('ZCARD') == 0": "true",
+    "not _values[_at]": "!key.lock",
+    "_read(_call, _at)": "holderOf(key)",
+    "_arguments[_field]": "'alice'",
   },
 };
 /** Every module of VOTE has these. */
@@ -42,39 +59,36 @@ export const NODES: Model = {
       },
     },
     voteArguments: "{ ...callHead, tauUs: 1000 * tau }",
-    voteCall: { ...VOTE, value: "run_request(it)" },
-    takesFastPath: { ...VOTE, value: "_ == OP.acquire and it" },
+    voteCall: { ...VOTE, value: "load_module('requests')(it)" },
+    voteRefusal: { ...VOTE, value: "load_module('requests')(_, _, _, _, _, it)" },
+    plainAcquireRuns: { ...PLAIN, reaches: "_grant(_, _, _, _[_ + 1], _, _, _)" },
+    plainExtensionRuns: { ...PLAIN, reaches: "_extend(_, _, _, _, _, _, _, _, _)" },
 
     // N2
     readAdmission: {
       in: "lua:read_admission(call)",
       where: {
-        ...CALL,
+        ARGV: "voteArguments",
         "parse_marker()": "{ since_us: marker.sinceUs, declared: marker.declared, floor: marker.floor }",
         "_marker.incarnation ~= _known": "false",
         "call.now_us > ARGV[CALL.provenUntilUs] + 0": "false",
         "_marker.declared ~= 'init'": "!isDeclared",
       },
     },
-    "runs(operation)": {
-      in: "lua:run_request(call, operation)",
-      where: {
-        ...CALL,
-        operation: "operation",
-        "load_module('marker').read_admission()": "readAdmission",
-        "load_module('acquire')": "() => 'done'",
-        "load_module('extend')": "() => 'done'",
-      },
+    "runs(kind)": {
+      in: "lua:run_request(call, first, last, next_set, next_field, refusal)",
+      reaches: "run_operation()",
+      where: { refusal: "voteRefusal", "string.byte(_, first - 2, first - 1)": "[kind]", "_ < LOWER_CASE_A": "false" },
     },
 
     // N4 to N8
     "holderOf(key)": {
-      in: "lua:holder_of(call, key)",
+      in: "lua:holder_of(call, at)",
       where: {
         ...CALL,
-        key: "key",
-        "string.match(key.record or '', '^(%d+) (%d+) ()')": "[1000 * key.fence, key.end, 1]",
-        "string.sub(key.record, _position) ~= key.lock": "false",
+        "values[at]": "key.lock",
+        "string.match(values[at + 1] or '', '^(%d+) (%d+) ()')": "[1000 * key.fence, key.end, 1]",
+        "string.sub(values[at + 1], _position) ~= values[at]": "false",
       },
     },
     /** The key's last holder was a writer. */
@@ -87,38 +101,26 @@ export const NODES: Model = {
         "stored_bound_of()": "undefined",
       },
     },
-    acquireGrants: {
-      in: "lua:acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_ms, leaves_others, from)",
-      helpers: ["lua:examine_keys(call, keys, holder, proposal)"],
-      reaches: "take_keys()",
+    findsNoObstacle: { ...acquire(), reaches: "take_keys()" },
+    largestFence: { ...acquire(), value: "take_keys(_, _, _, _, _, _, it)" },
+    fenceOfGrant: {
+      in: "lua:take_keys(call, keys, holder, proposal_text, waiter, ttl_ms, fence)",
+      value: "grant(_, _, _, _, _, _, _, it)",
+      where: { fence: "largestFence" },
+    },
+    "grants(given)": {
+      in: "lua:grant(call, at, holder, proposal_text, end_text, lock_ttl, record_ttl, fence, is_shared)",
+      reaches: "is_shared",
       where: {
-        ...STORE,
-        "call.admission.floor": "marker.floor",
-        keys: "[key]",
-        "keys[_position]": "{ is_shared: isReader }",
-        "load_module('readers')": "{ view: () => readersView }",
-        holder: "'bob'",
+        call: "voteCall",
+        "call.floor": "marker.floor",
+        fence: "given",
         proposal_text: "1000 * proposal",
-        waiter: "isWaiting && 'the waiter'",
-        "load_module('queue').yields()": "isYielding",
-        from: "'an earlier holder in this process'",
-        "_fence == proposal": "false",
+        "values[at + 1]": "true",
+        "fence_of()": "1000 * key.fence",
       },
     },
-    fastAcquireGrants: {
-      in: "lua:fast_acquire(opcodes, values, now_ms, proposal_max)",
-      reaches: "redis.pcall('SET', KEYS[_], _, 'PX', ARGV[CALL.lockTtlMs])",
-      where: {
-        ...CALL,
-        "_letter == OP.acquire and _digit == ZERO + BID_FIELDS and _next ~= ZERO": "true",
-        "values[_position + 2]": "key.lock",
-        "values[_position + 2 + 1]": "true",
-        "tonumber(string.sub(_record, 1, FENCE_DIGITS))": "1000 * key.fence",
-        "ARGV[CALL.count + _position + 1]": "1000 * proposal",
-        proposal_max: "voteCall.proposal_max",
-      },
-    },
-    isGranted: "acquireGrants || (takesFastPath && fastAcquireGrants)",
+    isGranted: "(findsNoObstacle && grants(fenceOfGrant)) || (plainAcquireRuns && grants(undefined))",
 
     // J7
     reservationRaisesFence: {
@@ -133,35 +135,21 @@ export const NODES: Model = {
     },
     reserves: {
       in: "lua:release_key(call, key, holder, proposal, is_quiet)",
-      reaches: "_.set(key, 'lock')",
+      reaches: "_.set(call, key.lock_at)",
       where: reservation(),
     },
 
     // E1, E3, N10
     extensionGrants: {
       in: "lua:extend.extend(call, keys, holder)",
-      reaches: "extend_key()",
+      reaches: "times_for()",
       where: { ...STORE, "keys[_position]": "{ is_shared: false }", holder: "'alice'" },
     },
-    fastExtensionGrants: {
-      in: "lua:fast_extend(opcodes, values, now_ms)",
-      reaches: "redis.pcall('PEXPIRE')",
-      where: fastExtension(),
-    },
-    fastExtensionEnd: {
-      in: "lua:fast_extend(opcodes, values, now_ms)",
-      value: "string.sub() .. it .. _holder",
-      where: fastExtension(),
-    },
     ttl: "hasOwnTtl ? requestTtl : usualTtl",
-    timesFor: {
+    newEnd: {
       in: "lua:times_for(call, ttl_ms)",
+      value: "string.format('%d%06d', math.floor(it / 1000000), _ % 1000000)",
       where: { ...CALL, ttl_ms: "hasOwnTtl ? requestTtl : undefined" },
-    },
-    fastAcquireEnd: {
-      in: "lua:fast_acquire(opcodes, values, now_ms, proposal_max)",
-      value: "_proposal .. it .. _holder",
-      where: { ...CALL, now_ms: "voteCall.now_ms" },
     },
     readerEnd: {
       in: "lua:add_to_all(call, keys, holder, proposal, ttl_ms)",
@@ -169,29 +157,23 @@ export const NODES: Model = {
       where: { ...CALL, ttl_ms: "hasOwnTtl ? requestTtl : undefined" },
     },
     extendedEnd: {
-      in: "lua:extend_key(call, key, holder, own_ttl_ms, old_end_ms)",
-      value: "_.set(key, 'record', _fence .. ' ' .. it .. ' ' .. holder)",
-      where: {
-        ...CALL,
-        own_ttl_ms: "hasOwnTtl ? requestTtl : undefined",
-        old_end_ms: "key.end",
-        "_.times_for(call, own_ttl_ms)": "timesFor",
-        "prolong_expiry()": "hasLongerExpiry",
-      },
+      in: "lua:prolong(call, at, holder, old_end_ms, fence_text, ttl_ms, end_text)",
+      value: "fence_text .. ' ' .. it .. ' ' .. holder",
+      where: { ...CALL, old_end_ms: "key.end", ttl_ms: "ttl", end_text: "newEnd", "prolong_expiry(_, _lock_ttl)": "hasLongerExpiry" },
     },
     extendedReaderEnd: {
       in: "lua:readers.extend(call, key, holder, ttl_ms)",
       value: "redis.call('ZADD', _, it)",
       where: {
         ...STORE,
-        "key.lock == holder": "isWriter",
+        "values[key.lock_at] == holder": "isWriter",
         "score_of(key, holder)": "key.end",
         ttl_ms: "ttl",
       },
     },
     readerHolds: {
       in: "lua:has(call, key, holder)",
-      where: { ...CALL, "_.holder_of(call, key) == READERS": "true", "score_of(key, holder)": "key.end" },
+      where: { ...CALL, "_.holder_of(call, key.lock_at) == READERS": "true", "score_of(key, holder)": "key.end" },
     },
 
     // A1, A2, P5
@@ -243,7 +225,7 @@ export const NODES: Model = {
     recordStarts: { in: "lua:MANDATE", reaches: "table.concat()", where: record() },
     recordWrites: { in: "lua:MANDATE", reaches: "redis.call('SET', KEYS[1])", where: record() },
     recordSinceUs: { in: "lua:MANDATE", value: "integer_text(it)", where: record() },
-    /** The same check in TypeScript, which memory mode and the simulation run. */
+    /** The same check in TypeScript, which a dry run of the command line uses. */
     isOutside: {
       in: "isOutside(tauUs, nowUs, windowMs)",
       where: { tauUs: "1000 * tau", nowUs: "1000 * now", windowMs: "W" },
@@ -269,23 +251,19 @@ export const NODES: Model = {
     },
     {
       title: "E1, J3: a node extends only a lock that it has, and that hasn't ended",
-      given: { "it extends": "extensionGrants || fastExtensionGrants || (hasLock && readerHolds)" },
+      given: { "it extends": "extensionGrants || plainExtensionRuns || (hasLock && readerHolds)" },
       proves: "hasLock && keyEnd > now - 1",
     },
     {
       title: "N10, J3: a new lock lasts its TTL",
-      given: {
-        "any path records the end":
-          "end == timesFor[0] || end == readerEnd || (!hasOwnTtl && end == fastAcquireEnd)",
-      },
+      given: { "a writer or a reader gets the end": "end == newEnd || end == readerEnd" },
       proves: "lasts(end, now, ttl)",
     },
     {
       title: "E3, J6: an extended lock lasts the new TTL, and ends no earlier than before",
       given: {
         "there is a lock": "hasLock",
-        "any path records the end":
-          "end == extendedEnd || end == extendedReaderEnd || (!hasOwnTtl && fastExtensionGrants && end == fastExtensionEnd)",
+        "a writer or a reader gets the end": "end == extendedEnd || end == extendedReaderEnd",
       },
       proves: "lasts(end, now, ttl) && end >= keyEnd",
     },
@@ -295,7 +273,7 @@ export const NODES: Model = {
         "there is a quarantine": "quarantine > 0",
         "the incarnation isn't declared": "!isDeclared",
         "a request is run":
-          "takesFastPath || runs('OP.acquire')[0] == 'done' || runs('OP.extend')[0] == 'done'",
+          "plainAcquireRuns || plainExtensionRuns || runs('OP.acquire') || runs('OP.extend')",
       },
       proves: "now >= since + quarantine",
     },
@@ -304,7 +282,7 @@ export const NODES: Model = {
       given: {
         "there is a window": "W > 0",
         "it does one of these":
-          "takesFastPath || acquireGrants || extensionGrants || admitWrites || recordStarts || recordWrites || !isOutside",
+          "isGranted || plainExtensionRuns || extensionGrants || admitWrites || recordStarts || recordWrites || !isOutside",
       },
       proves: "near(tau, now, W)",
     },
@@ -334,24 +312,32 @@ export const NODES: Model = {
 function reservation() {
   return {
     ...STORE,
-    "key.lock == holder": "false",
+    "values[key.lock_at] == holder": "false",
     "key.is_shared and load_module('readers').remove(call, key, holder)": "true",
     is_quiet: "false",
-    "call.has_waiters": "true",
+    "values[2]": "true",
     "load_module('queue').hand_on()": "[true, true, true, true]",
   };
 }
 
-function fastExtension() {
+function acquire() {
   return {
-    ...CALL,
-    now_ms: "voteCall.now_ms",
-    "_letter ~= OP.extend or _digit ~= ZERO + 1 or _next == ZERO": "false",
-    "ARGV[CALL.count + 1 + _granted]": "'alice'",
-    "values[_position + 2]": "key.lock",
-    "string.sub(_record, RECORD_END_TO + 1)": "'alice'",
-    "string.sub(_record, FENCE_DIGITS + 1, RECORD_END_TO)": "key.end",
-    "values[2]": "false",
+    in: "lua:acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_ms, leaves_others, from)",
+    helpers: ["lua:examine_keys(call, keys, holder, proposal)"],
+    where: {
+      ...STORE,
+      "call.floor": "marker.floor",
+      keys: "[key]",
+      "keys[_position]": "{ is_shared: isReader }",
+      "load_module('readers')": "{ view: () => readersView }",
+      holder: "'bob'",
+      proposal_text: "1000 * proposal",
+      waiter: "isWaiting && 'the waiter'",
+      "load_module('queue').yields()": "isYielding",
+      from: "'an earlier holder in this process'",
+      "_fence == proposal": "false",
+      "find_foreign_record()": "false",
+    },
   };
 }
 

@@ -53,7 +53,7 @@ describe.skipIf(why)(`the Lua scripts${notRun(why)}`, () => {
     await redis.debug("CHANGE-REPL-ID"); // Also forgets an earlier promotion.
     setClock(0);
     await admit();
-    // With the usual ttl in the marker, plain requests take the fast path.
+    // With the usual ttl in the marker, plain requests load no module.
     await storeMarker({ ttlMs: TTL_MS });
     setClock(1_000);
   });
@@ -115,23 +115,23 @@ describe.skipIf(why)(`the Lua scripts${notRun(why)}`, () => {
     await redis.replicaof("NO", "ONE");
   }
 
-  describe("on the fast path", () => {
-    test("the fast path grants nothing until the quarantine ends (N2)", async () => {
+  describe("for a plain request", () => {
+    test("a node grants nothing until the quarantine ends (N2)", async () => {
       expect([await vote(bid("v"), 1_001), await vote(bid("v"), 1_000)]).toEqual(["quarantined", "granted"]);
     });
 
-    test("the fast path rejects a proposed fence equal to the floor (N4, N7)", async () => {
+    test("a node rejects a proposed fence equal to the floor (N4, N7)", async () => {
       await storeMarker({ floor: nowUs });
       expect(await vote(bid("v"))).toBe("stale");
     });
 
-    test("a fast-path extension never shortens a lock (E3)", async () => {
+    test("an extension never shortens a lock (E3)", async () => {
       await vote(bid("v", { ttlMs: 5_000 }));
       await redis.pexpire("k", 5_000);
       expect([await vote(extension("v")), (await key())?.remainingMs]).toEqual(["granted", 5_000]);
     });
 
-    test("a fast-path extension doesn't copy another library's value into the fence record (N10)", async () => {
+    test("an extension doesn't copy another library's value into the fence record (N10)", async () => {
       await vote(bid("v"));
       const record = await redis.get("{k}:fence");
       await redis.set("k", "theirs", "PX", 100);

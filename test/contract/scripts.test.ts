@@ -331,7 +331,7 @@ describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
     },
   );
 
-  test("a fast-path extension enforces the clock window and refuses an expired lock", async () => {
+  test("a plain extension enforces the clock window and refuses an expired lock", async () => {
     const { terms: usual, nowUs } = await startAnew();
     // Redis keeps the key beyond the end of the lock (N10).
     const terms = { ...usual, quarantineMs: 0, clockWindowMs: WINDOW_MS, lingerMs: 60_000 };
@@ -465,7 +465,7 @@ describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
     expect(await redis.exists("{lone}:line")).toBe(0);
   });
 
-  test("fast-path acquire and release check the holder, fence and clock, and wake a waiter", async () => {
+  test("a plain acquire and release check the holder, fence and clock, and wake a waiter", async () => {
     const { terms: usual, nowUs } = await startAnew();
     const terms = { ...usual, quarantineMs: 0, clockWindowMs: WINDOW_MS };
     const name = { keys: ["lone"], holder: "v#1" };

@@ -1,6 +1,7 @@
 --[[
-  ACQUIRE grants all keys of a request or none (N3 to N9). vote.lua has checked the incarnation and its
-  quarantine (N1, N2). EXCHANGE is an ACQUIRE that names the previous holder (X1). Begin with the function
+  ACQUIRE grants all keys of a request or none. This file decides whether anything is in the way (N4 to N6),
+  and grant.lua takes each key (N7 to N9). vote.lua has checked the incarnation and its quarantine (N1, N2).
+  EXCHANGE is an ACQUIRE that names the previous holder (X1). Begin with the function
   `acquire`, at the end.
 
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
@@ -28,6 +29,9 @@
 
 local store = load_module('store')
 
+-- include grant.lua
+-- include times.lua
+
 --[[
   Gathers the holders and the largest fence of the keys (N4 to N7). It writes nothing.
 
@@ -39,18 +43,18 @@ local store = load_module('store')
           held           { position, holder, end_ms } of the first key that has another holder, if any (N6)
 ]]
 local function examine_keys(call, keys, holder, proposal, waiter, since_us, from)
-  local largest_fence = call.admission.floor
+  local largest_fence = call.floor
   local holds_a_key = false
   local is_duplicate = true
   local held
 
   for position = 1, #keys do
     local key = keys[position]
-    local fence = store.fence_of(key)
+    local fence = store.fence_of(values[key.record_at])
     if not fence then
-      return 'the fence key ' .. key.record_name .. FOREIGN_VALUE
+      return 'the fence key ' .. KEYS[key.record_at] .. FOREIGN_VALUE
     end
-    local key_holder, end_ms = store.holder_of(call, key)
+    local key_holder, end_ms = store.holder_of(call, key.lock_at)
     local was_granted = fence == proposal
 
     if key.is_shared then
@@ -84,75 +88,53 @@ local function examine_keys(call, keys, holder, proposal, waiter, since_us, from
 end
 
 --[[
-  Writes the holder as the lock of each key, and the proposal as its fence (N9).
+  A record of another type shows only when it is written. Unless that write is the request's only one, or can
+  be undone, this finds such a record before anything has changed (N9).
 
-  Input   the call; the keys; the request's holder, proposal and ttl_ms
-  Output  an error message if a write failed. It writes nothing after that.
+  Input   the keys
+  Output  an error message, if there is one
 ]]
-local function write_locks(call, keys, holder, proposal_text, ttl_ms)
-  local end_text, lock_ttl, record_ttl = store.times_for(call, ttl_ms)
-  local record = proposal_text .. ' ' .. end_text .. ' ' .. holder
-  local failure
-
-  -- New Redis keys come first. Only a new record can be of another type, and then nothing old has changed.
-  for position = 1, #keys do
-    local key = keys[position]
-    key.is_new = not key.lock
-    if key.is_new and not failure then
-      failure = store.set(key, 'lock', holder, lock_ttl)
-    end
-    if not key.record and not failure then
-      failure = store.set(key, 'record', record, record_ttl)
+local function find_foreign_record(keys)
+  for _, key in ipairs(keys) do
+    local must_know = not values[key.record_at] and (keys[2] or key.is_shared or values[key.lock_at])
+    if must_know and redis.call('PTTL', KEYS[key.record_at]) ~= -2 then
+      return 'the key ' .. KEYS[key.record_at] .. FOREIGN_VALUE
     end
   end
-
-  -- Then the existing ones: the previous record, and a lock that has ended or is handed over.
-  -- Those of a shared key stand for all its readers, and are left to readers.lua.
-  for position = 1, #keys do
-    local key = keys[position]
-    if not key.is_shared and key.record ~= record and not failure then
-      failure = store.set(key, 'record', record, record_ttl)
-    end
-    if not key.is_shared and not key.is_new and not failure then
-      failure = store.set(key, 'lock', holder, lock_ttl)
-    end
-  end
-  return failure
 end
 
 --[[
-  Takes all keys or none (N9).
+  Takes all keys or none. What refuses one key refuses the first, so nothing is written before a refusal.
 
-  Input   the call; the keys; the request's holder, proposal and ttl_ms
-  Output  an error message if a write failed
+  Input   the call; the keys; the request's fields of these names; the largest fence
+  Output  nothing if they are granted, or else a status and its detail
 ]]
-local function take_keys(call, keys, holder, proposal_text, ttl_ms)
+local function take_keys(call, keys, holder, proposal_text, waiter, ttl_ms, fence)
+  local end_text, lock_ttl, record_ttl = times_for(call, ttl_ms)
   local readers
-  for position = 1, #keys do
-    if keys[position].is_shared then
-      readers = load_module('readers')
+  for _, key in ipairs(keys) do
+    local claimant, score
+    if key.has_yielded then
+      claimant, score = load_module('queue').claimant_of(call, key)
     end
-  end
-
-  local failure = readers and readers.open_all(call, keys) -- Prepares the sets of readers (J2).
-  if failure then
-    return failure
-  end
-
-  failure = write_locks(call, keys, holder, proposal_text, ttl_ms)
-  if readers and not failure then
-    failure = readers.add_to_all(call, keys, holder, proposal_text + 0, ttl_ms) -- Shared keys (J1, J3).
-  end
-
-  -- After a failure, the new locks are freed. The new fences stay, which is safe.
-  if failure then
-    for _, key in ipairs(keys) do
-      if key.is_new and key.lock then
-        store.free_lock(key)
-      end
+    local refusal, detail =
+      grant(call, key.lock_at, holder, proposal_text, end_text, lock_ttl, record_ttl, fence, key.is_shared)
+    if refusal then
+      return refusal, detail
     end
+    -- A waiter that loses its reservation keeps its place (Q9).
+    if claimant then
+      load_module('queue').put_back(key, waiter, claimant, score)
+    end
+    readers = readers or key.is_shared and load_module('readers')
   end
-  return failure
+
+  -- Shared keys (J1 to J3).
+  local failure = readers
+    and (readers.open_all(call, keys) or readers.add_to_all(call, keys, holder, proposal_text + 0, ttl_ms))
+  if failure then
+    return STATUS.error, failure
+  end
 end
 
 --[[
@@ -200,41 +182,28 @@ local function acquire(
     return STATUS.held, { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
   end
 
-  -- Fences only grow (N7).
-  if proposal <= largest_fence then
-    -- A waiter's claim keeps the keys for its next proposal (Q9).
-    if waiter then
-      load_module('queue').claim(call, keys, waiter, since_us)
-    end
-    return STATUS.stale, largest_fence
+  message = find_foreign_record(keys)
+  if message then
+    return STATUS.error, message
   end
 
-  -- The request is on time, and its proposal is at most leadUs ahead of the node's clock (N8).
-  if not call.is_in_window or proposal > call.proposal_max then
-    return STATUS.clock
+  local refusal, detail = take_keys(call, keys, holder, proposal_text, waiter, ttl_ms, largest_fence)
+  -- A waiter's claim keeps the keys for its next proposal (Q9).
+  if refusal == STATUS.stale and waiter then
+    load_module('queue').claim(call, keys, waiter, since_us)
   end
-
-  -- A waiter that loses its reservation keeps its place (Q9).
-  for position = 1, #keys do
-    if keys[position].has_yielded then
-      load_module('queue').put_back(call, keys[position], waiter)
-    end
-  end
-
-  -- The holder becomes the lock, and the proposal the fence (N9).
-  local failure = take_keys(call, keys, holder, proposal_text, ttl_ms)
-  if failure then
-    return STATUS.error, failure
+  if refusal then
+    return refusal, detail
   end
 
   -- The new holder waits no longer (Q2).
-  if waiter and call.has_waiters then
+  if waiter and values[2] then
     load_module('queue').remove(keys, waiter)
   end
 
   -- The marker records the longest ttl granted (N3). One that the client knows has the usual ttl already.
   if not has_no_lease and (ttl_ms or not call.is_marker_known) then
-    load_module('marker').note_ttl(call, ttl_ms or ARGV[CALL.ttlMs])
+    load_module('marker').note_ttl(ttl_ms or ARGV[CALL.ttlMs])
   end
   return STATUS.granted
 end

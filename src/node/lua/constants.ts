@@ -13,7 +13,6 @@ import { QUEUE_TTL_MS } from "../format/queue.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../format/claims.ts";
-export { LIST_SUFFIX } from "../key-names.ts";
 export { DUE_KEYS_MAX, ENTRY_NAMES_MAX, ESCAPED_BAR, NAME_SEPARATOR } from "../wire/upkeep-codec.ts";
 export { FORGOTTEN_LEAD_US } from "../format/terms.ts";
 export { OTHER_TYPE } from "../format/lock-record.ts";
@@ -39,8 +38,6 @@ export const LOCKING_OPS = "[aAeE]";
 
 /** A time in µs has 16 digits from 2001 to 2286. */
 export const FENCE_DIGITS = 16;
-/** The position in a record of the space after its end. A time in ms has 13 digits. */
-export const RECORD_END_TO: number = FENCE_DIGITS + 1 + 13 + 1;
 /** The length of a server's run id, and of its replication id. */
 export const ID_LENGTH = 40;
 export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);

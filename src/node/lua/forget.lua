@@ -2,7 +2,6 @@
   FORGET deletes what ended locks have left, and raises the floor to stand in for it (N11).
 
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
-  stored-keys.ts has the same rules.
 
   KEYS   1     the marker
          2     the list of records (record-list.lua)

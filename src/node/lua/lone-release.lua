@@ -1,9 +1,7 @@
 --[[
-  A fast path of VOTE: a call with a single release of one exclusive key, whose fence is its tombstone
-  already. It needs no marker, and the time only if there are waiters. release.lua has the general rules.
-
-  End to end, on one node, it gives 1.07 times the locks per second with one lock in flight
-  (benchmarks/costs.md).
+  The short form of a call of VOTE: one release of one exclusive key, which needs no tombstone. It leaves out the
+  13 arguments of a regular call, and reads the time only if there are waiters. That takes 60% less of the
+  server's instructions (benchmarks/costs.md). Any other case is left to release.lua.
 
   Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
@@ -27,17 +25,9 @@ local proposal = ARGV[2]
 
 local values = redis.call('MGET', KEYS[1], lock_name, KEYS[3])
 local has_waiters = values[1]
-local lock = values[2]
-local record = values[3]
 
--- Only the holder's own lock is deleted (R1).
-if lock ~= holder then
-  return 0
-end
-
--- The fence must be at least the proposal (R2).
-local fence_text = string.sub(record or '', 1, FENCE_DIGITS)
-if fence_text ~= proposal and (tonumber(fence_text) or 0) < proposal + 0 then
+-- include tombstone.lua
+if values[2] ~= holder or not has_tombstone(values[3], proposal) then
   return 0
 end
 

@@ -13,32 +13,35 @@
   Gives  load_module
 ]]
 
-local load_module
+local modules
 
--- Runs the file of that name, and returns what it returns.
-local function run_module(name)
-  if name == 'store' then
+local function load_module(name)
+  if modules and modules[name] then
+    return modules[name]
+  end
+
+  -- Runs the file of that name, and returns what it returns.
+  local function run_module()
+    if name == 'store' then
     -- include store.lua
-  elseif name == 'acquire' then
+    elseif name == 'requests' then
+    -- include requests.lua
+    elseif name == 'acquire' then
     -- include acquire.lua
-  elseif name == 'release' then
+    elseif name == 'release' then
     -- include release.lua
-  elseif name == 'extend' then
+    elseif name == 'extend' then
     -- include extend.lua
-  elseif name == 'queue' then
+    elseif name == 'queue' then
     -- include queue.lua
-  elseif name == 'readers' then
+    elseif name == 'readers' then
     -- include readers.lua
-  elseif name == 'marker' then
-    -- include marker.lua
+    elseif name == 'marker' then
+      -- include marker.lua
+    end
   end
-end
 
-local modules = {}
-
-function load_module(name)
-  if not modules[name] then
-    modules[name] = run_module(name)
-  end
+  modules = modules or {}
+  modules[name] = run_module()
   return modules[name]
 end

@@ -19,18 +19,18 @@ local store = load_module('store')
 local is_flag_renewed = false
 
 -- Renews the expiry of a key's queue and, once in a call, the node's waiting flag.
-local function renew(call, key)
+local function renew(key)
   redis.pcall('PEXPIRE', key.queue_name, QUEUE_TTL_TEXT)
   if not is_flag_renewed then
     redis.pcall('SET', KEYS[2], '1', 'PX', QUEUE_TTL_TEXT)
     is_flag_renewed = true
   end
-  call.has_waiters = true
+  values[2] = '1'
 end
 
 -- Returns the waiter for whose claim a key is reserved, and its score; nothing for any other value (Q9).
 local function claimant_of(call, key)
-  local holder, end_ms = store.holder_of(call, key)
+  local holder, end_ms = store.holder_of(call, key.lock_at)
   if type(holder) == 'string' and not end_ms then
     return string.match(holder, '^([^#]*#[^#.]*%+%+)(%d+)$')
   end
@@ -40,8 +40,8 @@ end
 local function offer(call, key)
   local is_notified, reservation, reserved_ms = hand_on(key.name, key.queue_name, KEYS[2], call.now_us)
   -- A lock that has ended stays, since its end counts as a fence (N4).
-  if reservation and not key.lock then
-    store.set(key, 'lock', reservation, reserved_ms)
+  if reservation and not values[key.lock_at] then
+    store.set(call, key.lock_at, reservation, reserved_ms)
   end
   return is_notified
 end
@@ -54,11 +54,11 @@ end
 ]]
 local function leave_queue(call, key, waiter)
   local was_queued = redis.pcall('ZREM', key.queue_name, waiter) == 1
-  local holder = store.holder_of(call, key)
+  local holder = store.holder_of(call, key.lock_at)
 
   -- The key was reserved for this waiter (J7, Q9).
   if (holder == waiter or claimant_of(call, key) == waiter) and redis.pcall('DEL', key.name) == 1 then
-    key.lock = false
+    values[key.lock_at] = false
     return offer(call, key)
   end
   -- The waiter may have kept readers from joining (J5).
@@ -78,14 +78,14 @@ local function score_in(key, since_us)
 end
 
 -- Adds a waiter to a key's queue, and returns its rank from 0, or nil if it couldn't join (Q1).
-local function enqueue(call, key, waiter, score)
+local function enqueue(key, waiter, score)
   local name = key.queue_name
   local length = tonumber(redis.pcall('ZCARD', name))
   if not length or length >= QUEUE_LENGTH_MAX then
     return nil
   end
   if tonumber(redis.pcall('ZADD', name, store.integer_text(score), waiter)) then
-    renew(call, key)
+    renew(key)
     return tonumber(redis.pcall('ZRANK', name, waiter))
   end
 end
@@ -108,14 +108,13 @@ local function yields(call, key, waiter, since_us)
   end
   local _, score = claimant_of(call, key)
   local is_among_readers = key.is_shared and score and score % 2 == 1
-  return is_among_readers and not load_module('readers').is_behind_writer(call, key, waiter, since_us)
+  return is_among_readers and not load_module('readers').is_behind_writer(key, waiter, since_us)
 end
 
 -- A waiter whose reservation another one takes gets its place in the queue back (Q9).
-local function put_back(call, key, waiter)
-  local claimant, score = claimant_of(call, key)
+local function put_back(key, waiter, claimant, score)
   if claimant and claimant ~= waiter then
-    enqueue(call, key, claimant, score + 0)
+    enqueue(key, claimant, score + 0)
   end
 end
 
@@ -130,16 +129,16 @@ local function claim(call, keys, waiter, since_us, held_key)
   for _, key in ipairs(keys) do
     local score = score_in(key, since_us)
     local reservation, reserved_ms = reservation_for(waiter, score)
-    local rank = reservation and key ~= held_key and enqueue(call, key, waiter, score)
-    if rank and rank > 0 and not key.lock then
+    local rank = reservation and key ~= held_key and enqueue(key, waiter, score)
+    if rank and rank > 0 and not values[key.lock_at] then
       offer(call, key)
     elseif
       rank
-      and (not key.lock or is_reserved_from(call, key, waiter, since_us))
+      and (not values[key.lock_at] or is_reserved_from(call, key, waiter, since_us))
       and may_reserve(key.queue_name, KEYS[2], call.now_us, score)
     then
-      put_back(call, key, waiter)
-      store.set(key, 'lock', reservation, reserved_ms)
+      put_back(key, waiter, claimant_of(call, key))
+      store.set(call, key.lock_at, reservation, reserved_ms)
     end
   end
 end
@@ -151,7 +150,7 @@ end
   Output  the waiter's rank from 0, or nil if it couldn't join
 ]]
 local function join(call, keys, held_key, waiter, since_us, leaves_others)
-  local rank = enqueue(call, held_key, waiter, score_in(held_key, since_us))
+  local rank = enqueue(held_key, waiter, score_in(held_key, since_us))
   if leaves_others == '1' then
     for _, key in ipairs(keys) do
       if key ~= held_key then
@@ -208,7 +207,7 @@ end
           or else `missing` with the detail { 0, the holder or false }
 ]]
 local function stay(call, key, waiter, score)
-  local holder, end_ms = store.holder_of(call, key)
+  local holder, end_ms = store.holder_of(call, key.lock_at)
   if not holder or holder == waiter or claimant_of(call, key) == waiter then
     return STATUS.missing, { 0, holder }
   end
@@ -223,7 +222,7 @@ local function stay(call, key, waiter, score)
     return STATUS.missing, { 0, holder }
   end
 
-  renew(call, key)
+  renew(key)
   return STATUS.granted
 end
 
@@ -232,6 +231,7 @@ return {
   hand_on = hand_on,
   join = join,
   yields = yields,
+  claimant_of = claimant_of,
   put_back = put_back,
   claim = claim,
   remove = remove,

@@ -33,7 +33,7 @@ end
 
 -- Returns the bound in the set, if there is one (J2). It counts only while the record names the readers.
 local function stored_bound_of(key)
-  if string.match(key.record or '', '^%d+ %d+ (.*)$') ~= READERS then
+  if string.match(values[key.record_at] or '', '^%d+ %d+ (.*)$') ~= READERS then
     return nil
   end
   local score = tonumber(score_of(key, ''))
@@ -42,12 +42,12 @@ end
 
 -- Returns the fence that a reader's proposal must exceed; nil if the record is another program's (J2).
 local function bound_of(call, key)
-  local fence = store.fence_of(key)
+  local fence = store.fence_of(values[key.record_at])
   local stored_bound = stored_bound_of(key)
   if stored_bound then
     return math.min(stored_bound, fence)
   end
-  local holder, end_ms = store.holder_of(call, key)
+  local holder, end_ms = store.holder_of(call, key.lock_at)
   if end_ms and not holder then
     -- The lock ended without a release, so its end counts as a fence (N4).
     return math.max(fence, end_ms * 1000)
@@ -56,8 +56,8 @@ local function bound_of(call, key)
 end
 
 -- Returns whether a writer that still listens began to wait before the reader did (J5).
-local function is_behind_writer(call, key, waiter, since_us)
-  if not call.has_waiters then
+local function is_behind_writer(key, waiter, since_us)
+  if not values[2] then
     return false
   end
   -- A reader that hasn't waited yet arrives now.
@@ -92,16 +92,21 @@ local function write_lock_and_record(call, key, fence)
   -- The last end may be long past while the fence is recent.
   local record_ttl = integer_text(math.max(lock_ttl_ms, math.max(0, remaining_ms) + fence_ttl_ms))
 
-  store.set(key, 'lock', READERS, integer_text(lock_ttl_ms))
+  store.set(call, key.lock_at, READERS, integer_text(lock_ttl_ms))
   if fence then
-    store.set(key, 'record', integer_text(fence) .. ' ' .. integer_text(end_ms) .. ' ' .. READERS, record_ttl)
+    store.set(
+      call,
+      key.record_at,
+      integer_text(fence) .. ' ' .. integer_text(end_ms) .. ' ' .. READERS,
+      record_ttl
+    )
   end
   redis.call('PEXPIRE', key.readers_name, record_ttl)
 end
 
 -- Returns whether the holder is a reader of the key, and hasn't ended (J3).
 local function has(call, key, holder)
-  local end_ms = store.holder_of(call, key) == READERS and tonumber(score_of(key, holder))
+  local end_ms = store.holder_of(call, key.lock_at) == READERS and tonumber(score_of(key, holder))
   return end_ms and end_ms >= call.now_ms
 end
 
@@ -129,8 +134,8 @@ local function view(call, key, holder, proposal, waiter, since_us)
     return holder, math.max(bound, proposal), false
   end
   -- A reader may join other readers, unless a writer waits (J1, J5).
-  local key_holder = store.holder_of(call, key)
-  if key_holder == READERS and score_of(key, '') and not is_behind_writer(call, key, waiter, since_us) then
+  local key_holder = store.holder_of(call, key.lock_at)
+  if key_holder == READERS and score_of(key, '') and not is_behind_writer(key, waiter, since_us) then
     return false, bound, false
   end
   return key_holder, bound, false
@@ -145,7 +150,7 @@ end
 ]]
 local function open(call, key)
   local stored_bound = stored_bound_of(key)
-  local has_readers = key.lock == READERS
+  local has_readers = values[key.lock_at] == READERS
   if has_readers and stored_bound then
     return nil
   end
@@ -193,7 +198,7 @@ local function add_to_all(call, keys, holder, proposal, ttl_ms)
       end
       -- A reader that has ended is kept as long as a lock would be (N10).
       redis.call('ZREMRANGEBYSCORE', key.readers_name, 0, '(' .. integer_text(call.now_ms - linger_ms))
-      write_lock_and_record(call, key, math.max(store.fence_of(key), proposal))
+      write_lock_and_record(call, key, math.max(store.fence_of(values[key.record_at]), proposal))
     end
   end
 end
@@ -205,10 +210,10 @@ end
   Output  nothing
 ]]
 local function extend(call, key, holder, ttl_ms)
-  local was_writer = key.lock == holder
+  local was_writer = values[key.lock_at] == holder
   local old_end_ms
   if was_writer then
-    local _, recorded_end_ms = store.holder_of(call, key)
+    local _, recorded_end_ms = store.holder_of(call, key.lock_at)
     old_end_ms = recorded_end_ms or 0
     open(call, key)
   else
@@ -216,8 +221,8 @@ local function extend(call, key, holder, ttl_ms)
   end
 
   redis.call('ZADD', key.readers_name, integer_text(math.max(call.now_ms + ttl_ms, old_end_ms)), holder)
-  write_lock_and_record(call, key, store.fence_of(key))
-  if was_writer and call.has_waiters then
+  write_lock_and_record(call, key, store.fence_of(values[key.record_at]))
+  if was_writer and values[2] then
     load_module('queue').wake(key.name, key.queue_name, true)
   end
 end
@@ -229,15 +234,15 @@ end
   Output  whether the holder was a reader
 ]]
 local function remove(call, key, holder)
-  local end_ms = key.lock == READERS and tonumber(score_of(key, holder))
+  local end_ms = values[key.lock_at] == READERS and tonumber(score_of(key, holder))
   if not end_ms or end_ms < 0 then
     return false
   end
   redis.call('ZREM', key.readers_name, holder)
   if last_end_of(key) < 0 then
-    store.free_lock(key)
+    store.free_lock(call, key.lock_at)
   else
-    write_lock_and_record(call, key, store.fence_of(key))
+    write_lock_and_record(call, key, store.fence_of(values[key.record_at]))
   end
   return true
 end
@@ -262,14 +267,17 @@ local function note_released(call, key, holder, tombstone)
   end
 
   -- At maxmemory, a DEL lets the ZADD pass (R1).
-  store.delete_freed()
+  store.delete_freed(call)
   if type(redis.pcall('ZADD', key.readers_name, integer_text(-tombstone), holder)) == 'table' then
     return false
   end
 
   -- Two limits keep the set small: the age of its tombstones, and their number.
   if bound < call.now_us - 2 * RELEASED_KEPT_US then
-    raise_bound(key, integer_text(-math.min(call.now_us - RELEASED_KEPT_US, store.fence_of(key))))
+    raise_bound(
+      key,
+      integer_text(-math.min(call.now_us - RELEASED_KEPT_US, store.fence_of(values[key.record_at])))
+    )
   end
   if redis.call('ZCOUNT', key.readers_name, '-inf', '(0') > RELEASED_MAX + 1 then
     local middle = math.floor(RELEASED_MAX / 2)

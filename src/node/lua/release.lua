@@ -21,6 +21,8 @@
 
 local store = load_module('store')
 
+-- include tombstone.lua
+
 --[[
   Raises a key's fence to the tombstone (R2).
 
@@ -28,7 +30,7 @@ local store = load_module('store')
   Output  whether the fence is at least the tombstone now
 ]]
 local function raise_fence(call, key, tombstone)
-  local fence = store.fence_of(key)
+  local fence = store.fence_of(values[key.record_at])
   if not fence then
     return false
   elseif fence >= tombstone then
@@ -37,14 +39,14 @@ local function raise_fence(call, key, tombstone)
 
   local record = store.integer_text(tombstone)
   local record_ttl_ms = ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]
-  local _, end_ms = store.holder_of(call, key)
+  local _, end_ms = store.holder_of(call, key.lock_at)
   if end_ms then
     -- The record keeps naming another holder's lock, and outlives it (N10).
     local remaining_ms = math.max(0, end_ms - call.now_ms)
-    record = record .. ' ' .. store.integer_text(end_ms) .. ' ' .. key.lock
+    record = record .. ' ' .. store.integer_text(end_ms) .. ' ' .. values[key.lock_at]
     record_ttl_ms = math.max(record_ttl_ms + remaining_ms, redis.call('PTTL', key.name))
   end
-  local failure = store.set(key, 'record', record, store.integer_text(record_ttl_ms))
+  local failure = store.set(call, key.record_at, record, store.integer_text(record_ttl_ms))
   return not failure
 end
 
@@ -55,16 +57,16 @@ end
   Output  whether a waiter was notified
 ]]
 local function release_key(call, key, holder, proposal, is_quiet)
-  local was_writer = key.lock == holder
+  local was_writer = values[key.lock_at] == holder
   if was_writer then
-    store.free_lock(key)
+    store.free_lock(call, key.lock_at)
   elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
     return false
   end
 
   -- After a reader, other readers may still hold the key.
-  local other_holder, end_ms = store.holder_of(call, key)
-  if is_quiet or not call.has_waiters or other_holder then
+  local other_holder, end_ms = store.holder_of(call, key.lock_at)
+  if is_quiet or not values[2] or other_holder then
     return false
   end
   local is_notified, reservation, reserved_ms, writer =
@@ -78,7 +80,7 @@ local function release_key(call, key, holder, proposal, is_quiet)
     if end_ms then
       raise_fence(call, key, end_ms * 1000)
     end
-    store.set(key, 'lock', reservation, reserved_ms) -- Keeps the key for that waiter (Q9).
+    store.set(call, key.lock_at, reservation, reserved_ms) -- Keeps the key for that waiter (Q9).
   end
   return is_notified
 end
@@ -99,20 +101,20 @@ local function release(call, keys, holder, proposal, is_quiet)
   -- The tombstone is at most leadUs ahead, so that a client with a bad clock can't block the key (R2).
   local tombstone = proposal + 0
   local is_owing = false
-  if tombstone > call.proposal_max then
+  local is_cut_short = tombstone > call.proposal_max
+  if is_cut_short then
     tombstone = call.proposal_max
-    is_owing = true
   end
   for position = 1, #keys do
     local key = keys[position]
-    -- Usually the fence is this proposal already. Comparing the text saves 8% of a release in a batch.
-    local has_tombstone = string.sub(key.record or '', 1, FENCE_DIGITS) == proposal
-    if not has_tombstone and not raise_fence(call, key, tombstone) then
-      is_owing = true
+    if not has_tombstone(values[key.record_at], proposal) then
+      is_owing = not raise_fence(call, key, tombstone) or is_cut_short or is_owing
     end
     -- The fence doesn't bound readers, so they have tombstones of their own (J4).
-    if key.is_shared and not load_module('readers').note_released(call, key, holder, tombstone) then
-      is_owing = true
+    if key.is_shared then
+      is_owing = not load_module('readers').note_released(call, key, holder, tombstone)
+        or is_cut_short
+        or is_owing
     end
   end
 

@@ -15,9 +15,9 @@ local function read_values(count)
   if count <= UNPACK_MAX then
     return redis.call('MGET', unpack(KEYS, 1, count))
   end
-  local values = redis.call('MGET', unpack(KEYS, 1, UNPACK_MAX))
+  local read = redis.call('MGET', unpack(KEYS, 1, UNPACK_MAX))
   for index = UNPACK_MAX + 1, count do
-    values[index] = redis.call('MGET', KEYS[index])[1]
+    read[index] = redis.call('MGET', KEYS[index])[1]
   end
-  return values
+  return read
 end

@@ -2,14 +2,13 @@
   VOTE runs a batch of independent requests (acquire, extend, release, leave, stay), and answers each.
 
   Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md). Rules such
-  as N1 are those of spec/algorithm.md. node-state.ts has the same rules; test/contract/scripts.test.ts
-  compares the two.
+  as N1 are those of spec/algorithm.md.
 
   KEYS
     1     the marker, which describes the node's incarnation: the time since its last data loss
     2     the waiting flag, which exists while any key may have waiters
     3…    two for each key of each request: its lock, and its record (store.lua)
-    then  request by request, the queues and the readers of its keys (requests.lua)
+    then  request by request, the queues and the readers of its keys
     last  the list of records, unless the client keeps every record for its fenceTtlMs (N11)
 
   ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
@@ -25,15 +24,19 @@
     10  horizonMs      H: the longest ttl that the marker need record (N3)
     11  tauUs          τ: the client's estimate of the node's time (N8)
     12  provenUntilUs  until this time, the incarnation needs no check by INFO (G11)
-    13  opcodes        the operation of each request, and its number of keys and fields (requests.lua)
+    13  opcodes        the operation of each request, and its number of keys and fields
     14…                the fields of each request, such as holder and proposal
+
+  The opcodes have two characters for each key. The first is the operation's letter, in upper case if the
+  key is shared (J1). The second is a digit: the request's number of fields at its first key, and 0 at its
+  other keys. So `a2A0r2` acquires two keys, the second one shared, and then releases one.
 
   Reply
     If all requests were granted and the client's marker is current: the node's time in µs. Otherwise
     { the time, one STATUS letter per request, the marker if it is news or else '', details… },
     with one detail for each request whose status has one.
 
-  To follow an acquire, read steps 1 and 3 here, then acquire.lua.
+  To follow an acquire, read this file and grant.lua. If anything is in its way, acquire.lua comes between them.
 
   `-- include FILE` inserts that file. Arguments are strings, and `text + 0` converts one to a number.
 ]]
@@ -50,161 +53,146 @@ end
 -- include admission.lua
 
 local now_us = read_time_us()
-local now_ms = math.floor(now_us / 1000)
-
--- The two bounds on time (N8).
-local window_us = ARGV[CALL.windowUs]
-local is_in_window = window_us == '0' or math.abs(ARGV[CALL.tauUs] - now_us) <= window_us + 0
-local proposal_max = now_us + ARGV[CALL.leadUs]
-
--- The opcodes have two characters for each key.
 local opcodes = ARGV[CALL.opcodes]
--- The marker, the waiting flag, and every lock and record: values[i] is stored under KEYS[i].
-local values = read_values(2 + #opcodes)
-
--- Only acquires and extensions check the incarnation (N1). If the client's copy of the marker is current, so
--- are the floor and the end of the quarantine that it sent.
-local is_marker_known = string.find(opcodes, LOCKING_OPS) and is_current_marker(values[1], now_us)
+-- The position in KEYS of the last record.
+local records_end = 2 + #opcodes
+-- values[i] is stored under KEYS[i], or false. All modules use this table, and every write updates it.
+local values = read_values(records_end)
 
 -- include effects.lua
-
--- The node itself lists the keys that get a record, since their client may end at any moment (N11).
-local function list_new_records(names)
-  if names[1] and KEYS[#KEYS] == KEYS[1] .. LIST_SUFFIX then
-    -- include record-list.lua
-    -- A time in the future would keep a record beyond any limit, so the earlier clock counts.
-    local tau_text = ARGV[CALL.tauUs]
-    add_to_list(KEYS[#KEYS], names, tau_text + 0 <= now_us and tau_text or string.format('%.0f', now_us))
-  end
-end
-
--- Step 2: a fast path grants the plain requests at the start of the batch. Step 3 would do the same.
-
-local first_letter = string.byte(opcodes)
--- A grant needs the known incarnation, the end of its quarantine, and a timely request (N1, N2, N8).
-local may_grant = is_marker_known and now_us >= ARGV[CALL.votesFromUs] + 0 and is_in_window
-local has_waiters = values[2]
-local granted_count = 0
-if first_letter == OP.acquire and may_grant then
-  -- include fast-acquire.lua
-  local new_records
-  granted_count, new_records = fast_acquire(opcodes, values, now_ms, proposal_max)
-  list_new_records(new_records)
-elseif first_letter == OP.extend and may_grant then
-  -- include fast-extend.lua
-  granted_count = fast_extend(opcodes, values, now_ms)
-elseif first_letter == OP.release and not has_waiters then
-  -- include fast-release.lua
-  granted_count = fast_release(opcodes, values, proposal_max)
-end
-local is_done = 2 * granted_count == #opcodes
-if is_done then
-  return now_us
-end
-
--- Step 3: run the other requests, in order.
-
 -- include modules.lua
--- include requests.lua
 
--- What all requests of the batch share. The modules' functions take it as their first argument.
+-- Step 2: decide whether the node may vote. Only acquires and extensions need that.
+
+local is_voting = string.find(opcodes, LOCKING_OPS)
+local is_marker_known = is_voting and is_current_marker(values[1], now_us)
+local window_us = ARGV[CALL.windowUs]
+local tau_us = is_voting and ARGV[CALL.tauUs] + 0
+
+-- What all requests of the batch share.
 local call = {
   now_us = now_us,
-  now_ms = now_ms,
-  is_in_window = is_in_window,
-  proposal_max = proposal_max,
+  now_ms = math.floor(now_us / 1000),
+  -- The two bounds on time (N8).
+  is_in_window = is_voting and (window_us == '0' or math.abs(tau_us - now_us) <= window_us + 0),
+  proposal_max = now_us + ARGV[CALL.leadUs],
   is_marker_known = is_marker_known,
-  -- The marker's text, or false. Only marker.lua changes it.
-  marker = values[1],
-  -- Whether any key may have waiters. Only queue.lua changes it.
-  has_waiters = has_waiters,
-  -- { is_admitted, votes_from_us, floor }, from the first acquire or extension on.
-  admission = nil,
+  -- Every new fence must exceed it (N4).
+  floor = false,
+  -- Lock names: those to delete, and those that had no record before.
+  freed = false,
+  new_records = {},
 }
 
---[[
-  Checks the incarnation and its quarantine (N1, N2). The first time, it sets call.admission: from the
-  client's copy of the marker if that is current, or else from the node's.
+-- The end of the quarantine; nil unless the client knows the incarnation (N1). If its copy of the marker is
+-- current, so is what it sent.
+local votes_from_us
+if is_marker_known then
+  votes_from_us, call.floor = ARGV[CALL.votesFromUs] + 0, ARGV[CALL.floor] + 0
+elseif is_voting then
+  votes_from_us, call.floor = load_module('marker').read_admission(call)
+end
+-- A young incarnation may have forgotten locks that are still held (N2).
+local refusal = not votes_from_us and STATUS.unadmitted or now_us < votes_from_us and STATUS.quarantined
+-- A marker that the client knows has recorded the usual ttl already (N3).
+local is_ready = is_marker_known and not refusal
+local ttl_ms, end_text, lock_ttl, record_ttl
+if is_ready then
+  -- include times.lua
+  end_text, lock_ttl, record_ttl = times_for(call)
+end
 
-  Input   the call
-  Output  the status and detail of a refusal, or nothing if the node may vote
-]]
-local function check_admission(call)
-  if not call.admission and call.is_marker_known then
-    call.admission = {
-      is_admitted = true,
-      votes_from_us = ARGV[CALL.votesFromUs] + 0,
-      floor = ARGV[CALL.floor] + 0,
-    }
-  elseif not call.admission then
-    call.admission = load_module('marker').read_admission(call)
+-- Step 3: run the requests, in order. Each function is created when a request first needs it.
+
+local grant_key, release_key, is_settled, extend_key, read_holder
+local first, next_set, next_field = 3, records_end + 1, CALL.count + 1
+-- The last position of each lock name, since a later request must see what an earlier one wrote.
+local positions = records_end > 4 and {}
+local reply, request_count = nil, 0
+local byte, arguments = string.byte, ARGV
+
+for at = 3, records_end, 2 do
+  if positions then
+    local name = KEYS[at]
+    local earlier = positions[name]
+    if earlier then
+      load_module('store').delete_freed(call)
+      values[at], values[at + 1] = values[earlier], values[earlier + 1]
+    end
+    positions[name] = at
   end
 
-  -- The incarnation must be the one that the client knows (N1).
-  if not call.admission.is_admitted then
-    return STATUS.unadmitted
-  end
-  -- A young incarnation may have forgotten locks that are still held (N2).
-  if call.now_us < call.admission.votes_from_us then
-    return STATUS.quarantined, call.admission.votes_from_us
+  -- Opcodes and KEYS both have two entries for each key, but KEYS begins with two others.
+  local letter, digit, _, next_digit = byte(opcodes, at - 2, at + 1)
+  if next_digit ~= ZERO then
+    -- This is a request's last key. Usually it is its only one, and nothing is in the way.
+    local holder = arguments[next_field]
+    local status, detail
+    if letter == OP.acquire and digit == ZERO + BID_FIELDS and is_ready and not values[at] then
+      if not grant_key then
+        -- include grant.lua
+        grant_key = grant
+      end
+      if not grant_key(call, at, holder, arguments[next_field + 1], end_text, lock_ttl, record_ttl) then
+        status, next_field = STATUS.granted, next_field + BID_FIELDS
+      end
+    elseif letter == OP.release and digit == ZERO + BID_FIELDS and values[at] == holder and not values[2] then
+      if not release_key then
+        -- include free.lua
+        -- include tombstone.lua
+        release_key, is_settled = free_lock, has_tombstone
+      end
+      if is_settled(values[at + 1], arguments[next_field + 1]) then
+        release_key(call, at)
+        status, next_set, next_field = STATUS.granted, next_set + 1, next_field + BID_FIELDS
+      end
+    elseif letter == OP.extend and digit == ZERO + 1 and is_ready and call.is_in_window then
+      if not extend_key then
+        -- include holder.lua
+        -- include prolong.lua
+        extend_key, read_holder, ttl_ms = prolong, holder_of, ARGV[CALL.ttlMs] + 0
+      end
+      local key_holder, end_ms, fence_text = read_holder(call, at)
+      if key_holder == holder and (not values[2] or redis.pcall('ZCARD', KEYS[next_set]) == 0) then
+        extend_key(call, at, holder, end_ms, fence_text, ttl_ms, end_text, lock_ttl, record_ttl)
+        status, next_set, next_field = STATUS.granted, next_set + 1, next_field + 1
+      end
+    end
+
+    if not status then
+      next_set, next_field, status, detail =
+        load_module('requests')(call, first, at, next_set, next_field, refusal, votes_from_us)
+    end
+    if reply or status ~= STATUS.granted then
+      reply = reply or { now_us, string.rep(STATUS.granted, request_count), '' }
+      reply[2] = reply[2] .. status
+      reply[#reply + 1] = detail
+    end
+    first, request_count = at + 2, request_count + 1
   end
 end
 
---[[
-  Runs one request.
-
-  Input   the call; the request's operation and keys; then its fields
-  Output  its status, and a detail if that status has one
-]]
-local function run_request(call, operation, keys, ...)
-  if operation == OP.release then
-    return load_module('release')(call, keys, ...)
-  elseif operation == OP.leave then
-    return load_module('queue').leave(call, keys, ...)
-  elseif operation == OP.stay then
-    return load_module('queue').stay(call, keys[1], ...)
-  end
-
-  local refusal, detail = check_admission(call)
-  if refusal then
-    return refusal, detail
-  elseif operation == OP.acquire then
-    return load_module('acquire')(call, keys, ...)
-  elseif operation == OP.extend then
-    return load_module('extend')(call, keys, ...)
-  end
+if call.freed then
+  -- include freed.lua
+  delete_freed(call)
 end
 
--- The details are appended to the reply. Step 4 fills in the statuses and the marker.
-local reply = { now_us, '', '' }
-local statuses = ''
-local is_all_granted = true
-for operation, keys, first_field, last_field in each_request(opcodes, values) do
-  local status, detail
-  if #statuses < granted_count then
-    status = STATUS.granted -- In step 2.
-  else
-    status, detail = run_request(call, operation, keys, unpack(ARGV, first_field, last_field))
-  end
-  statuses = statuses .. status
-  if status ~= STATUS.granted then
-    is_all_granted = false
-    reply[#reply + 1] = detail
-  end
+-- The node itself lists the keys that got a record, since their client may end at any moment (N11).
+if call.new_records[1] and KEYS[next_set] then
+  -- include record-list.lua
+  -- A time in the future would keep a record beyond any limit, so the earlier clock counts.
+  local is_tau_earlier = tau_us and tau_us <= now_us
+  add_to_list(
+    KEYS[next_set],
+    call.new_records,
+    is_tau_earlier and ARGV[CALL.tauUs] or string.format('%.0f', now_us)
+  )
 end
-
--- The locks that the batch has freed share one DEL (R1).
-local store = load_module('store')
-store.delete_freed()
-list_new_records(store.new_records)
 
 -- Step 4: reply. A client whose copy of the marker is out of date gets the new one.
 
-local is_admitted = is_marker_known or (call.admission and call.admission.is_admitted)
-local has_new_marker = is_admitted and call.marker ~= ARGV[CALL.marker]
-if is_all_granted and not has_new_marker then
-  return now_us
+if votes_from_us and values[1] ~= ARGV[CALL.marker] then
+  reply = reply or { now_us, string.rep(STATUS.granted, request_count) }
+  reply[3] = values[1]
 end
-reply[2] = statuses
-reply[3] = has_new_marker and call.marker or ''
-return reply
+return reply or now_us

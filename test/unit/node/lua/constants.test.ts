@@ -24,7 +24,6 @@ test("the Lua marker offsets are 1-based and match the marker text", () => {
 test("the Lua lengths and channel name match real values", () => {
   expect(lua.NO_REPLID).toHaveLength(REPLID.length);
   expect(String(NOW_US)).toHaveLength(lua.FENCE_DIGITS);
-  expect(`${NOW_US} ${NOW_US / 1_000} `).toHaveLength(lua.RECORD_END_TO);
   expect(lua.NOTICE_CHANNEL).toBe("holdfast:wake:");
 });
 

@@ -1,4 +1,4 @@
-/** The fast path for a batch of releases (lua/fast-release.lua) keeps the rules of release.lua. */
+/** The rules of a release hold for each one in a batch. */
 import { once } from "node:events";
 
 import { Redis } from "ioredis";
@@ -61,10 +61,10 @@ test("R2: a release in a batch raises a fence that is below its proposal", async
   expect(await redis.mget("b", fenceKey("b"))).toEqual([null, String(PAST_US + 1)]);
 });
 
-test("R2: a release in a batch owes its tombstone if the proposal is too far ahead", async () => {
+test("R2: a release in a batch owes its tombstone if the proposal is too far ahead, and above the fence", async () => {
   await storeLock("b", FUTURE_US);
-  const statuses = await statusesOf(release("a"), release("b", { proposal: FUTURE_US }));
-  expect(statuses).toBe(STATUS.granted + STATUS.owing);
+  const statuses = await statusesOf(release("a", { proposal: FUTURE_US }), release("b", { proposal: FUTURE_US }));
+  expect(statuses).toBe(STATUS.owing + STATUS.granted);
 });
 
 test("a later request of the batch finds the released key free", async () => {
