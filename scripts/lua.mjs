@@ -4,9 +4,12 @@
 //
 // `-- include FILE` inserts that file, names in capitals become their values from constants.ts, and comments and indentation
 // are removed. A file may use only the names that it declares or includes, so no variable is shared unseen.
+//
+// --changed prints the module instead, with the files replaced that its input has as JSON. Mutants use that.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
+import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import luaparse from "luaparse";
@@ -30,6 +33,9 @@ const GLOBALS = new Set(
 /** The only names that a file may use without declaring or including them: vote.lua gives them to its modules. */
 const SHARED = new Set(["load_module", "values"]);
 
+const isChanged = process.argv[1] === fileURLToPath(import.meta.url) && process.argv[2] === "--changed";
+/** @type {Record<string, string>} */
+const changed = isChanged ? JSON.parse(readFileSync(0, "utf8")) : {};
 const constants = await constantsOf(withoutEnding(CONSTANTS));
 const files = readdirSync(join(root, FOLDER))
   .filter((file) => file.endsWith(".lua"))
@@ -45,7 +51,8 @@ const scripts = files
   });
 const text = `/** ${HEADER} */\n${scripts.join("")}`;
 
-update(join(root, TARGET), text);
+if (isChanged) process.stdout.write(text);
+else update(join(root, TARGET), text);
 
 // The simulation's interpreter. As a module, it reaches every place that its code does, such as a user's bundle.
 const binary = readFileSync(join(root, "node_modules", LUA_PACKAGE, "dist/liblua5.1.wasm")).toString(
@@ -72,7 +79,7 @@ function moduleSaying(sentence) {
 
 /** @param {string} file */
 function sourceOf(file) {
-  return readFileSync(join(root, FOLDER, file), "utf8");
+  return changed[file] ?? readFileSync(join(root, FOLDER, file), "utf8");
 }
 
 /**

@@ -147,7 +147,13 @@ async function locksOn(server: Counted, prefix: string, voting: Voting) {
   const callOf = (batch: EncodedRequest[]): Wire =>
     size === 1 && batch[0]?.opcodes === LONE_RELEASE
       ? loneReleaseCall(batch[0], wireOf([WAITING_KEY]))
-      : voteCall(batch, head, tauUs, isGuarded ? 0 : tauUs + 1_000 * ttlMs, callKeysOf(OWN_KEYS, listsRecords));
+      : voteCall(
+          batch,
+          head,
+          tauUs,
+          isGuarded ? 0 : tauUs + 1_000 * ttlMs,
+          callKeysOf(OWN_KEYS, listsRecords),
+        );
   return async (step: keyof ReturnType<typeof stepsOf>): Promise<number> => {
     const expected = locks[0]![step][1];
     const requests = locks.map((lock) => encodeRequest(lock[step][0], ttlMs));

@@ -232,7 +232,14 @@ export class SimServer {
   /** Whether the server could grant one of these keys to a client other than `holder`. */
   isOpenTo(keys: readonly string[], holder: string, { clockWindowMs, silenceMs }: OpenTerms): boolean {
     const marker = this.#markerFor(keys[0] ?? "");
-    const facts = { ...this.#facts, history: historyOf(this.#facts, this.cluster !== undefined) };
+    const { runId, replicationId, wasReplica, evictedKeys } = this.#facts;
+    const facts = {
+      runId,
+      replicationId,
+      wasReplica,
+      evictedKeys,
+      history: historyOf(this.#facts, this.cluster !== undefined),
+    };
     if (this.state === "dead" || marker === undefined || !isSameIncarnation(marker, facts)) return false;
     const isOld = marker.declared === "init" || this.nowUs() >= marker.sinceUs + silenceMs * 1_000;
     const isInTime = clockWindowMs === 0 || Math.abs(this.skewMs) <= clockWindowMs;
@@ -462,9 +469,8 @@ export class SimServer {
   }
 
   #onKeys(command: string, [first = "", ...words]: string[]): Reply {
-    const sha = command === "EVAL" ? this.#load(first) : command === "EVALSHA" ? first : undefined;
-    const script = sha === undefined ? undefined : this.#scripts.get(sha);
-    if (sha !== undefined && script === undefined)
+    const script = this.#scripts.get(command === "EVAL" ? this.#load(first) : first);
+    if (command === "EVALSHA" && script === undefined)
       return { error: "NOSCRIPT No matching script. Please use EVAL." };
     const error = this.cluster?.refusalOf(script === undefined ? first : (words[1] ?? ""));
     if (error !== undefined) return { error };

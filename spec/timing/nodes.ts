@@ -78,7 +78,11 @@ export const NODES: Model = {
     "runs(kind)": {
       in: "lua:run_request(call, first, last, next_set, next_field, refusal)",
       reaches: "run_operation()",
-      where: { refusal: "voteRefusal", "string.byte(_, first - 2, first - 1)": "[kind]", "_ < LOWER_CASE_A": "false" },
+      where: {
+        refusal: "voteRefusal",
+        "string.byte(_, first - 2, first - 1)": "[kind]",
+        "_ < LOWER_CASE_A": "false",
+      },
     },
 
     // N4 to N8
@@ -108,19 +112,20 @@ export const NODES: Model = {
       value: "grant(_, _, _, _, _, _, _, it)",
       where: { fence: "largestFence" },
     },
-    "grants(given)": {
+    "grantsAbove(bound)": {
       in: "lua:grant(call, at, holder, proposal_text, end_text, lock_ttl, record_ttl, fence, is_shared)",
       reaches: "is_shared",
       where: {
         call: "voteCall",
         "call.floor": "marker.floor",
-        fence: "given",
+        fence: "bound",
         proposal_text: "1000 * proposal",
         "values[at + 1]": "true",
         "fence_of()": "1000 * key.fence",
       },
     },
-    isGranted: "(findsNoObstacle && grants(fenceOfGrant)) || (plainAcquireRuns && grants(undefined))",
+    isGranted:
+      "(findsNoObstacle && grantsAbove(fenceOfGrant)) || (plainAcquireRuns && grantsAbove(undefined))",
 
     // J7
     reservationRaisesFence: {
@@ -159,7 +164,13 @@ export const NODES: Model = {
     extendedEnd: {
       in: "lua:prolong(call, at, holder, old_end_ms, fence_text, ttl_ms, end_text)",
       value: "fence_text .. ' ' .. it .. ' ' .. holder",
-      where: { ...CALL, old_end_ms: "key.end", ttl_ms: "ttl", end_text: "newEnd", "prolong_expiry(_, _lock_ttl)": "hasLongerExpiry" },
+      where: {
+        ...CALL,
+        old_end_ms: "key.end",
+        ttl_ms: "ttl",
+        end_text: "newEnd",
+        "prolong_expiry(_, _lock_ttl)": "hasLongerExpiry",
+      },
     },
     extendedReaderEnd: {
       in: "lua:readers.extend(call, key, holder, ttl_ms)",
@@ -173,7 +184,11 @@ export const NODES: Model = {
     },
     readerHolds: {
       in: "lua:has(call, key, holder)",
-      where: { ...CALL, "_.holder_of(call, key.lock_at) == READERS": "true", "score_of(key, holder)": "key.end" },
+      where: {
+        ...CALL,
+        "_.holder_of(call, key.lock_at) == READERS": "true",
+        "score_of(key, holder)": "key.end",
+      },
     },
 
     // A1, A2, P5

@@ -63,7 +63,10 @@ test("R2: a release in a batch raises a fence that is below its proposal", async
 
 test("R2: a release in a batch owes its tombstone if the proposal is too far ahead, and above the fence", async () => {
   await storeLock("b", FUTURE_US);
-  const statuses = await statusesOf(release("a", { proposal: FUTURE_US }), release("b", { proposal: FUTURE_US }));
+  const statuses = await statusesOf(
+    release("a", { proposal: FUTURE_US }),
+    release("b", { proposal: FUTURE_US }),
+  );
   expect(statuses).toBe(STATUS.owing + STATUS.granted);
 });
 

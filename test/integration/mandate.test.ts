@@ -12,7 +12,6 @@ import { startNode } from "../../lab/chaos/servers/cluster.ts";
 import { startReplicaSet } from "../../lab/chaos/servers/replica-set.ts";
 import {
   decodeMandate,
-  keptRecord,
   mandateCall,
   mandateKey,
   type MandateRecord,
@@ -128,3 +127,12 @@ test("errors and nodes() report a missing replica, and locking resumes when it r
   await replica?.start();
   await (await waiting).release();
 });
+
+/** What the node stores. A late request for an earlier incarnation leaves the record of the `present` one, which the marker names. */
+function keptRecord(
+  old: MandateRecord | undefined,
+  reply: MandateRecord,
+  present: string | undefined,
+): MandateRecord {
+  return old === undefined || old.incarnation !== present || reply.incarnation === present ? reply : old;
+}

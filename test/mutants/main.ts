@@ -48,9 +48,7 @@ const ENDLESS_TESTS_MAX = 2;
 const NOT_THE_LOCK = /^src\/clock\//;
 
 const isWholeRun = flags.only.includes("");
-const kernelSources = kernelFiles()
-  .filter((file) => file.endsWith(".ts"))
-  .map((file) => `src/${file}`);
+const kernelSources = kernelFiles().map((file) => `src/${file}`);
 const runners = Array.from({ length: wholeNumber("jobs", flags.jobs) }, () => new TestProcess());
 let judged = 0;
 
@@ -62,7 +60,10 @@ if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${fla
 
 /** A mutant that changes nothing always survives. So a function is guarded if no more survive than equivalent.ts explains. */
 async function kernel(): Promise<void> {
-  const kernelSites = kernelSources.flatMap((file) => sitesIn(file, slips));
+  // equivalent.ts doesn't explain the survivors in the Lua yet.
+  const kernelSites = kernelSources
+    .filter((file) => !isWholeRun || file.endsWith(".ts"))
+    .flatMap((file) => sitesIn(file, slips));
   const sites = kernelSites.filter(isChosen);
   const suite = new Suite(testFiles("test/unit", "test/scripted"), kernelSites, { stepsMax: QUICK_STEPS });
   const owners = [...sites.map(({ owner }) => owner), ...(isWholeRun ? Object.keys(EQUIVALENT) : [])];

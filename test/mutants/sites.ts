@@ -3,6 +3,8 @@ import { readFileSync } from "node:fs";
 
 import { parseAst } from "rolldown/parseAst";
 
+import { luaSitesIn } from "./lua-sites.ts";
+
 export interface Site {
   /** `file:line:column+length change`, which `--only` matches. */
   readonly name: string;
@@ -67,6 +69,7 @@ function replacedBy(other: number | boolean): Change {
 
 /** Outer sites come before the sites within them. */
 export function sitesIn(file: string, ...kinds: readonly Changes[]): Site[] {
+  if (file.endsWith(".lua")) return luaSitesIn(file, kinds.includes(weakenings));
   const source = readFileSync(file, "utf8");
   const sites: Site[] = [];
   const visit = (node: Syntax, place: Place, outer: string): void => {
@@ -101,12 +104,14 @@ function isSyntax(value: unknown): value is Syntax {
   return typeof value === "object" && value !== null && "type" in value;
 }
 
-/** A file's source with a switch at each of its `sites`, which must be in the order of `sitesIn`. A switch has its site's index. */
+/** A file's source with a switch at each of its `sites`, which must be in the order of `sitesIn`. A switch has its site's index, which Lua sends as a command. */
 export function withSwitches(file: string, sites: readonly Site[]): string {
   const source = readFileSync(file, "utf8");
   const insertions = sites.flatMap((site, index) => {
     if (site.file !== file) return [];
-    const [before, after] = site.wrap(`$isOn(${index})`);
+    const [before, after] = site.wrap(
+      file.endsWith(".lua") ? `(redis.call(${index}) == 1)` : `$isOn(${index})`,
+    );
     return [
       { at: site.start, order: index + 1, code: before },
       { at: site.end, order: -index - 1, code: after },

@@ -1,10 +1,11 @@
 /** Test files, bundled with a library that has a switch at each site. It runs them against one mutant at a time. */
+import { execFileSync } from "node:child_process";
 import { posix, relative, resolve, sep } from "node:path";
 
 import { rolldown } from "rolldown";
 
 import { type Site, withSwitches } from "./sites.ts";
-import type { Bundle, TestProcess, TestRun } from "./test-process.ts";
+import { type Bundle, INTERPRETER, type TestProcess, type TestRun } from "./test-process.ts";
 
 /** With a mutant, a test counts as endless after three times its usual steps, and this many more. */
 const SPARE_STEPS = 2_000_000;
@@ -159,6 +160,8 @@ async function bundleOf(files: readonly string[], sites: readonly Site[]): Promi
   const load = (id: string) => {
     if (id === entry) return `export const files = {${imports.join()}};`;
     const file = relative(".", id).replaceAll(sep, "/");
+    if (file === "src/node/scripts.ts") return scriptsWithSwitches(sites);
+    if (file === "lab/sim/redis/lua.ts") return `export { isFailure, runScript } from "${INTERPRETER}";`;
     return sites.some((site) => site.file === file) ? withSwitches(file, sites) : null;
   };
   const made = await rolldown({
@@ -172,4 +175,16 @@ async function bundleOf(files: readonly string[], sites: readonly Site[]): Promi
   const { output } = await made.generate({ format: "cjs", strict: true, codeSplitting: false });
   await made.close();
   return { code: output[0].code, sites: sites.length };
+}
+
+function scriptsWithSwitches(sites: readonly Site[]): string {
+  const files = new Set(sites.map(({ file }) => file).filter((file) => file.endsWith(".lua")));
+  const input = JSON.stringify(
+    Object.fromEntries([...files].map((file) => [posix.basename(file), withSwitches(file, sites)])),
+  );
+  return execFileSync(process.execPath, ["scripts/lua.mjs", "--changed"], {
+    input,
+    encoding: "utf8",
+    maxBuffer: 1e8,
+  });
 }

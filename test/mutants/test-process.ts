@@ -38,6 +38,8 @@ interface End {
 export type Report = { readonly starts: Start } | { readonly ends: End } | "done";
 export type TestRun = Start & End;
 
+/** The module by which a bundle gets Lua's interpreter. It outlives the jobs, since starting it takes longer than most tests. */
+export const INTERPRETER = "mutants:lua";
 export const OUT_OF_CPU = "SIGUSR2";
 export const OUT_OF_STEPS = 77;
 export const STEPS_FAILURE = "the test takes too many steps";

@@ -4,29 +4,26 @@
  */
 export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: string]>> = {
   // A node's locks
-  "NodeState.#acquire": ["a node grants a held lock", "clocks are at the limit"],
-  "NodeState.#extend": [
+  "acquire.lua:examine_keys": ["a node grants a held lock", "clocks are at the limit"],
+  "vote.lua": [
     "a node extends another holder's lock",
     "the holder returns to a node on which its lock has expired",
   ],
-  "NodeState.#decide": [
+  "grant.lua:grant": [
     "a node grants a late request, or a fence too far ahead",
     "a vote is long in transit at a restart",
   ],
-  "NodeState.#viewOf": ["a reader joins a writer", "readers and writers take turns"],
-  "StoredKey.belongsTo": [
+  "readers.lua:view": ["a reader joins a writer", "readers and writers take turns"],
+  "release.lua:release_key": [
     "a release deletes another holder's lock",
     "an expired lease is released under its successor",
   ],
-  "StoredKey.extend": ["an extended lock ends too early", "a short extension follows a long one"],
-  "StoredKey.extendReader": ["a downgraded lock ends too early", "a downgrade follows a long extension"],
-  "StoredKey.#writeReaders": ["readers leave the key free", "readers and writers take turns"],
-  "StoredKey.#readersWith": [
-    "readers come back behind a writer",
-    "a reader's token is adopted after a writer",
-  ],
-  "StoredKey.release": ["the first reader that leaves frees the key", "readers and writers take turns"],
-  "StoredKey.reserve": [
+  "prolong.lua:prolong": ["an extended lock ends too early", "a short extension follows a long one"],
+  "readers.lua:extend": ["a downgraded lock ends too early", "a downgrade follows a long extension"],
+  "readers.lua:write_lock_and_record": ["readers leave the key free", "readers and writers take turns"],
+  "readers.lua:open": ["readers come back behind a writer", "a reader's token is adopted after a writer"],
+  "readers.lua:remove": ["the first reader that leaves frees the key", "readers and writers take turns"],
+  "release.lua:raise_fence": [
     "a reservation forgets the readers that it replaces",
     "it reserves a key for a writer",
   ],
@@ -36,36 +33,39 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
 
   // A node's fences
-  "StoredKey.grant": ["a node keeps no fence", "a writer releases after the clock went back"],
-  "StoredKey.bound": [
+  "fence.lua:fence_of": ["a node keeps no fence", "a writer releases after the clock went back"],
+  "holder.lua:holder_of": [
     "an expired lock's end doesn't bound the next fence",
     "a third client asks while a clock is ahead",
   ],
-  "StoredKey.boundOfReaders": [
+  "readers.lua:bound_of": [
     "a reader gets the fence of an earlier writer",
     "a writer overtakes the request of a reader",
   ],
-  "StoredKey.addReader": [
+  "readers.lua:add_to_all": [
     "a writer gets the fence of an earlier reader",
     "a reader releases after the clock went back",
   ],
-  "StoredKey.forgetSpent": [
+  "forget.lua:floor_for": [
     "a record above the floor is dropped",
     "the clock goes back after records were dropped",
   ],
-  "NodeState.forget": [
+  "forget.lua": [
     "the floor doesn't cover the dropped records",
     "the clock goes back after records were dropped",
   ],
-  newMarker: ["the floor doesn't cover the fences that were lost", "the clock goes back at a restart"],
+  "admit.lua:new_marker": [
+    "the floor doesn't cover the fences that were lost",
+    "the clock goes back at a restart",
+  ],
 
   // Noticing a data loss
-  "NodeState.#admission": [
+  "marker.lua:read_admission": [
     "a node votes in quarantine, or as another incarnation",
     "a first-use client declares a restarted node new",
   ],
-  isSameIncarnation: ["a promotion counts as no data loss", "promotion"],
-  isUnbroken: ["an eviction, or a server that stood in, counts as no data loss", "promotion"],
+  "admission.lua:is_current_marker": ["a promotion counts as no data loss", "promotion"],
+  "admit.lua:is_continuing": ["an eviction, or a server that stood in, counts as no data loss", "promotion"],
   "NodeGuard.#call": ["a client relies on an old reading of the incarnation", "promotion"],
   verdictOn: ["a client trusts an incarnation that another server stood in for", "databases are swapped"],
   votesUntil: [
@@ -80,13 +80,9 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
 
   // The quarantine
   quarantineMs: ["the quarantine is too short", "promotion"],
-  quarantineEndUs: [
-    "a trusting client ends the quarantine for all",
-    "a first-use client declares a restarted node new",
-  ],
   quarantineOf: ["the quarantine ignores the TTLs of other clients", "a vote is in transit at a restart"],
-  "NodeState.#noteTtl": ["a node doesn't record a longer TTL", "a long lock is known from another node"],
-  continuedMarker: ["a node forgets a long TTL too early", "a vote is in transit at a restart"],
+  "marker.lua:note_ttl": ["a node doesn't record a longer TTL", "a long lock is known from another node"],
+  "admit.lua:age_ttls": ["a node forgets a long TTL too early", "a vote is in transit at a restart"],
   outstandingTtlMs: ["the TTLs of the earlier generation don't count", "a vote is in transit at a restart"],
   provisionalQuarantineMs: [
     "a node that wasn't reached counts as having granted nothing",
@@ -169,7 +165,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "a new primary's quarantine ignores the old one's mandate",
     "a holder cut off from news of the failover",
   ],
-  recordMandate: ["a first mandate is recorded by a wrong clock", "while it records its first mandate"],
+  "mandate.lua": ["a first mandate is recorded by a wrong clock", "while it records its first mandate"],
   "IncarnationWatch.accept": ["a renewed quarantine counts from an old reading", "50 ppm fast for a day"],
   uncheckedQuarantineEndUs: [
     "only the client's clock counts a renewed quarantine",

@@ -13,8 +13,10 @@ import { Worker } from "node:worker_threads";
 import * as fastCheck from "fast-check";
 import { expect, vi } from "vitest";
 
+import { isFailure, runScript } from "../../lab/sim/redis/lua.ts";
 import {
   type Bundle,
+  INTERPRETER,
   type Job,
   OUT_OF_CPU,
   OUT_OF_STEPS,
@@ -181,6 +183,7 @@ function sandbox(vitest: object, time: TestTime, isOn: (site: number) => boolean
   const globals = { process: ownProcess, performance, Date: time.Date, ...timers };
   const modules: Record<string, unknown> = {
     vitest,
+    [INTERPRETER]: { isFailure, runScript: withSwitches(isOn) },
     "fast-check": { ...fastCheck, __esModule: true },
     "node:async_hooks": { ...hooks, AsyncLocalStorage },
     "node:timers": timers,
@@ -199,6 +202,14 @@ function sandbox(vitest: object, time: TestTime, isOn: (site: number) => boolean
     await exports.files[file]?.();
   };
   return { load, close: () => undo.forEach((each) => each()) };
+}
+
+/** A script asks for a switch by a command that is its number. */
+function withSwitches(isOn: (site: number) => boolean): typeof runScript {
+  return (text, keys, args, call) =>
+    runScript(text, keys, args, (words) =>
+      Number(words[0]) >= 0 ? Number(isOn(Number(words[0]))) : call(words),
+    );
 }
 
 /** A file system in which every file is /proc/uptime. */

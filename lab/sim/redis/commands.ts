@@ -65,7 +65,6 @@ export class Commands {
     return words.slice(1).filter((name) => this.#find(name) && this.#data.entries.delete(name)).length;
   }
 
-  // oxlint-disable-next-line complexity -- One case for each command.
   #read(command: string, words: Words): Value {
     const [, first = "", second = ""] = words;
     switch (command) {

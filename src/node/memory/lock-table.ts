@@ -148,7 +148,8 @@ export class LockTable {
     const held = keys.find((key) => !this.#isOpen(key, request));
     if (held !== undefined) {
       const ahead = waiter && held.join([waiter.id, waiter.sinceUs, isShared(shared, held.name)]);
-      if (waiter?.leavesOthers) for (const key of keys) if (key !== held) this.#leave(key, waiter.id);
+      if (waiter?.leavesOthers)
+        for (const key of keys.filter((each) => each !== held)) this.#leave(key, waiter.id);
       const remainingMs = held.remainingMs(this.#nowMs);
       return {
         reason: "held",

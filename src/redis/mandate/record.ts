@@ -51,15 +51,6 @@ export function recordMandate(
   return { incarnation, epoch, sinceUs: nowUs, isFirst: old.isFirst && old.epoch === epoch };
 }
 
-/** What the node stores. A late request for an earlier incarnation leaves the record of the `present` one, which the marker names. */
-export function keptRecord(
-  old: MandateRecord | undefined,
-  reply: MandateRecord,
-  present: string | undefined,
-): MandateRecord {
-  return old === undefined || old.incarnation !== present || reply.incarnation === present ? reply : old;
-}
-
 export function mandateCall(name: string, request: RecordRequest): Wire {
   const { incarnation, epoch, tauUs, clockWindowMs } = request;
   return wireOf([2, mandateKey(name), MARKER_KEY, incarnation, epoch, tauUs, clockWindowMs * 1_000]);

@@ -87,13 +87,11 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
           shared: "shared" in request ? request.shared : undefined,
         });
       const [own, theirs] = [table, server.state].map((each) =>
-        each
-          .inspect(["k", "l"], server.nowUs)
-          .keys.map((key) => ({
-            ...key,
-            fence: key.holder === READERS || (key.holder && key.fence),
-            readers: key.readers && new Set(key.readers),
-          })),
+        each.inspect(["k", "l"], server.nowUs).keys.map((key) => ({
+          ...key,
+          fence: key.holder === READERS || (key.holder && key.fence),
+          readers: key.readers && new Set(key.readers),
+        })),
       );
       expect(own).toEqual(theirs);
     }

@@ -3,7 +3,6 @@ import { expect, test } from "vitest";
 
 import {
   decodeMandate,
-  keptRecord,
   mandateCall,
   mandateKey,
   mandateText,
@@ -66,22 +65,6 @@ test("G3: a node writes its time only within W of τ, but returns a record that 
   expect(recordMandate(RECORD, request, 499)).toBe(refusal);
   expect(recordMandate(RECORD, request, 500)).toBe(RECORD);
 });
-
-test.each([
-  ["present", "earlier", "present", "old"],
-  ["present", "present", "present", "new"],
-  ["earlier", "present", "present", "new"],
-  ["earlier", "another", "present", "new"],
-  ["earlier", "another", undefined, "new"],
-  [undefined, "earlier", undefined, "new"],
-])(
-  "with a record of %s, a request for %s and a marker of %s, the %s record is kept",
-  (stored, asked, present, kept) => {
-    const old = stored === undefined ? undefined : { ...RECORD, incarnation: stored };
-    const reply = { ...RECORD, incarnation: asked };
-    expect(keptRecord(old, reply, present)).toBe(kept === "old" ? old : reply);
-  },
-);
 
 test("the call carries τ and W in µs, and its reply is a record", () => {
   const call = mandateCall("primary", { ...REQUEST, tauUs: 7, clockWindowMs: 100 });
