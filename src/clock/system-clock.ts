@@ -53,6 +53,11 @@ export class SystemClock extends ElapsedClock implements Clock {
     return timer;
   }
 
+  /** For a process that sockets keep alive anyway: spares each lock six changes of the alarm's hold. */
+  holdAlways(): void {
+    this.#queue.refs++;
+  }
+
   /** A timer is only the fallback: a busy Node runs new timers before it reads any socket. */
   whenRead(run: () => void): void {
     if (this.#source.whenRead === undefined) this.at(this.coarseNow() + 1, run);

@@ -4,52 +4,55 @@ import type { Instant, Timer } from "./clock.ts";
 const SIZE_MIN = 64;
 
 class Entry implements Timer {
+  readonly queue: TimerQueue;
   readonly instant: Instant;
   /** Timers of one instant run in the order they were added. */
   readonly sequence: number;
   readonly unref: boolean;
   /** Undefined once the timer was cancelled or taken. */
   run: (() => void) | undefined;
-  readonly #queue: TimerQueue;
+  /** Its place among the unsorted timers; -1 in the heap. */
+  place: number;
 
-  constructor(queue: TimerQueue, instant: Instant, sequence: number, run: () => void, unref: boolean) {
-    this.#queue = queue;
+  constructor(queue: TimerQueue, instant: Instant, run: () => void, unref: boolean, place: number) {
+    this.queue = queue;
     this.instant = instant;
-    this.sequence = sequence;
-    this.run = run;
+    this.sequence = sequence++;
     this.unref = unref;
+    this.run = run;
+    this.place = place;
   }
 
   cancel(): void {
-    this.#queue.cancel(this);
+    this.queue.cancel(this);
   }
 }
 
-/** A binary heap of timers. Nearly all are cancelled, so a cancel only marks its entry; the heap is compacted when half of it is marked. */
+let sequence = 0;
+
+/**
+ * Nearly all timers are cancelled within a round trip, so a new one stays unsorted until the next is looked for. In the binary heap, a
+ * cancel only marks its entry, and the heap is compacted when half of it is marked.
+ */
 export class TimerQueue {
+  /** How many timers are neither cancelled nor taken. */
+  size = 0;
+  /** How many of them keep the process alive. */
+  refs = 0;
   readonly #heap: Entry[] = [];
+  /** Never shrinks between two sortings, since V8 would allocate it again for each lock. */
+  readonly #unsorted: (Entry | undefined)[] = [];
+  #unsortedCount = 0;
   readonly #onIdle: (() => void) | undefined;
-  #size = 0;
-  #refs = 0;
-  #sequence = 0;
 
   /** `onIdle` is called when `refs` drops to 0. */
   constructor(onIdle?: () => void) {
     this.#onIdle = onIdle;
   }
 
-  /** How many timers are neither cancelled nor taken. */
-  get size(): number {
-    return this.#size;
-  }
-
-  /** How many of them keep the process alive. */
-  get refs(): number {
-    return this.#refs;
-  }
-
   /** The instant of the earliest timer. */
   next(): Instant | undefined {
+    if (this.#unsortedCount > 0) this.#sort();
     while (this.#heap.length > 0 && this.#heap[0]?.run === undefined) {
       const last = this.#heap.pop();
       if (last !== undefined && this.#heap.length > 0) this.#sink(last);
@@ -58,23 +61,23 @@ export class TimerQueue {
   }
 
   add(instant: Instant, run: () => void, unref = false): Timer {
-    const entry = new Entry(this, instant, this.#sequence++, run, unref);
-    this.#size++;
-    if (!unref) this.#refs++;
-    this.#rise(entry);
-    return entry;
+    const entry = new Entry(this, instant, run, unref, this.#unsortedCount++);
+    this.size++;
+    if (!unref) this.refs++;
+    return (this.#unsorted[entry.place] = entry);
   }
 
   /** @internal For `Timer.cancel`. */
   cancel(entry: Entry): void {
     if (entry.run === undefined) return;
     entry.run = undefined;
-    this.#size--;
-    if (!entry.unref) {
-      this.#refs--;
-      if (this.#refs === 0) this.#onIdle?.();
-    }
-    if (this.#heap.length > Math.max(SIZE_MIN, 2 * this.#size)) this.#compact();
+    this.size--;
+    if (entry.place >= 0) {
+      const last = this.#unsorted[--this.#unsortedCount] ?? entry;
+      this.#unsorted[(last.place = entry.place)] = last;
+      this.#unsorted[this.#unsortedCount] = undefined;
+    } else if (this.#heap.length > Math.max(SIZE_MIN, 2 * this.size)) this.#compact();
+    if (!entry.unref && --this.refs === 0) this.#onIdle?.();
   }
 
   /** Removes the earliest timer if it is due, and returns its callback. */
@@ -87,12 +90,18 @@ export class TimerQueue {
     return run;
   }
 
+  #sort(): void {
+    this.#unsortedCount = 0;
+    for (const entry of this.#unsorted.splice(0)) if (entry !== undefined) this.#rise(entry);
+  }
+
   #compact(): void {
     for (const entry of this.#heap.splice(0)) if (entry.run !== undefined) this.#rise(entry);
   }
 
   #rise(entry: Entry): void {
     let place = this.#heap.length;
+    entry.place = -1;
     while (place > 0) {
       const parentPlace = (place - 1) >> 1;
       const parent = this.#heap[parentPlace];

@@ -14,7 +14,7 @@ export function unrefed(clock: Clock): Clock {
   };
 }
 
-const DAY_MS = 86_400_000;
+export const DAY_MS = 86_400_000;
 
 /** Keeps the process alive until the work settles. */
 export function keepAliveDuring<T>(clock: Clock, work: Promise<T>): Promise<T> {

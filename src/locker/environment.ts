@@ -110,6 +110,7 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
     (jumpMs) => events.emit(() => ({ type: "clock-jump", jumpMs })),
     (detail) => events.emit(() => ({ type: "clock-dropped", clock: "boot", detail })),
   );
+  if (!settings.unref && settings.mode !== "memory") clock.holdAlways();
   const background = settings.unref ? unrefed(clock) : undefined;
   const safety = settings.configuration.terms;
   const context = {
