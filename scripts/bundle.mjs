@@ -52,6 +52,7 @@ export async function bundle({
       // Unbundled output has generated modules in _virtual/.
       ownUrls(root, output.preserveModules ? "../" : "./"),
       ...(output.format === "cjs" || packages.includes("ioredis") ? [requiredLate] : []),
+      plainExports,
     ],
   });
   const generated = await made.generate({
@@ -105,6 +106,25 @@ const requiredLate = {
     }),
   },
 };
+
+/**
+ * Exports the functions of a shared CommonJS file as values. Through getters, each call of `assert` would be two.
+ *
+ * @type {Plugin}
+ */
+const plainExports = {
+  name: "plain-exports",
+  // They come last in the file, so the source map stays valid.
+  renderChunk: (code) => ({
+    code: code.replace(EXPORT_GETTER, (getter, name, local) =>
+      code.includes(`\nfunction ${local}(`) ? `exports.${name} = ${local};` : getter,
+    ),
+    map: null,
+  }),
+};
+
+const EXPORT_GETTER =
+  /^Object\.defineProperty\(exports, ["'](\w+)["'], \{[^{}]*\{\s*return ([\w$]+);\s*\}\s*\}\);/gm;
 
 /**
  * Gives each module the `import.meta.url` that it would have without bundling, since modules find programs and files relative

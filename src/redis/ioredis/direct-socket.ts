@@ -7,7 +7,6 @@
 import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../../clock/clock.ts";
-import { Fifo } from "../../clock/fifo.ts";
 import { afterMicrotasks } from "../../clock/machine-clocks.ts";
 import { type Answered, ConnectionEndedError, type Failed, PLAINLY, type Sending } from "../connection.ts";
 
@@ -19,87 +18,116 @@ import { type Answered, ConnectionEndedError, type Failed, PLAINLY, type Sending
  */
 const STAGGERED_COMMANDS_MAX = 3;
 
+class Command {
+  readonly answered: Answered;
+  readonly failed: Failed;
+  reply: unknown;
+  /** The one that was sent after it. */
+  next: Command | undefined;
+
+  constructor(answered: Answered, failed: Failed) {
+    this.answered = answered;
+    this.failed = failed;
+  }
+}
+
 export class DirectSocket {
+  /** Set on a socket that subscribes. */
+  notified: ((channel: string, message: string) => void) | undefined;
   readonly #socket: Socket;
-  /** The callbacks of the open commands, two for each. */
-  readonly #open = new Fifo<Answered | Failed>();
-  /** The calls of callbacks whose replies have been read. All are made before the next timer or socket event. */
-  readonly #due: (() => void)[] = [];
+  readonly #reader = new ReplyReader((reply) => this.#onReply(reply));
+  /** The commands that are not delivered, in order. Those before `#unanswered` are, before the next timer or socket event. */
+  #first: Command | undefined;
+  #unanswered: Command | undefined;
+  #last: Command | undefined;
+  #count = 0;
+  #hasRead = false;
   #isDeliveryPlanned = false;
   #staggeredMax = 0;
   #unwritten = "";
-  /** Set on a socket that subscribes. */
-  notified: ((channel: string, message: string) => void) | undefined;
 
   /** The client must have no open command. */
   constructor(socket: Socket) {
     this.#socket = socket;
-    const reader = new ReplyReader((reply) => this.#due.push(this.#deliveryOf(reply)));
     const clients = socket.listeners("data");
-    let isFirst = true;
-    socket.on("data", (piece: Buffer) => {
-      try {
-        // ioredis may report its last reply before the final line feed has arrived.
-        reader.read(isFirst && piece[0] === LINE_FEED ? piece.subarray(1) : piece);
-        isFirst = false;
-      } catch (error) {
-        socket.destroy(error as Error);
-      }
-      if (!this.#isDeliveryPlanned) this.#deliver();
-    });
+    socket.on("data", (piece: Buffer) => this.#read(piece));
     for (const listener of clients) socket.removeListener("data", listener as () => void);
+    // The stream's buffer and its tick after each reply cost a seldom lock 6% of its CPU.
+    const push = socket.push.bind(socket);
+    socket.push = (piece: unknown) => (piece instanceof Buffer ? (this.#read(piece), true) : push(piece));
     socket.once("close", () => {
-      while (this.#open.size > 0) this.#due.push(this.#deliveryOf(new ConnectionEndedError()));
-      this.#deliver(Infinity);
+      while (this.#unanswered !== undefined) this.#onReply(new ConnectionEndedError());
+      this.#deliver(false);
     });
   }
 
   /** `mayWait`: shares one write with the later commands of this turn, which costs more than a small command. */
-  send(command: string, answered: Answered, failed: Failed, { mayWait, isOnly }: Sending = PLAINLY): void {
+  send(text: string, answered: Answered, failed: Failed, { mayWait, isOnly }: Sending = PLAINLY): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
+    if (this.#unwritten === "" && !mayWait) this.#socket.write(text);
+    else this.#writeLater(text);
     this.#staggeredMax = isOnly ? STAGGERED_COMMANDS_MAX : 0;
-    this.#open.push(answered);
-    this.#open.push(failed);
-    if (this.#unwritten === "") {
-      if (!mayWait) return void this.#socket.write(command);
-      nextMicrotask(this.#write);
-    }
-    this.#unwritten += command;
+    const command = new Command(answered, failed);
+    if (this.#last !== undefined) this.#last.next = command;
+    this.#last = command;
+    this.#first ??= command;
+    this.#unanswered ??= command;
+    this.#count++;
   }
 
-  readonly #write = (): void => {
-    this.#socket.write(this.#unwritten);
-    this.#unwritten = "";
-  };
+  #writeLater(text: string): void {
+    if (this.#unwritten === "")
+      nextMicrotask(() => {
+        this.#socket.write(this.#unwritten);
+        this.#unwritten = "";
+      });
+    this.#unwritten += text;
+  }
 
-  #deliveryOf(reply: unknown): () => void {
+  /** Delivers no reply before its whole piece is read: a surplus one must answer no new command. */
+  #read(piece: Buffer): void {
+    try {
+      // ioredis may report its last reply before the final line feed has arrived.
+      this.#reader.read(!this.#hasRead && piece[0] === LINE_FEED ? piece.subarray(1) : piece);
+      this.#hasRead = true;
+    } catch (error) {
+      this.#socket.destroy(error as Error);
+    }
+    if (!this.#isDeliveryPlanned) this.#deliver();
+  }
+
+  #onReply(reply: unknown): void {
     if (this.notified !== undefined && Array.isArray(reply) && reply[0] === "message") {
       // CLIENT TRACKING sends a list of keys, or null.
       const message = typeof reply[2] === "string" ? reply[2] : JSON.stringify(reply[2]);
-      return () => this.notified?.(String(reply[1]), message);
+      return nextMicrotask(() => this.notified?.(String(reply[1]), message));
     }
-    if (this.#open.size === 0) throw new Error("the server has answered more commands than it was sent");
-    const [answered, failed] = [this.#open.shift(), this.#open.shift()];
-    return () => (reply instanceof Error ? failed : answered)?.(reply);
+    const command = this.#unanswered;
+    if (command === undefined) throw new Error("the server has answered more commands than it was sent");
+    command.reply = reply;
+    this.#unanswered = command.next;
   }
 
-  #deliver(count = this.#due.length + this.#open.size / 2 > this.#staggeredMax ? Infinity : 1): void {
-    for (const delivery of this.#due.splice(0, count)) {
+  #deliver(onlyOne = this.#count <= this.#staggeredMax): void {
+    for (let command = this.#first; command !== undefined && command !== this.#unanswered;) {
+      const { answered, failed, reply, next } = command;
+      command.next = undefined;
+      this.#first = next;
+      if (--this.#count === 0) this.#last = undefined;
       try {
-        delivery();
+        (reply instanceof Error ? failed : answered)(reply);
       } catch (error) {
         void Promise.reject(error); // A bug in a callback must not look like a broken connection.
       }
+      command = onlyOne ? undefined : this.#first;
     }
-    if (this.#due.length === 0) return;
+    if (this.#first === this.#unanswered) return;
     this.#isDeliveryPlanned = true;
-    afterMicrotasks(this.#deliverNext);
+    afterMicrotasks(() => {
+      this.#isDeliveryPlanned = false;
+      this.#deliver();
+    });
   }
-
-  readonly #deliverNext = (): void => {
-    this.#isDeliveryPlanned = false;
-    this.#deliver();
-  };
 }
 
 /** An error that the server answered with. */
@@ -152,8 +180,9 @@ export class ReplyReader {
 
   #next(): unknown {
     const kind = this.#data[this.#at];
-    const end = this.#data.indexOf(CARRIAGE_RETURN, this.#at);
-    if (end < 0 || end + 1 >= this.#data.length) return INCOMPLETE;
+    let end = this.#at;
+    while (end < this.#data.length && this.#data[end] !== CARRIAGE_RETURN) end++;
+    if (end + 1 >= this.#data.length) return INCOMPLETE;
     const from = this.#at + 1;
     this.#at = end + 2;
     switch (kind) {

@@ -192,7 +192,7 @@ class IoredisSession implements Session {
   }
 
   sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, sending: Sending): void {
-    const direct = this.#directSocket();
+    const direct = this.#direct ?? this.#directSocket();
     if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
     else direct.send(evalshaOf(sha, call), answered, failed, sending);
   }

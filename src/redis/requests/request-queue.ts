@@ -47,11 +47,11 @@ export class RequestQueue {
       sender.batches.push(batch);
     }
     batch.add(request, reply);
-    this.#senders.add(sender);
     sender.unwritten++;
     // With a single node, a call leaves once it is as large as what is under way, so that client and server work at the same time.
     const isEarly = sender.isOnly && sender.unwritten >= this.#written;
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
+    else this.#senders.add(sender);
     this.#planFlush();
   }
 

@@ -162,25 +162,24 @@ export class DialledConnection {
   /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
   run(script: Script, call: Wire, answered: Answered, failed: Failed, sending: Sending = PLAINLY): void {
     const dial = this.#current;
-    const byArguments = (...head: string[]) =>
-      ask(dial, (session) => session.send([...head, ...argumentsOf(call)]));
     const refused: Failed = (error) => {
       if (dial !== this.#current || troubleOf(error).cause !== "no-script") failed(error);
-      else byArguments("EVAL", script.lua).then(answered, failed);
+      else askScript(dial, "EVAL", script.lua, call).then(answered, failed);
     };
     if (dial?.session?.sendScript === undefined)
-      return void byArguments("EVALSHA", script.sha).then(answered, refused);
-    dial.health.sent();
+      return void askScript(dial, "EVALSHA", script.sha, call).then(answered, refused);
+    const { health } = dial;
     const heard: Answered = (answer) => {
-      dial.health.replied();
+      health.replied();
       answered(answer);
     };
     const missed: Failed = (error) => {
-      dial.health.replied();
+      health.replied();
       refused(errorOf(dial, error));
     };
     const how = this.#times.isBusy === true ? { ...sending, mayWait: true } : sending;
     dial.session.sendScript(script.sha, call, heard, missed, how);
+    health.sent();
   }
 
   /** Lasts until the session ends. */
@@ -408,6 +407,10 @@ async function ask<T>(dial: Dial | undefined, send: (session: Session) => Promis
   } finally {
     dial.health.replied();
   }
+}
+
+function askScript(dial: Dial | undefined, command: string, script: string, call: Wire): Promise<unknown> {
+  return ask(dial, (session) => session.send([command, script, ...argumentsOf(call)]));
 }
 
 /** Client libraries differ in what they throw for the open requests of an ended session. */
