@@ -8,6 +8,7 @@ import { addressOf } from "../redis/ioredis/client-options.ts";
 import { isSentinelUrl, SENTINEL_ADVICE, suggestsSentinel } from "../redis/address/sentinel-url.ts";
 import { seedsOf } from "../redis/ioredis/cluster-client.ts";
 import type { ClusterInput, NodeInput } from "../redis/connection.ts";
+import { KEY_BYTES_MAX } from "../node/reserved-names.ts";
 import { keyPrefixOf, optionsIn } from "../redis/ioredis/ioredis-dialler.ts";
 import { text } from "./checks.ts";
 import { faultOfNode, faultOfSeed } from "./node-input.ts";
@@ -102,5 +103,12 @@ function checkNode(mode: LockerOptions["mode"], option: string, index: number, n
 
 export function nodePrefixesOf(shards: readonly ShardSettings[], keyPrefix: string): readonly string[] {
   const prefixes = shards.flatMap(({ nodes }) => nodes).map((node) => keyPrefixOf(node) + keyPrefix);
-  return prefixes.length === 0 ? [keyPrefix] : [...new Set(prefixes)];
+  const long = [keyPrefix, ...prefixes].find((prefix) => Buffer.byteLength(prefix) >= KEY_BYTES_MAX);
+  if (long === undefined) return prefixes.length === 0 ? [keyPrefix] : [...new Set(prefixes)];
+  const counted = long === keyPrefix ? "" : ", with the keyPrefix of the nodes' client";
+  throw new OptionRangeError(
+    "keyPrefix",
+    `be shorter than ${KEY_BYTES_MAX} bytes${counted}`,
+    Buffer.byteLength(long),
+  );
 }

@@ -133,6 +133,14 @@ test.each([
     { ...QUORUM, ttlMs: 600, clockWindowMs: 200 },
     /^OPTION_RANGE: ttlMs must leave at least half of itself as validity with clockWindowMs 200 .*got 600$/,
   ],
+  [
+    { ...QUORUM, keyPrefix: "é".repeat(512) },
+    /^OPTION_RANGE: keyPrefix must be shorter than 1024 bytes, got 1024$/,
+  ],
+  [
+    { mode: "single", nodes: [{ host: "a", keyPrefix: "x".repeat(1_000) }], keyPrefix: "y".repeat(24) },
+    /^OPTION_RANGE: keyPrefix must be shorter than 1024 bytes, with the keyPrefix of the nodes' client/,
+  ],
 ])("rejects the options %j", (options, expected) => {
   if (typeof expected === "string") expect(message(options)).toBe(expected);
   else expect(message(options)).toMatch(expected);
