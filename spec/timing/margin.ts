@@ -94,7 +94,7 @@ export const MARGIN: Model = {
     "grantsWith(bounds, now)": {
       in: "Tally.grants",
       where: {
-        "this.votes": "[voteOf(true, now)]",
+        "this.#votes": "[voteOf(true, now)]",
         "this.#countsFromUs": "bounds",
         "this.context.rules": "options",
       },

@@ -34,7 +34,7 @@ export const QUORUMS: Model = {
       value: "this.#won = it",
       where: {
         "this.#lateListeners": "[]",
-        "this.votes": "votes",
+        "this.#votes": "votes",
         "this.#countsFromUs": "undefined",
         "this.context.rules": "options",
       },
@@ -42,13 +42,13 @@ export const QUORUMS: Model = {
     "isWonWith(grants)": {
       in: "Tally.#count",
       value: "this.#won = it",
-      where: { "this.#lateListeners": "[]", "this.grants()": "grants", "this.votes.length": "N" },
+      where: { "this.#lateListeners": "[]", "this.grants()": "grants", "this.#votes.length": "N" },
     },
     /** K3: one lock of a batch. */
     "isPartWonWith(grants)": {
       in: "Tally.part",
       value: "_part.#won = it",
-      where: { "new Tally().grants()": "grants", "this.votes.length": "N" },
+      where: { "new Tally().grants()": "grants", "this.#votes.length": "N" },
     },
     "timesThatAgree(one, other)": {
       in: "agreeing(timesUs, clockWindowMs)",

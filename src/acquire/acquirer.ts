@@ -10,6 +10,7 @@ import { AdoptionRounds } from "../lease/adoption.ts";
 import { Beats } from "../lease/beats.ts";
 import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
+import { Restoration } from "../lease/restoration.ts";
 import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
@@ -79,7 +80,7 @@ const DIRECT_CALLS_MAX = 1_000;
 
 /** One call of acquire, from its start until its lease has ended. */
 export class Acquisition extends Ticket implements LeaseTerms {
-  readonly call: AcquireCall;
+  call: AcquireCall;
   readonly home: AcquireParts;
   state: CallState = NEW_CALL;
   /** Set by a hand-over, before the call wakes. */
@@ -101,7 +102,9 @@ export class Acquisition extends Ticket implements LeaseTerms {
     this.home = home;
   }
 
-  get request(): AttemptRequest {
+  /** Call once for each attempt. */
+  nextRequest(): AttemptRequest {
+    if (this.call.agent !== undefined) this.call = { ...this.call, ...this.call.agent.nextTerms() };
     const nodeKeys = this.keysInAskingOrder();
     return nodeKeys === this.nodeKeys ? this.call : { ...this.call, nodeKeys };
   }
@@ -129,6 +132,7 @@ export class Acquirer {
       pace: new AttemptPace(clock),
       open: new OpenCalls(),
       beats: new Beats(clock, context.protocol, settings.ttlMs),
+      restoration: new Restoration(context.background),
       checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
       despitePauses: (question) => despitePauses(context, context.fleet, question),
       finish: this.#finish.bind(this),
@@ -143,8 +147,7 @@ export class Acquirer {
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const { open, pace, protocol, queue } = this.#parts;
     const acquisition = new Acquisition(call, this.#parts);
-    if (queue.isIdle(call.nodeKeys)) queue.join(acquisition);
-    else if (!isSingleTry(call)) return this.#waitForTurn(acquisition);
+    if (!queue.joinIfIdle(acquisition) && !isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
     const holdBackMs = pace.holdBackMs(call.nodeKeys);
     if (call.signal !== undefined || holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
@@ -165,6 +168,12 @@ export class Acquirer {
   /** Every lease that is neither lost nor released. */
   leases(): readonly Lease[] {
     return this.#held.flatMap(({ lease }) => lease ?? []);
+  }
+
+  /** Call when a server has returned, and may lack any lock (K4). */
+  restoreAll(): void {
+    for (const control of this.leases().map(controlOf))
+      if (!control.terms.call.inThread) this.#parts.restoration.add(control.extender);
   }
 
   /** Whether a call is in progress, a lease is held, or a kept lock still needs extensions. */
@@ -277,13 +286,14 @@ export class Acquirer {
   #emitAcquired({ call, state }: Acquisition, control: LeaseControl): void {
     const attempts = state.attempts + 1;
     const { clock, events } = this.#parts;
-    const { keys, inCallerContext = (send) => send() } = call;
+    const { keys, agent } = call;
     const { holder, fence } = control.lock;
     const waitedMs = clock.coarseNow() - call.began;
     const [remainingMs, nodes] = [control.remainingMs(), control.reports()];
     const event = { type: "acquired", keys, holder, fence, attempts, waitedMs, remainingMs, nodes } as const;
     Object.defineProperty(event, CONTROL, { value: control });
-    inCallerContext(() => events.emit(() => event));
+    if (agent === undefined) events.emit(() => event);
+    else agent.inCallerContext(() => events.emit(() => event));
   }
 
   #releaseLock(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> {
@@ -292,9 +302,9 @@ export class Acquirer {
     if (this.#kept.isClosed) return Promise.resolve(lock.report(clock.now(), false)); // No connection is left.
     const kept = this.#kept.keep(acquisition, control, work);
     if (kept !== undefined) return kept;
-    const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
     const round = control.lastRound();
-    return round === undefined ? free() : open.during(round.then(free));
+    if (round === undefined) return this.#handOver.releaseOrHandOver(acquisition, lock);
+    return open.during(round.then(() => this.#handOver.releaseOrHandOver(acquisition, lock)));
   }
 
   /** Moves the last lease into the gap. */
@@ -323,7 +333,7 @@ export class Acquirer {
         outcome?.kind === "slow" ? "adopted with too little validity left" : "adoption not confirmed";
       throw new QuorumUnreachableError(what, quorum, nodes());
     }
-    if (queue.isIdle(nodeKeys)) queue.join(acquisition);
+    queue.joinIfIdle(acquisition);
     return this.#handOut(acquisition, outcome);
   }
 }

@@ -4,12 +4,13 @@
  */
 import type { Clock } from "../clock/clock.ts";
 import { reliableMs, STORED_TTL_MS, storedTtlMs, ttlForValidityMs, validityMs } from "../clock/validity.ts";
+import { DAY_MS } from "../clock/unref.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
 import { outageMsOf, type Wait } from "../node/patience.ts";
-import { isReserved, LOCK_NAME_RULE } from "../node/reserved-names.ts";
+import { isReserved, KEY_BYTES_MAX, LOCK_NAME_RULE } from "../node/reserved-names.ts";
 import { slotIn } from "../node/slot-names.ts";
 import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
@@ -30,9 +31,35 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   readonly leavesQueue?: boolean;
   readonly signal: AbortSignal | undefined;
   readonly retry: RetryFunction | undefined;
-  /** For a call made on behalf of another: emits `acquired` in that call's async context. */
-  readonly inCallerContext?: ((send: () => void) => void) | undefined;
+  readonly agent?: Agent | undefined;
 }
+
+/** Makes a call on behalf of whichever caller is next. */
+export interface Agent {
+  /** An attempt begins, and locks on that caller's terms. */
+  nextTerms(): LockTerms;
+  onDenied(): void;
+  /** Emits `acquired` in the async context of the caller that gets the lease. */
+  inCallerContext(emit: () => void): void;
+}
+
+/** What decides whether a lease suits a call, apart from its keys. */
+export const LOCK_TERMS = [
+  "owner",
+  "note",
+  "ttlMs",
+  "askedTtlMs",
+  "shortTtlMs",
+  "minValidityMs",
+  "lockDelayMs",
+  "reserveMs",
+  "autoExtend",
+  "mayBeDropped",
+  "maxBlockMs",
+  "maxHoldMs",
+  "holdAtLeastMs",
+] as const;
+export type LockTerms = Pick<AcquireCall, (typeof LOCK_TERMS)[number]>;
 
 /** A single try bypasses the local queue. */
 export function isSingleTry({ once, waitMs }: AcquireCall): boolean {
@@ -70,7 +97,7 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
     const call =
       (options === NO_OPTIONS ? defaultTemplate : undefined) ?? callTemplate(options, terms, settings);
     if (settings.mode === "cluster") checkSlots(asked.keys, settings.nodePrefixes[0] ?? "");
-    checkShared(options.shared, asked.keys);
+    if (options.shared !== undefined) checkShared(options.shared, asked.keys);
     const retry = (options.retry === undefined ? settings.retry : retrying(options.retry))?.();
     const { nodeKeys, sharedKeys } = asked;
     return { ...call, asked, keys: asked.keys, nodeKeys, sharedKeys, retry, began: clock.coarseNow() };
@@ -141,12 +168,12 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     signal: options.signal,
     began: 0,
     retry: undefined,
-    inCallerContext: undefined,
+    agent: undefined,
   };
 }
 
 export function maxBlockMsOf({ maxBlockMs }: Pick<AcquireOptions, "maxBlockMs">): number {
-  return number("maxBlockMs", maxBlockMs, 0, { least: 0, most: 86_400_000 });
+  return number("maxBlockMs", maxBlockMs, 0, { least: 0, most: DAY_MS });
 }
 
 /** In memory mode, a blocked thread has no rival and its locks end with it, so a longer ttl replaces the thread. */
@@ -172,9 +199,6 @@ export function renewalOf(
   const mayBeDropped = !runsBody && autoExtend === undefined && (ttlMs === undefined || maxBlockMs > 0);
   return { autoExtend: autoExtend ?? (runsBody || mayBeDropped), mayBeDropped };
 }
-
-/** In bytes, prefix included. Every request carries the keys. */
-const KEY_BYTES_MAX = 1_024;
 
 /** One request reads or locks all slots of a semaphore; more would block the node for too long. */
 export const PERMITS_MAX = 1_000;
@@ -218,7 +242,7 @@ export function nodeKeyOf(key: unknown, settings: Settings): string {
 }
 
 function checkShared(shared: unknown, keys: readonly string[]): void {
-  if (shared === undefined || typeof shared === "boolean") return;
+  if (typeof shared === "boolean") return;
   if (!Array.isArray(shared) || !shared.every((key) => keys.includes(key)))
     throw new OptionRangeError("shared", "be true, false, or an array of keys of the call", shared);
 }

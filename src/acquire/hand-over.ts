@@ -56,9 +56,10 @@ export class HandOver {
 
   async #handOver(from: Acquisition, lock: HeldLock, next: Acquisition): Promise<ReleaseReport> {
     const { pace, protocol, queue } = this.#parts;
-    const { outcome, report } = await protocol.handOver(lock, next.request);
+    const { outcome, report } = await protocol.handOver(lock, next.nextRequest());
     if (outcome.kind === "denied") {
       pace.noteFailure(lock.nodeKeys, outcome);
+      next.call.agent?.onDenied();
     } else if (queue.handLockTo(next)) {
       next.grant = outcome;
       next.heldSince = from.heldSince;

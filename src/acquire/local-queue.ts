@@ -37,14 +37,23 @@ export class LocalQueue<T extends Ticket> {
 
   isIdle(nodeKeys: readonly string[]): boolean {
     const { active, readers, waiting } = this.#rows;
-    return nodeKeys.every((key) => !active.has(key) && !waiting.has(key) && !readers.has(key));
+    for (const key of nodeKeys) if (active.has(key) || waiting.has(key) || readers.has(key)) return false;
+    return true;
+  }
+
+  /** Makes the ticket active if no other call of this locker uses its keys. */
+  joinIfIdle(ticket: T): boolean {
+    if (!this.isIdle(ticket.nodeKeys)) return false;
+    ticket.isInQueue = true;
+    this.#activate(ticket);
+    return true;
   }
 
   /** The ticket becomes active at once if no other blocks it. */
   join(ticket: T): void {
     assert(!ticket.isInQueue && !ticket.isActive, "a ticket joined the local queue twice");
+    if (this.joinIfIdle(ticket)) return;
     ticket.isInQueue = true;
-    if (this.isIdle(ticket.nodeKeys)) return this.#activate(ticket);
     for (const key of ticket.nodeKeys) addTo(this.#rows.waiting, key, ticket);
     this.#waiting++;
     if (this.#mayGo(ticket)) this.#endWait(ticket);

@@ -90,6 +90,7 @@ export class RunningCall implements AttemptOptions {
     const { clock, notices, pace, queue, settings } = this.#parts;
     if (this.#isFirstAttempt) notices?.watch.noteFirstAttempt(outcome.kind === "granted");
     if (outcome.kind === "granted") return this.on({ type: "granted" }, outcome);
+    this.#acquisition.call.agent?.onDenied();
     queue.noteBlocked(this.#acquisition, outcome.heldNodeKeys);
     pace.noteFailure(this.#acquisition.nodeKeys, outcome);
     const ageMs = outcome.tally === undefined ? 0 : clock.coarseNow() - outcome.tally.t0;
@@ -173,7 +174,8 @@ export class RunningCall implements AttemptOptions {
   }
 
   #send({ isNotified, withinMs }: Send): void {
-    const { call, request } = this.#acquisition;
+    const request = this.#acquisition.nextRequest();
+    const { call } = this.#acquisition;
     const { signal } = call;
     this.#subscription?.beginAttempt();
     const attempt = this.#parts.protocol.attempt(request, this);

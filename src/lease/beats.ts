@@ -62,23 +62,27 @@ export class Beats {
   }
 
   #extendAll({ extenders }: Beat): void {
-    const together: Extender[] = [];
+    const batches = new Map<number, Extender[]>();
     const alone: Extender[] = [];
     const isSupported = this.#protocol.extendTogether !== undefined;
     for (const each of extenders) {
       if (each === undefined) continue;
       this.remove(each);
-      if (isSupported && this.#isBatchable(each)) together.push(each);
-      else alone.push(each);
+      const batch = isSupported ? this.#batchOf(each) : undefined;
+      if (batch === undefined) alone.push(each);
+      else if (batches.get(batch)?.push(each) === undefined) batches.set(batch, [each]);
     }
-    while (together.length > 1) this.#extendTogether(together.splice(0, LOCKS_PER_CALL_MAX));
-    for (const each of [...together, ...alone]) each.renewAlone();
+    for (const together of batches.values())
+      while (together.length > 1) this.#extendTogether(together.splice(0, LOCKS_PER_CALL_MAX));
+    for (const each of [...batches.values(), alone].flat()) each.renewAlone();
   }
 
-  #isBatchable(extender: Extender): boolean {
+  #batchOf(extender: Extender): number | undefined {
     const { lock, terms } = extender.control;
     const hasLimit = terms.call.maxHoldMs < Infinity || terms.call.lockDelayMs > 0;
-    return lock.isBatchable && !hasLimit && !extender.isInFlight && extender.isServedBy(this.#usualTtlMs);
+    return !hasLimit && !extender.isInFlight && extender.isServedBy(this.#usualTtlMs)
+      ? lock.batch
+      : undefined;
   }
 
   #extendTogether(extenders: readonly Extender[]): void {

@@ -140,6 +140,7 @@ export class Extender extends Rounds<Result> {
     const { grant, isOpen, lock } = this.control;
     if (isOpen && lock.confirmedAt >= beganAt) {
       grant.compact();
+      if (lock.needsRestoring) this.home.restoration.add(this);
       this.#noteExtended(beganAt);
       this.schedule();
     } else this.renewAlone();

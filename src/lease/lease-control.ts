@@ -49,12 +49,14 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.terms = terms;
     this.grant = grant;
     assert(this.lease.fence === grant.lock.fence, "a lease would show another fence than its lock");
-    if (terms.call.inThread) return;
-    if (terms.call.autoExtend || this.lock.validUntil < this.endsAt) this.extender.schedule();
+    // After a slow grant, the first extension must begin before the work can block the process (L12).
+    if (this.clock.coarseNow() >= this.youngUntil) this.watch();
   }
 
   get extender(): Extender {
-    return (this.#extender ??= new Extender(this));
+    this.#extender ??= new Extender(this);
+    if (!this.isOpen && !this.#extender.hasEnded) this.#extender.end();
+    return this.#extender;
   }
 
   extend(ttlMs?: number): Promise<void> {
@@ -159,7 +161,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
    * `lossOfWork` checks again afterwards.
    */
   lossSinceGrant(): LeaseLostError | undefined {
-    return this.isOpen && this.terms.home.clock.coarseNow() < this.validUntil ? undefined : this.lossOfWork();
+    return this.isOpen && this.clock.coarseNow() < this.validUntil ? undefined : this.lossOfWork();
   }
 
   noteWaiters(): void {
@@ -238,6 +240,15 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** Never rejects. */
   protected releaseLock(work: Work): Promise<ReleaseReport> {
     return this.terms.home.releaseLock(this.terms, this, work);
+  }
+
+  protected onWatched(): void {
+    const { call, home } = this.terms;
+    if (call.inThread) return;
+    if (call.autoExtend || this.lock.validUntil < this.endsAt) this.extender.schedule();
+    // A grant leaves out the nodes in quarantine, and the next restart may come before an extension (K4).
+    if (this.lock.needsRestoring && this.lock.nodes.some(({ isQuarantined }) => isQuarantined))
+      home.restoration.add(this.extender);
   }
 
   protected onLost(cause: DetectedLoss): void {

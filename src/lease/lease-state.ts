@@ -37,6 +37,9 @@ export interface LeaseLimits {
  */
 const DOUBT_MS = 1_000;
 
+/** Nothing is due in this part of a first validity, and most leases end in it. So they cost one timer, and no plan for their renewal. */
+const YOUNG_FRACTION = 1 / 8;
+
 export abstract class LeaseState<Reason> implements LockLease {
   readonly lock: HeldLock;
   readonly acquiredAt: Instant;
@@ -48,6 +51,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   #allowsReaders = false;
   #abort: AbortController | undefined;
   #timer: Timer;
+  #isYoung = true;
   #shortUntil: Instant;
 
   constructor({ lock }: Grant, limits: LeaseLimits, clock: Clock) {
@@ -58,11 +62,13 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.#limits = limits;
     this.#shortUntil = this.acquiredAt + (limits.shortTtlMs ?? Infinity);
     lock.attach(this);
-    this.#timer = this.#setGuardTimer(false);
+    this.#timer = clock.at(this.youngUntil, () => this.watch());
   }
 
   abstract onLateExtension(tally: Tally): void;
   protected abstract reasonFor(cause: DetectedLoss): Reason;
+  /** Called once, if the lease outlives its youth. */
+  protected abstract onWatched(): void;
   /** Called before and after the signal aborts. */
   protected abstract onLost(cause: DetectedLoss): void;
   protected abstract onAborted(): void;
@@ -101,6 +107,10 @@ export abstract class LeaseState<Reason> implements LockLease {
     return Math.min(this.endsAt, this.lock.validUntil);
   }
 
+  protected get youngUntil(): Instant {
+    return this.acquiredAt + YOUNG_FRACTION * (this.grantedUntil - this.acquiredAt);
+  }
+
   /** When the lease ends unless it is extended. Until then, a confirmation is enough to move the validity (K13). */
   get endsAt(): Instant {
     const { maxHoldMs, reserveMs } = this.#limits;
@@ -109,7 +119,8 @@ export abstract class LeaseState<Reason> implements LockLease {
 
   /** Whether the validity has ended, but a confirmation can still continue it (E6). */
   get isInDoubt(): boolean {
-    const [{ validUntil }, endsAt] = [this.lock, this.#loss?.until ?? this.endsAt];
+    const { validUntil } = this.lock;
+    const endsAt = this.#loss?.until ?? this.endsAt;
     if (validUntil >= endsAt || this.#hasEnded) return false;
     const now = this.clock.now();
     return now >= validUntil && now < endsAt;
@@ -148,10 +159,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   signal(Controller: new (update: () => void) => AbortController): AbortSignal {
     const wasUnheard = this.#isUnheard;
     this.#abort ??= new Controller(() => this.#updateSignal());
-    if (wasUnheard && this.isOpen) {
-      this.#timer.cancel();
-      this.#timer = this.#setGuardTimer();
-    }
+    if (wasUnheard && this.isOpen) this.watch();
     if (this.#loss !== undefined) this.#abort.abort(this.#loss.reason);
     return this.#abort.signal;
   }
@@ -182,6 +190,15 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.#timer.cancel();
   }
 
+  /** Sets the guard timer anew, which ends the lease's youth. */
+  protected watch(): void {
+    const wasYoung = this.#isYoung;
+    this.#isYoung = false;
+    this.#timer.cancel();
+    this.#timer = this.#setGuardTimer();
+    if (wasYoung) this.onWatched();
+  }
+
   /** For a released lease whose work still runs. */
   abortSignal(reason: Reason): void {
     (this.#abort ??= new AbortController()).abort(reason);
@@ -200,9 +217,10 @@ export abstract class LeaseState<Reason> implements LockLease {
 
   /**
    * Aborts the signal shortly before the validity ends (K2). The timer is set again when it fires, so that an extension costs no timer.
-   * It also keeps the process alive, but for a lease that renews unasked only the first time (K15).
+   * It also keeps the process alive, but for a lease that renews unasked only until its first extension (K15).
    */
-  #setGuardTimer(unref = this.#limits.mayBeDropped === true): Timer {
+  #setGuardTimer(): Timer {
+    const unref = this.#limits.mayBeDropped === true && this.lock.confirmedAt > this.acquiredAt;
     const [{ endsAt }, { validUntil, horizonMs }] = [this, this.lock];
     // A warning ends the confirmations, and a holder that can't hear it needs them until its end (K13).
     const abortsAt = this.#isUnheard ? endsAt : endsAt - this.#warningMs;

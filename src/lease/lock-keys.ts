@@ -30,7 +30,7 @@ export class LockKeys {
     assert((configuration?.keyPrefix ?? keyPrefix) === keyPrefix, "a key would get another prefix");
     this.keys = typeof keys === "string" ? [keys] : [...new Set(keys)];
     this.nodeKeys = keyPrefix === "" ? this.keys : this.keys.map((key) => keyPrefix + key);
-    this.sharedKeys = sharedKeysOf(this, shared);
+    this.sharedKeys = shared === undefined ? undefined : sharedKeysOf(this, shared);
     this.#configuration = configuration;
   }
 

@@ -1,4 +1,4 @@
-/** Puts a locker's locks back on a server that has returned (K4), a few at a time, so that extensions and new calls go between them. */
+/** Puts a locker's locks back on the servers that lack them (K4), a few at a time, so that extensions and new calls go between them. */
 import { type Clock, nextMicrotask } from "../clock/clock.ts";
 import { within } from "../clock/latch.ts";
 import type { Extender } from "./extender.ts";
@@ -11,25 +11,21 @@ type Restorable = Pick<Extender, "pursue">;
 
 export class Restoration {
   readonly #clock: Clock;
-  readonly #all: () => readonly Restorable[];
   /** In order. A lease that still waits keeps its place when another server returns. */
   readonly #waiting = new Set<Restorable>();
   #isRunning = false;
 
-  constructor(clock: Clock, all: () => readonly Restorable[]) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#all = all;
   }
 
-  begin(): void {
-    nextMicrotask(() => {
-      for (const each of this.#all()) this.#waiting.add(each);
-      if (!this.#isRunning) void this.#run();
-    });
+  add(lease: Restorable): void {
+    this.#waiting.add(lease);
+    if (!this.#isRunning) nextMicrotask(() => void this.#run());
+    this.#isRunning = true;
   }
 
   async #run(): Promise<void> {
-    this.#isRunning = true;
     let rounds: Promise<unknown>[] = [];
     for (const each of this.#waiting) {
       this.#waiting.delete(each);

@@ -8,6 +8,7 @@ import type { ReleaseReport } from "../quorum/held-lock.ts";
 import type { Beats } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
 import type { LeaseLimits } from "./lease-state.ts";
+import type { Restoration } from "./restoration.ts";
 
 export interface LeaseRequest extends LeaseLimits {
   readonly owner: string;
@@ -40,6 +41,7 @@ export interface LeaseServices<Call> {
   readonly fleet: Pick<Fleet, "nodes" | "outlook" | "partFor">;
   readonly events: Events;
   readonly beats: Beats;
+  readonly restoration: Restoration;
   readonly quorum: number;
   readonly ignoresGarbage?: boolean;
   readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };

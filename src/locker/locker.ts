@@ -45,7 +45,7 @@ import { oncePer, type OncePer, type OncePerOptions } from "./periods/once-per.t
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shards.ts";
 import { type RunResult, skipIfHeld, tryUsingArguments } from "./try-using.ts";
-import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithin } from "./using.ts";
+import { type Body, endingOf, outerLeaseOf, scopesOf, usingArguments, workUnder } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";
 import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
@@ -184,12 +184,13 @@ export class Locker implements AsyncDisposable {
   using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   async using<T>(keys: Keys, first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
     const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);
-    const call = this.#parts.kinds.using(keys, options);
+    const { kinds, settings } = this.#parts;
+    const call = kinds.using(keys, options);
     const outer = outerLeaseOf(call, options, this.#parts);
-    if (outer !== undefined) return workWithin(outer, call.nodeKeys, () => body(outer));
+    if (outer !== undefined) return workUnder(outer, call.nodeKeys, body, "nested");
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return this.#reject(lease, call);
-    return this.#workUnder(lease, call, options, body);
+    return await workUnder(ownLease(lease, call), call.nodeKeys, body, endingOf(options, settings));
   }
 
   /**
@@ -222,10 +223,11 @@ export class Locker implements AsyncDisposable {
     const call = this.#parts.kinds.work(keys, options);
     const outer = outerLeaseOf(call, options, this.#parts);
     if (outer !== undefined)
-      return { ran: true, value: await workWithin(outer, call.nodeKeys, () => body(outer)) };
+      return { ran: true, value: await workUnder(outer, call.nodeKeys, body, "nested") };
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return skipIfHeld(this.#shards.of(call.nodeKeys), lease, call);
-    return { ran: true, value: await this.#workUnder(lease, call, options, body) };
+    const ending = endingOf(options, this.#parts.settings);
+    return { ran: true, value: await workUnder(ownLease(lease, call), call.nodeKeys, body, ending) };
   }
 
   /** How many `using` calls for this key enclose the caller. For logs and tests only: unrelated tasks can share an async context. */
@@ -532,11 +534,6 @@ export class Locker implements AsyncDisposable {
   /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  #workUnder<T>(lease: Lease, call: AcquireCall, options: UsingOptions, body: Body<T>): Promise<T> {
-    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
-    return workUnder(ownLease(lease, call), call.nodeKeys, () => body(lease), awaitRelease);
   }
 
   async #reject(failure: AcquireFailure, call: AcquireCall): Promise<never> {

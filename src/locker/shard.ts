@@ -6,8 +6,6 @@ import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
 import { doesRedisRun, QuorumUnreachableError } from "../errors.ts";
-import { controlOf } from "../lease/lease.ts";
-import { Restoration } from "../lease/restoration.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import { contactMsOf, startOf, type Wait } from "../node/patience.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
@@ -42,13 +40,7 @@ export class Shard {
     this.acquirer = new Acquirer({ ...context, ...this.backend });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
     this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
-    const extenders = () =>
-      this.acquirer
-        .leases()
-        .map(controlOf)
-        .flatMap((control) => (control.terms.call.inThread ? [] : control.extender));
-    const restoration = new Restoration(context.background, extenders);
-    this.fleet.onNodeReturn = () => restoration.begin();
+    this.fleet.onNodeReturn = () => this.acquirer.restoreAll();
   }
 
   /** Otherwise a call that cannot retry must await `opened`, which also ends a quiet time (G13). */

@@ -7,10 +7,10 @@
 import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
-import { withCallersStack } from "../lease/lease-control.ts";
+import { type LeaseControl, withCallersStack } from "../lease/lease-control.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
 import { assertCovers } from "../lease/lock-keys.ts";
-import type { ReleaseOptions } from "../lease/terms.ts";
+import type { Work } from "../lease/terms.ts";
 import { isShared } from "../node/format/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
@@ -33,87 +33,78 @@ interface Scope {
 /** Shared by all lockers: before Node 24, every promise copies every storage. With 200 storages, a lease cost 30 ms of CPU. */
 const contexts = new BodyContext<Scope>();
 
-const NOT_DONE: ReleaseOptions = { done: false };
+/** What follows a body: a release that it waits for, one that it only writes (K5), or none, since an outer `using` owns the lease. */
+export type Ending = "confirmed" | "written" | "nested";
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /** Resolves the overloads `using(body)` and `using(options, body)`. */
 export function usingArguments<Options, Run>(first: Options | Run, second?: Run): [Options, Run] {
-  const [options = NO_OPTIONS, body] = typeof first === "function" ? [NO_OPTIONS, first] : [first, second];
+  const body = typeof first === "function" ? first : second;
   checkBody("body", body);
-  return [options as Options, body as Run];
+  return [(body === first || first === undefined ? NO_OPTIONS : first) as Options, body as Run];
 }
 
-/** Releases the lease after the body and all nested bodies. Skips the body if the lease has expired since the vote (K8). */
-export async function workUnder<T>(
-  lease: Lease,
+export function endingOf({ awaitRelease }: UsingOptions, settings: { awaitRelease: boolean }): Ending {
+  return (awaitRelease ?? settings.awaitRelease) ? "confirmed" : "written";
+}
+
+/** Runs the body, and releases its own lease after all nested bodies. */
+export async function workUnder<T, Held extends Lease>(
+  lease: Held,
   nodeKeys: readonly string[],
-  body: () => T | Promise<T>,
-  awaitRelease = true,
+  body: Body<T, Held>,
+  ending: Ending = "confirmed",
 ): Promise<T> {
-  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
-  const lossBefore = controlOf(lease).lossSinceGrant();
-  const { watchBody } = controlOf(lease);
-  const run = watchBody === undefined ? body : () => watchBody(body);
-  const outcome = lossBefore === undefined ? await runInScope(lease, nodeKeys, run) : { error: lossBefore };
-  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
-  const { nestedBodies } = controlOf(lease);
-  // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
-  while (nestedBodies?.count) await nestedBodies.allEnded();
-  const loss = controlOf(lease).lossOfWork();
-  // A body that fails while its locker closes was interrupted, so its work does not count as done (K10).
-  const wasInterrupted = "error" in outcome && !controlOf(lease).isOpen;
-  const options = wasInterrupted ? NOT_DONE : undefined;
-  await (awaitRelease ? lease.release(options) : releaseUnconfirmed(lease, options));
-  return resultOrThrow(outcome, loss);
-}
-
-/** Resolves once the release is written to a quorum's sockets (K5). If it cannot be written, resolves with its report. */
-function releaseUnconfirmed(lease: Lease, options: ReleaseOptions | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    controlOf(lease).terms.onReleaseWritten = resolve;
-    void lease.release(options).then(() => resolve());
-  });
-}
-
-/** Runs the body under an outer lease. An early release aborts the signal, and counts as a loss. */
-export async function workWithin<T>(
-  lease: Lease,
-  nodeKeys: readonly string[],
-  body: () => T | Promise<T>,
-): Promise<T> {
-  const nestedBodies = (controlOf(lease).nestedBodies ??= new OpenCalls());
-  nestedBodies.begin();
-  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
-  const lossBefore = controlOf(lease).lossSinceGrant();
-  const outcome =
-    lossBefore === undefined ? await runInScope(lease, nodeKeys, body, true) : { error: lossBefore };
-  if (controlOf(lease).isInDoubt) await controlOf(lease).resolveDoubt();
-  const loss =
-    controlOf(lease).lossOfWork() ??
-    (controlOf(lease).isReleased ? new LeaseLostError(lease, "released") : undefined);
-  nestedBodies.end();
-  return resultOrThrow(outcome, loss);
-}
-
-async function runInScope<T>(
-  lease: Lease,
-  nodeKeys: readonly string[],
-  body: () => T | Promise<T>,
-  isNested = false,
-): Promise<Outcome<T>> {
+  const control = controlOf(lease);
+  const isNested = ending === "nested";
+  if (isNested) (control.nestedBodies ??= new OpenCalls()).begin();
+  if (control.isInDoubt) await control.resolveDoubt();
   const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.store) };
+  let outcome: Outcome<T>;
   try {
-    const value = await contexts.begin(scope, body);
+    const value = await contexts.begin(scope, () => start(body, lease, control, isNested));
     const work = workIn(value, lease, isNested);
     if (work !== undefined) await work;
-    return { value };
+    outcome = { value };
   } catch (error) {
-    return { error };
-  } finally {
-    scope.lease = undefined;
-    contexts.end();
+    outcome = { error };
   }
+  scope.lease = undefined;
+  contexts.end();
+  if (control.isInDoubt) await control.resolveDoubt();
+  if (isNested) return resultOrThrow(outcome, endNested(control));
+  // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
+  while (control.nestedBodies?.count) await control.nestedBodies.allEnded();
+  const loss = control.lossOfWork();
+  await release(control, outcome, ending);
+  return resultOrThrow(outcome, loss);
+}
+
+/** Skips the body if the lease has expired since the vote (K8). */
+function start<T, Held>(body: Body<T, Held>, lease: Held, control: LeaseControl, isNested: boolean) {
+  const loss = control.lossSinceGrant();
+  if (loss !== undefined) throw loss;
+  const { watchBody } = control;
+  return watchBody === undefined || isNested ? body(lease) : watchBody(() => body(lease));
+}
+
+/** An early release aborts the signal of a nested body, and counts as a loss. */
+function endNested(control: LeaseControl): LeaseLostError | undefined {
+  const loss = control.lossOfWork();
+  control.nestedBodies?.end();
+  return loss ?? (control.isReleased ? new LeaseLostError(control.lease, "released") : undefined);
+}
+
+function release(control: LeaseControl, outcome: Outcome<unknown>, ending: Ending): Promise<unknown> {
+  // A body that fails while its locker closes was interrupted, so its work does not count as done (K10).
+  const work: Work = "error" in outcome && !control.isOpen ? "undone" : "done";
+  if (ending === "confirmed") return control.release(work);
+  // If the release cannot be written to a quorum's sockets, its report ends the wait.
+  return new Promise<void>((resolve) => {
+    control.terms.onReleaseWritten = resolve;
+    void control.release(work).then(() => resolve());
+  });
 }
 
 function resultOrThrow<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {

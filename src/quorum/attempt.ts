@@ -44,14 +44,14 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
     // Read the clock again (C4). The validity counts from t0, so the round trip is already spent.
     const validUntil = t0 + reliableMs(call.ttlMs, rules);
     if (tally.won && validUntil - clock.now() >= call.minValidityMs)
-      return new Grant(lock, tally, call.ttlMs, validUntil);
+      return plan.end(new Grant(lock, tally, call.ttlMs, validUntil));
 
     // Undo, also on silent nodes, which may still grant (C5). Waiters are notified if a quorum may have granted.
     const denial = plan.deny(tally, round > 1);
     lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
 
     // The refusals carried the right fence or time, so try once more (C6).
-    if (denial.why !== "stale" || round === ROUNDS_MAX) return denial;
+    if (denial.why !== "stale" || round === ROUNDS_MAX) return plan.end(denial);
   }
 }
 
@@ -71,6 +71,8 @@ export interface AttemptRequest {
 export interface AttemptPlan<Denial> extends Poll {
   readonly waiter: Waiter | undefined;
   deny(tally: Tally, isRepeat: boolean): Denial;
+  /** Returns the outcome, after noting it. */
+  end<Outcome extends Grant | Denial>(outcome: Outcome): Outcome;
 }
 
 export type RefusalKind =

@@ -10,8 +10,8 @@ import { Tally } from "./tally.ts";
 
 /** A lock whose `confirmedAt` has not moved afterwards must be extended alone. */
 export async function extendTogether(due: readonly VotedLock[], ttlMs: number): Promise<{ tally?: Tally }> {
-  // A batch restores no lock, so it takes only those that every node has (E2).
-  const locks = due.filter((lock) => lock.isBatchable && lock.state === "open");
+  // A batch restores no lock, so it takes only those that a quorum has (E2).
+  const locks = due.filter((lock) => lock.batch !== undefined && lock.state === "open");
   const [first] = locks;
   if (first === undefined) return {};
   const { clock, rules, voters } = first.context;
@@ -28,7 +28,8 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   const countsFromUs = voters.nodes.map((_, index) =>
     Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),
   );
-  const tally = new Tally(first.context, t0, request.tauUs, request, countsFromUs);
+  const requestFor = (index: number) => (countsFromUs[index] === Infinity ? undefined : request);
+  const tally = new Tally(first.context, t0, request.tauUs, requestFor, countsFromUs);
   await voters.poll(tally, extensionPoll(rules, remainingMs));
   const now = clock.now();
   const isUniform = tally.votes.every((vote) => vote?.each === undefined);

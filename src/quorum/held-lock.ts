@@ -8,6 +8,7 @@ import type { Clock, Instant } from "../clock/clock.ts";
 import { surelyExpiredMs, validityMs } from "../clock/validity.ts";
 import type { Configured } from "../node/configuration.ts";
 import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
+import { quorumOf } from "../node/majority.ts";
 import type { AttemptRequest } from "./attempt.ts";
 import type { KernelContext } from "./context.ts";
 import { extend, isGone, type Renewal, restore } from "./extend.ts";
@@ -99,7 +100,7 @@ export class VotedLock implements Extended {
     this.fence = this.largestProposal = this.provenFence = fence;
   }
 
-  get nodes(): readonly Pick<LockNode, "name" | "isFlushed">[] {
+  get nodes(): readonly Pick<LockNode, "name" | "isFlushed" | "isHealthy" | "isQuarantined">[] {
     return this.context.voters.nodes;
   }
 
@@ -111,9 +112,18 @@ export class VotedLock implements Extended {
     return this.context.nodeTime;
   }
 
-  /** One exclusive key that all nodes have, so it can be extended together with others (K3). */
-  get isBatchable(): boolean {
-    return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.presence.isOnAllNodes;
+  /** Locks of one batch can be extended together: one exclusive key each, which the same quorum has (K3). Undefined for any other lock. */
+  get batch(): number | undefined {
+    const { nodeKeys, sharedKeys, presence } = this;
+    if (nodeKeys.length > 1 || sharedKeys !== undefined) return undefined;
+    return presence.isOnAllNodes || presence.isOnQuorum(quorumOf(this.nodes.length))
+      ? presence.pattern
+      : undefined;
+  }
+
+  /** Whether a node that probably can vote has not confirmed the lock (K4). */
+  get needsRestoring(): boolean {
+    return this.nodes.some(({ isHealthy }, index) => isHealthy && this.presence.of(index) !== "holds");
   }
 
   /** Never rejects, and never shortens the validity. No validity is needed after `until`. A ttl of 0 only confirms the lock (K13). */

@@ -41,6 +41,17 @@ export class LockPresence {
     return this.#lacking === undefined && this.#nodes.every((onNode) => onNode === "holds");
   }
 
+  /** The nodes that have confirmed the lock, as bits. Only for grouping: it is exact for up to 53. */
+  get pattern(): number {
+    return this.#nodes.reduce((bits, onNode) => 2 * bits + Number(onNode === "holds"), 0);
+  }
+
+  /** Whether a round can win without putting the lock back anywhere, and may ask a node in quarantine (E2, E4). */
+  isOnQuorum(quorum: number): boolean {
+    const holders = this.#nodes.filter((onNode) => onNode === "holds");
+    return holders.length >= quorum && !this.mayBeReleased && !this.isGoneFrom(quorum);
+  }
+
   of(index: number): Presence {
     const onNode = this.#nodes[index];
     assert(onNode !== undefined, "no node has this index");
@@ -118,7 +129,8 @@ export class LockPresence {
 
   /** A successful extension proves that no other client has had a quorum. */
   renew(): void {
-    this.#lacking = this.#emptied = undefined;
+    this.#lacking = undefined;
+    for (const index of this.#emptied ?? []) if (this.of(index) !== "emptied") this.#emptied?.delete(index);
     this.mayBeReleased = false;
     for (const index of this.#unproven ?? []) if (this.of(index) === "holds") this.#unproven?.delete(index);
   }

@@ -64,12 +64,9 @@ export class VotingProtocol implements LockProtocol {
     return adopt(this.#context, detached, ttlMs, minValidityMs);
   }
 
-  async handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
+  handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
     this.#context.attemptLimit.takeSlot(); // A handover never waits for a slot, or the key would sit idle (C8).
-    const plan = new Plan(this.#context, request);
-    const handed = await handOver(from as VotedLock, request, plan);
-    plan.end(handed.outcome);
-    return handed;
+    return handOver(from as VotedLock, request, new Plan(this.#context, request));
   }
 
   get extendTogether(): LockProtocol["extendTogether"] {
@@ -96,8 +93,7 @@ export class VotingProtocol implements LockProtocol {
       this.#queued ??= queuedDenial(context);
       return Promise.resolve(this.#queued);
     }
-    const plan = new Plan(context, request, options);
-    return attempt(context, request, plan).then(plan.end);
+    return attempt(context, request, new Plan(context, request, options));
   }
 }
 
@@ -137,9 +133,9 @@ class Plan implements AttemptPlan<Denial> {
     return denial;
   }
 
-  readonly end = (outcome: Grant | Denial): Grant | Denial => {
+  end<Outcome extends Grant | Denial>(outcome: Outcome): Outcome {
     this.#context.attemptLimit.freeSlot(outcome.tally?.t0 ?? -Infinity);
     if (outcome.kind === "granted" && outcome.tally !== undefined) this.queueing?.onGranted(outcome.tally);
     return outcome;
-  };
+  }
 }

@@ -1,17 +1,15 @@
 /**
  * Quorum mode: asks independent nodes at once, and ends at the verdict, so a dead minority costs no time (L2).
- * The algorithm itself is in quorum/attempt.ts, and quorum/tally.ts counts the votes. This file only orders the requests and gives up
- * on slow nodes.
+ * The algorithm itself is in quorum/attempt.ts, and quorum/tally.ts counts the votes. A round is plain until a node
+ * refuses: see contest.ts.
  */
-import type { Clock, Instant } from "../clock/clock.ts";
-import { deadline } from "../clock/deadline.ts";
+import type { Clock } from "../clock/clock.ts";
 import type { LockNode, Vote } from "../node/lock-node.ts";
+import { quorumOf } from "../node/majority.ts";
+import { Contest } from "./contest.ts";
 import type { Poll, Voters } from "./context.ts";
-import { valuesOn } from "./denial.ts";
-import { isHeldVote } from "./report.ts";
 import { Round } from "./round.ts";
 import { NodePatience, type RoundTrips } from "./silence.ts";
-import { quorumOf } from "../node/majority.ts";
 import type { Tally } from "./tally.ts";
 
 export class Quorum implements Voters {
@@ -29,9 +27,22 @@ export class Quorum implements Voters {
 
   poll(tally: Tally, poll: Poll): Promise<void> {
     return new Promise((resolve) => {
-      const round = new QuorumRound(this.#clock, tally, poll, resolve, this.patience);
-      if (poll.breaksTie === true) round.breakTie(this.#tiebreakOrder());
-      else tally.askAll(round.onVote);
+      const { nodes, patience } = this;
+      const round = new Round(this.#clock, tally, (timeout) => {
+        if (timeout !== undefined) for (const index of tally.silentNodes()) patience.late.add(index);
+        resolve(tally.close(timeout));
+      });
+      let contest: Contest | undefined;
+      const contested = () => (contest ??= new Contest(this.#clock, round, tally, poll, patience));
+      const onVote = (vote: Vote, index: number): void => {
+        if (patience.late.size > 0 && tally.asked[index] === true) patience.late.delete(index);
+        if (round.hasEnded) return;
+        if (contest !== undefined || vote.kind === "refused") contested().onVote(vote);
+        else if (tally.isClosed) round.end();
+      };
+      if (poll.breaksTie === true) contested().breakTie(this.#tiebreakOrder(), onVote);
+      else tally.askAll(onVote);
+      round.wait(nodes, poll);
     });
   }
 
@@ -43,74 +54,4 @@ export class Quorum implements Voters {
       .filter((index) => nodes[index]?.isHealthy === true && !patience.late.has(index))
       .sort((a, b) => (identity(a) < identity(b) ? -1 : 1));
   }
-}
-
-class QuorumRound extends Round<NodePatience> {
-  /** When all nodes were asked, which a tiebreak delays. */
-  #askedAt: Instant = this.tally.t0;
-  #contested = 0;
-  #quorumTookMs: number | undefined;
-
-  readonly onVote = (vote: Vote, index: number): void => {
-    if (this.tally.asked[index] === true) this.patience.late.delete(index);
-    if (this.hasEnded) return;
-    if (vote.kind === "refused" && isContention(vote)) this.#contested++;
-    const isOver = this.tally.isClosed && !this.#mayShowHolder();
-    if (this.#contested > 0 && !this.tally.won) this.#shortenWait(isOver);
-    if (isOver) this.end();
-  };
-
-  /** A lost attempt still listens if the missing votes can tell a holder from a rival's attempt (C10). */
-  #mayShowHolder(): boolean {
-    const { votes, won } = this.tally;
-    if (won || this.poll.isAttempt !== true || !votes.some(isHeldVote)) return false;
-    return valuesOn(quorumOf(votes.length), votes).length === 0 && this.tally.silentNodes().length > 0;
-  }
-
-  /** Only the winner at the first node asks the others (C7). A node that is slow or cannot vote is skipped. */
-  breakTie([index, ...others]: readonly number[]): void {
-    const { clock, tally } = this;
-    if (index === undefined) {
-      this.#askedAt = clock.coarseNow();
-      return tally.askAll(this.onVote);
-    }
-    if (tally.isClosed || tally.asked[index] === true) return;
-    const patienceMs = Math.min(this.patience.patienceMs(index), this.poll.timeoutMs);
-    const timer = deadline(clock, clock.coarseNow() + patienceMs, () => {
-      if (tally.isClosed || tally.votes[index] !== undefined) return;
-      this.patience.late.add(index);
-      this.breakTie(others);
-    });
-    tally.breakTie(index, (vote) => {
-      timer.cancel();
-      this.onVote(vote, index);
-      if (vote.kind === "refused" && (vote.reason === "held" || vote.reason === "stale")) this.end();
-      else this.breakTie(vote.kind === "granted" ? [] : others);
-    });
-  }
-
-  /** Once the silent nodes are not needed, an attempt gives them only a few round trips (C3). */
-  #shortenWait(isOver: boolean): void {
-    const { clock, tally } = this;
-    if (!canDecideWithoutTheSilent(tally.grants(), this.#contested, quorumOf(tally.votes.length))) return;
-    const tookMs = (this.#quorumTookMs ??= clock.coarseNow() - this.#askedAt);
-    this.patience.quorumTookMs = tookMs;
-    if (isOver || this.poll.isAttempt !== true) return;
-    const waitMs = Math.max(
-      0,
-      ...tally.silentNodes().map((index) => this.patience.patienceMs(index, tookMs)),
-    );
-    if (waitMs === 0) this.giveUp();
-    else this.giveUpAt(this.#askedAt + waitMs);
-  }
-}
-
-/** A refusal because of the key or the proposal: the node may grant the next attempt. */
-export function isContention(vote: Vote): boolean {
-  return vote.kind === "refused" && ["held", "stale", "clock"].includes(vote.reason);
-}
-
-/** Whether a quorum has granted this attempt or may grant the next one. */
-export function canDecideWithoutTheSilent(granted: number, contested: number, quorum: number): boolean {
-  return contested > 0 && granted + contested >= quorum;
 }

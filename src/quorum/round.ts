@@ -1,60 +1,67 @@
-/** The timer of one poll: ends it at the verdict, or when the remaining nodes have timed out (C3). */
+/** One request to the nodes, from its sending until its verdict, or until the nodes that could change that have timed out (C3, K5). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/deadline.ts";
-import type { Faulted } from "../node/lock-node.ts";
+import type { Faulted, LockNode } from "../node/lock-node.ts";
 import type { Poll } from "./context.ts";
-import { type NodePatience, silenceEnds } from "./silence.ts";
-import type { Tally } from "./tally.ts";
+import { silenceEnds } from "./silence.ts";
 
-export class Round<Patience extends NodePatience | undefined> {
-  protected readonly clock: Clock;
-  protected readonly tally: Tally;
-  protected readonly poll: Poll;
-  protected readonly patience: Patience;
-  readonly #resolve: () => void;
-  protected hasEnded = false;
-  #timer: Timer;
-  #endsAt: Instant;
+/** The votes on an acquire or extension (tally.ts), or the confirmations of a release (release.ts). */
+export interface Count {
+  /** When the nodes were asked. */
+  readonly t0: Instant;
+  /** How many more votes it takes to be worth the wait. Default 1. */
+  readonly missing?: number;
+  silentNodes(): number[];
+}
 
-  constructor(clock: Clock, tally: Tally, poll: Poll, resolve: () => void, patience: Patience) {
-    this.clock = clock;
-    this.tally = tally;
-    this.poll = poll;
-    this.patience = patience;
-    this.#resolve = resolve;
-    this.#endsAt = tally.t0 + poll.timeoutMs;
-    this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
+export class Round {
+  hasEnded = false;
+  readonly #clock: Clock;
+  readonly #count: Count;
+  readonly #onEnd: (timeout: Faulted | undefined) => void;
+  #timer: Timer | undefined;
+  #endsAt: Instant = Infinity;
+
+  constructor(clock: Clock, count: Count, onEnd: (timeout: Faulted | undefined) => void) {
+    this.#clock = clock;
+    this.#count = count;
+    this.#onEnd = onEnd;
+  }
+
+  /** Call once the request is on its way, so that the nodes work meanwhile. */
+  wait(nodes: readonly LockNode[], poll: Poll): void {
+    this.waitUntil(this.#count.t0 + poll.timeoutMs, () => {
+      // A timer this late means that the process was paused, and may only just have written its request.
+      const now = this.#clock.coarseNow();
+      this.#waitForBusy(nodes, poll, now - this.#endsAt > poll.timeoutMs / 4 ? now : -Infinity);
+    });
+  }
+
+  /** Can only bring the end forward. */
+  waitUntil(instant: Instant, onTimeout: () => void): void {
+    if (this.hasEnded || instant >= this.#endsAt) return;
+    this.#endsAt = instant;
+    this.#timer?.cancel();
+    this.#timer = deadline(this.#clock, instant, onTimeout);
   }
 
   end(timeout?: Faulted): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
-    this.#timer.cancel();
-    this.tally.close(timeout);
-    this.#resolve();
+    this.#timer?.cancel();
+    this.#onEnd(timeout);
   }
 
-  protected giveUp(timeout?: Faulted): void {
-    for (const index of this.tally.silentNodes()) this.patience?.late.add(index);
-    this.end(timeout);
-  }
-
-  /** Can only bring the end forward. */
-  protected giveUpAt(instant: Instant): void {
-    if (instant >= this.#endsAt) return;
-    this.#endsAt = instant;
-    this.#timer.cancel();
-    this.#timer = deadline(this.clock, instant, () => this.giveUp());
-  }
-
-  #timeOut(): void {
-    const { clock, tally, poll } = this;
-    const { nodes } = tally.context.voters;
-    const heard = tally.silentNodes().map((index) => nodes[index]?.heardAt ?? -Infinity);
-    const now = clock.coarseNow();
-    this.#endsAt = Math.max(...heard.map((at) => silenceEnds(at, poll, tally.t0)));
-    if (this.#endsAt > now) this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
-    else this.giveUp(timedOut(poll.timeoutMs, Math.min(...heard) > now - poll.timeoutMs));
+  /** A node that replies to other requests is busy, not dead. Waits while enough of them are left to supply the missing votes. */
+  #waitForBusy(nodes: readonly LockNode[], poll: Poll, writtenAt: Instant): void {
+    const { t0, missing = 1 } = this.#count;
+    const now = this.#clock.coarseNow();
+    const heard = this.#count.silentNodes().map((index) => nodes[index]?.heardAt ?? -Infinity);
+    const ends = heard.map((at) => silenceEnds(Math.max(at, writtenAt), poll, t0));
+    const endsAt = ends.sort((a, b) => b - a)[missing - 1] ?? -Infinity;
+    this.#endsAt = Infinity;
+    if (endsAt > now) this.waitUntil(endsAt, () => this.#waitForBusy(nodes, poll, -Infinity));
+    else this.end(timedOut(poll.timeoutMs, Math.min(...heard) > now - poll.timeoutMs));
   }
 }
 

@@ -50,8 +50,13 @@ export class Tally {
     this.context = context;
     this.t0 = t0;
     this.tauUs = tauUs;
-    this.#votes = context.voters.nodes.map(() => undefined);
-    this.#asked = context.voters.nodes.map(() => false);
+    const { length } = context.voters.nodes;
+    this.#votes = Array<Vote | undefined>(length);
+    this.#asked = Array<boolean>(length);
+    for (let index = 0; index < length; index++) {
+      this.#votes[index] = undefined;
+      this.#asked[index] = false;
+    }
     this.#requests = requests;
     this.#countsFromUs = countsFromUs;
   }
@@ -86,18 +91,18 @@ export class Tally {
    */
   grants(): number {
     const { clockWindowMs } = this.context.rules;
-    const timesUs = this.votes.map((vote, index) =>
+    const timesUs = this.#votes.map((vote, index) =>
       vote?.kind === "granted" && vote.nowUs >= (this.#countsFromUs?.[index] ?? 0) ? vote.nowUs : NaN,
     );
     const all = agreeing(timesUs, clockWindowMs);
-    if (all === this.votes.length || !this.votes.some(isGrantInQuarantine)) return all;
-    const ofVotersUs = timesUs.map((us, index) => (isGrantInQuarantine(this.votes[index]) ? NaN : us));
+    if (all === this.#votes.length || !this.#votes.some(isGrantInQuarantine)) return all;
+    const ofVotersUs = timesUs.map((us, index) => (isGrantInQuarantine(this.#votes[index]) ? NaN : us));
     return agreeing(ofVotersUs, clockWindowMs);
   }
 
   /** Asks every node that was not asked yet. `onVote` also gets late votes. */
   askAll(onVote: VoteListener): void {
-    for (let index = 0; index < this.votes.length; index++) this.#ask(index, onVote);
+    for (let index = 0; index < this.#votes.length; index++) this.#ask(index, onVote);
   }
 
   /** Asks one node ahead of the others (C7). */
@@ -117,7 +122,7 @@ export class Tally {
   }
 
   silentNodes(): number[] {
-    return this.asked.flatMap((asked, index) => (asked && this.votes[index] === undefined ? [index] : []));
+    return this.#asked.flatMap((asked, index) => (asked && this.#votes[index] === undefined ? [index] : []));
   }
 
   onLateVote(listener: VoteListener): void {
@@ -137,16 +142,16 @@ export class Tally {
   /** The votes so far on one of several locks that a request extends (K3). */
   part(place: number): Tally {
     const part = new Tally(this.context, this.t0, this.tauUs, undefined, this.#countsFromUs);
-    part.#votes = this.votes.map((vote) => vote?.each?.[place] ?? vote);
+    part.#votes = this.#votes.map((vote) => vote?.each?.[place] ?? vote);
     part.#asked = this.#asked;
-    part.#won = part.grants() >= quorumOf(this.votes.length);
+    part.#won = part.grants() >= quorumOf(this.#votes.length);
     return part;
   }
 
   #ask(index: number, onVote: VoteListener): void {
     const node = this.context.voters.nodes[index];
-    const isCounted = this.votes[index] !== undefined;
-    if (node === undefined || this.asked[index] === true || isCounted || this.isClosed) return;
+    const isCounted = this.#votes[index] !== undefined;
+    if (node === undefined || this.#asked[index] === true || isCounted || this.#isClosed) return;
     const request = typeof this.#requests === "function" ? this.#requests(index) : this.#requests;
     if (request === undefined) return this.#count(NOT_ASKED, index, onVote);
     // Since the tiebreak, this node's address may have moved to the tiebreak server (G2).
@@ -163,14 +168,14 @@ export class Tally {
   }
 
   #count(vote: Vote, index: number, onVote: VoteListener): void {
-    assert(this.isClosed || this.votes[index] === undefined, "a node would vote twice in a round");
+    assert(this.#isClosed || this.#votes[index] === undefined, "a node would vote twice in a round");
     this.#votes[index] = vote;
-    if (!this.isClosed) {
+    if (!this.#isClosed) {
       // Won as soon as a quorum has granted, and lost as soon as that is out of reach (C3).
       const granted = this.grants();
-      const quorum = quorumOf(this.votes.length);
+      const quorum = quorumOf(this.#votes.length);
       this.#voted++;
-      const silent = this.votes.length - this.#voted;
+      const silent = this.#votes.length - this.#voted;
       this.#won = granted >= quorum;
       if (this.#won || (granted + silent < quorum && !this.#mayBeUnanimous())) this.close();
     } else if (this.#lateListeners !== undefined) {
@@ -182,7 +187,7 @@ export class Tally {
 
   /** Whether every node may still grant, which would make the grants in quarantine count (E4). */
   #mayBeUnanimous(): boolean {
-    const { votes } = this;
+    const votes = this.#votes;
     const isUndecided = votes.includes(undefined) && votes.some(isGrantInQuarantine);
     return isUndecided && votes.every((vote) => vote === undefined || vote.kind === "granted");
   }

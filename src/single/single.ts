@@ -17,8 +17,9 @@ export class Single implements Voters {
 
   poll(tally: Tally, poll: Poll): Promise<void> {
     return new Promise((resolve) => {
-      const round = new Round(this.#clock, tally, poll, resolve, undefined);
+      const round = new Round(this.#clock, tally, (timeout) => resolve(tally.close(timeout)));
       tally.askAll(() => round.end());
+      round.wait(this.nodes, poll);
     });
   }
 }

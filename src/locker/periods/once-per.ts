@@ -69,7 +69,7 @@ export async function oncePer<T>(
   const terms = { ttlMs: Math.min(parts.settings.ttlMs, mostMs), maxHoldMs, maxBlockMs, signal };
   const lease = await claimPeriod(parts, periodMs, key, terms, !(NO_SCHEDULE in options));
   if (lease === undefined) return { ran: false };
-  return { ran: true, value: await workUnder(lease, controlOf(lease).lock.nodeKeys, () => job(lease)) };
+  return { ran: true, value: await workUnder(lease, controlOf(lease).lock.nodeKeys, job) };
 }
 
 /** A lease whose release, if its work is done, keeps the key for the rest of the period. Undefined if the key is held. */

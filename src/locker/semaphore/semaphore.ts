@@ -24,7 +24,7 @@ import type { LockerParts } from "../environment.ts";
 import { SEMAPHORE_FORMS } from "../forms.ts";
 import type { Shard } from "../shard.ts";
 import { type RunResult, skipIfHeld, tryUsingArguments } from "../try-using.ts";
-import { type Body, usingArguments, workUnder } from "../using.ts";
+import { type Body, endingOf, usingArguments, workUnder } from "../using.ts";
 import { Collector } from "./collector.ts";
 import { rotated, Slots, slotsOf } from "./slots.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
@@ -194,8 +194,7 @@ export class Semaphore {
   }
 
   #workUnder<T>(lease: Permit, options: PermitOptions, body: Body<T, Permit>): Promise<T> {
-    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
-    return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease);
+    return workUnder(lease, this.#nodeKeys(lease.keys), body, endingOf(options, this.#parts.settings));
   }
 
   #checkCall(given: Omit<PermitOptions, "retry" | "shared">, kind: CallKind) {

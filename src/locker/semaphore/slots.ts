@@ -40,9 +40,11 @@ export class Slots {
 
   /** Every slot but one, in samples that grow eightfold, so that finding a free one costs no more in a larger semaphore. */
   *samples(but: number): Generator<number[]> {
-    const order = this.all.slice(1).map((step) => (but + step * STRIDE) % this.permits);
-    for (let size = FIRST_SAMPLE; order.length > 0; size *= 8)
-      yield order.splice(0, size).sort((a, b) => a - b);
+    for (let [from, size] = [1, FIRST_SAMPLE]; from < this.permits; from += size, size *= 8) {
+      const length = Math.min(size, this.permits - from);
+      const sample = Array.from({ length }, (_, step) => (but + (from + step) * STRIDE) % this.permits);
+      yield sample.sort((a, b) => a - b);
+    }
   }
 
   isInUse(slot: number): boolean {

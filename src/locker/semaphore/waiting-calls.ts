@@ -1,8 +1,8 @@
 /**
- * Local calls waiting for a permit. While any call waits, the process queues for each slot with an ordinary acquire (a bid). Whichever slot
- * is granted first goes to the oldest call.
+ * Local calls waiting for a permit. While any call waits, the process queues for each slot with an ordinary acquire (a bid). Each attempt
+ * of a bid locks on the terms of the oldest call that no other attempt is under way for.
  */
-import type { AcquireCall } from "../../acquire/call.ts";
+import { type AcquireCall, type Agent, LOCK_TERMS, type LockTerms } from "../../acquire/call.ts";
 import { latchUntil } from "../../acquire/deadline.ts";
 import type { AcquireFailure } from "../../acquire/failures.ts";
 import { outside, SavedContext } from "../../support/callbacks.ts";
@@ -34,6 +34,8 @@ interface Waiter {
   readonly context: SavedContext;
   /** A granted slot is on its way to this call. */
   isServed: boolean;
+  /** How many attempts are under way on its terms. */
+  attempts: number;
   readonly latch: Latch;
   outcome: Lease | AcquireFailure | undefined;
 }
@@ -42,8 +44,8 @@ export class WaitingCalls {
   readonly #context: WaitingCallsContext;
   readonly #waiters = new Set<Waiter>();
   readonly #bids = new Map<number, AbortController>();
-  /** The call whose options the bids use. */
-  #biddingFor: AcquireCall | undefined;
+  /** Whether the bids were made for leases that a thread renews, which no attempt can change. */
+  #areInThread = false;
   /** Includes cancelled bids until they settle. */
   readonly #unsettledBids = new OpenCalls();
   #isPaused = false;
@@ -77,7 +79,7 @@ export class WaitingCalls {
       return { kind: "given-up", error: new QueueFullError(settings.queueLengthMax) };
     const latch = latchUntil(clock, () => deadlineOf(call), [call.signal, closing]);
     const context = new SavedContext("HOLDFAST_PERMIT");
-    const waiter: Waiter = { call, context, latch, isServed: false, outcome: undefined };
+    const waiter: Waiter = { call, context, latch, isServed: false, attempts: 0, outcome: undefined };
     this.#waiters.add(waiter);
     this.#updateBids();
     outside(() => void this.#scan());
@@ -85,7 +87,7 @@ export class WaitingCalls {
     this.#waiters.delete(waiter);
     const { outcome } = waiter;
     const isUnwanted = closing.aborted || call.signal?.aborted === true;
-    if (isUnwanted && outcome instanceof Lease) this.#serveOldestCall(outcome, call);
+    if (isUnwanted && outcome instanceof Lease) this.#serve(outcome, waiter);
     this.#updateBids();
     if (!isUnwanted) return outcome;
     return { kind: "given-up", error: closing.aborted ? new LockerClosedError() : call.signal?.reason };
@@ -93,21 +95,21 @@ export class WaitingCalls {
 
   #updateBids(): void {
     const [first] = this.#waiters;
-    if (first === undefined || !hasSameTerms(first.call, this.#biddingFor)) this.#cancelBids();
+    if (first?.call.inThread !== this.#areInThread) this.#cancelBids();
     if (first === undefined || this.#isPaused) return;
-    this.#biddingFor = first.call;
-    for (const slot of this.#slotsToBidOn()) if (!this.#bids.has(slot)) this.#startBid(slot, first.call);
+    this.#areInThread = first.call.inThread;
+    for (const slot of this.#slotsToBidOn()) if (!this.#bids.has(slot)) this.#startBid(slot, first);
   }
 
-  #startBid(slot: number, wanted: AcquireCall): void {
+  #startBid(slot: number, first: Waiter): void {
     // A bid may serve any waiter, so it must not inherit one call's async context.
-    void this.#unsettledBids.during(outside(() => this.#bidFor(slot, wanted)));
+    void this.#unsettledBids.during(outside(() => this.#bidFor(slot, first)));
   }
 
   /** Slots held locally, which cost nothing to wait for, plus a sample of the others. */
   #slotsToBidOn(): readonly number[] {
     const { slots, entropy } = this.#context;
-    const all = Array.from({ length: slots.permits }, (_, slot) => slot);
+    const { all } = slots;
     if (slots.permits <= FOREIGN_SLOTS_MAX) return all;
     const own = all.filter((slot) => slots.isHeld(slot));
     const foreign = all.filter((slot) => !slots.isHeld(slot));
@@ -116,36 +118,56 @@ export class WaitingCalls {
     return [...own, ...others.slice(0, Math.max(0, missing))];
   }
 
-  async #bidFor(slot: number, wanted: AcquireCall): Promise<void> {
+  async #bidFor(slot: number, first: Waiter): Promise<void> {
     const { acquire, clock } = this.#context;
     const bid = new AbortController();
-    this.#bids.set(slot, bid);
-    const inCallerContext = (send: () => void): void => this.#emitInContextOfNextCall(send, wanted);
     const { signal } = bid;
-    const call = {
-      ...wanted,
-      began: clock.coarseNow(),
-      waitMs: Infinity,
-      isBounded: true,
-      signal,
-      retry: undefined,
-      inCallerContext,
+    this.#bids.set(slot, bid);
+    let [meant, isUnderWay] = [first, false];
+    const endAttempt = (): void => {
+      if (isUnderWay) meant.attempts--;
+      isUnderWay = false;
     };
-    const outcome = await acquire(call, slot);
+    const agent: Agent = {
+      nextTerms: () => {
+        endAttempt();
+        meant =
+          this.#oldest((each) => each.attempts === 0 && each.call.inThread === first.call.inThread) ?? meant;
+        meant.attempts++;
+        isUnderWay = true;
+        return termsOf(meant.call);
+      },
+      onDenied: endAttempt,
+      inCallerContext: (emit) => {
+        const next = this.#takerOf(
+          meant,
+          this.#oldest(({ isServed }) => !isServed),
+        );
+        if (next === undefined) return emit();
+        next.isServed = true;
+        next.context.runInAsyncScope(emit);
+      },
+    };
+    const wait = { began: clock.coarseNow(), waitMs: Infinity, isBounded: true, retry: undefined };
+    const outcome = await acquire({ ...first.call, ...wait, signal, agent }, slot);
+    endAttempt();
     if (this.#bids.get(slot) === bid) this.#bids.delete(slot);
     const isQueueFull = "error" in outcome && outcome.error instanceof QueueFullError;
     // The locker's queue is full, but the bids already in it are enough.
     if (isQueueFull && !signal.aborted && this.#bids.size > 0) return;
-    if (outcome instanceof Lease || !signal.aborted) this.#serveOldestCall(outcome, wanted);
+    if (outcome instanceof Lease || !signal.aborted) this.#serve(outcome, meant);
     this.#updateBids();
   }
 
-  /** Emits `acquired` in the async context of the call that will get the slot. */
-  #emitInContextOfNextCall(send: () => void, wanted: AcquireCall): void {
-    const next = [...this.#waiters].find(({ isServed }) => !isServed);
-    if (next === undefined || !hasSameTerms(next.call, wanted)) return send();
-    next.isServed = true;
-    next.context.runInAsyncScope(send);
+  #oldest(isWanted: (waiter: Waiter) => boolean = () => true): Waiter | undefined {
+    for (const each of this.#waiters) if (isWanted(each)) return each;
+    return undefined;
+  }
+
+  /** The call that gets a lease on the terms of `meant`: the oldest, if they suit it. */
+  #takerOf(meant: Waiter, oldest: Waiter | undefined): Waiter | undefined {
+    if (LOCK_TERMS.every((term) => oldest?.call[term] === meant.call[term])) return oldest;
+    return this.#waiters.has(meant) ? meant : undefined;
   }
 
   /** Finds free slots that have no bid. */
@@ -160,7 +182,7 @@ export class WaitingCalls {
       if (first === undefined) break;
       if (this.#isPaused) continue;
       for (const slot of free.slice(0, this.#waiters.size))
-        if (!this.#bids.has(slot)) this.#startBid(slot, this.#biddingFor ?? first.call);
+        if (!this.#bids.has(slot)) this.#startBid(slot, first);
     }
     this.#isScanning = false;
   }
@@ -168,36 +190,22 @@ export class WaitingCalls {
   #cancelBids(): void {
     for (const bid of this.#bids.values()) bid.abort(NOT_WANTED);
     this.#bids.clear();
-    this.#biddingFor = undefined;
   }
 
-  /** Passes a lease or a final failure to the oldest call. Releases a lease that this call cannot use. */
-  #serveOldestCall(outcome: Lease | AcquireFailure, wanted: AcquireCall): void {
-    const [first] = this.#waiters;
+  /** Passes a lease or a final failure on. Releases a lease that no call can use. */
+  #serve(outcome: Lease | AcquireFailure, meant: Waiter): void {
     const isLease = outcome instanceof Lease;
-    if (first === undefined || (isLease && !hasSameTerms(first.call, wanted))) {
+    const taker = isLease ? this.#takerOf(meant, this.#oldest()) : this.#oldest();
+    if (taker === undefined) {
       if (isLease) void controlOf(outcome).release("unused");
       return;
     }
-    this.#waiters.delete(first);
-    first.outcome = outcome;
-    first.latch.settle();
+    this.#waiters.delete(taker);
+    taker.outcome = outcome;
+    taker.latch.settle();
   }
 }
 
-/** Whether a lease acquired for one call also suits the other. */
-function hasSameTerms(one: AcquireCall, other: AcquireCall | undefined): boolean {
-  return (
-    one === other ||
-    (one.owner === other?.owner &&
-      one.note === other.note &&
-      one.ttlMs === other.ttlMs &&
-      one.lockDelayMs === other.lockDelayMs &&
-      one.minValidityMs === other.minValidityMs &&
-      one.autoExtend === other.autoExtend &&
-      one.mayBeDropped === other.mayBeDropped &&
-      one.maxBlockMs === other.maxBlockMs &&
-      one.maxHoldMs === other.maxHoldMs &&
-      one.holdAtLeastMs === other.holdAtLeastMs)
-  );
+function termsOf(call: AcquireCall): LockTerms {
+  return Object.fromEntries(LOCK_TERMS.map((term) => [term, call[term]])) as LockTerms;
 }

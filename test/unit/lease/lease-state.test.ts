@@ -159,14 +159,15 @@ test("a signal that is first read under a lease leaves one timer, and none after
 });
 
 test.each([true, false])(
-  "K15: if a lease may be dropped (%s), only its first timer keeps the process alive",
+  "K15: if a lease may be dropped (%s), only the timers before an extension keep the process alive",
   async (mayBeDropped) => {
     const nodes = new ScriptedNodes();
     const { lock, lease } = await nodes.acquire();
     const at = vi.spyOn(nodes.clock as Clock, "at");
     lease({ mayBeDropped });
+    await nodes.clock.advance(TTL_MS / 4);
     await nodes.round(lock.extend(2 * TTL_MS), "g g g");
     await nodes.clock.advance(TTL_MS);
-    expect(at.mock.calls.map(([, , unref]) => unref)).toEqual([false, mayBeDropped]);
+    expect(at.mock.calls.map(([, , unref = false]) => unref)).toEqual([false, false, mayBeDropped]);
   },
 );

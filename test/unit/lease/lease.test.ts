@@ -11,6 +11,7 @@ import type { Renewal } from "../../../src/quorum/extend.ts";
 import { Beats } from "../../../src/lease/beats.ts";
 import { controlOf, type Lease } from "../../../src/lease/lease.ts";
 import { LeaseControl } from "../../../src/lease/lease-control.ts";
+import { Restoration } from "../../../src/lease/restoration.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 
 const TTL_MS = 10_000;
@@ -21,7 +22,6 @@ const GUARD_MS = 500;
 
 /** A held lock whose nodes answer as the test says, after a delay. Valid for its whole ttl. */
 class TestLock {
-  readonly isBatchable = false;
   sharedKeys: readonly string[] | undefined;
   readonly waiting = 0;
   readonly nodes = [{ name: "n1" }];
@@ -113,6 +113,7 @@ function leasedAt(
     clock,
     events: new Events(),
     beats: new Beats(clock, {}, 10_000),
+    restoration: new Restoration(clock),
     settings: {
       nodeTimeoutMs: 250,
       connectTimeoutMs: 1_000,

@@ -16,7 +16,7 @@ function holding(count: number) {
       return new Promise<undefined>((resolve) => open.push(() => resolve(undefined)));
     },
   }));
-  const restoration = new Restoration(clock, () => leases);
+  const restoration = new Restoration(clock);
   const after = async (event: () => unknown) => {
     event();
     await settled();
@@ -26,7 +26,7 @@ function holding(count: number) {
     clock,
     asked,
     after,
-    begin: () => restoration.begin(),
+    begin: () => leases.forEach((each) => restoration.add(each)),
     reply: () => open.splice(0).map((end) => end()),
   };
 }

@@ -177,7 +177,7 @@ test("C6: only the second round is diagnosed as a repeat", async () => {
   const repeats: boolean[] = [];
   const deny = (_: unknown, isRepeat: boolean) => (repeats.push(isRepeat), { why: "stale" as const });
   const call = { nodeKeys: ["k"], owner: "me", ttlMs: TTL_MS, minValidityMs: 1 };
-  const denial = attemptOn(nodes.context, call, { timeoutMs: 250, waiter: undefined, deny });
+  const denial = attemptOn(nodes.context, call, { timeoutMs: 250, waiter: undefined, deny, end: (it) => it });
   await nodes.round(Promise.resolve(), "- - -");
   await nodes.round(denial, "- - -");
   expect(repeats).toEqual([false, true]);

@@ -58,9 +58,9 @@ test("in a batched extension, one lock's late grants don't count for another", a
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g - -");
   await nodes.reply([undefined, each("g m")]);
-  expect([gains(), locks.map(({ isBatchable }) => isBatchable)]).toEqual([
+  expect([gains(), locks.map(({ needsRestoring }) => needsRestoring)]).toEqual([
     [10, 0],
-    [true, false],
+    [false, true],
   ]);
 });
 
@@ -70,26 +70,57 @@ test("a batched extension skips a lock that every node lacks, and extends the re
   expect(gains()).toEqual([10, 0]);
 });
 
-test("a batched extension leaves out ended, shared and topped-up locks", async () => {
+test("a batched extension leaves out locks that are ended, shared or of several keys", async () => {
   const nodes = new ScriptedNodes();
-  const [ended, shared, restored] = [
-    await nodes.acquire(),
-    await nodes.acquire("g g g", { sharedKeys: ["k"] }),
-    await nodes.acquire("g g h"),
+  const locks = [
+    (await nodes.acquire()).lock,
+    (await nodes.acquire("g g g", { sharedKeys: ["k"] })).lock,
+    (await nodes.acquire("g g g", { nodeKeys: ["k", "l"] })).lock,
   ];
-  ended.lock.end("ended");
-  await nodes.round(restored.lock.extend(TTL_MS), "- - g");
+  locks[0]?.end("ended");
   nodes.clock.skip(10);
-  expect(
-    await nodes.round(extendTogether([ended.lock, shared.lock, restored.lock], TTL_MS), "- - -"),
-  ).toEqual({});
+  expect(await nodes.round(extendTogether(locks, TTL_MS), "- - -")).toEqual({});
+});
+
+test.each([
+  ["all nodes have", [], 0b111],
+  ["one node lacks", ["m g g"], 0b011],
+  ["another node lacks", ["g g m"], 0b110],
+  ["only one node has confirmed", ["u u g"], undefined],
+  ["may have been released by force", ["m - -"], undefined],
+  ["a quorum has lacked in turn", ["M M g", "H g -", "g - O"], undefined],
+])("K3: the batch of a lock that %s", async (_, rounds, batch) => {
+  const nodes = new ScriptedNodes();
+  nodes.setFloors(1, 1, 1);
+  const { lock } = await nodes.acquire();
+  for (const votes of rounds) await nodes.round(lock.extend(TTL_MS), votes);
+  expect(lock.batch).toBe(batch);
+});
+
+test("K3: a batch asks only the nodes that have confirmed all its locks", async () => {
+  const { nodes, locks, gains } = await twoLocksAfter(10);
+  await nodes.round(extendTogether(locks, TTL_MS), [each("g m"), each("g g"), each("g g")]);
+  nodes.clock.skip(10);
+  await nodes.round(extendTogether(locks, TTL_MS), "- g g");
+  expect([gains(), nodes.requests.map(({ length }) => length)]).toEqual([
+    [20, 20],
+    [3, 4, 4],
+  ]);
+});
+
+test("E5: a node that awaits its reclaim still counts as emptied after a batch has won without it", async () => {
+  const { nodes, locks } = await twoLocksAfter(10);
+  await nodes.round(extendTogether(locks, TTL_MS), "M g g");
+  expect(locks[0]?.presence.wasEmptied).toBe(false);
+  await nodes.round(extendTogether(locks, TTL_MS), "- M g");
+  expect(locks[0]?.presence.wasEmptied).toBe(true);
 });
 
 test("a late refusal of a whole batch counts for each lock in it", async () => {
   const { nodes, locks } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g g -");
   await nodes.reply("- - u");
-  expect(locks.map(({ isBatchable }) => isBatchable)).toEqual([false, false]);
+  expect(locks.map(({ needsRestoring }) => needsRestoring)).toEqual([true, true]);
 });
 
 test.each([

@@ -145,7 +145,7 @@ describe("an extension", () => {
     await clock.advance(10);
     nodes[0]?.forget();
     await settle(Promise.resolve(protocol.extendTogether?.(() => [lock], TTL_MS)), clock);
-    expect(lock.isBatchable).toBe(false);
+    expect(lock.needsRestoring).toBe(true);
     await settle(lock.extend(TTL_MS), clock);
     expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
   });

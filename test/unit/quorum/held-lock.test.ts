@@ -13,6 +13,7 @@ import { testProtocol } from "../support/test-nodes.ts";
 
 class BareLease extends LeaseState<DetectedLoss> {
   onLateExtension(): void {}
+  protected onWatched(): void {}
   protected onLost(): void {}
   protected onAborted(): void {}
   protected afterRunningFor(ms: number, run: () => void) {

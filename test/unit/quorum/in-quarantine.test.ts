@@ -137,7 +137,7 @@ describe("K4: a round that restores a lock", () => {
       const { lock, restore } = await held();
       await restore("m g g");
       await restore(votes, tookMs);
-      expect(lock.isBatchable).toBe(isForgotten);
+      expect(lock.presence.isOnAllNodes).toBe(isForgotten);
     },
   );
 

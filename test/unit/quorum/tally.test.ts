@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import type { LockNode, Vote } from "../../../src/node/lock-node.ts";
 import { quorumOf } from "../../../src/node/majority.ts";
 import { Tally } from "../../../src/quorum/tally.ts";
-import { canDecideWithoutTheSilent, isContention } from "../../../src/quorum/polling.ts";
+import { canDecideWithoutTheSilent, isContention } from "../../../src/quorum/contest.ts";
 import { ScriptedNodes, TIMEOUT } from "../support/scripted-nodes.ts";
 import { voteOf } from "../support/votes.ts";
 

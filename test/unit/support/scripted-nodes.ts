@@ -94,7 +94,8 @@ export class ScriptedNodes {
 
   attempt(more: Partial<AttemptRequest> = {}, why: RefusalKind = "held", from?: VotedLock) {
     const call = { nodeKeys: ["k"], owner: "me", ttlMs: TTL_MS, minValidityMs: 1, ...more };
-    return attempt(this.context, call, { timeoutMs: 250, waiter: WAITER, deny: () => ({ why }) }, from);
+    const plan = { timeoutMs: 250, waiter: WAITER, deny: () => ({ why }), end: <T>(outcome: T) => outcome };
+    return attempt(this.context, call, plan, from);
   }
 
   async acquire(votes = "g g g", more: Partial<AttemptRequest> = {}) {
@@ -156,6 +157,8 @@ class RecordingLease extends LeaseState<DetectedLoss> {
   onLateExtension({ t0 }: Tally): void {
     this.events.push(`extended at ${t0}`);
   }
+
+  protected onWatched(): void {}
 
   protected onLost(cause: DetectedLoss): void {
     this.events.push(cause);

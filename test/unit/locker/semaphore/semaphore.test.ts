@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { Permit } from "../../../../src/index.ts";
+import { controlOf } from "../../../../src/lease/lease.ts";
 import { type Client, Simulation } from "../../../../lab/sim/index.ts";
 import { extent } from "../../../harness/extent.ts";
 import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-world.ts";
@@ -151,3 +152,27 @@ test("keeps all slots of a semaphore on one shard, and rejects a key that would 
   }
   expect(() => locker.semaphore("}", { permits: 50 })).toThrow(/live on one shard/);
 });
+
+test.each<[string, (job: number) => { note?: string; ttlMs?: number }]>([
+  ["note", (job) => ({ note: `job ${job}` })],
+  ["ttl", (job) => ({ ttlMs: TTL_MS - job })],
+])(
+  "waiting calls with a %s each get a permit on their own terms, in order, at no extra cost",
+  async (_, optionsOf) => {
+    const run = async (options: typeof optionsOf) => {
+      const here = await world("a", {}, 3);
+      const semaphore = semaphoreOf(client(here, 0), 10);
+      const started: string[] = [];
+      const job = (id: number) =>
+        semaphore.using(options(id), async (permit) => {
+          const { note, ttlMs = TTL_MS } = options(id);
+          expect([permit.holder.endsWith(note ?? ""), controlOf(permit).lock.ttlMs]).toEqual([true, ttlMs]);
+          started.push(`${id}`);
+          await new Promise<void>((resolve) => here.simulation.clock.at(here.now() + 5, resolve));
+        });
+      const { tookMs } = await timed(here, Promise.all(Array.from({ length: 60 }, (_, id) => job(id))));
+      return { tookMs, started, votes: here.votes };
+    };
+    expect(await run(optionsOf)).toEqual(await run(() => ({})));
+  },
+);

@@ -1,0 +1,78 @@
+/** K3, K4, L7: a minority's restart costs no lease, however many there are, and whenever one began. */
+import { expect, test } from "vitest";
+
+import type { SimServer } from "../../lab/sim/server.ts";
+import { controlOf } from "../../src/lease/lease.ts";
+import { client, TTL_MS, world, type World } from "../unit/support/sim-world.ts";
+
+const STRICT = { restartGuard: "strict" } as const;
+
+async function restart({ simulation }: World, server: SimServer | undefined, downMs = 10): Promise<void> {
+  server?.kill();
+  await simulation.pass(downMs);
+  server?.start("nothing");
+}
+
+test("leases that a server lacks are still extended in batches, and each gets its lock back", async () => {
+  const here = await world("a", STRICT, 3);
+  const { simulation } = here;
+  const [first] = simulation.servers;
+  first?.kill();
+  await simulation.pass(100);
+  const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
+  const leases = await simulation.run(Promise.all(keys.map((key) => client(here, 0).locker.acquire(key))));
+
+  let rounds = 0;
+  for (const lease of leases) {
+    const { lock } = controlOf(lease);
+    const extend = lock.extend.bind(lock);
+    Object.assign(lock, { extend: (...given: [number]) => (rounds++, extend(...given)) });
+  }
+  await simulation.pass(TTL_MS);
+  first?.start("nothing");
+  await simulation.pass(3 * TTL_MS);
+
+  expect(rounds).toBe(0);
+  expect(
+    leases.filter((lease) => lease.isHeld() && first?.holderOf(lease.key) === lease.holder),
+  ).toHaveLength(200);
+});
+
+test("batched leases get their locks back on a server that lost them without a restart", async () => {
+  const here = await world("a", STRICT, 3);
+  const { simulation } = here;
+  const leases = await simulation.run(
+    Promise.all(["a", "b"].map((key) => client(here, 0).locker.acquire(key))),
+  );
+  await simulation.pass(10);
+  for (const { key, holder } of leases) simulation.servers[2]?.deleteIfEqual(key, holder);
+  await simulation.pass(TTL_MS);
+  expect(leases.map(({ key }) => simulation.servers[2]?.holderOf(key))).toEqual(
+    leases.map(({ holder }) => holder),
+  );
+});
+
+test.each([
+  [1, false],
+  [900, false],
+  [2_500, false],
+  [300, true],
+])(
+  "a lease that begins beside a quarantined server outlives the other restarts, which follow after %i ms (redlockClients: %s)",
+  async (afterMs, redlockClients) => {
+    const here = await world(`a${afterMs}`, { ...STRICT, redlockClients }, 3);
+    const { simulation } = here;
+    const [first, ...others] = simulation.servers;
+    await restart(here, first);
+    await simulation.pass(300);
+    expect(client(here, 0).locker.nodes()[0]?.state).toBe("quarantined");
+    const lease = await simulation.run(client(here, 0).locker.acquire("k"));
+    await simulation.pass(afterMs);
+    for (const server of others) {
+      await restart(here, server);
+      await simulation.pass(400);
+    }
+    await simulation.pass(3 * TTL_MS);
+    expect(lease.isHeld()).toBe(true);
+  },
+);
