@@ -2,7 +2,7 @@
 //
 // The code is in dist/commonjs, and the ESM files re-export it, so a process that loads both has one copy and one set of types.
 // Modules are bundled into a few files, which load several times faster. They lie in lock/, cli/ and lab/ (parts.mjs), and ship as
-// the bundler wrote them: without comments. The library's have source maps that lead to the package's copy of src/.
+// the bundler wrote them: without comments. Source maps would add a tenth to the package, so it has none.
 // The build never runs that code, so it needs none of the optional peers.
 //
 // --if-needed skips an up-to-date build. npm runs it before packing, and when installing from git or from a clone.
@@ -27,7 +27,7 @@ import { checkDeclared } from "./declared.mjs";
 import { BIN, ENTRIES } from "./entries.mjs";
 import { licensesOf } from "./licenses.mjs";
 import { orSay, withPackages } from "./packages.mjs";
-import { fileInPart, GROUPS, isTool } from "./parts.mjs";
+import { fileInPart, GROUPS } from "./parts.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
 import { bundleThread, THREAD, withThreadCode } from "./thread.mjs";
 
@@ -81,7 +81,6 @@ async function build() {
   const thread = await bundleThread(root);
   const chunks = await writeCode(thread.code);
   checkDeclared(chunks);
-  for (const chunk of chunks) if (chunk.type === "chunk" && isTool(chunk.moduleIds)) dropMap(chunk);
   declare();
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
@@ -112,23 +111,11 @@ async function writeCode(thread) {
       format: "cjs",
       exports: "named",
       comments,
-      sourcemap: true,
-      sourcemapExcludeSources: true,
     },
     groups: GROUPS,
     plugins: [withThreadCode(thread)],
     sharedFile: fileInPart,
   });
-}
-
-/**
- * The sources of the command line and the laboratory don't ship, so their maps would lead nowhere.
- *
- * @param {{ fileName: string, code: string }} chunk
- */
-function dropMap({ fileName, code }) {
-  rmSync(join(BUILT, `${fileName}.map`), { force: true });
-  writeFileSync(join(BUILT, fileName), code.replace(/^\/\/# sourceMappingURL=.*/m, ""));
 }
 
 /** Types are checked by `npm run typecheck`. */

@@ -18,9 +18,6 @@ const among = (paths) => (module) => paths.test(relative(SOURCES, module).replac
 const isCli = among(/^(?:cli\/|lab\/(?:usage|folded|hide-secrets)\.ts)/);
 const isLab = among(/^lab\//);
 
-/** @param {readonly string[]} moduleIds of one built file */
-export const isTool = (moduleIds) => moduleIds.some((module) => isCli(module) || isLab(module));
-
 const isLibrary = among(new RegExp(`^src/${ENTRIES.index}\\.ts$`));
 /** The entries in these folders take no lock and must start fast: `holdfast --help`, the watchdog of `holdfast run`, the observers. */
 const startsFast = among(/^(?:cli|src\/observe)\//);

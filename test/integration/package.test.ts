@@ -94,7 +94,7 @@ test("the package contains the required files, and no tests", () => {
   expect(shims).not.toEqual([]);
   for (const file of shims) expect(files).toContain(`dist/commonjs/${file}`);
   expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual(["benchmarks/results.md"]);
-  // An alarm for something packed by mistake, such as a dependency, or sources copied into the source maps.
+  // An alarm for something packed by mistake, such as a dependency.
   expect(packed.unpackedSize).toBeLessThan(6_500_000);
 });
 
@@ -105,11 +105,7 @@ describe("for an auditor", () => {
 
   /** The modules in a built file, as paths in the package. */
   function sourcesOf(file: string): string[] {
-    if (!existsSync(join(installed, `${file}.map`))) return [];
-    const { sources } = JSON.parse(textOf(`${file}.map`)) as { sources: string[] };
-    return sources
-      .map((source) => join(dirname(file), source))
-      .filter((source) => /^(?:src|lab|cli)\//.test(source));
+    return textOf(file).match(/(?<=^\/\/ )(?:src|lab|cli)\/\S+\.ts$/gm) ?? [];
   }
 
   /** The packed source file that declares this function. */
@@ -139,12 +135,11 @@ describe("for an auditor", () => {
     expect(kernelFiles(installed)).toEqual(kernelFiles(root));
   });
 
-  test("the source maps lead to packed files", () => {
-    const sources = filesIn(/^dist\/.*\.js$/).flatMap(sourcesOf);
+  test("the library's built modules name packed sources, and have no source maps", () => {
+    const sources = filesIn(/^dist\/commonjs\/lock\/.*\.js$/).flatMap(sourcesOf);
     expect(sources).toContain(sourceOf("attempt"));
     expect(sources.filter((source) => !existsSync(join(installed, source)))).toEqual([]);
-    const naming = filesIn(/^dist\/.*\.js$/).filter((file) => /^\/\/# sourceMappingURL=/m.test(textOf(file)));
-    expect(naming.filter((file) => !existsSync(join(installed, `${file}.map`)))).toEqual([]);
+    expect(filesIn(/\.map$/)).toEqual([]);
   });
 
   test("the built files keep the lock, the command line and the laboratory apart", () => {
@@ -185,13 +180,11 @@ describe("for an auditor", () => {
     expect(new Set(loaded.flatMap(packagesIn))).toEqual(new Set(["jsonc-parser", "leven", "uuid"]));
   });
 
-  test("with --enable-source-maps, a stack trace leads to the line in the packed source", async () => {
+  test("a stack trace names the function as the source does", async () => {
     const program =
       'try { require("holdfast").createLocker({}); } catch (error) { console.log(error.stack); }';
-    const { stdout } = await run(process.execPath, ["--enable-source-maps", "-e", program], { cwd: project });
-    const [, file = "", line] = /at \S*createLocker \((.*):(\d+):\d+\)/.exec(stdout) ?? [];
-    expect(file, stdout).toContain(join("node_modules", "holdfast", sourceOf("createLocker")));
-    expect(readFileSync(file, "utf8").split("\n")[Number(line) - 1]).toContain("new Locker(");
+    const { stdout } = await run(process.execPath, ["-e", program], { cwd: project });
+    expect(stdout).toMatch(/at \S*createLocker \(.*library\.js:/);
   });
 });
 
