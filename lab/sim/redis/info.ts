@@ -5,7 +5,7 @@ import type { ServerFacts } from "../../../src/node/format/admission.ts";
 export function infoOf(
   section: string,
   facts: ServerFacts,
-  { isReplica = false, isCluster = false } = {},
+  { isReplica = false, isCluster = false }: { isReplica?: boolean; isCluster?: boolean } = {},
 ): string {
   const { runId, replicationId, wasReplica, history, evictedKeys } = facts;
   const command = isCluster ? "cluster|failover" : "replicaof";
