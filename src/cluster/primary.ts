@@ -50,6 +50,11 @@ export interface ClusterContext {
   readonly masterChanged: () => void;
 }
 
+/**
+ * The primaries divide one server's share of attempts, since calls of different slots can't be merged. With a whole share each, a busy
+ * process read its replies after their mandate had ended. A smaller part than this would slow down the keys of one hash tag.
+ */
+const PARTS_MAX = 8;
 /** Long enough for the error of `ready()`. */
 const STUCK_SHOWN_MS = 5_000;
 
@@ -85,7 +90,9 @@ export class Primary implements SlotServer {
     this.options = guardWords(safety, 1);
     this.nodeTime = context.createNodeTime();
     this.proposals = new Proposals(safety.leadMs);
-    this.limits = createShares(clock, this.#closing.signal);
+    const roundTripMs = () => this.connection.server?.connection.health?.roundTripMs ?? 0;
+    const parts = () => Math.min(topology.masters.length, PARTS_MAX);
+    this.limits = createShares(clock, this.#closing.signal, roundTripMs, parts);
     if (context.closing.aborted) this.leaveLimits();
     this.connection = new SlotConnection(home, keyPrefix, topology, background);
     const events = new PrimaryEvents(context, () => this.master !== undefined);

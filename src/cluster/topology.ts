@@ -65,6 +65,8 @@ const TARGET_MS = 60_000;
 const NOT_SERVED: Confirmation = { fault: "it no longer serves the slot" };
 
 export class Topology {
+  /** The masters that serve slots; empty until the map was read. */
+  masters: readonly Member[] = [];
   readonly #mandate: ClusterMandate;
   readonly #isGuarded: boolean;
   readonly #seeds: readonly NodeInput[];
@@ -114,11 +116,6 @@ export class Topology {
   /** After a quiet time, settles when the map counts again, or has had as long as a new connection (G13). */
   get waking(): Promise<unknown> | undefined {
     return this.#terms.activity?.phase === "waking" ? this.#waking : undefined;
-  }
-
-  /** The masters that serve slots; empty until the map was read. */
-  get masters(): readonly Member[] {
-    return [...this.#slotsByOwner.keys()];
   }
 
   /** All servers that this client is connected to, or wants to be. */
@@ -287,7 +284,9 @@ export class Topology {
     // Without a guard, the map is read only if it may have changed.
     const withMap =
       this.#isGuarded || isInTrouble || this.#clock.coarseNow() < this.#epochHeardAt + ELECTION_MS;
-    for (const link of ready) void this.#ask(link, withMap);
+    // The elections only decide between maps that differ.
+    const isCalm = this.#isGuarded && !isInTrouble && this.#mandates !== undefined;
+    for (const link of ready) void this.#ask(link, withMap, isCalm && link.map ? link.view : undefined);
     const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
     this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
   }
@@ -327,15 +326,15 @@ export class Topology {
     this.#waits.delete(latch);
   }
 
-  /** Without the map, it only watches for elections. */
-  async #ask(link: Member, withMap = true): Promise<void> {
+  /** Without the map, it only watches for elections. `known`: a view that needn't be asked for again. */
+  async #ask(link: Member, withMap = true, known?: ClusterView): Promise<void> {
     const askedAt = this.#clock.now();
     try {
       const [info, slots] = await Promise.all([
-        link.call("CLUSTER", "INFO"),
+        known === undefined && link.call("CLUSTER", "INFO"),
         withMap && link.call("CLUSTER", "SLOTS").catch(() => undefined),
       ]);
-      const view = viewIn(info);
+      const view = known ?? viewIn(info);
       if (view === undefined || this.#isClosed) return;
       link.refusal = undefined;
       link.view = view;
@@ -423,6 +422,7 @@ export class Topology {
     this.#map = map;
     this.#owners = owners;
     this.#slotsByOwner = slotsByOwner;
+    this.masters = [...slotsByOwner.keys()];
     this.#mastersById = mastersById;
     const isNew = owners.some((owner, slot) => owner !== former[slot]) || former.length === 0;
     for (const user of this.#users)

@@ -296,7 +296,7 @@ export class SlotGuard {
   }
 
   /** The rules of admission.ts for a lone node, less G7, which is the home slot's. */
-  #judge({ guard }: SlotServer, server: ServerInfo, reading: Reading): KnownSlot | undefined {
+  #judge({ guard, options }: SlotServer, server: ServerInfo, reading: Reading): KnownSlot | undefined {
     const [{ marker, nodeUs, askedAt, answeredAt }, { runId, replicationId, evictedKeys }] = [
       reading,
       server,
@@ -311,20 +311,27 @@ export class SlotGuard {
     if (marker === undefined || verdict === "new") return undefined;
     // A script that skips INFO would vote under the marker of an earlier term of this process (G19).
     if (guard.skipsInfo && marker.replicationId !== replicationId) return undefined;
-    const period = this.#accept(marker, reading, guard.mandate.extraQuarantineMs(marker));
+    const recordedMs = marker.options === options ? 0 : recordedTtlMs({ marker }, marker);
+    const period = this.#accept(marker, reading, recordedMs, guard.mandate.extraQuarantineMs(marker));
     this.watch.hasLeftQuarantine ||= isOver(period, nodeUs, answeredAt);
     const { quarantineMs, votesFrom, extendsFrom } = period;
     const isDue = verdict === "doubtful" || this.#needsRenewal(marker, server, nodeUs);
     return { runId, marker, readAt: answeredAt, quarantineMs, votesFrom, extendsFrom, isDue };
   }
 
-  #accept(marker: Marker, { nodeUs, askedAt, answeredAt }: Reading, extraMs: number): Period {
+  /** `recordedMs`: the ttl of the client that wrote the marker (G15). */
+  #accept(
+    marker: Marker,
+    { nodeUs, askedAt, answeredAt }: Reading,
+    recordedMs: number,
+    extraMs: number,
+  ): Period {
     const [{ watch }, terms] = [this, this.#terms];
     watch.accept(marker, nodeUs, askedAt, answeredAt, extraMs);
     watch.note(marker, rules.outstandingTtlMs(marker, nodeUs), answeredAt);
     const wantedMs = rules.quarantineOf(marker.forgotTtlMs ?? watch.formerTtlMs(answeredAt), terms);
-    const recordedMs = rules.recordedQuarantineMs(false, recordedTtlMs({ marker }, marker), terms);
-    const quarantineMs = watch.quarantineMs(wantedMs, recordedMs) + extraMs;
+    const provisionalMs = rules.recordedQuarantineMs(false, recordedMs, terms);
+    const quarantineMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
     const isExempt = quarantineMs === 0 || marker.declared === "init";
     const votesFrom = isExempt ? -Infinity : watch.oldEnoughAt(quarantineMs);
     const extendsFrom = rules.extendsInQuarantine(1, terms, extraMs > 0)

@@ -74,15 +74,19 @@ export interface Shares extends Record<`${Kind}Limit`, Share> {
   readonly attachTo: (links: readonly { server: { limit: Limit } | undefined; moved?: () => void }[]) => void;
 }
 
-/** `roundTripMs`: of the slowest server. A `closing` locker returns its places, since the timers that end its operations will stop. */
+/**
+ * `roundTripMs`: of the slowest server. A `closing` locker returns its places, since the timers that end its operations will stop.
+ * `parts`: into how many the locker's attempts are divided, if it has such shares for each primary of a cluster.
+ */
 export function createShares(
   clock: Clock,
   closing?: AbortSignal,
   roundTripMs = (): number => Infinity,
+  parts = (): number => 1,
 ): Shares {
   const extensionLimit = new Share("extension", clock, [], () => 0);
   const releaseLimit = new Share("release", clock, [extensionLimit], () => 0);
-  const attemptLimit = new Share("attempt", clock, [extensionLimit, releaseLimit], roundTripMs);
+  const attemptLimit = new Share("attempt", clock, [extensionLimit, releaseLimit], roundTripMs, parts);
   let reattach: () => void; // With the latest links: a former master of a cluster may move too.
   const attachTo: Shares["attachTo"] = (links) => {
     const limits = closing?.aborted === true ? [] : links.flatMap(({ server }) => server?.limit ?? []);
@@ -105,15 +109,17 @@ class Share {
   readonly #clock: Clock;
   readonly #moreUrgent: readonly Share[];
   readonly #roundTripMs: () => number;
+  readonly #parts: () => number;
   readonly #queue = new Fifo<() => void>();
   #underWay = 0;
   #watch: Timer | undefined;
 
-  constructor(kind: Kind, clock: Clock, moreUrgent: Share[], roundTripMs: () => number) {
+  constructor(kind: Kind, clock: Clock, moreUrgent: Share[], roundTripMs: () => number, parts = () => 1) {
     this.#kind = kind;
     this.#clock = clock;
     this.#moreUrgent = moreUrgent;
     this.#roundTripMs = roundTripMs;
+    this.#parts = parts;
   }
 
   get hasRoom(): boolean {
@@ -125,8 +131,8 @@ class Share {
       for (const each of share.#windows)
         if (each.underWay >= each.size && each.waiting.size > 0) return false;
     }
-    if (this.#underWay < KINDS[this.#kind].share) return true;
-    return this.#underWay < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
+    const load = this.#underWay * this.#parts();
+    return load < KINDS[this.#kind].share || load < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
   }
 
   takeSlot(): void {
