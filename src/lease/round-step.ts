@@ -83,7 +83,6 @@ export const IDLE: RoundsState<never> = {
   step: FOR_AN_EVENT,
 };
 const BATCH = { jobs: NO_JOBS, sentAt: -Infinity };
-const IN_BATCH: RoundsState<never> = { ...IDLE, inFlight: BATCH };
 
 /** An automatic extension starts over after this part of the remaining validity: more allows fewer tries, less adds load. */
 export const RETRY_FRACTION: number = 1 / 8;
@@ -98,8 +97,6 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
   event: RoundsEvent<Own, Result>,
   facts: RoundsFacts<Result>,
 ): RoundsState<Own> {
-  const shortcut = state.waiting.length === 0 && !state.hasEnded && loneStep(state, event, facts);
-  if (shortcut) return shortcut;
   const { inFlight, hasEnded } = state;
   const waiting = afterWait(state, facts);
   switch (event.type) {
@@ -108,43 +105,14 @@ export function nextRoundStep<Result, Own extends Job<Result>>(
     case "batched":
       return stepped(BATCH, waiting, hasEnded, facts);
     case "replied":
+      if (inFlight !== undefined && event.result !== undefined && facts.isDecided(event.result))
+        return { inFlight: undefined, waiting, hasEnded, step: { do: "settle", jobs: inFlight.jobs } };
       return stepped(undefined, afterRound(state, event.result, facts), hasEnded, facts);
     case "woke":
       return stepped(inFlight, waiting, hasEnded, facts);
     case "ended":
       return stepped(inFlight, waiting, true, facts);
   }
-}
-
-/**
- * The same steps for the usual case, a lone round that succeeds. Without the lists of plans, a client makes 1.4 times the
- * extensions per second (benchmarks/costs.md).
- */
-function loneStep<Result, Own extends Job<Result>>(
-  { inFlight }: RoundsState<Own>,
-  event: RoundsEvent<Own, Result>,
-  facts: RoundsFacts<Result>,
-): RoundsState<Own> | undefined {
-  if (event.type === "batched") return IN_BATCH;
-  if (event.type === "asked" && inFlight === undefined && event.job.goal !== "end") {
-    const { job } = event;
-    return {
-      inFlight: { jobs: [job], sentAt: facts.now },
-      waiting: NO_JOBS,
-      hasEnded: false,
-      step: { do: "send", job },
-    };
-  }
-  if (event.type !== "replied" || inFlight === undefined) return undefined;
-  const { result } = event;
-  if (result === undefined) return IDLE;
-  if (!facts.isDecided(result)) return undefined;
-  return {
-    inFlight: undefined,
-    waiting: NO_JOBS,
-    hasEnded: false,
-    step: { do: "settle", jobs: inFlight.jobs },
-  };
 }
 
 /** A pause of this process uses up no call's patience. */
