@@ -93,7 +93,10 @@ export class RedisFleet implements Fleet {
     const nodeEvents: RedisNodeEvents = {
       read: (guard, server) => this.#judge(guard, server),
       changed,
-      needsChanged: () => this.#schedule.plan(),
+      needsChanged: () => {
+        this.#revokePermits();
+        this.#schedule.plan();
+      },
       used: () => this.activity.use(),
       lists: () => this.#ownLists,
     };
@@ -330,6 +333,7 @@ export class RedisFleet implements Fleet {
   }
 
   #changed(reportsAll = false): void {
+    this.#revokePermits();
     if (this.#isJudging) return;
     const now = this.#clock.coarseNow();
     this.#pause = pauseAfter(this.pause, this.#standings(), now);
@@ -341,6 +345,10 @@ export class RedisFleet implements Fleet {
     this.lists?.consider(this.activity.phase === "quiet");
     for (const node of this.nodes) warnAbout(node, this.#terms);
     this.#reportStates(reportsAll);
+  }
+
+  #revokePermits(): void {
+    for (const node of this.nodes) node.hasPermit = false;
   }
 
   #reportStates(reportsAll: boolean): void {

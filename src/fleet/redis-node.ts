@@ -77,6 +77,8 @@ const UNSENT_IN_TURN_MAX = 64;
 export class RedisNode implements LockNode {
   readonly guard: NodeGuard;
   readonly scripts: ScriptCalls;
+  /** From a request that finds the server voting until the fleet's next change: requests are sent without a look at the standing (G21). */
+  hasPermit = false;
   readonly #connection: Connection;
   readonly #clock: Clock;
   readonly #terms: RedisNodeTerms;
@@ -95,8 +97,6 @@ export class RedisNode implements LockNode {
   #admissionCause: Cause | undefined;
   #wasAdmissionLate = false;
   #unsentInTurn = 0;
-  /** From a request that found the server voting until the microtask that sends it. */
-  #isGathering = false;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     const { safety, ownKeys } = terms;
@@ -419,20 +419,17 @@ export class RedisNode implements LockNode {
     return this.#connection.isReady ? this.#connection.server?.primaryAddress : undefined;
   }
 
-  /**
-   * Requests that leave together share one look at the standing, which gives a quorum 5% more locks and extensions with 50 in flight. No
-   * grant rests on it: the guard checks each call when it is sent, and when its reply comes.
-   */
+  /** No grant rests on the permit: the guard checks each call when it is sent, and when its reply comes. */
   #askForLock(request: Request, reply: (vote: Vote) => void): void {
-    if (this.#isGathering && this.#connection.isReady && this.guard.mayVote())
-      return this.#queueForLock(request, reply);
+    const { isReady, server } = this.#connection;
+    // The shared connection reports these two later.
+    const isUsable = isReady && server?.replicas.shortage === undefined;
+    if (this.hasPermit && isUsable && this.guard.mayVote()) return this.#queueForLock(request, reply);
     const standing = this.standing();
     const { withholds } = standing;
-    if (withholds === undefined) {
-      this.#isGathering = true;
-      nextMicrotask(() => (this.#isGathering = false));
-      return this.#queueForLock(request, reply);
-    }
+    // After a refusal, the last mandate ends without an event.
+    this.hasPermit = withholds === undefined && !this.guard.isMandateRefused;
+    if (withholds === undefined) return this.#queueForLock(request, reply);
     const withheld = withheldVote(standing, this.#clock.coarseNow(), this.#terms.nodeTime);
     const extension = withholds === "quarantined" && this.guard.extendInQuarantine(request, withheld, reply);
     if (extension) {

@@ -236,7 +236,10 @@ export class ScriptCalls {
       Object.assign(vote, trouble);
       if (isMendedByRedial(trouble.cause)) this.#noteRefusal({ ...trouble, noOp: undefined }, session);
     }
-    if (vote.kind !== "refused" || vote.reason !== "unadmitted" || caller !== this.#own) return;
+    if (vote.kind !== "refused" || caller !== this.#own) return;
+    // Its clock has stepped back into its quarantine (G21).
+    if (vote.reason === "quarantined") this.#guard.host.changed();
+    if (vote.reason !== "unadmitted") return;
     this.#guard.outdateReading();
     void this.#guard.host.reread();
   }
