@@ -78,4 +78,8 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   noOpFor: [[2, "A request to leave a queue has no ttl"]],
   "LockerConfiguration.assertVoters": [[3, "A cache: the same checks pass again"]],
   "LockerConfiguration.duringInit": [[1, "The same number is added and subtracted"]],
+  "Key.isShared": [[1, "It counts only while the key has a holder, and a grant sets it"]],
+  "LockTable.#nowMs": [[2, "Every call sets it first"]],
+  "LockTable.#extend": [[2, "Only for the compiler: the holder has every key"]],
+  stay: [[1, "Its caller takes undefined for a plain grant"]],
 };

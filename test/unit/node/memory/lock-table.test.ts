@@ -125,6 +125,10 @@ test("a writer needs a fence above all earlier ones, and a reader only above tho
   expect(acquire("w", 9)).toMatchObject({ reason: "stale", fence: 9 });
 });
 
+test("the first reader of a key may have any fence", () => {
+  expect(setUp().acquire("r", 1, { shared: ["k"] })).toMatchObject({ kind: "granted" });
+});
+
 test("a duplicate acquire is granted again (N5)", () => {
   const { acquire } = setUp();
   expect([acquire("w", 1), acquire("w", 1)]).toMatchObject([{ kind: "granted" }, { kind: "granted" }]);

@@ -34,6 +34,7 @@ test.each([true, false])("a release notifies a waiter only while it listens: %s"
   await new Promise<void>((ready) => memory.listen(WAITER.id, (key) => heard.push(key), ready));
   await acquire("a");
   await acquire("b", { waiter: WAITER });
+  expect(memory.list()).toMatchObject({ keys: [{ name: "k", queue: [["w", 2]] }], listeners: ["w"] });
   if (!isListening) memory.deafen(WAITER.id);
   expect("woke" in (await release("a"))).toBe(isListening);
   expect(heard).toEqual(isListening ? ["k"] : []);
