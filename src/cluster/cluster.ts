@@ -49,6 +49,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource, SlotHome {
   /** Set while a call waits. */
   #listenAt: ((link: Member) => void) | undefined;
   readonly #slots = new Map<number, Slot>();
+  #last: { readonly nodeKey?: string; readonly slot: number } = { slot: 0 };
   #slotsMax = RECENT_SLOTS;
   /** In the order of the masters. */
   #primaries: readonly Primary[] = [];
@@ -136,7 +137,10 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource, SlotHome {
   }
 
   partFor(nodeKey: string): Slot {
-    return this.#slot(slotOf(this.context.keyPrefix + nodeKey));
+    // A call asks several times in a row.
+    if (nodeKey !== this.#last.nodeKey)
+      this.#last = { nodeKey, slot: slotOf(this.context.keyPrefix + nodeKey) };
+    return this.#slot(this.#last.slot);
   }
 
   primaryOf(slot: number): Primary {

@@ -131,6 +131,18 @@ export class Primary implements SlotServer {
     return this.master === undefined ? [] : this.#topology.slotsOf(this.master);
   }
 
+  /** Whether requests may be sent without a look at the standing (G21). */
+  hasPermit(): boolean {
+    const { node, guard, connection } = this;
+    node.hasPermit ||= node.standing().withholds === undefined && !guard.isMandateRefused;
+    return (
+      node.hasPermit &&
+      connection.isReady &&
+      connection.server?.replicas.shortage === undefined &&
+      guard.mayVote()
+    );
+  }
+
   async opened(): Promise<void> {
     await this.fleet.opened();
     this.isOpen = true;

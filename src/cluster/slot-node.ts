@@ -25,7 +25,7 @@ import type {
 import { bearsMs } from "../node/patience.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import type { Answer } from "../node/wire/batch.ts";
-import { wireOf } from "../node/wire/wire.ts";
+import { sized } from "../node/wire/wire.ts";
 import { withCause } from "../node/with-cause.ts";
 import type { LockProtocol } from "../quorum/contract.ts";
 import { VotingProtocol } from "../quorum/lock-protocol.ts";
@@ -75,6 +75,7 @@ export class Slot implements LockNode, Part {
   readonly #guard: SlotGuard;
   readonly #sender: Sender;
   #protocol: { readonly of: Primary; readonly value: LockProtocol } | undefined;
+  #caller: (Caller & { readonly of: Primary }) | undefined;
   #examining: Promise<void> | undefined;
   #examinedAt: Instant = -Infinity;
   /** Why it grants no lock, although its primary would. */
@@ -259,8 +260,9 @@ export class Slot implements LockNode, Part {
     primary.fleet.activity.use();
     // A release needs no admission: it only removes what its sender wrote.
     if (!("tauUs" in request)) return this.#put(primary, request, reply);
-    const standing = this.#standingAt(primary);
-    if (standing.withholds !== undefined) return this.#withhold(primary, standing, request, reply);
+    const isUsual = this.#pause === undefined && this.#examining === undefined && primary.hasPermit();
+    const standing = isUsual ? undefined : this.#standingAt(primary);
+    if (standing?.withholds !== undefined) return this.#withhold(primary, standing, request, reply);
     if (request.op === "acquire") primary.records.note(this.number, request);
     this.#put(primary, request, (vote) => {
       this.#onVote(primary, vote);
@@ -300,13 +302,16 @@ export class Slot implements LockNode, Part {
   }
 
   #callerAt(primary: Primary): Caller {
+    if (this.#caller?.of === primary) return this.#caller;
     const { marker, waiting } = this.#guard.keys;
-    return {
+    this.#caller = {
+      of: primary,
       markerKey: marker,
-      waitingKey: wireOf([waiting]),
+      waitingKey: { count: 1, text: sized(waiting, waiting.length) },
       vote: (requests, answer) => this.#guard.vote(primary, requests, answer),
       ownFault: (error) => this.#ownFault(error),
     };
+    return this.#caller;
   }
 
   #ownFault(error: unknown): Faulted | undefined {

@@ -377,8 +377,10 @@ export class Topology {
   }
 
   #noteMap(link: Member, map: ReadMap | undefined): void {
+    const isCalm = this.#mandates !== undefined && !this.#isStale && map?.signature === link.map?.signature;
     link.map = map;
-    this.#mandates = undefined;
+    this.#mandates = isCalm ? new Map() : undefined;
+    if (isCalm) return;
     const source = bestSource(this.servers, this.#isGuarded);
     if (source?.map === undefined) return;
     if (this.#isStale || source.map.signature !== this.#map.signature) {

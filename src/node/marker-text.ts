@@ -83,27 +83,46 @@ export function otherVersionDetail(version: string): string {
 export function parseMarker(text: unknown): Marker | undefined {
   const fields = textOf(text).split(SEPARATOR);
   if (fields[0] !== String(MARKER_VERSION) || fields.length !== MARKER_FIELDS.length) return undefined;
-  const field = (name: keyof Marker) => fields[MARKER_FIELDS.indexOf(name)] ?? "";
-  // An absent field is not 0.
-  const number = (name: keyof Marker) => (field(name) === "" ? NaN : Number(field(name)));
+  // In the order of MARKER_FIELDS. A cluster's client parses a marker for most locks (D4).
+  const [
+    ,
+    id = "",
+    incarnation = "",
+    history = "",
+    since,
+    declared,
+    floor,
+    ttl,
+    earlierTtl,
+    turn,
+    evicted,
+    contact,
+    options = "",
+    forgot,
+  ] = fields;
   const marker: Marker = {
-    incarnation: field("incarnation"),
-    replicationId: field("replicationId").slice(REPLICATION_ID_PREFIX.length),
-    history: field("history"),
-    sinceUs: number("sinceUs"),
-    declared: DECLARATIONS.find((each) => each === field("declared")),
-    floor: number("floor"),
-    ttlMs: number("ttlMs"),
-    earlierTtlMs: number("earlierTtlMs"),
-    turnUs: number("turnUs"),
-    evictedKeys: number("evictedKeys"),
-    contactUs: number("contactUs"),
-    options: field("options"),
-    forgotTtlMs: field("forgotTtlMs") === "" ? undefined : number("forgotTtlMs"),
+    incarnation,
+    replicationId: id.slice(REPLICATION_ID_PREFIX.length),
+    history,
+    sinceUs: integerIn(since),
+    declared: DECLARATIONS.find((each) => each === declared),
+    floor: integerIn(floor),
+    ttlMs: integerIn(ttl),
+    earlierTtlMs: integerIn(earlierTtl),
+    turnUs: integerIn(turn),
+    evictedKeys: integerIn(evicted),
+    contactUs: integerIn(contact),
+    options,
+    forgotTtlMs: forgot === "" ? undefined : integerIn(forgot),
   };
-  if (marker.incarnation === "" || marker.replicationId === "") return undefined;
-  const numbers = Object.values(marker).filter((value) => typeof value === "number");
-  return numbers.every(Number.isSafeInteger) ? marker : undefined;
+  if (incarnation === "" || marker.replicationId === "") return undefined;
+  return Object.values(marker).includes(NaN) ? undefined : marker;
+}
+
+/** NaN unless it is one. An absent field is not 0. */
+function integerIn(field: string | undefined): number {
+  const number = field === "" ? NaN : Number(field);
+  return Number.isSafeInteger(number) ? number : NaN;
 }
 
 /** Not `String(reply)`, which would read a list that holds a marker as that marker. */

@@ -78,6 +78,7 @@ export class SlotGuard {
   #head:
     | Readonly<{ marker: Marker; server: ServerInfo | undefined; quarantineMs: number; wire: Wire }>
     | undefined;
+  #callKeys: codec.CallKeys | undefined;
   #proven = { session: -1, until: -Infinity, untilUs: 0 };
 
   constructor(slot: number, keys: OwnKeys, terms: SafetyTerms, clock: Clock) {
@@ -259,7 +260,9 @@ export class SlotGuard {
     const [sent, askedAt] = [this.knownAt(primary), this.#clock.coarseNow()];
     const isProven = sent !== undefined && session === this.#proven.session && askedAt < this.#proven.until;
     const provenUntilUs = skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proven.untilUs : 0;
-    const keys = codec.callKeysOf(this.keys, primary.listsRecords);
+    const keys = primary.listsRecords
+      ? (this.#callKeys ??= codec.callKeysOf(this.keys, true))
+      : codec.callKeysOf(this.keys);
     const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const judge = requests.some(codec.acquiresOrExtends) ? this.expectMarker(primary) : undefined;
     const check = this.#checksOf(primary, requests, skipsInfo);

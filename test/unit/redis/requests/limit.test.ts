@@ -262,3 +262,15 @@ test("an abandoned attempt is never sent, and doesn't delay others", async () =>
   for (const outcome of await Promise.all([...first, last])) expect(outcome.kind).toBe("granted");
   expect(nodes.map(({ asked }) => asked.length)).toEqual([1_025, 1_025, 1_025]);
 });
+
+test("the primaries of a cluster divide one server's share of attempts", () => {
+  const { attemptLimit } = createShares(
+    new VirtualClock(),
+    undefined,
+    () => 0,
+    () => 4,
+  );
+  let places = 0;
+  for (; attemptLimit.hasRoom; places++) attemptLimit.takeSlot();
+  expect(places).toBe(64);
+});
