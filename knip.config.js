@@ -36,7 +36,6 @@ export default {
         "@arethetypeswrong/cli",
         "@johnnymorganz/stylua-bin",
         "@types/express",
-        "@types/luaparse",
         "croner",
         "dependency-cruiser",
         "express",
@@ -52,6 +51,6 @@ export default {
   },
   // Redlock, by name and by default: its forks are imported either way. The compiler finds what is not installed.
   exclude: ["duplicates", "unlisted", "optionalPeerDependencies", "binaries"],
-  // What the bundler itself adds to the package.
-  ignoreDependencies: ["@oxc-project/runtime"],
+  // What the bundler itself adds to the package, and what `npm run lua` copies from.
+  ignoreDependencies: ["@oxc-project/runtime", "wasmoon-lua5.1"],
 };
