@@ -188,7 +188,7 @@ test(
   { tags: "slow" },
   async () => {
     const { here, simulation, first, add } = await twoLockers();
-    const single = add({ mode: "single", knows: ["n1"] });
+    const single = add({ mode: "single", knows: ["n1"], keyPrefix: "single:" });
     await simulation.run(single.ready());
     for (const name of ["n2", "n3"]) simulation.network.distanceMs.set(name, 150);
     for (let index = 0; index < 100; index++) void reasonOf(lockOnce(first, `k${index}`));
