@@ -24,9 +24,9 @@ function definitions(text = [PAGE, ...OTHER_PAGES].map(textOf).join("\n")): Defi
   return [...text.matchAll(DEFINITION)].map(([, anchor = "", number = ""]) => ({ anchor, number }));
 }
 
-/** Strips SVG tags, whose coordinates look like rule numbers. */
+/** Strips SVG tags and base64, parts of which look like rule numbers. */
 function textOf(file: string): string {
-  const text = readFileSync(join(root, file), "utf8");
+  const text = readFileSync(join(root, file), "utf8").replaceAll(/[A-Za-z\d+/]{200,}/g, " ");
   return file.endsWith(".svg") ? text.replaceAll(/<[^>]*>/g, " ") : text;
 }
 
