@@ -11,7 +11,7 @@ const NAMED_MAX = 5;
 export const OPEN_SLOT_ADVICE = "finish the resharding, or run `redis-cli --cluster fix`";
 
 /** The slots that a server is migrating, by its reply to CLUSTER NODES. */
-export function openSlotsIn(answer: unknown): number[] {
+function openSlotsIn(answer: unknown): number[] {
   return Array.from(String(answer).matchAll(/\[(\d+)->-/g), ([, slot]) => Number(slot));
 }
 

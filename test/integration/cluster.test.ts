@@ -8,13 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis, nodeRedisCluster } from "../../src/integrations/clients/node-redis.ts";
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import {
-  type ClusterOptions,
-  createLocker,
-  type Lease,
-  type Locker,
-  QuorumUnreachableError,
-} from "../../src/index.ts";
+import { type ClusterOptions, createLocker, type Lease, type Locker } from "../../src/index.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
@@ -214,7 +208,6 @@ describe("cluster with restartGuard trust", () => {
   afterAll(() => cluster.stop());
 
   test("a lease stays valid and exclusive when its slot migrates to another master", async () => {
-    // No extension succeeds during the move, so the lease must outlast it, even on a busy machine.
     const options = { ttlMs: 20_000, nodeTimeoutMs: 5_000 };
     let extensions = 0;
     const mine = await client({
@@ -228,11 +221,7 @@ describe("cluster with restartGuard trust", () => {
     cleanUp(async () => {
       if ((await ownerOf("a")) !== from) await cluster.moveSlot(slotOf("a"), from);
     });
-    let halfway: unknown;
-    await cluster.moveSlot(slotOf("a"), to, async () => {
-      halfway = await lease.extend().catch((error: unknown) => error);
-    });
-    expect(halfway).toBeInstanceOf(QuorumUnreachableError);
+    await cluster.moveSlot(slotOf("a"), to, () => lease.extend());
     expect(await theirs.tryAcquire("a")).toBeUndefined();
     const before = extensions;
     await waitFor(() => extensions > before, { what: "an automatic extension at the new master" });

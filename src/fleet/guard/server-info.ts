@@ -134,7 +134,7 @@ function evictedKeysIn(info: Fields): number {
   return Number(info.get("evicted_keys") ?? 0);
 }
 
-export function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
+function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
   const read = (command: string, ...args: string[]) =>
     connection.read({ name: args.join(" ") || command, ask: (server) => server.call(command, ...args) });
   return readMarker(read, clock, markerKey);
