@@ -14,8 +14,8 @@ type Event = (typeof EVENTS)[number];
 
 /** The old validity, the new ttl, and the quarantine. */
 const [VALID_UNTIL, TTL, Z] = [2, 4, 4];
-/** Before each of the four requests of a round, and after it. */
-const MOMENTS = 5;
+/** Before each of the seven requests of a round, and after it. */
+const MOMENTS = 8;
 
 class World {
   now = 0;
@@ -57,9 +57,15 @@ class World {
   }
 
   /** The reply of ONE_KEY, or of the cluster in its place. */
-  run(server: "source" | "target", [key, , , ttl = 0]: production.Step): number | "ASK" | "MOVED" {
+  run(server: "source" | "target", [key, name, , ttl = 0]: production.Step): number | "ASK" | "MOVED" {
     if (server !== this.owner && !this.isMoving && server === "source") return "MOVED";
-    if (this.at[key as Key] !== server) return server === "source" && this.isMoving ? "ASK" : 0;
+    const isHere = this.at[key as Key] === server;
+    if (!isHere && server === "source" && this.isMoving) return "ASK";
+    if (name === "delete marker") {
+      if (isHere) delete this.at.marker;
+      return 1;
+    }
+    if (!isHere) return 0;
     const end = this.ends[key] ?? 0;
     if (end <= this.now) return 0;
     this.ends[key] = Math.max(end, this.now + ttl);
@@ -85,19 +91,27 @@ async function play(rule: typeof production, moved: readonly Key[], plan: Plan, 
     moment++;
   };
   const request = { op: "extend", keys: ["k"], holder: "v", tauUs: 0, ttlMs: TTL } as const;
-  const isGranted = await rule.runSteps(rule.stepsOf(request, { lingerMs: 0, fenceTtlMs: 0 }), {
+  let hasAskedTarget = false;
+  const slot: production.MovingSlot = {
     async atOwner(step) {
       pass();
       const reply = remembersTarget && moved.includes(step[0] as Key) ? "ASK" : world.run("source", step);
-      return reply === "ASK" ? { atTarget: async () => (pass(), world.run("target", step)) } : { reply };
+      if (reply !== "ASK") return { reply };
+      return { atTarget: async () => (pass(), (hasAskedTarget = true), world.run("target", step)) };
     },
-  });
+  };
+  const isGranted = await rule.runSteps(
+    rule.stepsOf(request, { lingerMs: 0, fenceTtlMs: 0 }),
+    slot,
+    "marker",
+  );
   const counts = isGranted && world.now < VALID_UNTIL;
   while (moment < MOMENTS) pass();
   for (const event of [...KEYS, "finish", ...Array<Event>(TTL).fill("tick")] as const)
     world.happen(event, moment);
-  // Keys that are stranded later count as deleted, which S1 excludes. But no round may count after that.
-  return { counts, isUnsafe: counts && world.rivalAt < TTL && [0, Infinity].includes(world.strandedAt) };
+  // Keys that leave and are stranded unseen count as deleted, which S1 excludes. But no round may count after that.
+  const isExcluded = !hasAskedTarget && ![0, Infinity].includes(world.strandedAt);
+  return { counts, isUnsafe: counts && world.rivalAt < TTL && !isExcluded };
 }
 
 async function search(rule: typeof production, remembersTarget = false) {
@@ -123,6 +137,7 @@ test("a rival can if the client asks the target without asking the owner", async
 test.each([
   ["the record", '[fenceKey(key), "extend record", value, ttlMs, ttlMs + fenceTtlMs],', ""],
   ["the lock", '[key, "extend lock", value, ttlMs, ttlMs + lingerMs],', ""],
+  ["deleting the marker", '[marker, "delete marker", ""], ', ""],
   ["a look at each reply", "!== 1) return false;", "=== -1) return false;"],
 ])("a rival can if the round does without %s", async (_, text, replacement) => {
   const rule = await edited<typeof production>("fleet/guard/key-by-key.ts", text, replacement);

@@ -109,11 +109,22 @@ test("no extension counts, and no release deletes, once the lock is another's", 
   expect(await ask("GET", "lock")).toBe("rival");
 });
 
-test("a lease is lost if the move is called off, and its lock is left on the target", async () => {
+test("no rival gets a key whose lease went on at the target, if the move is called off", async () => {
+  const lease = await (await client()).acquire("left", { ttlMs: 100_000 });
+  const rival = await client();
+  const { move, callOff } = await open("left");
+  await move(["lock", "record"]);
+  await lease.extend();
+  await callOff();
+  expect(await failure(rival.acquire("left", { waitMs: 1_000 }))).toBeInstanceOf(QuorumUnreachableError);
+  await lease.extend();
+  expect(await (await cluster.ownerOf(slotOf("left")))?.cli("GET", "left")).toBe(lease.holder);
+});
+
+test("a lease is lost if the move is called off before it has found its lock on the target", async () => {
   const lease = await (await client()).acquire("stranded", { ttlMs: 100_000 });
   const { move, callOff } = await open("stranded");
   await move(["lock"]);
-  await lease.extend();
   await callOff();
   await failure(lease.extend());
   expect(lease.isHeld()).toBe(false);

@@ -42,11 +42,14 @@ export function stepsOf(
 
 /**
  * Whether every step found the holder's key. Each asks the owner first: once a move is called off, the owner may grant a key that the
- * target still has.
+ * target still has. An extension names the slot's `marker`, and deletes it before it relies on the target, so that the owner would do so
+ * only after a quarantine.
  */
-export async function runSteps(steps: readonly Step[], slot: MovingSlot): Promise<boolean> {
+export async function runSteps(steps: readonly Step[], slot: MovingSlot, marker?: string): Promise<boolean> {
   for (const step of steps) {
     const answer = await slot.atOwner(step);
+    if ("atTarget" in answer && marker !== undefined)
+      return runSteps([[marker, "delete marker", ""], ...steps], slot);
     if (("reply" in answer ? answer.reply : await answer.atTarget()) !== 1) return false;
   }
   return true;

@@ -175,7 +175,7 @@ export class SlotGuard {
   ): node.VoteCall | undefined {
     const known = this.knownAt(primary);
     if (known === undefined || !node.continuesLease(request)) return undefined;
-    const counts = ({ extendsFrom }: KnownSlot) => (request.validUntil ?? -Infinity) >= extendsFrom;
+    const counts = (slot: KnownSlot) => outlastsMandates(request, slot);
     if (!counts(known)) return undefined;
     const counted = (vote: Vote): Vote => {
       if (vote.kind === "granted") return { ...vote, quarantine: refusal };
@@ -198,14 +198,12 @@ export class SlotGuard {
     ];
     const isSameTerm =
       guard.status.kind === "admitted" && known?.marker.replicationId === guard.server?.replicationId;
-    const counts =
-      request.op === "release" ||
-      (isSameTerm && (request.validUntil ?? -Infinity) >= (known?.extendsFrom ?? Infinity));
-    if (!counts) return refusal;
+    if (request.op === "extend" && !(isSameTerm && outlastsMandates(request, known))) return refusal;
     const check = this.#checksOf(primary, [guard.encode(request)], true);
     const times = { lingerMs: guard.lingerMs, fenceTtlMs: this.#terms.fenceTtlMs };
     const steps = stepsOf(codec.withKeyPrefix(request, keyPrefix) as typeof request, times);
-    if (!(await runSteps(steps, primary).catch(() => false))) return refusal;
+    const marker = request.op === "extend" ? this.keys.marker : undefined;
+    if (!(await runSteps(steps, primary, marker).catch(() => false))) return refusal;
     const at = this.#clock.coarseNow();
     const granted = { kind: "granted", nowUs: nodeTime.estimateUs(at), tookMs: at - askedAt } as const;
     if (request.op === "release") return granted;
@@ -370,6 +368,11 @@ export class SlotGuard {
 /** Whether the quarantine has ended by the node's clock and by the client's (N2). */
 function isOver({ marker, quarantineMs, votesFrom }: Period, nowUs: number, at: Instant): boolean {
   return votesFrom === -Infinity || (at >= votesFrom && nowUs >= marker.sinceUs + quarantineMs * 1_000);
+}
+
+/** Whether the lease is valid until every mandate for another primary has ended (E4). */
+function outlastsMandates({ validUntil }: Pick<ExtendRequest, "validUntil">, known?: KnownSlot): boolean {
+  return (validUntil ?? -Infinity) >= (known?.extendsFrom ?? Infinity);
 }
 
 const CHANGED: Faulted = {
