@@ -39,7 +39,7 @@ import { writeUnlessPremature } from "./scripts/stored-mandate.ts";
 import { isUnchanged } from "./guard/server-info.ts";
 import { ServerReadings } from "./guard/server-readings.ts";
 import { SpentRecords } from "./schedule/spent-records.ts";
-import { type NodeFacts, type Standing, standingOf, withheldVote } from "./standing.ts";
+import { type NodeFacts, type Standing, standingOf, VOTES, withheldVote } from "./standing.ts";
 
 export interface RedisNodeEvents {
   /** Called with each new reading of the server. */
@@ -168,6 +168,12 @@ export class RedisNode implements LockNode {
     return this.standing().kind === "quarantined";
   }
 
+  /** The shared connection reports its end and a shortage of replicas only later (G21). */
+  get isPermitted(): boolean {
+    const { isReady, server } = this.#connection;
+    return this.hasPermit && isReady && server?.replicas.shortage === undefined && this.guard.mayVote();
+  }
+
   get firstFloor(): number | undefined {
     return this.guard.firstFloor;
   }
@@ -194,6 +200,15 @@ export class RedisNode implements LockNode {
   standing(): Standing {
     const now = this.#clock.coarseNow();
     return standingOf(this.#facts(now), now);
+  }
+
+  /** For a request. No grant rests on the permit: the guard checks each call when it is sent, and when its reply comes (G21). */
+  standingForLock(): Standing {
+    if (this.isPermitted) return VOTES;
+    const standing = this.standing();
+    // After a refusal, the last mandate ends without an event.
+    this.hasPermit = standing.withholds === undefined && !this.guard.isMandateRefused;
+    return standing;
   }
 
   stepFacts(): Omit<StepFacts, "quarantineLeftMs"> {
@@ -300,9 +315,7 @@ export class RedisNode implements LockNode {
   /** The frequent check of a node that waits for its admission, or for the end of its quarantine. */
   checkMarker(): void {
     const { status } = this.guard;
-    // Hash slots share a cached INFO, which may be why this one's admission failed. So an unadmitted slot gets a full reading.
-    const isSlot = this.#terms.safety.serverMode === "cluster";
-    const isKnown = status.kind === "admitted" || (status.kind === "unadmitted" && !isSlot);
+    const isKnown = status.kind === "admitted" || status.kind === "unadmitted";
     if (isKnown) this.#distance?.noteRequest();
     void (isKnown ? this.#readings.refreshMarker(status.server) : this.reread());
   }
@@ -419,16 +432,9 @@ export class RedisNode implements LockNode {
     return this.#connection.isReady ? this.#connection.server?.primaryAddress : undefined;
   }
 
-  /** No grant rests on the permit: the guard checks each call when it is sent, and when its reply comes. */
   #askForLock(request: Request, reply: (vote: Vote) => void): void {
-    const { isReady, server } = this.#connection;
-    // The shared connection reports these two later.
-    const isUsable = isReady && server?.replicas.shortage === undefined;
-    if (this.hasPermit && isUsable && this.guard.mayVote()) return this.#queueForLock(request, reply);
-    const standing = this.standing();
+    const standing = this.standingForLock();
     const { withholds } = standing;
-    // After a refusal, the last mandate ends without an event.
-    this.hasPermit = withholds === undefined && !this.guard.isMandateRefused;
     if (withholds === undefined) return this.#queueForLock(request, reply);
     const withheld = withheldVote(standing, this.#clock.coarseNow(), this.#terms.nodeTime);
     const extension = withholds === "quarantined" && this.guard.extendInQuarantine(request, withheld, reply);

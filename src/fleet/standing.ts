@@ -90,7 +90,7 @@ export interface Standing {
 /** The shortest idle timeout that Redis can have. */
 const IDLE_MS = 1_000;
 
-const VOTES: Standing = { kind: "votes", state: "admitted", detail: "may vote" };
+export const VOTES: Standing = { kind: "votes", state: "admitted", detail: "may vote" };
 /** The request goes with the check, and its vote waits for the result. */
 const CHECKING: Standing = { ...VOTES, kind: "recovering", cause: "being-checked" };
 /** Requests are still sent, since a full server extends and releases its locks. */

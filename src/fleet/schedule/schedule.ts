@@ -44,7 +44,7 @@ export class Schedule {
       for (const node of fleet.nodes) node.wake();
       this.plan();
     });
-    terms.watchSchedule?.(() => this.neglected());
+    terms.watchSchedule?.(() => [...this.neglected(), ...this.#outdatedPermits()]);
     this.plan();
   }
 
@@ -137,21 +137,26 @@ export class Schedule {
 
   /**
    * The connected nodes that have no vote, need no operator, and have no step that could change this. For a refused mandate that must be a
-   * question to the authority; otherwise a check-up will do, since every step is planned again after it. Also those that have
-   * kept a permit without a vote (G21).
+   * question to the authority; otherwise a check-up will do, since every step is planned again after it.
    */
   neglected(): string[] {
     if (this.#isClosed || !this.#facts().admits) return [];
     const soon = this.#clock.coarseNow() + CHECK_UP_MS + 1;
     return [...this.#plans].flatMap(([node, plan]) => {
       const { kind, withholds, needsOperator, detail } = node.standing();
-      if (node.hasPermit && node.guard.mayVote() && withholds !== undefined && kind !== "quarantined")
-        return [`${node.name} has a permit, although it has no vote: ${detail}`];
       const isUnderWay = kind === "recovering" || withholds === "unreachable" || node.isAskingAuthority;
       if (kind === "votes" || isUnderWay || needsOperator) return [];
       const task = node.stepFacts().mandate === "retry" ? "mandate" : "check-up";
       const isPlanned = this.#timerAt <= soon && (plan.get(task) ?? Infinity) <= soon;
       return isPlanned ? [] : [`${node.name} has no next ${task}: ${detail}`];
+    });
+  }
+
+  /** The nodes that have kept a permit without a vote (G21). */
+  #outdatedPermits(): string[] {
+    return [...this.#plans.keys()].flatMap((node) => {
+      const { withholds = "quarantined", detail } = node.standing();
+      return node.isPermitted && withholds !== "quarantined" ? `${node.name} has a permit: ${detail}` : [];
     });
   }
 }
