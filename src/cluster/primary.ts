@@ -133,14 +133,7 @@ export class Primary implements SlotServer {
 
   /** Whether requests may be sent without a look at the standing (G21). */
   hasPermit(): boolean {
-    const { node, guard, connection } = this;
-    node.hasPermit ||= node.standing().withholds === undefined && !guard.isMandateRefused;
-    return (
-      node.hasPermit &&
-      connection.isReady &&
-      connection.server?.replicas.shortage === undefined &&
-      guard.mayVote()
-    );
+    return this.node.standingForLock().withholds === undefined && this.node.isPermitted;
   }
 
   async opened(): Promise<void> {
