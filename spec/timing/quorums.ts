@@ -29,15 +29,14 @@ export const QUORUMS: Model = {
     "voteOf(isGrant, now)":
       "{ kind: isGrant ? 'granted' : 'refused', nowUs: 1000 * now, quarantine: undefined }",
     "grantOf(isGrant, now, isYoung)": "{ ...voteOf(isGrant, now), quarantine: isYoung ? 1 : undefined }",
+    "grantsAmong(votes)": {
+      in: "Tally.grants",
+      where: { "this.#votes": "votes", "this.#countsFromUs": "undefined", "this.context.rules": "options" },
+    },
     "wins(votes)": {
       in: "Tally.#count",
       value: "this.#won = it",
-      where: {
-        "this.#lateListeners": "[]",
-        "this.#votes": "votes",
-        "this.#countsFromUs": "undefined",
-        "this.context.rules": "options",
-      },
+      where: { "this.#lateListeners": "[]", "this.grants()": "grantsAmong(votes)", "this.#votes": "votes" },
     },
     "isWonWith(grants)": {
       in: "Tally.#count",
