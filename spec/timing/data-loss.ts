@@ -2,9 +2,10 @@
 import { ALICES_CLOCK, BOB, ONE_HOLDER } from "./margin.ts";
 import type { Model } from "./terms.ts";
 
-/** `Admission.#accept` for a strict client. `extra` is the addition of P4. */
+/** The status that `Admission.#accept` gives a strict client's node. `extra` is the addition of P4. */
 export const ACCEPT = {
   in: "Admission.#accept(node, server, marker)",
+  value: "node.become(it)",
   where: {
     "this.#context": "{ terms: { ...options, restartGuard: 'strict', quarantineTtlMs: quarantineTtl } }",
     marker: "{ ...marker, forgotTtlMs: forgottenTtl }",
@@ -52,10 +53,17 @@ export const DATA_LOSS: Model = {
         "this.#quarantineMs": "keptQuarantine(wantedMs, provisionalMs)",
       },
     },
+    "statusWith(extra)": ACCEPT,
     /** Z, and the addition of P4. */
-    "quarantineWith(extra)": { ...ACCEPT, value: "{ quarantineMs: it }" },
+    "quarantineWith(extra)": "statusWith(extra).quarantineMs",
+    /** The client's clock shows `oldEnoughClock` when the incarnation is old enough. */
+    watchedStatus: {
+      ...ACCEPT,
+      where: { ...ACCEPT.where, "node.watch": "{ oldEnoughAt: () => oldEnoughClock }" },
+    },
     /** Z while no marker says what the node has forgotten. */
-    "quarantineByRecord()": {
+    "quarantineByRecord()": "statusByRecord.quarantineMs",
+    statusByRecord: {
       ...ACCEPT,
       where: {
         ...ACCEPT.where,
@@ -64,7 +72,6 @@ export const DATA_LOSS: Model = {
         "this.#notedTtlMs()": "0",
         "this.#hasReadQuorum()": "false",
       },
-      value: "{ quarantineMs: it }",
     },
   },
   claims: [
@@ -91,6 +98,14 @@ export const DATA_LOSS: Model = {
         "it grants Bob after its quarantine (N2)": "bNow >= since + quarantineByRecord()",
       },
       proves: ONE_HOLDER,
+    },
+    {
+      title: "N2, G4, P4: only a declaration spares a node the wait by the client's clock",
+      given: {
+        "the client has a TTL": "quarantineTtl > 0",
+        "a failover has followed any declaration": "extra > 0 || (extra == 0 && !isDeclared)",
+      },
+      proves: "watchedStatus.votesFrom == oldEnoughClock",
     },
     {
       title: "G3, N2: a quarantine that seems to have ended keeps its length, also a provisional one",

@@ -2,7 +2,7 @@
  * "Why a failover is safe", for any number of nodes. The name of node i leads Alice to the old primary, and Bob to the new one. A client gets
  * the first mandate for the new primary at `namedAt`. Alice asks for her last mandate at `askedAt`.
  */
-import { ACCEPT, checkedStart, KNOWN_TTL } from "./data-loss.ts";
+import { checkedStart, KNOWN_TTL } from "./data-loss.ts";
 import { ALICES_CLOCK, BOB, ONE_HOLDER } from "./margin.ts";
 import type { Model } from "./terms.ts";
 
@@ -71,13 +71,13 @@ export const FAILOVER: Model = {
     },
     "admittedStatus(extra)": `{ kind: 'admitted', marker, quarantineMs: quarantineWith(extra), votesFrom: votesFrom(extra) }`,
     "votesFrom(extra)": {
-      ...ACCEPT,
+      in: "periodOf(watch, marker, ownMs, extraMs)",
       value: "{ votesFrom: it }",
       where: {
-        ...ACCEPT.where,
-        "node.watch.quarantineMs() + _extraMs === 0": "false",
+        "ownMs + extraMs === 0": "false",
+        extraMs: "extra",
         "marker.declared === 'init'": "isDeclared",
-        "node.watch.oldEnoughAt": "() => anyClock",
+        "watch.oldEnoughAt": "() => anyClock",
       },
     },
     "countsFromUsOf(status)": {

@@ -10,6 +10,7 @@ import { NODE_CLOCKS } from "./node-clocks.ts";
 import { NODES } from "./nodes.ts";
 import { OUTLIVING } from "./outliving.ts";
 import { QUORUMS } from "./quorums.ts";
+import { SLOTS } from "./slots.ts";
 import { THREADS } from "./threads.ts";
 import { UNANIMOUS } from "./unanimous.ts";
 import { type Claim, type Model, OPTIONS, TERMS } from "./terms.ts";
@@ -25,6 +26,7 @@ export const MODELS: readonly Model[] = [
   FAILOVER,
   OUTLIVING,
   UNANIMOUS,
+  SLOTS,
   THREADS,
 ];
 export const CLAIMS: readonly Claim[] = MODELS.flatMap(({ claims }) => claims);

@@ -14,7 +14,7 @@ const READING = {
   server: "{ nodeUs: 1000 * readNow, askedAt: anyAskedClock, answeredAt: readClock }",
 };
 /** The client may have read this incarnation days ago, before a failover there and back. */
-const ACCEPTING = {
+export const ACCEPTING = {
   in: "IncarnationWatch.accept(marker, nowUs, askedAt, readAt, extraMs)",
   where: {
     "this.#accepted": "earlierReading",
@@ -34,6 +34,13 @@ export const OUTLIVING: Model = {
     earlierReading: `{
       incarnation: earlierIncarnation, sinceUs: 1000 * earlierSince, extraMs: earlierExtra, readAt: anyEarlierClock, ageMs: anyEarlierAge
     }`,
+    /** The coarse clock may lag by any time, since it misses a suspend (K6). */
+    readersClock: "{ now: () => readClock, coarseNow: () => anyLaggingClock }",
+    readingsDate: {
+      in: "readMarker(read, clock)",
+      value: "{ reply: _, answeredAt: it }",
+      where: { clock: "readersClock" },
+    },
     acceptedNowUs: { ...ACCEPT, value: "node.watch.accept(_, it)", where: READING },
     acceptedReadAt: { ...ACCEPT, value: "node.watch.accept(_, _, _, it)", where: READING },
     "acceptedExtra(extra)": { ...ACCEPT, value: "node.watch.accept(_, _, _, _, it)" },
@@ -43,13 +50,13 @@ export const OUTLIVING: Model = {
       in: "IncarnationWatch.oldEnoughAt(ageMs)",
       where: { "this.#accepted": "takesNewReading ? newReading : earlierReading", ageMs: "ageMs" },
     },
-    "extendsFrom(extra, nodes, staleAfterMs)": {
+    "extendsFrom(extra, nodes, staleAfterMs)": "statusAmong(extra, nodes, staleAfterMs).extendsFrom",
+    "statusAmong(extra, nodes, staleAfterMs)": {
       ...ACCEPT,
-      value: "{ extendsFrom: it }",
       where: {
         ...ACCEPT.where,
         "this.#context": "{ nodes: { length: nodes }, terms: { staleAfterMs } }",
-        "node.watch.oldEnoughAt": "oldEnoughAt",
+        "node.watch": "{ oldEnoughAt }",
       },
     },
     "extendRequest(validUntil)": {
@@ -75,6 +82,11 @@ export const OUTLIVING: Model = {
     },
   },
   claims: [
+    {
+      title: "E4, K6: a reading is dated no earlier than its reply, also after a suspend",
+      given: {},
+      proves: "readingsDate >= readClock",
+    },
     {
       title: "E4: an extension is sent in a quarantine only if M ≤ V, by the reading after the failover",
       given: {

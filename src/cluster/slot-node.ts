@@ -288,7 +288,7 @@ export class Slot implements LockNode, Part {
       const [judge, askedAt] = [this.#guard.expectMarker(primary), this.#now];
       const heard = (answer: NodeSnapshot | Faulted) => {
         if ("marker" in answer) {
-          judge({ marker: answer.marker, nodeUs: answer.nowUs, askedAt, answeredAt: this.#now });
+          judge({ marker: answer.marker, nodeUs: answer.nowUs, askedAt });
           this.#onMarker(primary);
         }
         answered(answer);

@@ -8,6 +8,7 @@ import type { SafetyValues } from "../../node/configuration.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import type { AdmitRequest } from "../../node/format/admission.ts";
 import type { ReportedFacts } from "../../node/wire/script-codec.ts";
+import type { IncarnationWatch } from "./incarnation-watch.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
 
 export type GuardTerms = ValidityRules &
@@ -60,6 +61,25 @@ export function quarantineOf(forgotTtlMs: number, terms: GuardTerms): number {
   const { restartGuard, quarantineTtlMs } = terms;
   if (restartGuard === "trust") return 0;
   return quarantineMs(Math.max(quarantineTtlMs, forgotTtlMs), terms);
+}
+
+/** The quarantine of a node or a hash slot, whose marker `watch` has accepted. A failover adds `extraMs` to its `ownMs` (N2, P4, E4). */
+export function periodOf(
+  watch: Pick<IncarnationWatch, "oldEnoughAt">,
+  marker: Marker,
+  ownMs: number,
+  extraMs: number,
+  nodes: number,
+  terms: GuardTerms,
+): { readonly quarantineMs: number; readonly votesFrom: Instant; readonly extendsFrom: Instant } {
+  const lengthMs = ownMs + extraMs;
+  // A declaration from before the failover says nothing about the locks of the other primary (P4).
+  const isDeclared = extraMs === 0 && marker.declared === "init";
+  return {
+    quarantineMs: lengthMs,
+    votesFrom: lengthMs === 0 || isDeclared ? -Infinity : watch.oldEnoughAt(lengthMs),
+    extendsFrom: extendsInQuarantine(nodes, terms, extraMs > 0) ? watch.oldEnoughAt(extraMs) : Infinity,
+  };
 }
 
 /**

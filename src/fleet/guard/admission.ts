@@ -224,8 +224,6 @@ export class Admission {
     const { watch } = node;
     const { forgotTtlMs } = marker;
     const extraMs = node.mandate.extraQuarantineMs(marker);
-    // A declaration from before the failover says nothing about the locks of the other primary (P4).
-    const isDeclared = extraMs === 0 && marker.declared === "init";
     assert(objection(server, terms, nodes.length === 1) === undefined, "an unfit server votes");
     assert(node.mandate.hasRead(server.runId), "a server would vote although its replication is unknown");
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt, extraMs);
@@ -237,20 +235,11 @@ export class Admission {
       rules.provisionalQuarantineMs(isKnown, nodes.length, terms),
       rules.recordedQuarantineMs(isKnown, this.#recordedTtlMs(node, server, marker), terms),
     );
-    const quarantineMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
-    const votesFrom = quarantineMs === 0 || isDeclared ? -Infinity : watch.oldEnoughAt(quarantineMs);
+    const ownMs = watch.quarantineMs(wantedMs, provisionalMs);
+    const period = rules.periodOf(watch, marker, ownMs, extraMs, nodes.length, terms);
     const votesUntil = rules.votesUntil(server, marker, terms.staleAfterMs);
-    const extendsFrom = rules.extendsInQuarantine(nodes.length, terms, extraMs > 0)
-      ? watch.oldEnoughAt(extraMs)
-      : Infinity;
-    const period = {
-      quarantineMs,
-      votesFrom,
-      extendsFrom,
-      votesUntil,
-      cause: causeOf(node, server, marker, terms),
-    };
-    node.become({ kind: "admitted", server, marker, ...period });
+    const cause = causeOf(node, server, marker, terms);
+    node.become({ kind: "admitted", server, marker, ...period, votesUntil, cause });
     this.#listener.admitted(node, marker);
     const hasUpdate = this.#forgot(node, marker) !== undefined || lacksHistory(marker, terms);
     if (hasUpdate || isTurnDue(marker, server.nodeUs)) this.#renewing.add(node);

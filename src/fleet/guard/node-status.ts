@@ -65,8 +65,9 @@ interface VotingPeriod {
 type Read = (command: string, ...args: string[]) => Promise<unknown>;
 
 export async function readMarker(read: Read, clock: Clock, markerKey: string): Promise<MarkerReading> {
-  const askedAt = clock.now(); // The exact clock, since an idle locker has no timer that would notice a suspend (K6).
-  const time = read("TIME").then((reply) => ({ reply, answeredAt: clock.coarseNow() }));
+  // The exact clock, since no timer may have noticed a suspend yet. An early date would bring the end of a quarantine forward (K6, E4).
+  const askedAt = clock.now();
+  const time = read("TIME").then((reply) => ({ reply, answeredAt: clock.now() }));
   // MGET treats a key of another type as absent, as the scripts do.
   const [{ reply, answeredAt }, texts] = await Promise.all([time, readTexts(read, markerKey)]);
   const [text, record] = Array.isArray(texts) ? (texts as unknown[]) : [];

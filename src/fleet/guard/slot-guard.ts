@@ -107,9 +107,11 @@ export class SlotGuard {
   }
 
   /** Call before a request whose reply shows the marker. The result judges that marker, and returns what is known by it. */
-  expectMarker(primary: SlotServer): (reading: Reading) => KnownSlot | undefined {
+  expectMarker(primary: SlotServer): (shown: Omit<Reading, "answeredAt">) => KnownSlot | undefined {
     const [turn, { session }] = [++this.#turns, primary];
-    return (reading) => {
+    return (shown) => {
+      // The coarse clock misses a suspend, and an early date would bring the end of the quarantine forward (K6, E4).
+      const reading = { ...shown, answeredAt: this.#clock.now() };
       const server = session === primary.session ? fitServerOf(primary) : undefined;
       if (turn < this.#judgedTurn) {
         const known = this.#known;
@@ -155,7 +157,7 @@ export class SlotGuard {
     const [judge, askedAt] = [this.expectMarker(primary), this.#clock.now()];
     const reply = await primary.admit(codec.admitCall(this.keys.marker, wire));
     if (reply.kind !== "admitted") return reply.kind === "faulted" ? reply : { ...CHANGED, sent: true };
-    judge({ marker: reply.marker, nodeUs: reply.nowUs, askedAt, answeredAt: this.#clock.now() });
+    judge({ marker: reply.marker, nodeUs: reply.nowUs, askedAt });
     return true;
   }
 
@@ -275,7 +277,7 @@ export class SlotGuard {
       // The script returns the marker unless it is the one that the call had.
       const hasPassed = node.passedIncarnationCheck(requests, votes);
       const marker = found.marker === undefined && hasPassed ? sent?.marker : parseMarker(found.marker);
-      const known = judge?.({ marker, nodeUs: nowUs, askedAt, answeredAt: at });
+      const known = judge?.({ marker, nodeUs: nowUs, askedAt });
       if (hasPassed && nowUs > provenUntilUs) this.#noteProven(session, at, nowUs);
       const isCounted = known !== undefined && counts(known, nowUs, at);
       check(votes, marker, (checked) => {
@@ -332,13 +334,8 @@ export class SlotGuard {
     watch.note(marker, rules.outstandingTtlMs(marker, nodeUs), answeredAt);
     const wantedMs = rules.quarantineOf(marker.forgotTtlMs ?? watch.formerTtlMs(answeredAt), terms);
     const provisionalMs = rules.recordedQuarantineMs(false, recordedMs, terms);
-    const quarantineMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
-    const isExempt = quarantineMs === 0 || marker.declared === "init";
-    const votesFrom = isExempt ? -Infinity : watch.oldEnoughAt(quarantineMs);
-    const extendsFrom = rules.extendsInQuarantine(1, terms, extraMs > 0)
-      ? watch.oldEnoughAt(extraMs)
-      : Infinity;
-    return { marker, quarantineMs, votesFrom, extendsFrom };
+    const ownMs = watch.quarantineMs(wantedMs, provisionalMs);
+    return { marker, ...rules.periodOf(watch, marker, ownMs, extraMs, 1, terms) };
   }
 
   /** Only a longer ttl than this client's own lengthens its quarantines, so only that is worth a turn (N3). A stored marker may lack the history (G1). */

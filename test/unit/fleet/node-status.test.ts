@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 
+import type { Clock } from "../../../src/clock/clock.ts";
 import { SystemClock } from "../../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { mayEvict, readMarker } from "../../../src/fleet/guard/node-status.ts";
@@ -35,4 +36,12 @@ describe("readings", () => {
   ])("a server with maxmemory %d and policy %s may evict keys: %s", (maxMemory, maxMemoryPolicy, may) => {
     expect(mayEvict(infoOf({ maxMemory, maxMemoryPolicy }))).toBe(may);
   });
+});
+
+test("a reading is dated after a suspend that came between its request and its reply (E4, K6)", async () => {
+  let suspendedMs = 0;
+  const clock = { now: () => suspendedMs, coarseNow: () => 0 } as Clock;
+  const reading = readMarker(() => Promise.resolve([]), clock, "marker");
+  suspendedMs = 1_500;
+  expect(await reading).toMatchObject({ askedAt: 0, answeredAt: 1_500 });
 });
