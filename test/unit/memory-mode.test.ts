@@ -29,6 +29,11 @@ async function anotherCopy(): Promise<typeof createLocker> {
   return create;
 }
 
+test("S2: a new locker's first fence is above those of earlier processes", async () => {
+  const lease = await memoryLocker().acquire("first fence");
+  expect(lease.fence).toBeGreaterThan(performance.timeOrigin * 1_000);
+});
+
 test("two copies of the library share locks and fence order in memory mode", async () => {
   const [mine, theirs] = [memoryLocker(), memoryLocker(await anotherCopy())];
   const first = await mine.acquire("copies");

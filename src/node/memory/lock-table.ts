@@ -68,10 +68,11 @@ export class LockTable {
   readonly #keys = new Map<string, Key>();
   readonly #notify: Notify;
   /** Stands in for the fences that `sweep` has dropped (N4). */
-  #floor = 0;
+  #floor: number;
   #nowMs = 0;
 
-  constructor(notify: Notify) {
+  constructor(notify: Notify, floor = 0) {
+    this.#floor = floor;
     this.#notify = notify;
   }
 

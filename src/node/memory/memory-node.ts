@@ -23,7 +23,7 @@ export interface MemoryListing {
 
 export class MemoryNode {
   readonly #listeners = new Map<string, (key: string) => void>();
-  readonly #table = new LockTable((waiter, key) => this.#notify(waiter, key));
+  readonly #table: LockTable;
   readonly #nowUs: () => number;
   #requests = 0;
   #sweepAt = SWEEP_EVERY_REQUESTS;
@@ -31,6 +31,8 @@ export class MemoryNode {
   /** `nowUs` must never go back. */
   constructor(nowUs: () => number) {
     this.#nowUs = nowUs;
+    // A database may have kept the fences of an earlier process.
+    this.#table = new LockTable((waiter, key) => this.#notify(waiter, key), nowUs() - 1);
   }
 
   ask(request: Request, reply: (vote: Vote) => void): void {
