@@ -25,6 +25,7 @@ import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 const cleanUp = afterAllTests();
 const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];
 const WRITES = `while :; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; done`;
+const WAITS = `until [ -e "$BOOK.go" ]; do sleep 0.05; done`;
 const WRITES_TWENTY = `for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; done`;
 
 interface Scene {
@@ -33,6 +34,8 @@ interface Scene {
   readonly cutOff: () => void;
   /** The fences in the file, in the order in which they were written. */
   readonly fences: () => readonly number[];
+  /** Ends `WAITS`. */
+  readonly goOn: () => void;
 }
 
 /** One command that writes; it can be cut off from its server. */
@@ -63,7 +66,13 @@ async function start(
     const { code } = await run(cluster.urls[0] ?? "", "--", "sh", "-c", WRITES_TWENTY).end();
     expect(code).toBe(0);
   };
-  return { first, fences, cutOff: () => proxy.blackhole(true), next };
+  return {
+    first,
+    fences,
+    cutOff: () => proxy.blackhole(true),
+    goOn: () => writeFileSync(`${book}.go`, ""),
+    next,
+  };
 }
 
 /** Every write of the first command precedes every write of the second. */
@@ -95,16 +104,19 @@ test.concurrent.each([
 });
 
 test.concurrent.each([
-  ["in its group", `(sleep 1; ${WRITES_TWENTY}) &`],
-  ["in another session", `setsid sh -c 'sleep 1; ${WRITES_TWENTY}' &`],
-  ["with another environment", `env -i BOOK="$BOOK" F=$HOLDFAST_FENCE sh -c 'sleep 2; echo $F >> "$BOOK"' &`],
+  ["in its group", `(${WAITS}; ${WRITES_TWENTY}) &`],
+  ["in another session", `setsid sh -c '${WAITS}; ${WRITES_TWENTY}' &`],
+  [
+    "with another environment",
+    `env -i BOOK="$BOOK" F=$HOLDFAST_FENCE sh -c '${WAITS}; echo $F >> "$BOOK"' &`,
+  ],
 ])("run keeps the lock for a child that its command leaves %s", async (_, child) => {
-  const { first, next, fences } = await start(`echo $HOLDFAST_FENCE >> "$BOOK"; ${child} exit 3`);
-  await next();
-  expect(await first.end()).toMatchObject({
-    code: 3,
-    err: expect.stringContaining("env -u HOLDFAST_HOLDER"),
-  });
+  const { first, next, fences, goOn } = await start(`echo $HOLDFAST_FENCE >> "$BOOK"; ${child} exit 3`);
+  const second = next();
+  await waitFor(() => first.err.includes("env -u HOLDFAST_HOLDER"), { what: "run waits for the child" });
+  goOn();
+  await second;
+  expect((await first.end()).code).toBe(3);
   expectOneAfterTheOther(fences());
   expect(fences()[1], "the child has done its work").toBe(fences()[0]);
 });
