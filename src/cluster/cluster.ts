@@ -71,7 +71,11 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource, SlotHome {
     this.activity = new Activity(background);
     this.#firstPause = firstPause(background.coarseNow());
     const terms = { ...context.terms, activity: this.activity };
-    const masterChanged = () => this.#admitUnused();
+    const masterChanged = () => {
+      // Ahead of the next attempts, which would take a lock that nobody has for a holder's (L9).
+      this.#releases.collect(RETRIES_MAX);
+      this.#admitUnused();
+    };
     this.#unused = new UnusedSlots(context);
     this.context = { ...context, terms, keyPrefix: keyPrefixOf(first), masterChanged };
     this.#releases = new PendingReleases(
