@@ -39,11 +39,7 @@ test.each([0, 1, 2])(
   "a dead client's leftover lock on server %i alone doesn't delay contenders",
   async (index) => {
     const here = await crowd(30);
-    const { simulation } = here;
-    const { name } = simulation.servers[index] ?? { name: "" };
-    const dead = simulation.start("dead", { mode: "single", knows: [name], ttlMs: 60_000, maxTtlMs: 60_000 });
-    await simulation.run(dead.locker.acquire("k"));
-    dead.crash();
+    expect(here.simulation.servers[index]?.setIfAbsent("k", "dead#1.unique", 60_000)).toBe(true);
     expect(await turns(here)).toBeLessThan(400);
   },
 );
