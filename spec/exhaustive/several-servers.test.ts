@@ -42,7 +42,7 @@ class Client {
       diallersByAddress: () => byAddress.map((server) => diallerTo(() => server)),
       times: { connectTimeoutMs: 1_000, silenceMs: 1_000 },
     };
-    this.#check = new SeveralServers(owner as real.AddressOwner, new VirtualClock());
+    this.#check = new SeveralServers(owner, new VirtualClock());
   }
 
   async dial(): Promise<Verdict> {

@@ -104,13 +104,7 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
     configuration,
   };
   const events = new Events(settings.observer, environment.debugging?.());
-  const source = environment.clocks();
-  const clock = new SystemClock(
-    source,
-    (jumpMs) => events.emit(() => ({ type: "clock-jump", jumpMs })),
-    (detail) => events.emit(() => ({ type: "clock-dropped", clock: "boot", detail })),
-  );
-  if (!settings.unref && settings.mode !== "memory") clock.holdAlways();
+  const clock = clockOf(environment.clocks(), settings, events);
   const background = settings.unref ? unrefed(clock) : undefined;
   const safety = settings.configuration.terms;
   const context = {
@@ -145,6 +139,16 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
     closeClocks();
     throw error;
   }
+}
+
+function clockOf(source: ClockSource, { mode, unref }: Settings, events: Events): SystemClock {
+  const clock = new SystemClock(
+    source,
+    (jumpMs) => events.emit(() => ({ type: "clock-jump", jumpMs })),
+    (detail) => events.emit(() => ({ type: "clock-dropped", clock: "boot", detail })),
+  );
+  if (!unref && mode !== "memory") clock.holdAlways();
+  return clock;
 }
 
 function refuseThread(): never {
