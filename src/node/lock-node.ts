@@ -66,6 +66,7 @@ export interface ExtendRequest extends Pick<AcquireRequest, LockFields> {
 
 export interface Extended {
   readonly nodeKeys: readonly string[];
+  readonly sharedKeys?: SharedKeys;
   readonly holder: string;
   /** A cache for the encoder. */
   wire: EncodedRequest | undefined;

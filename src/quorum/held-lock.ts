@@ -112,10 +112,10 @@ export class VotedLock implements Extended {
     return this.context.nodeTime;
   }
 
-  /** Locks of one batch can be extended together: one exclusive key each, which the same quorum has (K3). Undefined for any other lock. */
+  /** Locks of one batch can be extended together: one key each, which the same quorum has (K3). Undefined for any other lock. */
   get batch(): number | undefined {
-    const { nodeKeys, sharedKeys, presence } = this;
-    if (nodeKeys.length > 1 || sharedKeys !== undefined) return undefined;
+    const { nodeKeys, presence } = this;
+    if (nodeKeys.length > 1) return undefined;
     return presence.isOnAllNodes || presence.isOnQuorum(quorumOf(this.nodes.length))
       ? presence.pattern
       : undefined;
@@ -168,6 +168,7 @@ export class VotedLock implements Extended {
   share(): void {
     assert(this.lease?.allowsReaders !== false, "readers would join a holder that still writes");
     this.sharedKeys = this.nodeKeys;
+    this.wire = undefined;
   }
 
   outliveLease(): void {

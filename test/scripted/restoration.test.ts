@@ -1,8 +1,9 @@
 /** K3, K4, L7: a minority's restart costs no lease, however many there are, and whenever one began. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 
 import type { SimServer } from "../../lab/sim/server.ts";
 import { controlOf } from "../../src/lease/lease.ts";
+import type { VotedLock } from "../../src/quorum/held-lock.ts";
 import { client, TTL_MS, world, type World } from "../unit/support/sim-world.ts";
 
 const STRICT = { restartGuard: "strict" } as const;
@@ -22,17 +23,12 @@ test("leases that a server lacks are still extended in batches, and each gets it
   const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
   const leases = await simulation.run(Promise.all(keys.map((key) => client(here, 0).locker.acquire(key))));
 
-  let rounds = 0;
-  for (const lease of leases) {
-    const { lock } = controlOf(lease);
-    const extend = lock.extend.bind(lock);
-    Object.assign(lock, { extend: (...given: [number]) => (rounds++, extend(...given)) });
-  }
+  const extensions = leases.map((lease) => vi.spyOn(controlOf(lease).lock as VotedLock, "extend"));
   await simulation.pass(TTL_MS);
   first?.start("nothing");
   await simulation.pass(3 * TTL_MS);
 
-  expect(rounds).toBe(0);
+  expect(extensions.flatMap(({ mock }) => mock.calls)).toEqual([]);
   expect(
     leases.filter((lease) => lease.isHeld() && first?.holderOf(lease.key) === lease.holder),
   ).toHaveLength(200);
@@ -76,3 +72,24 @@ test.each([
     expect(lease.isHeld()).toBe(true);
   },
 );
+
+test("J6, K3: readers are extended in batches, also after a downgrade, and stay readers", async () => {
+  const here = await world("a b", STRICT, 3);
+  const { simulation } = here;
+  const [mine, theirs] = [client(here, 0).locker, client(here, 1).locker];
+  const options = { autoExtend: true, shared: true };
+  const leases = await simulation.run(
+    Promise.all([mine.acquire("w"), mine.acquire("r", options), mine.acquire("r", options)]),
+  );
+  await simulation.pass(TTL_MS / 2);
+  await simulation.run(leases[0].downgrade());
+  const extensions = leases.map((lease) => vi.spyOn(controlOf(lease).lock as VotedLock, "extend"));
+  await simulation.pass(3 * TTL_MS);
+
+  expect(extensions.flatMap(({ mock }) => mock.calls)).toEqual([]);
+  expect(leases.map((lease) => lease.isHeld())).toEqual([true, true, true]);
+  for (const key of ["w", "r"]) {
+    expect(await simulation.run(theirs.tryAcquire(key))).toBeUndefined();
+    expect(await simulation.run(theirs.tryAcquire(key, options))).toBeDefined();
+  }
+});

@@ -134,7 +134,8 @@ function fieldsOf(request: Exclude<Request, AcquireRequest>, ttlMs: Field): Fiel
 /** Cached, since a lease sends the same bytes with every beat (K3). */
 function encodeExtension(lock: Extended): EncodedRequest {
   if (lock.wire !== undefined) return lock.wire;
-  const wire = encode({ op: "extend", keys: lock.nodeKeys, holder: lock.holder, tauUs: 0, ttlMs: 0 }, 0);
+  const { nodeKeys: keys, sharedKeys: shared, holder } = lock;
+  const wire = encode({ op: "extend", keys, shared, holder, tauUs: 0, ttlMs: 0 }, 0);
   // V8 keeps a concatenation as a tree, which takes several times the memory of a flat copy.
   for (const part of ["keys", "sets", "fields"] as const) wire[part] = Buffer.from(wire[part]).toString();
   return (lock.wire = wire);

@@ -70,13 +70,9 @@ test("a batched extension skips a lock that every node lacks, and extends the re
   expect(gains()).toEqual([10, 0]);
 });
 
-test("a batched extension leaves out locks that are ended, shared or of several keys", async () => {
+test("a batched extension leaves out locks that are ended or of several keys", async () => {
   const nodes = new ScriptedNodes();
-  const locks = [
-    (await nodes.acquire()).lock,
-    (await nodes.acquire("g g g", { sharedKeys: ["k"] })).lock,
-    (await nodes.acquire("g g g", { nodeKeys: ["k", "l"] })).lock,
-  ];
+  const locks = [(await nodes.acquire()).lock, (await nodes.acquire("g g g", { nodeKeys: ["k", "l"] })).lock];
   locks[0]?.end("ended");
   nodes.clock.skip(10);
   expect(await nodes.round(extendTogether(locks, TTL_MS), "- - -")).toEqual({});
