@@ -1,11 +1,13 @@
 /** Puts a locker's locks back on the servers that lack them (K4), a few at a time, so that extensions and new calls go between them. */
 import { type Clock, nextMicrotask } from "../clock/clock.ts";
-import { within } from "../clock/latch.ts";
+import { sleep, within } from "../clock/latch.ts";
 import type { Extender } from "./extender.ts";
 
 const AT_A_TIME = 100;
 /** Rounds that wait for another server hold up the next ones for no longer than this. */
-const TURN_MS_MAX = 100;
+const TURN_MS_MAX = 1_000;
+/** A turn is followed by a pause this many times as long. It takes longer behind overdue extensions, which then get the time. */
+const PAUSE_FACTOR = 2;
 
 type Restorable = Pick<Extender, "pursue">;
 
@@ -30,7 +32,9 @@ export class Restoration {
     for (const each of this.#waiting) {
       this.#waiting.delete(each);
       if (rounds.push(each.pursue("restore")) < AT_A_TIME) continue;
+      const began = this.#clock.coarseNow();
       await within(this.#clock, TURN_MS_MAX, Promise.all(rounds));
+      await sleep(this.#clock, PAUSE_FACTOR * (this.#clock.coarseNow() - began));
       rounds = [];
     }
     this.#isRunning = false;

@@ -49,7 +49,10 @@ export interface ClientContext {
 /** Adds the waiting that the kernel leaves to lock-protocol.ts. */
 export interface KernelContext extends ClientContext {
   /** Runs the extension when the limit has room (C8). */
-  limitExtension<T extends { readonly tally?: Tally | undefined }>(extend: () => Promise<T>): Promise<T>;
+  limitExtension<T extends { readonly tally?: Tally | undefined }>(
+    extend: () => Promise<T>,
+    weight?: number,
+  ): Promise<T>;
   release(lock: HeldLock, beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport>;
   /** Reads the keys on all nodes, until `onReply` returns true or the node timeout expires. */
   readAll(

@@ -23,6 +23,8 @@ import type { Tally } from "./tally.ts";
 
 /** How often a batched extension is repeated if it arrived too late (N8). Extending each lock alone would take even longer. */
 const LATE_REPEATS = 8;
+/** What a lock in a batch costs, beside one that is extended alone (C8). With less, so many are in flight that they arrive too late. */
+const BATCHED_WEIGHT = 1 / 2;
 
 export interface ProtocolContext extends ClientContext {
   readonly attemptLimit: AttemptLimit;
@@ -40,13 +42,13 @@ export class VotingProtocol implements LockProtocol {
       ...context,
       release: (lock, beganAt, endsAt) => release(context, lock, beganAt, endsAt),
       readAll: (nodeKeys, onReply) => readAll(voters.nodes, nodeKeys, clock, rules.nodeTimeoutMs, onReply),
-      async limitExtension(extend) {
-        if (extensionLimit.hasRoom) extensionLimit.takeSlot();
-        else await extensionLimit.waitForSlot();
+      async limitExtension(extend, weight) {
+        if (extensionLimit.hasRoom) extensionLimit.takeSlot(weight);
+        else await extensionLimit.waitForSlot(weight);
         const outcome = await extend();
         const { tally } = outcome;
         if (tally?.won === false) narrow(extensionLimit, tally);
-        extensionLimit.freeSlot(tally?.t0 ?? -Infinity);
+        extensionLimit.freeSlot(tally?.t0 ?? -Infinity, weight);
         return outcome;
       },
     };
@@ -73,8 +75,10 @@ export class VotingProtocol implements LockProtocol {
     if (!this.#context.voters.nodes.every((node) => node.extendsTogether === true)) return undefined;
     return async (due, ttlMs) => {
       for (let repeats = 0; repeats <= LATE_REPEATS; repeats++) {
-        const { tally } = await this.#context.limitExtension(() =>
-          extendTogether(due() as VotedLock[], ttlMs),
+        const extend = () => extendTogether(due() as VotedLock[], ttlMs);
+        const { tally } = await this.#context.limitExtension(
+          extend,
+          Math.ceil(due().length * BATCHED_WEIGHT),
         );
         if (tally === undefined || tally.won || !tally.votes.some(isClockVote)) return;
       }

@@ -84,7 +84,7 @@ export function createShares(
   roundTripMs = (): number => Infinity,
   parts = (): number => 1,
 ): Shares {
-  const extensionLimit = new Share("extension", clock, [], () => 0);
+  const extensionLimit = new Share("extension", clock, [], roundTripMs);
   const releaseLimit = new Share("release", clock, [extensionLimit], () => 0);
   const attemptLimit = new Share("attempt", clock, [extensionLimit, releaseLimit], roundTripMs, parts);
   let reattach: () => void; // With the latest links: a former master of a cluster may move too.
@@ -135,16 +135,16 @@ class Share {
     return load < KINDS[this.#kind].share || load < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
   }
 
-  takeSlot(): void {
-    this.#underWay++;
-    for (const window of this.#windows) window.underWay++;
+  takeSlot(weight = 1): void {
+    this.#underWay += weight;
+    for (const window of this.#windows) window.underWay += weight;
   }
 
   /** Needs no timeout: each operation ahead ends within a node timeout. */
-  waitForSlot(): Promise<void> {
+  waitForSlot(weight = 1): Promise<void> {
     for (const window of this.#windows) window.waiting.add(this);
     if (this.#watch === undefined) this.#watch = this.#watchForStall();
-    return new Promise((resolve) => this.#queue.push(resolve));
+    return new Promise((resolve) => this.#queue.push(() => resolve(this.takeSlot(weight))));
   }
 
   admitAll(): void {
@@ -152,7 +152,6 @@ class Share {
   }
 
   admitNext(): void {
-    this.takeSlot();
     this.#queue.shift()?.();
     for (const { waiting } of this.#windows) {
       waiting.delete(this);
@@ -160,11 +159,11 @@ class Share {
     }
   }
 
-  freeSlot(began: Instant): void {
-    assert(this.#underWay > 0, "an attempt left that had not entered");
-    this.#underWay--;
+  freeSlot(began: Instant, weight = 1): void {
+    assert(this.#underWay >= weight, "an attempt left that had not entered");
+    this.#underWay -= weight;
     for (const window of this.#windows) {
-      window.underWay--;
+      window.underWay -= weight;
       window.ended++;
       if (window.size < Infinity && window.counts(this.#clock.coarseNow() - began)) window.widen();
     }

@@ -18,8 +18,9 @@ function holding(count: number) {
   }));
   const restoration = new Restoration(clock);
   const after = async (event: () => unknown) => {
-    event();
+    await event();
     await settled();
+    await clock.advance(0);
     return asked.length;
   };
   return {
@@ -31,11 +32,14 @@ function holding(count: number) {
   };
 }
 
-test("the next 100 rounds begin when the last have ended, or have waited for 100 ms", async () => {
+test("the next 100 rounds begin after a pause of twice the last turn, which takes 1 s at most", async () => {
   const { clock, after, begin, reply } = holding(250);
   expect(await after(begin)).toBe(100);
-  expect(await after(reply)).toBe(200);
-  expect(await after(() => clock.advance(99))).toBe(200);
+  await clock.advance(10);
+  await after(reply);
+  expect(await after(() => clock.advance(19))).toBe(100);
+  expect(await after(() => clock.advance(1))).toBe(200);
+  expect(await after(() => clock.advance(2_999))).toBe(200);
   expect(await after(() => clock.advance(1))).toBe(250);
 });
 

@@ -274,3 +274,13 @@ test("the primaries of a cluster divide one server's share of attempts", () => {
   for (; attemptLimit.hasRoom; places++) attemptLimit.takeSlot();
   expect(places).toBe(64);
 });
+
+test("C8: an operation takes as many slots as it weighs, also after a wait", async () => {
+  const { extensionLimit } = createShares(new VirtualClock(), undefined, () => 0);
+  extensionLimit.takeSlot(256);
+  const admitted: number[] = [];
+  for (const index of [0, 1, 2]) void extensionLimit.waitForSlot(128).then(() => admitted.push(index));
+  extensionLimit.freeSlot(0, 256);
+  await Promise.resolve();
+  expect(admitted).toEqual([0, 1]);
+});
