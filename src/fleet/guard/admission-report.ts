@@ -71,11 +71,12 @@ function disagreement(
   { index }: NodeGuard,
   { nodes, terms, quorum, nodeTime, clock }: AdmissionContext,
 ): string {
-  const known = nodeTime.known(clock.now());
+  const now = clock.now(); // Once: after a pause, a node that was known would seem to disagree.
+  const known = nodeTime.known(now);
   const rule = `the clocks of ${quorum} nodes, its own among them, must agree within ${terms.clockWindowMs} ms`;
   if (known < quorum)
     return `not admitted yet: ${rule}, and only ${known} of ${nodes.length} ${known === 1 ? "is" : "are"} known`;
-  const agreeing = nodeTime.agreeing(index, terms.clockWindowMs, clock.now());
+  const agreeing = nodeTime.agreeing(index, terms.clockWindowMs, now);
   if (agreeing >= quorum)
     return `not admitted yet: ${rule}, and their replies are too slow to tell, or this process reads them too late`;
   const skewMs = Math.round(nodeTime.skewMs(index) ?? 0);
