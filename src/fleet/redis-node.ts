@@ -315,7 +315,9 @@ export class RedisNode implements LockNode {
   /** The frequent check of a node that waits for its admission, or for the end of its quarantine. */
   checkMarker(): void {
     const { status } = this.guard;
-    const isKnown = status.kind === "admitted" || status.kind === "unadmitted";
+    // An unadmitted primary of a cluster may have been promoted or demoted, which only a full reading shows.
+    const isPrimary = this.#terms.safety.serverMode === "cluster";
+    const isKnown = status.kind === "admitted" || (status.kind === "unadmitted" && !isPrimary);
     if (isKnown) this.#distance?.noteRequest();
     void (isKnown ? this.#readings.refreshMarker(status.server) : this.reread());
   }
