@@ -35,6 +35,7 @@ jobs:
       fail-fast: false
       matrix:
         command:
+          - npm run test:slow
           - npm run proofs
           - npm test -- --project integration
           - npm test -- --project chaos
