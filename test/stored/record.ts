@@ -45,7 +45,7 @@ async function sampleOf(mode: Mode): Promise<Sample> {
     reader: await reader.detach(),
     permit: await permit.detach(),
   };
-  // Every slot has a marker. The first slot's also describes the server.
+  // Every slot has a marker. The first slot's stands for those of the unused ones.
   const namesIn = (slot: unknown) => server.cli("CLUSTER", "GETKEYSINSLOT", Number(slot), 100);
   const names =
     mode === "cluster"

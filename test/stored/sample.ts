@@ -2,6 +2,8 @@
 import { startCluster, type ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { LeaseToken } from "../../src/index.ts";
+import { SLOT_COUNT, tagOf } from "../../src/cluster/slots.ts";
+import { ownKeysOf } from "../../src/node/reserved-names.ts";
 
 export const MODES = ["quorum", "cluster"] as const;
 export type Mode = (typeof MODES)[number];
@@ -73,6 +75,10 @@ export async function restore(recorded: Sample, server: ServerNode): Promise<Sam
     // A queue would expire within seconds, before a busy machine has read it.
     if (ttlMs > 0) await server.cli("PEXPIRE", name, Math.max(ttlMs, TTL_MS));
   }
+  // The recorded server had such a marker in every slot. The middle one's stands for a primary (D4).
+  const [first, home] = [0, SLOT_COUNT / 2].map((slot) => ownKeysOf(tagOf(slot)).marker) as [string, string];
+  const marker = sample.keys[first]?.value;
+  if (typeof marker === "string") await server.cli("SET", home, marker);
   return sample;
 }
 
