@@ -114,14 +114,16 @@ export class Acquirer {
   readonly notices: ReleaseNotices | undefined;
   readonly #parts: AcquireParts;
   readonly #handOver: HandOver;
-  readonly #kept: KeptLocks;
+  /** Made for the first lock that may outlive its lease. */
+  #kept: KeptLocks | undefined;
+  #isClosed = false;
   /** Not a Set: its discarded tables keep leases alive, which cost a third of the client's time at 200 locks. */
   readonly #held: Acquisition[] = [];
 
   constructor(context: AcquirerContext) {
     const { settings, clock } = context;
     const queue = new LocalQueue<Acquisition>(clock);
-    const isInUse = (key: string) => !queue.isIdle([key]);
+    const isInUse = (key: string) => queue.isInUse(key);
     const waiter = waiterName(settings.owner, context.entropy.unique());
     const idleMs = settings.mode === "memory" ? 0 : LISTENING_IDLE_MS;
     if (settings.notify) this.notices = new ReleaseNotices({ ...context, waiter, idleMs, isInUse });
@@ -140,7 +142,6 @@ export class Acquirer {
       unlist: this.#unlist.bind(this),
     };
     this.#handOver = new HandOver(this.#parts);
-    this.#kept = new KeptLocks(this.#parts, this.#handOver);
   }
 
   /** Never rejects. */
@@ -149,7 +150,7 @@ export class Acquirer {
     const acquisition = new Acquisition(call, this.#parts);
     if (!queue.joinIfIdle(acquisition) && !isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
-    const holdBackMs = pace.holdBackMs(call.nodeKeys);
+    const holdBackMs = call.began < pace.delaysUntil ? pace.holdBackMs(call.nodeKeys) : 0;
     if (call.signal !== undefined || holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
       return this.#start(acquisition, { type: "began", holdBackMs });
     // Most first attempts are granted. Without a `RunningCall`, 200 locks in flight take 7 % less CPU.
@@ -178,7 +179,7 @@ export class Acquirer {
 
   /** Whether a call is in progress, a lease is held, or a kept lock still needs extensions. */
   get isBusy(): boolean {
-    if (this.#parts.open.count > 0 || this.#kept.extending.count > 0) return true;
+    if (this.#parts.open.count > 0 || (this.#kept?.extending.count ?? 0) > 0) return true;
     return this.#held.some(({ lease }) => lease !== undefined && controlOf(lease).isLive);
   }
 
@@ -193,8 +194,9 @@ export class Acquirer {
     await waitFor(Promise.all(this.leases().map((lease) => controlOf(lease).close())));
     void sleep(clock, Infinity, [timeout]).then(() => releaseLimit.admitAll());
     await open.allEnded();
-    await waitFor(this.#kept.extending.allEnded());
-    this.#kept.close();
+    if (this.#kept !== undefined) await waitFor(this.#kept.extending.allEnded());
+    this.#isClosed = true;
+    this.#kept?.close();
     this.notices?.close();
   }
 
@@ -266,15 +268,17 @@ export class Acquirer {
   #handOut(acquisition: Acquisition, grant: Grant): Lease {
     const { clock, events, queue, pace, thread } = this.#parts;
     assert(acquisition.lease === undefined, "a call would get a second lease");
-    if (acquisition.handOvers === 0) acquisition.heldSince = clock.coarseNow();
+    const now = clock.coarseNow();
+    if (acquisition.handOvers === 0) acquisition.heldSince = now;
     if (acquisition.call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
     const control = acquisition.call.inThread
       ? thread.keep(grant, acquisition)
       : new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
     acquisition.index = this.#held.push(acquisition) - 1;
-    queue.noteLocked(acquisition);
-    pace.noteGrant(acquisition.nodeKeys);
+    if (acquisition.isAlone) acquisition.hasLock = true;
+    else queue.noteLocked(acquisition);
+    if (now < pace.delaysUntil) pace.noteGrant(acquisition.nodeKeys);
     if (events.isHeard) this.#emitAcquired(acquisition, control);
     acquisition.state = NEW_CALL;
     if (acquisition.call.leavesQueue) queue.leave(acquisition);
@@ -299,9 +303,13 @@ export class Acquirer {
   #releaseLock(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> {
     const { clock, open } = this.#parts;
     const { lock } = control;
-    if (this.#kept.isClosed) return Promise.resolve(lock.report(clock.now(), false)); // No connection is left.
-    const kept = this.#kept.keep(acquisition, control, work);
-    if (kept !== undefined) return kept;
+    const { call, doneUntil } = acquisition;
+    if (this.#isClosed) return Promise.resolve(lock.report(clock.now(), false)); // No connection is left.
+    if (call.holdAtLeastMs > 0 || call.lockDelayMs > 0 || doneUntil !== undefined) {
+      this.#kept ??= new KeptLocks(this.#parts, this.#handOver);
+      const kept = this.#kept.keep(acquisition, control, work);
+      if (kept !== undefined) return kept;
+    }
     const round = control.lastRound();
     if (round === undefined) return this.#handOver.releaseOrHandOver(acquisition, lock);
     return open.during(round.then(() => this.#handOver.releaseOrHandOver(acquisition, lock)));

@@ -12,12 +12,11 @@ const UNANSWERED_MAX = 1_024;
 
 export class HandOver {
   readonly #parts: AcquireParts;
-  readonly #unconfirmed: UnconfirmedReleases;
+  #unconfirmed: UnconfirmedReleases | undefined;
   #unansweredInARow = 0;
 
   constructor(parts: AcquireParts) {
     this.#parts = parts;
-    this.#unconfirmed = new UnconfirmedReleases(parts);
   }
 
   /** Never rejects. The call leaves the local queue when the nodes have replied, unless its caller does not wait for that. */
@@ -27,21 +26,29 @@ export class HandOver {
     open.begin();
     if (releaseLimit.hasRoom) {
       releaseLimit.takeSlot();
-      return this.#send(acquisition, lock, beganAt);
+      return this.#send(acquisition, lock, beganAt, beganAt);
     }
     return releaseLimit.waitForSlot().then(() => {
-      const endsAt = this.#unansweredInARow >= UNANSWERED_MAX ? clock.coarseNow() : undefined;
-      return this.#send(acquisition, lock, beganAt, endsAt);
+      const askedAt = clock.coarseNow();
+      const endsAt = this.#unansweredInARow >= UNANSWERED_MAX ? askedAt : undefined;
+      return this.#send(acquisition, lock, beganAt, askedAt, endsAt);
     });
   }
 
-  #send(from: Acquisition, lock: HeldLock, beganAt: Instant, endsAt?: Instant): Promise<ReleaseReport> {
-    const { clock, closing, queue, pace, open, releaseLimit } = this.#parts;
-    const askedAt = clock.coarseNow();
-    const mustRelease = from.handOvers >= HAND_OVERS_MAX || askedAt - from.heldSince > HELD_MS_MAX;
-    const next = mustRelease || closing.aborted ? undefined : queue.after(from);
+  #send(
+    from: Acquisition,
+    lock: HeldLock,
+    beganAt: Instant,
+    askedAt: Instant,
+    endsAt?: Instant,
+  ): Promise<ReleaseReport> {
+    const { clock, queue, pace, open, releaseLimit } = this.#parts;
+    const next = from.isAlone ? undefined : this.#successorOf(from, askedAt);
     const given = next === undefined ? lock.release(beganAt, endsAt) : this.#handOver(from, lock, next);
-    if (from.onReleaseWritten) this.#unconfirmed.follow(from, lock, given, from.onReleaseWritten);
+    if (from.onReleaseWritten) {
+      this.#unconfirmed ??= new UnconfirmedReleases(this.#parts);
+      this.#unconfirmed.follow(from, lock, given, from.onReleaseWritten);
+    }
     return given.then((report) => {
       releaseLimit.freeSlot(askedAt);
       const isAnswered = report.outcome === "released" || report.uncertain.length === 0;
@@ -52,6 +59,12 @@ export class HandOver {
       open.end();
       return report;
     });
+  }
+
+  #successorOf(from: Acquisition, now: Instant): Acquisition | undefined {
+    const { closing, queue } = this.#parts;
+    const mustRelease = from.handOvers >= HAND_OVERS_MAX || now - from.heldSince > HELD_MS_MAX;
+    return mustRelease || closing.aborted ? undefined : queue.after(from);
   }
 
   async #handOver(from: Acquisition, lock: HeldLock, next: Acquisition): Promise<ReleaseReport> {

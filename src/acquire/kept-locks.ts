@@ -27,16 +27,11 @@ export class KeptLocks {
     this.#handOver = handOver;
   }
 
-  get isClosed(): boolean {
-    return this.#isClosed;
-  }
-
   /** Undefined if the lock need not stay. */
   keep(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> | undefined {
     const { clock, open, queue } = this.#parts;
     const { holdAtLeastMs, keys, lockDelayMs } = acquisition.call;
     const { doneUntil } = acquisition;
-    if (holdAtLeastMs === 0 && lockDelayMs === 0 && doneUntil === undefined) return undefined;
     const { grantedUntil, lock } = control;
     const wasLost = control.loss() !== undefined || clock.now() >= grantedUntil;
     if (lockDelayMs > 0 && wasLost) {
@@ -87,7 +82,7 @@ export class KeptLocks {
     while (last === "unknown") {
       await sleep(clock, EXTENSION_RETRY_MS);
       const leftMs = until - clock.now();
-      if (this.isClosed || leftMs <= 0) break;
+      if (this.#isClosed || leftMs <= 0) break;
       last = await extend(leftMs);
     }
     return last;

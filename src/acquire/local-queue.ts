@@ -35,17 +35,21 @@ export class LocalQueue<T extends Ticket> {
     return this.#waiting;
   }
 
-  isIdle(nodeKeys: readonly string[]): boolean {
+  isInUse(key: string): boolean {
     const { active, readers, waiting } = this.#rows;
-    for (const key of nodeKeys) if (active.has(key) || waiting.has(key) || readers.has(key)) return false;
-    return true;
+    return (
+      active.has(key) || (this.#waiting > 0 && waiting.has(key)) || (readers.size > 0 && readers.has(key))
+    );
   }
 
   /** Makes the ticket active if no other call of this locker uses its keys. */
   joinIfIdle(ticket: T): boolean {
-    if (!this.isIdle(ticket.nodeKeys)) return false;
-    ticket.isInQueue = true;
-    this.#activate(ticket);
+    const { nodeKeys, sharedKeys } = ticket;
+    for (const key of nodeKeys) if (this.isInUse(key)) return false;
+    ticket.isInQueue = ticket.isActive = true;
+    ticket.isAlone = sharedKeys === undefined;
+    if (ticket.isAlone) for (const key of nodeKeys) this.#rows.active.set(key, [ticket]);
+    else this.#list(ticket);
     return true;
   }
 
@@ -54,7 +58,11 @@ export class LocalQueue<T extends Ticket> {
     assert(!ticket.isInQueue && !ticket.isActive, "a ticket joined the local queue twice");
     if (this.joinIfIdle(ticket)) return;
     ticket.isInQueue = true;
-    for (const key of ticket.nodeKeys) addTo(this.#rows.waiting, key, ticket);
+    for (const key of ticket.nodeKeys) {
+      const first = this.#rows.active.get(key)?.[0];
+      if (first !== undefined) first.isAlone = false;
+      addTo(this.#rows.waiting, key, ticket);
+    }
     this.#waiting++;
     if (this.#mayGo(ticket)) this.#endWait(ticket);
   }
@@ -145,6 +153,10 @@ export class LocalQueue<T extends Ticket> {
   leave(ticket: T): void {
     if (!ticket.isInQueue) return;
     ticket.isInQueue = false;
+    if (ticket.isAlone) {
+      for (const key of ticket.nodeKeys) removeFrom(this.#rows.active, key, ticket);
+      return;
+    }
     if (ticket.isActive) this.#unlist(ticket);
     else this.#unqueue(ticket);
     ticket.unlink();
@@ -186,14 +198,10 @@ export class LocalQueue<T extends Ticket> {
       for (const each of this.#activeConflicts(ticket, key)) if (!each.hasLock) each.noteOvertakenBy(ticket);
     }
     this.#unqueue(ticket);
-    this.#activate(ticket);
-    ticket.latch?.settle();
-  }
-
-  #activate(ticket: T): void {
     assert(!ticket.isActive, "a ticket was activated twice");
     ticket.isActive = true;
     this.#list(ticket);
+    ticket.latch?.settle();
   }
 
   #list(ticket: T): void {
@@ -214,6 +222,7 @@ export class LocalQueue<T extends Ticket> {
 
   #relist(ticket: T, change: () => unknown): void {
     const isListed = ticket.isInQueue && ticket.isActive;
+    ticket.isAlone = false;
     if (isListed) this.#unlist(ticket);
     change();
     if (isListed) this.#list(ticket);

@@ -23,6 +23,8 @@ interface RecentFailures {
 }
 
 export class AttemptPace {
+  /** After this instant, nothing that was noted so far delays any key. */
+  delaysUntil: Instant = -Infinity;
   readonly #clock: Clock;
   /** By key, in the order of the last failure. */
   readonly #failures = new Map<string, RecentFailures>();
@@ -42,11 +44,12 @@ export class AttemptPace {
       const forgottenAt = Math.min(before, now + BURST * GAP_MS) + GAP_MS;
       this.#failures.delete(key);
       this.#failures.set(key, { forgottenAt, last });
+      this.delaysUntil = Math.max(this.delaysUntil, forgottenAt);
     }
   }
 
   noteGrant(nodeKeys: readonly string[]): void {
-    if (this.#failures.size > 0) for (const key of nodeKeys) this.#failures.delete(key);
+    for (const key of nodeKeys) this.#failures.delete(key);
   }
 
   /** The least delay of a retry. */
@@ -71,11 +74,11 @@ export class AttemptPace {
     if (this.#holdBackUntil.size >= KEYS_MAX) this.#holdBackUntil.clear();
     const until = confirmedAt + HOLD_BACK_MS_MIN + Math.min(RELEASES * tookMs, HOLD_BACK_MS_MAX);
     for (const key of nodeKeys) this.#holdBackUntil.set(key, until);
+    this.delaysUntil = Math.max(this.delaysUntil, until);
   }
 
   /** The delay of a first attempt. Only one call gets it. */
   holdBackMs(nodeKeys: readonly string[]): number {
-    if (this.#holdBackUntil.size === 0) return 0;
     let until = -Infinity;
     for (const key of nodeKeys) {
       until = Math.max(until, this.#holdBackUntil.get(key) ?? -Infinity);

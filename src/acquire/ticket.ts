@@ -17,6 +17,8 @@ export class Ticket {
   /** It is the ticket's turn: its call may ask the nodes. Stays true. */
   isActive = false;
   hasLock = false;
+  /** It found its keys unused, shares none, and no call has queued for one since. It is then only an entry for each key. */
+  isAlone = false;
   /** What it knows of the nodes may be outdated, so the next call asks them itself (X4). Stays true. */
   isPassable = false;
   /** Makes a holder passable. */

@@ -23,7 +23,7 @@ export class UnconfirmedReleases {
     const { clock, queue, quorum } = this.#parts;
     // A node runs requests in order, so the next call need not wait for the reply. Calls that are already waiting do:
     // they get the lock by this handover, or must give other processes a turn (X3).
-    if (queue.waitingFor(from) === 0) queue.leave(from);
+    if (from.isAlone || queue.waitingFor(from) === 0) queue.leave(from);
     this.#yieldToWaiters(lock, report);
     afterWrites(clock, () => {
       if (lock.nodes.filter((node) => node.isFlushed === true).length >= quorum) onWritten();

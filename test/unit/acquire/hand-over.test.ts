@@ -367,10 +367,5 @@ test("the next call gets its turn only after the nodes have replied to the relea
   answer(RELEASED);
   await given;
   await clock.advance(0);
-  expect([turns, holder.isInQueue, settled.length, queue.isIdle(["k"])]).toEqual([
-    ["first"],
-    false,
-    1,
-    false,
-  ]);
+  expect([turns, holder.isInQueue, settled.length, queue.isInUse("k")]).toEqual([["first"], false, 1, true]);
 });

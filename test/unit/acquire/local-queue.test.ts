@@ -210,7 +210,12 @@ describe("an overtaken call", () => {
     ab.leave();
     expect(other.isActive).toBe(true);
     for (const ticket of [a, other]) ticket.leave();
-    expect([clock.pending, queue.waiting, queue.isIdle(["a", "b"])]).toEqual([0, 0, true]);
+    expect([clock.pending, queue.waiting, queue.isInUse("a"), queue.isInUse("b")]).toEqual([
+      0,
+      0,
+      false,
+      false,
+    ]);
   });
 });
 
@@ -341,7 +346,7 @@ describe("broken invariants", () => {
     const queue = new LocalQueue<Ticket>(new VirtualClock());
     const ticket = new Ticket(["a"]);
     queue.join(ticket);
-    ticket.isActive = false;
+    ticket.isActive = ticket.isAlone = false;
     expect(() => queue.leave(ticket)).toThrow("bug: more tickets left the queue than joined it");
   });
 
@@ -380,7 +385,7 @@ test("the work for one key's readers grows no faster than their number, also wit
     await clock.advance(PASS_HOLDER_MS);
     expect(await turn).toBe("first");
     for (const ticket of [...readers, writer]) queue.leave(ticket);
-    expect(queue.isIdle(["k"])).toBe(true);
+    expect(queue.isInUse("k")).toBe(false);
     return looks;
   };
   expect(await looksFor(1_000)).toBeLessThan(11 * (await looksFor(100)));
