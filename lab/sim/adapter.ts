@@ -1,7 +1,7 @@
 /** The client library of a simulated process. Reconnecting is left to the production code (redis/session/dialled-connection.ts). */
 import type { Cause } from "../../src/support/cause.ts";
 import type { Timer } from "../../src/clock/clock.ts";
-import { patiently } from "../../src/clock/patiently.ts";
+import { afterRunning } from "../../src/clock/running-time.ts";
 import type { Dialler, Session, SessionTerms } from "../../src/redis/connection.ts";
 import { troubleOf } from "../../src/redis/trouble.ts";
 import type { Subscriber } from "./channels.ts";
@@ -103,7 +103,9 @@ class SimSession implements Session, ServerSide {
     this.opened = new Promise((answered, failed) => {
       this.#settleOpened = { answered: () => answered(this), failed };
     });
-    this.#dialling = patiently(process.timers, terms.connectTimeoutMs, () => this.fail("connect ETIMEDOUT"));
+    this.#dialling = afterRunning(process.timers, terms.connectTimeoutMs, () =>
+      this.fail("connect ETIMEDOUT"),
+    );
     terms.signal.addEventListener("abort", () => this.#end("given up", true), { once: true });
     this.#toServer.send(process.localNow, () => this.#arriveAtServer(password));
   }

@@ -3,14 +3,14 @@
  * running-call.ts gathers the facts and takes the step. No grant rests on this file, since quorum/attempt.ts alone makes one.
  */
 import type { Instant } from "../clock/clock.ts";
+import { pausedMs } from "../clock/running-time.ts";
 import type { Outlook } from "../node/fleet.ts";
-import { patienceAfterWait } from "../node/patience.ts";
 import type { RetryFunction } from "../options/retry-strategies.ts";
 import type { Denial } from "../quorum/contract.ts";
 import { hadQuorum } from "../quorum/denial.ts";
 import { type Claim, claimAfter, gathering, NO_CLAIM, type QueueFacts, settlesByAge } from "./claim.ts";
+import * as delays from "./delays.ts";
 import { type Evidence, evidenceAfter, NO_EVIDENCE } from "./evidence.ts";
-import * as pauses from "./pauses.ts";
 
 /** `held` needs evidence of a holder. Whatever else keeps a call from its lock is `undecided`. */
 export type Answer = "granted" | "held" | "undecided";
@@ -54,7 +54,7 @@ export interface CallFacts {
   readonly outlook: Outlook;
   /** Undefined without notices. */
   readonly queue: QueueFacts | undefined;
-  /** The least pause that the rate limit allows (C9). */
+  /** The least delay that the rate limit allows (C9). */
   readonly paceMs: number;
   /** Uniform in [0, 1). */
   readonly chance: number;
@@ -197,7 +197,7 @@ function afterDenial(
     evidence: evidenceAfter(state.evidence, denial, now),
     claim: loss && !terms.isSingleTry ? claimAfter(state.claim, denial, loss, now) : state.claim,
     deniedAt: Math.min(state.deniedAt, now),
-    roundTripMs: Math.min(state.roundTripMs, pauses.roundTripMs(denial)),
+    roundTripMs: Math.min(state.roundTripMs, delays.roundTripMs(denial)),
   };
 }
 
@@ -206,10 +206,10 @@ function repeated(state: CallState, denial: Denial, terms: CallTerms, facts: Cal
   const { now, paceMs, start } = facts;
   const repeatsUntil = Math.max(state.deniedAt, start) + terms.patienceMs;
   if (state.evidence.showsHolder || now + denial.roundTripMs >= repeatsUntil) return undefined;
-  const pause = beforeRepeat(state, denial, terms, facts);
-  if (pause === undefined) return undefined;
-  const afterMs = Math.max(pause.ms, paceMs);
-  const step = { do: "wait", on: pause.on, afterMs, notBeforeMs: paceMs } as const;
+  const delay = beforeRepeat(state, denial, terms, facts);
+  if (delay === undefined) return undefined;
+  const afterMs = Math.max(delay.ms, paceMs);
+  const step = { do: "wait", on: delay.on, afterMs, notBeforeMs: paceMs } as const;
   return { ...state, attemptEndsBy: Infinity, deadline: Infinity, wakesBy: now + afterMs, step };
 }
 
@@ -222,10 +222,10 @@ function beforeRepeat(
 ): { readonly on: Wait["on"]; readonly ms: number } | undefined {
   const { hindrance, why } = denial;
   if (why === "slow" && failures >= SLOW_GRANTS_MAX) return undefined;
-  if (why !== "unreachable") return { on: "timer", ms: pauses.afterRivals(denial, attempts, chance) };
+  if (why !== "unreachable") return { on: "timer", ms: delays.afterRivals(denial, attempts, chance) };
   if (outlook === "recovering") return { on: "reconnect", ms: contactMs };
   const hasPassed = outlook === "votes" && hindrance === "passing";
-  return hasPassed ? { on: "timer", ms: pauses.withoutQuorum(failures, chance) } : undefined;
+  return hasPassed ? { on: "timer", ms: delays.withoutQuorum(failures, chance) } : undefined;
 }
 
 /** A call waits for servers or for holders until that wait ends, or the user's retry strategy gives up. */
@@ -242,7 +242,7 @@ function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: Call
     state.attempts > 1 ? Infinity : leftMs / 2,
   );
   const roomMs = leftMs - lastMs;
-  const hasRoom = ms === 0 ? leftMs > paceMs : roomMs >= Math.max(pauses.ROUND_TRIP_MS_MIN, paceMs);
+  const hasRoom = ms === 0 ? leftMs > paceMs : roomMs >= Math.max(delays.ROUND_TRIP_MS_MIN, paceMs);
   const afterMs = hasRoom ? Math.max(Math.min(ms, roomMs), paceMs) : leftMs;
   const notBeforeMs = Math.min(afterMs, paceMs);
   const step = { do: "wait", on: hasRoom || on === "notice" ? on : "timer", afterMs, notBeforeMs } as const;
@@ -250,23 +250,23 @@ function waiting(state: CallState, denial: Denial, terms: CallTerms, facts: Call
 }
 
 /** `ms` is undefined if the user's retry strategy gives up. */
-type Pause = { readonly on: Wait["on"]; readonly ms: number | undefined };
+type Delay = { readonly on: Wait["on"]; readonly ms: number | undefined };
 
 function forQuorum(
   { failures }: CallState,
   { contactMs, retry }: CallTerms,
   { chance, outlook }: CallFacts,
-): Pause {
+): Delay {
   if (outlook === "recovering" && retry === undefined) return { on: "reconnect", ms: contactMs };
-  if (outlook !== "votes" && retry === undefined) return { on: "quorum", ms: pauses.inOutage(chance) };
-  const usualMs = pauses.withoutQuorum(failures, chance);
-  return { on: "timer", ms: pauses.chosen(retry, { failures, why: "unreachable", chance }, usualMs) };
+  if (outlook !== "votes" && retry === undefined) return { on: "quorum", ms: delays.inOutage(chance) };
+  const usualMs = delays.withoutQuorum(failures, chance);
+  return { on: "timer", ms: delays.chosen(retry, { failures, why: "unreachable", chance }, usualMs) };
 }
 
-function forKey(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Pause {
+function forKey(state: CallState, denial: Denial, terms: CallTerms, facts: CallFacts): Delay {
   const { claim, failures } = state;
   const { chance, queue } = facts;
-  const isBehindHolder = pauses.waitsForHolder(denial, failures);
+  const isBehindHolder = delays.waitsForHolder(denial, failures);
   const on = queue !== undefined && (isBehindHolder || claim.ms > 0) ? "notice" : "timer";
   // Only an attempt can join the queue, or change the claim that is stored there (Q1).
   if (on === "notice" && (queue?.place === "can join" || claim.hasChanged)) return { on, ms: 0 };
@@ -274,8 +274,8 @@ function forKey(state: CallState, denial: Denial, terms: CallTerms, facts: CallF
   return {
     on,
     ms: settlesByAge(claim, queue)
-      ? pauses.byAge(denial, chance)
-      : pauses.afterSplit(denial, failures, chance),
+      ? delays.byAge(denial, chance)
+      : delays.afterSplit(denial, failures, chance),
   };
 }
 
@@ -286,10 +286,10 @@ function behindHolderMs(
   { chance, queue }: CallFacts,
 ): number | undefined {
   if (queue === undefined || denial.ahead === undefined)
-    return pauses.chosen(retry, { failures, why: "held", chance }, pauses.polling(denial, queue, chance));
-  const queuedMs = pauses.inQueue(denial, queue, chance);
+    return delays.chosen(retry, { failures, why: "held", chance }, delays.polling(denial, queue, chance));
+  const queuedMs = delays.inQueue(denial, queue, chance);
   return denial.isLostTiebreak === true
-    ? Math.min(queuedMs, pauses.afterTiebreak(denial, claim, chance))
+    ? Math.min(queuedMs, delays.afterTiebreak(denial, claim, chance))
     : queuedMs;
 }
 
@@ -307,7 +307,7 @@ function woken(state: CallState, freed: readonly string[], facts: CallFacts): St
   return {
     ...state,
     claim,
-    deniedAt: patienceAfterWait(state.deniedAt, state.wakesBy, now),
+    deniedAt: state.deniedAt + pausedMs(state.wakesBy, now),
     wakesBy: Infinity,
     step: { do: "send", breaksTie, isNotified, withinMs: Math.max(0, endsBy - now) },
   };

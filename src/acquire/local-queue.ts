@@ -4,8 +4,8 @@
  */
 import { assert } from "../support/assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
+import { latchUntil } from "../clock/latch.ts";
 import { isShared } from "../node/format/readers.ts";
-import { latchUntil } from "./deadline.ts";
 import { conflictsOf, LOOKAHEAD_MAX, mayGo, type Rows } from "./overtaking.ts";
 import { addTo, removeFrom } from "./rows.ts";
 import type { Ticket } from "./ticket.ts";

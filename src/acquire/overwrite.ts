@@ -1,6 +1,6 @@
 /** Reads a lock that no lease relies on, and replaces it by an EXCHANGE (X1). Each node decides alone, and nothing is undone. */
 import { Latch } from "../clock/latch.ts";
-import { patiently } from "../clock/patiently.ts";
+import { afterRunning } from "../clock/running-time.ts";
 import { holderOf } from "../node/holder.ts";
 import { readAll } from "../node/inspection.ts";
 import type { LockNode } from "../node/lock-node.ts";
@@ -44,7 +44,7 @@ export async function overwrite(
   if (copies.length === 0) return;
   const holder = holderOf(lock.owner, tauUs, entropy.unique(), lock.note);
   const common = { op: "exchange", holder, tauUs, ttlMs: Math.ceil(lock.ttlMs), hasNoLease: true } as const;
-  const round = new Latch(clock, settings.nodeTimeoutMs, [], patiently);
+  const round = new Latch(clock, settings.nodeTimeoutMs, [], afterRunning);
   let replies = 0;
   for (const { node, nodeKey, holder: from = holder, proposal } of copies)
     node.ask({ ...common, keys: [nodeKey], proposal, from }, () => {

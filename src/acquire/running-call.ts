@@ -7,7 +7,7 @@ import type { Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep, within } from "../clock/latch.ts";
 import { LockerClosedError } from "../errors.ts";
 import { type Pause, votersOf } from "../node/fleet.ts";
-import { contactMsOf, PATIENCE_MS, patienceEnd, startOf } from "../node/patience.ts";
+import { contactMsOf, patienceEnd, patienceMsOf, startOf } from "../node/patience.ts";
 import type { AttemptOptions, Denial, Grant, QueuePlace } from "../quorum/contract.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import {
@@ -24,10 +24,6 @@ import type { NoticeSubscription } from "./release-notices.ts";
 
 /** The retry interval while the nodes need an operator. */
 const REPAIR_POLL_MS = 2_000;
-/** Enough for near rivals to settle a split vote. A distant client would lose the repeats too, and queue many round trips later (L8). */
-const BRIEF_PATIENCE_MS = 10;
-/** However short its `waitMs`, a single try gets the time to tell a holder from a rival (C10). */
-const PATIENCE_MS_MIN = 500;
 /** A longer delay of one call's strategy doesn't hold up the calls behind it (X4). With less, the usual strategies would cost them their order. */
 const RETRY_BLOCKS_MS = 1_000;
 const NO_KEYS: readonly string[] = [];
@@ -38,14 +34,12 @@ type ServerFacts = Pick<CallFacts, "outlook" | "patientUntil">;
 const VOTING: ServerFacts = { outlook: "votes", patientUntil: undefined };
 
 function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
-  const { began, isBounded, isBrief, retry, waitMs } = call;
-  const patienceMs = isBounded ? Math.min(PATIENCE_MS, Math.max(waitMs, PATIENCE_MS_MIN)) : PATIENCE_MS;
   return {
     isSingleTry: isSingleTry(call),
-    patienceMs: isBrief === true ? BRIEF_PATIENCE_MS : patienceMs,
+    patienceMs: patienceMsOf(call),
     contactMs: contactMsOf(settings),
-    followsQuietTime: fleet.activity?.wasWakingAt(began) === true,
-    retry: isSingleTry(call) ? undefined : retry,
+    followsQuietTime: fleet.activity?.wasWakingAt(call.began) === true,
+    retry: isSingleTry(call) ? undefined : call.retry,
   };
 }
 

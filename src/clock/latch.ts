@@ -1,5 +1,5 @@
 /** Waiting for a time, an event or an abort. */
-import type { Clock, Timer } from "./clock.ts";
+import type { Clock, Instant, Timer } from "./clock.ts";
 
 /** Signals that end a wait early. */
 export type Ends = readonly (AbortSignal | undefined)[];
@@ -21,7 +21,7 @@ function after(clock: Clock, ms: number, run: () => void): Timer {
   return clock.at(clock.coarseNow() + ms, run);
 }
 
-/** Resolves on `settle()`, after `timeoutMs` (may be Infinity), or on an abort. To wait for replies, pass `patiently` as the timer. */
+/** Resolves on `settle()`, after `timeoutMs` (may be Infinity), or on an abort. To wait for replies, pass `afterRunning` as the timer. */
 export class Latch {
   readonly settled: Promise<undefined>;
   readonly #timer: Timer | undefined;
@@ -52,6 +52,21 @@ export class Latch {
     }
     this.#resolve?.(undefined);
   }
+}
+
+/** Settles at a deadline that may move on: it is read again whenever it seems to have come. */
+export function latchUntil(clock: Clock, deadline: () => Instant, ends: Ends): Latch {
+  let at = deadline();
+  return new Latch(clock, at - clock.now(), ends, (_, __, settle) => {
+    const check = (): void => {
+      const former = at;
+      at = deadline();
+      if (at > former) timer = clock.at(at, check);
+      else settle();
+    };
+    let timer = clock.at(at, check);
+    return { cancel: () => timer.cancel() };
+  });
 }
 
 export function sleep(clock: Clock, delayMs: number, ends?: Ends): Promise<void> {

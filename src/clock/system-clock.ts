@@ -6,7 +6,7 @@ import { outside } from "../support/callbacks.ts";
 import { messageOf } from "../support/text.ts";
 import type { Clock, Instant, Timer, TimeSource } from "./clock.ts";
 import { ElapsedClock } from "./elapsed-clock.ts";
-import { Stalls } from "./stalls.ts";
+import { Stalls } from "./running-time.ts";
 import { TimerQueue } from "./timer-queue.ts";
 
 /** The clocks of a machine, and its timers. */

@@ -2,7 +2,7 @@
  * Whether a server is too far for the locker's options, judged by the round trips of its readings. Only messages and `ready()` depend on it:
  * the server is still asked, and its own clock check (N8) decides.
  */
-import type { ReplyWatch } from "../clock/reply-watch.ts";
+import type { ReplyWatch } from "../clock/running-time.ts";
 import { validityMs } from "../clock/validity.ts";
 import type { SafetyValues } from "../node/configuration.ts";
 import type { MarkerReading } from "./guard/node-status.ts";

@@ -10,7 +10,7 @@
 import type { Cause } from "../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
-import { ReplyWatch } from "../clock/reply-watch.ts";
+import { ReplyWatch } from "../clock/running-time.ts";
 import { MandateRenewal } from "../redis/mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";

@@ -6,7 +6,7 @@ import { assert } from "../support/assert.ts";
 import { OwnAbort } from "../support/callbacks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
-import { patiently } from "../clock/patiently.ts";
+import { afterRunning } from "../clock/running-time.ts";
 import { LeaseLostError, type NodeReport } from "../errors.ts";
 import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
@@ -261,7 +261,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   }
 
   protected afterRunningFor(ms: number, run: () => void): Timer {
-    return patiently(this.clock, ms, run);
+    return afterRunning(this.clock, ms, run);
   }
 
   protected onAborted(): void {

@@ -3,7 +3,8 @@
  * gathers the facts and takes the step. No validity rests on this file, since each round is safe by itself.
  */
 import type { Instant } from "../clock/clock.ts";
-import { PATIENCE_MS, patienceAfterWait } from "../node/patience.ts";
+import { pausedMs } from "../clock/running-time.ts";
+import { PATIENCE_MS, RETRY_MS, retryMs } from "../node/patience.ts";
 
 /** `renew` is the automatic extension or confirmation, and `confirm` one that a caller awaits. `end` is a release or a detach: it needs no round, and none follows it. */
 export type Goal = "extend" | "renew" | "confirm" | "downgrade" | "restore" | "adopt" | "end";
@@ -87,8 +88,6 @@ const BATCH = { jobs: NO_JOBS, sentAt: -Infinity };
 /** An automatic extension starts over after this part of the remaining validity: more allows fewer tries, less adds load. */
 export const RETRY_FRACTION: number = 1 / 8;
 const DOWNGRADE_RETRY_MS = 100;
-const PAUSE_MS_MIN = 10;
-const PAUSE_MS_MAX = 250;
 /** A restarted server may refuse one top-up, and its next grant may not count, until its clock has reached its fences. */
 const REPEATS_MAX = 2;
 
@@ -124,7 +123,7 @@ function afterWait<Result, Own extends Job<Result>>(
   return waiting.map((job) => {
     const { goal, tried } = job;
     if (tried === undefined || startsOverMs(goal, facts.remainingMs) !== undefined) return job;
-    const patientUntil = patienceAfterWait(tried.patientUntil, step.until, facts.now);
+    const patientUntil = tried.patientUntil + pausedMs(step.until, facts.now);
     return { ...job, tried: { ...tried, patientUntil } };
   });
 }
@@ -149,7 +148,7 @@ function afterRound<Result, Own extends Job<Result>>(
 
 /** Undefined for the goals that give up. The others start over until the lease ends. */
 function startsOverMs(goal: Goal, remainingMs: number): number | undefined {
-  if (goal === "renew") return Math.max(PAUSE_MS_MIN, RETRY_FRACTION * remainingMs);
+  if (goal === "renew") return Math.max(RETRY_MS.least, RETRY_FRACTION * remainingMs);
   return goal === "downgrade" ? DOWNGRADE_RETRY_MS : undefined;
 }
 
@@ -199,28 +198,24 @@ function planOf<Result>(
   const prospect = facts.prospectOf(goal, tried.results);
   const [{ now }, { sentAt, endedAt, patientUntil }] = [facts, tried];
   const sendAt = (instant: Instant) => (instant <= now ? "send" : instant);
-  const nextAt = endedAt + pauseMs(prospect, facts);
+  const nextAt = endedAt + delayMs(prospect, facts);
   if (startsOverMs(goal, facts.remainingMs) !== undefined) return sendAt(Math.min(nextAt, patientUntil));
   if (Math.max(now, nextAt) < patientUntil) return sendAt(nextAt);
   const silentUntil = Math.min(patientUntil, sentAt + facts.bearsSilenceMs);
   if (prospect.kind !== "pending" || now >= silentUntil) return "settle";
   // A late reply ends this wait, but a new connection doesn't.
-  return Math.min(silentUntil, now + bounded((now - endedAt) / 4));
+  return Math.min(silentUntil, now + RETRY_MS.most, now + Math.max(RETRY_MS.least, (now - endedAt) / 4));
 }
 
-/** From the end of one round to the next; Infinity if there is no reason for one. New replies are progress, and need no pause. */
-function pauseMs<Result>(
+/** From the end of one round to the next; Infinity if there is no reason for one. New replies are progress, and need no delay. */
+function delayMs<Result>(
   { kind, repeats }: Prospect,
   { leadMs, bearsSilenceMs }: RoundsFacts<Result>,
 ): number {
   if (kind !== "corrected" && kind !== "recovered") return Infinity;
   if (repeats === 0) return 0;
   if (kind === "corrected") return repeats <= REPEATS_MAX ? leadMs : Infinity;
-  return bearsSilenceMs === Infinity ? bounded(PAUSE_MS_MIN * 2 ** (repeats - 1)) : Infinity;
-}
-
-function bounded(ms: number): number {
-  return Math.min(Math.max(ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
+  return bearsSilenceMs === Infinity ? retryMs(repeats - 1) : Infinity;
 }
 
 function partition<T>(all: readonly T[], isChosen: (each: T, index: number) => boolean): [T[], T[]] {

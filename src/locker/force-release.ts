@@ -4,7 +4,7 @@
  */
 import { checkKey, nodeKeyOf, PERMITS_MAX } from "../acquire/call.ts";
 import { Latch } from "../clock/latch.ts";
-import { patiently } from "../clock/patiently.ts";
+import { afterRunning } from "../clock/running-time.ts";
 import { ConfigError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
 import type { FleetNodeState, Part } from "../node/fleet.ts";
 import { fenceIn } from "../node/holder-parts.ts";
@@ -125,7 +125,7 @@ async function releaseOn(
 ): Promise<number> {
   const counts = fleet.state().map(speaksForTheKey);
   if (counts.filter(Boolean).length < quorum) return 0;
-  const round = new Latch(clock, nodeTimeoutMs, [], patiently);
+  const round = new Latch(clock, nodeTimeoutMs, [], afterRunning);
   let [replies, confirmed] = [0, 0];
   fleet.nodes.forEach((node, index) => {
     // Otherwise a live holder would reclaim its lock from a node in quarantine (E5).

@@ -1,6 +1,5 @@
 /** Routes each call to the shard of its keys. Most lockers have one shard. */
 import { type AcquireCall, checkKeys, nodeKeyOf } from "../acquire/call.ts";
-import { deadlineOf } from "../acquire/deadline.ts";
 import type { AcquireFailure } from "../acquire/failures.ts";
 import type { Instant } from "../clock/clock.ts";
 import { within } from "../clock/latch.ts";
@@ -9,7 +8,7 @@ import { Lease, ownLease } from "../lease/lease.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
-import { despitePauses, type Question, type Wait } from "../node/patience.ts";
+import { deadlineOf, despitePauses, type Question, type Wait } from "../node/patience.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
 import type { LockNode, NodeSnapshot } from "../node/lock-node.ts";
 import { isHeldBy } from "../node/format/readers.ts";

@@ -4,7 +4,7 @@ import type { NoticeSubscription } from "../acquire/release-notices.ts";
 import { outside } from "../support/callbacks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Latch, sleep } from "../clock/latch.ts";
-import { patiently } from "../clock/patiently.ts";
+import { afterRunning } from "../clock/running-time.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import { despitePauses } from "../node/patience.ts";
 import { holderOf } from "../node/holder.ts";
@@ -122,7 +122,7 @@ export class FreeWaits {
     }
     if (watch.callers.size > settings.queueLengthMax) throw new QueueFullError(settings.queueLengthMax);
     const waitMs = Math.max(2 * settings.nodeTimeoutMs, deadline - clock.now());
-    const caller: Caller = { deadline, latch: new Latch(clock, waitMs, [signal, closing], patiently) };
+    const caller: Caller = { deadline, latch: new Latch(clock, waitMs, [signal, closing], afterRunning) };
     watch.callers.add(caller);
     if (watch.callers.size === 1) outside(() => void this.#run(watch));
     else watch.subscription?.notify(); // The deadline may come before the next regular poll.
@@ -178,7 +178,7 @@ export class FreeWaits {
     const votes: (Vote | undefined)[] = nodes.map(() => undefined);
     const heldMs: number[] = [];
     let free = 0;
-    const latch = new Latch(clock, settings.nodeTimeoutMs, [], patiently);
+    const latch = new Latch(clock, settings.nodeTimeoutMs, [], afterRunning);
     nodes.forEach((node, index) => {
       // Queues as a reader, which blocks no waiter (J5). Only the second, exclusive request detects other readers.
       if (waiter !== undefined) node.ask({ ...request, waiter, shared: keys }, () => {});

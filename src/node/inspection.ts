@@ -5,7 +5,7 @@
  */
 import type { Clock } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
-import { patiently } from "../clock/patiently.ts";
+import { afterRunning } from "../clock/running-time.ts";
 import type { FleetNodeState, Part } from "./fleet.ts";
 import { fenceIn, noteIn } from "./holder-parts.ts";
 import type { Faulted, LockNode, NodeSnapshot } from "./lock-node.ts";
@@ -84,7 +84,7 @@ export async function readAll(
   timeoutMs: number,
   heard: (answer: NodeSnapshot | Faulted, index: number) => boolean,
 ): Promise<void> {
-  const latch = new Latch(clock, timeoutMs, [], patiently);
+  const latch = new Latch(clock, timeoutMs, [], afterRunning);
   let answers = 0;
   nodes.forEach((node, index) =>
     node.inspect(nodeKeys, (answer) => {

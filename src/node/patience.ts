@@ -1,6 +1,10 @@
-/** The one rule by which calls wait for servers (L10): through a quarantine, and through an outage until that is as old as a default wait. */
+/**
+ * Patience is how long a call goes on while the servers leave it undecided. It lasts through a quarantine, through an outage until that is
+ * as old as a default wait (L10), and for `PATIENCE_MS` of running time while they vote (C10, K12).
+ */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { hasAborted, sleep } from "../clock/latch.ts";
+import { pausedMs } from "../clock/running-time.ts";
 import { type Fleet, type Outlook, type Pause, votersOf } from "./fleet.ts";
 
 /**
@@ -8,6 +12,10 @@ import { type Fleet, type Outlook, type Pause, votersOf } from "./fleet.ts";
  * another, and each can cost an attempt and the release of its votes. With half of this, a single try failed on a simulated day.
  */
 export const PATIENCE_MS: number = 10_000;
+/** However short its `waitMs`, a single try gets the time to tell a holder from a rival (C10). */
+const PATIENCE_MS_MIN = 500;
+/** Enough for near rivals to settle a split vote. A distant client would lose the repeats too, and queue many round trips later (L8). */
+const BRIEF_PATIENCE_MS = 10;
 /** The default of `connectTimeoutMs`. */
 export const CONNECT_TIMEOUT_MS = 1_000;
 /** Login, loading, INFO and admission may each take one connect timeout. */
@@ -18,8 +26,8 @@ const FIRST_CONTACT_MS = 4_000;
 const OUTAGE_MS_MAX = 15_000;
 /** A call ignores a pause that begins later than this many waits after it, so that it settles even while a server keeps restarting. */
 const WAITS_MAX = 3;
-/** Between two reads. The least keeps a request that fails at once from becoming a busy loop. */
-const PAUSE_MS = { least: 10, most: 250 };
+/** Before a repeat. The least keeps a request that fails at once from becoming a busy loop. */
+export const RETRY_MS: { readonly least: number; readonly most: number } = { least: 10, most: 250 };
 /** What took this part of its timeout has met a silent server. Timers may be a little early. */
 export const TIMED_OUT = 0.9;
 
@@ -53,6 +61,17 @@ export function atMost(ms: number): Limits {
 /** Of a call that doesn't wait for holders. A user who has chosen a timeout wants to know sooner. */
 export function outageMsOf({ hasNodeTimeout, defaultWaitMs }: Timeouts): number {
   return hasNodeTimeout ? 0 : Math.min(defaultWaitMs, OUTAGE_MS_MAX);
+}
+
+/** Of a single try, while the servers vote. */
+export function patienceMsOf({ isBounded, isBrief, waitMs }: Wait & { readonly isBrief?: boolean }): number {
+  if (isBrief === true) return BRIEF_PATIENCE_MS;
+  return isBounded ? Math.min(PATIENCE_MS, Math.max(waitMs, PATIENCE_MS_MIN)) : PATIENCE_MS;
+}
+
+/** The delay before an attempt, a round or a read that too few servers have answered, after so many `repeats` of it. */
+export function retryMs(repeats: number): number {
+  return Math.min(RETRY_MS.least * 2 ** repeats, RETRY_MS.most);
 }
 
 /** When the call began, or when the servers last became able to vote, which is in the future during a quarantine. */
@@ -89,9 +108,18 @@ export function bearsMs(pause: Pause | undefined, outageMs: number, holderMs: nu
   return pause?.endsAt === -Infinity ? Math.min(outageMs, Math.max(FIRST_CONTACT_MS, holderMs)) : outageMs;
 }
 
-/** A wait that ends late shows a pause of this process, which uses up no patience. Timers are always a little late. */
-export function patienceAfterWait(instant: Instant, dueAt: Instant, now: Instant): Instant {
-  return instant + Math.max(0, now - dueAt - PAUSE_MS.least);
+/** The end of a wait that makes no attempts of its own, such as one in the local queue: for the servers in an outage, and otherwise for holders. */
+export function deadlineOf(
+  wait: Wait,
+  fleet: Pick<Fleet, "outlook" | "pause" | "partFor">,
+  { clock, settings }: Omit<ReadContext, "closing">,
+): Instant {
+  if (wait.isBounded) return wait.began + wait.waitMs;
+  const voters = votersOf(fleet, wait.nodeKeys);
+  const [{ pause }, now] = [voters, clock.coarseNow()];
+  const deadline = startOf(wait, pause, settings) + wait.waitMs;
+  const isOut = pause?.outSince !== undefined || (now >= deadline && voters.outlook === "away");
+  return isOut ? patienceEnd(wait, voters, settings, wait.began) : deadline;
 }
 
 /** How long a call waits for a new connection. */
@@ -124,7 +152,7 @@ export async function despitePauses<T>(
   const [began, ends] = [clock.now(), [signal, closing]];
   const outageMs = Math.min(withinMs, outageMsOf(settings));
   const wait = { began, nodeKeys, once: true, ...atMost(withinMs), outageMs };
-  for (let askedAt = Infinity; ;) {
+  for (let askedAt = Infinity, repeats = 0; ; repeats++) {
     const wasHindered = watchRead({ clock, settings }, () => votersOf(fleet, nodeKeys).outlook);
     const result = await ask();
     if (isDecided(result)) return result;
@@ -132,10 +160,9 @@ export async function despitePauses<T>(
     askedAt = Math.min(askedAt, now);
     if (!wasHindered() || now >= patienceEnd(wait, votersOf(fleet, nodeKeys), settings, askedAt))
       return result;
-    const pauseMs = Math.min(Math.max((now - began) / 16, PAUSE_MS.least), PAUSE_MS.most);
-    await sleep(clock, pauseMs, ends);
+    await sleep(clock, retryMs(repeats), ends);
     if (hasAborted(ends)) return result;
-    askedAt = patienceAfterWait(askedAt, now + pauseMs, clock.now());
+    askedAt += pausedMs(now + retryMs(repeats), clock.now());
   }
 }
 

@@ -1,6 +1,6 @@
 /** A round in which other clients may want the key. It can only cost time: tally.ts counts the votes. */
 import type { Clock, Instant } from "../clock/clock.ts";
-import { deadline } from "../clock/deadline.ts";
+import { deadline } from "../clock/running-time.ts";
 import type { Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/majority.ts";
 import type { Poll } from "./context.ts";

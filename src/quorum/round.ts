@@ -1,6 +1,6 @@
 /** One request to the nodes, from its sending until its verdict, or until the nodes that could change that have timed out (C3, K5). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
-import { deadline } from "../clock/deadline.ts";
+import { deadline } from "../clock/running-time.ts";
 import type { Faulted, LockNode } from "../node/lock-node.ts";
 import type { Poll } from "./context.ts";
 import { silenceEnds } from "./silence.ts";

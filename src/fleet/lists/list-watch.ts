@@ -4,7 +4,7 @@
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import type { ValidityRules } from "../../clock/validity.ts";
 import type { Faulted, Request, Vote } from "../../node/lock-node.ts";
 import type { Connection, NodeInput } from "../../redis/connection.ts";
@@ -169,7 +169,7 @@ export class ListWatch {
   #beginCheck(): void {
     if (this.#check !== undefined) return;
     const graceMs = Math.min(GRACE_MS_MAX, this.#terms.guard.nodeTimeoutMs / 2);
-    const check = (this.#check = new Latch(this.#clock, graceMs, [], patiently));
+    const check = (this.#check = new Latch(this.#clock, graceMs, [], afterRunning));
     void check.settled.then(() => {
       if (this.#check !== check) return;
       this.#check = undefined;

@@ -3,11 +3,10 @@
  * of a bid locks on the terms of the oldest call that no other attempt is under way for.
  */
 import { type AcquireCall, type Agent, LOCK_TERMS, type LockTerms } from "../../acquire/call.ts";
-import { latchUntil } from "../../acquire/deadline.ts";
 import type { AcquireFailure } from "../../acquire/failures.ts";
 import { outside, SavedContext } from "../../support/callbacks.ts";
 import type { Instant } from "../../clock/clock.ts";
-import { type Latch, sleep } from "../../clock/latch.ts";
+import { type Latch, latchUntil, sleep } from "../../clock/latch.ts";
 import { OpenCalls } from "../../clock/open-calls.ts";
 import { LockerClosedError, QueueFullError } from "../../errors.ts";
 import { controlOf, Lease } from "../../lease/lease.ts";

@@ -6,7 +6,7 @@
 import { outside } from "../../support/callbacks.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import {
   type AuthorityReply,
   type ConnectionTimes,
@@ -120,7 +120,7 @@ export class AddressProbe implements Authority {
   async #probe(prober: Prober, knocks: boolean): Promise<Finding> {
     const withinMs = 2 * prober.times.connectTimeoutMs;
     const life = new AbortController();
-    const latch = new Latch(this.#clock, withinMs, [this.#closing.signal], patiently);
+    const latch = new Latch(this.#clock, withinMs, [this.#closing.signal], afterRunning);
     const inTime = <T>(work: Promise<T>) => Promise.race([latch.settled, work]);
     const knock = new Knock(knocks);
     let endpoint: Endpoint | undefined;

@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import { type Dialler, SESSION_DONE } from "../connection.ts";
 import type { Query, Reader } from "../reader.ts";
 import { otherTrouble, TroubleError } from "../trouble.ts";
@@ -93,7 +93,7 @@ export class SeveralServers {
   async #leadsElsewhere(own: string, second: Promise<string | undefined>): Promise<boolean> {
     const { times } = this.#owner;
     const probes = [second, ...this.#probeAddresses()];
-    const late = new Latch(this.#clock, times.connectTimeoutMs / 2, [this.#closing.signal], patiently);
+    const late = new Latch(this.#clock, times.connectTimeoutMs / 2, [this.#closing.signal], afterRunning);
     const found = await Promise.all(probes.map((probe) => Promise.race([probe, late.settled])));
     late.settle();
     return found.some((each) => each !== undefined && each !== own);
@@ -121,7 +121,7 @@ export class SeveralServers {
     const { connectTimeoutMs, unref } = this.#owner.times;
     const [life, clock, closing] = [new AbortController(), this.#clock, this.#closing.signal];
     if (closing.aborted) return undefined;
-    const late = new Latch(clock, 2 * connectTimeoutMs, [closing], patiently);
+    const late = new Latch(clock, 2 * connectTimeoutMs, [closing], afterRunning);
     const terms = { signal: life.signal, connectTimeoutMs, unref, clock };
     const found = await Promise.race([late.settled, reach(dialler, terms, (info) => info())]);
     late.settle();

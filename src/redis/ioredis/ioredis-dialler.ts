@@ -10,7 +10,7 @@ import type { Redis, RedisOptions } from "ioredis";
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
 import { afterMicrotasks } from "../../clock/machine-clocks.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import { ConfigError } from "../../errors.ts";
 import { argumentsOf, commandOf, evalshaOf } from "../../node/wire/commands.ts";
 import type { Wire } from "../../node/wire/wire.ts";
@@ -104,13 +104,13 @@ export class IoredisDialler implements Dialler {
     const destroy = (): void => destroySocket(redis, signal.reason);
     signal.addEventListener("abort", destroy, { once: true });
     const session = new IoredisSession(redis, terms);
-    const patience = patiently(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
+    const timeout = afterRunning(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
     // A Connector may deliver its socket after the session was given up.
     redis.on("connect", () => {
-      patience.cancel();
+      timeout.cancel();
       if (signal.aborted) destroy();
     });
-    await redis.connect().finally(() => patience.cancel());
+    await redis.connect().finally(() => timeout.cancel());
     const socket = socketOf(redis);
     if (unref === true) socket?.unref();
     // One write for the first commands. A server that refuses the connection hangs up, and a second write would fail before its reason is read.

@@ -7,7 +7,7 @@
 import { assert } from "../../support/assert.ts";
 import type { Clock, Instant, Timer } from "../../clock/clock.ts";
 import { Fifo } from "../../clock/fifo.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 
 type Kind = "extension" | "release" | "attempt";
 
@@ -197,7 +197,7 @@ class Share {
 
   #watchForStall(): Timer {
     const before = this.#windows.map(({ ended }) => ended);
-    return patiently(this.#clock, STALL_MS, () => {
+    return afterRunning(this.#clock, STALL_MS, () => {
       this.#windows.forEach((window, index) => {
         const isStalled = window.ended === before[index] && window.underWay >= window.size;
         if (isStalled && this.#queue.size > 0) window.size = 2 * window.underWay;

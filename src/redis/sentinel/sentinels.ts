@@ -7,7 +7,7 @@
 import type { Cause } from "../../support/cause.ts";
 import type { Clock, Timer } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import type { AuthorityReply, Dialler, DialTerms, SentinelAccess, Session } from "../connection.ts";
 import { DialledConnection, type DialTimes } from "../session/dialled-connection.ts";
 import { quorumOf } from "../../node/majority.ts";
@@ -229,7 +229,7 @@ export class Sentinels implements Authority {
 
   async #until(isDone: () => boolean, withinMs: number, signal?: AbortSignal): Promise<void> {
     if (isDone()) return;
-    const latch = new Latch(this.#clock, withinMs, [signal, this.#closing.signal], patiently);
+    const latch = new Latch(this.#clock, withinMs, [signal, this.#closing.signal], afterRunning);
     const check = (): void => void (isDone() && latch.settle());
     this.#waits.add(check);
     await latch.settled;

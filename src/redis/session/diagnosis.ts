@@ -8,7 +8,7 @@ import { connect as connectTls } from "node:tls";
 import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import { nameIn } from "../address/server-name.ts";
 import type { ConnectionTimes, Endpoint } from "../connection.ts";
 import type { Trouble } from "../trouble.ts";
@@ -75,7 +75,7 @@ export class Diagnosis {
   }
 
   async #examine({ host, port, isTls }: Endpoint, signal: AbortSignal): Promise<Trouble | undefined> {
-    const latch = new Latch(this.#clock, this.#times.connectTimeoutMs / 2, [signal], patiently);
+    const latch = new Latch(this.#clock, this.#times.connectTimeoutMs / 2, [signal], afterRunning);
     const sockets: Socket[] = [];
     let isOver = false;
     const own = (socket: Socket): Socket => {

@@ -7,7 +7,7 @@ import { outside } from "../../support/callbacks.ts";
 import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
-import { patiently } from "../../clock/patiently.ts";
+import { afterRunning } from "../../clock/running-time.ts";
 import { TIMED_OUT } from "../../node/patience.ts";
 import { argumentsOf } from "../../node/wire/commands.ts";
 import type { Wire } from "../../node/wire/wire.ts";
@@ -194,7 +194,7 @@ export class DialledConnection {
   /** Waits up to `CLOSE_GRACE_MS` for the replies to everything sent so far. */
   async drained(): Promise<void> {
     const replies = Promise.all([this.#current?.health.drained(), this.#former?.health.drained()]);
-    const grace = new Latch(this.#clock, CLOSE_GRACE_MS, [], patiently);
+    const grace = new Latch(this.#clock, CLOSE_GRACE_MS, [], afterRunning);
     void replies.then(() => grace.settle());
     await grace.settled;
   }
@@ -225,7 +225,7 @@ export class DialledConnection {
     const { signal } = dial.life;
     this.#next = dial;
     let stage: Trouble = { cause: "connect-timeout", detail: "connect timed out" };
-    const timeout = patiently(this.#clock, 2 * connectTimeoutMs, () => fail(stage));
+    const timeout = afterRunning(this.#clock, 2 * connectTimeoutMs, () => fail(stage));
     signal.addEventListener("abort", () => timeout.cancel());
     try {
       this.#events.dials?.();

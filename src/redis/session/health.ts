@@ -4,7 +4,7 @@
  */
 import { assert } from "../../support/assert.ts";
 import type { Clock, Instant, Timer } from "../../clock/clock.ts";
-import { deadline } from "../../clock/deadline.ts";
+import { deadline } from "../../clock/running-time.ts";
 
 /** Spans two check-ups, so a server without locks is measured in each period. */
 const PERIOD_MS = 10_000;

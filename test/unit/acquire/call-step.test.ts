@@ -428,8 +428,8 @@ test.each<[number, number]>([
   [2, 40],
   [3, 80],
   [4, 160],
-  [5, 200],
-  [50, 200],
+  [5, 250],
+  [50, 250],
 ])("after failure %d to reach a quorum, backs off for up to %d ms", (failures, mostMs) => {
   const at = (chance: number) => delayMs(denied("unreachable"), { failures, chance });
   expect([at(0), at(0.5), at(1)]).toEqual([0, mostMs / 2, mostMs]);

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { ReplyWatch } from "../../../src/clock/reply-watch.ts";
+import { ReplyWatch } from "../../../src/clock/running-time.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 
 test.each([

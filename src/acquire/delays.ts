@@ -1,6 +1,7 @@
-/** How long a call pauses before its next attempt, in ms. call-step.ts decides which pause applies. `chance` is uniform in [0, 1). */
+/** How long a call waits before its next attempt, in ms. call-step.ts decides which delay applies. `chance` is uniform in [0, 1). */
 import { syncResult } from "../support/callbacks.ts";
 import { OptionRangeError } from "../errors.ts";
+import { RETRY_MS, retryMs } from "../node/patience.ts";
 import type { RetryFunction, RetryState } from "../options/retry-strategies.ts";
 import type { Denial } from "../quorum/contract.ts";
 import type { Claim, QueueFacts } from "./claim.ts";
@@ -9,8 +10,6 @@ import type { Claim, QueueFacts } from "./claim.ts";
 export const ROUND_TRIP_MS_MIN = 0.2;
 /** Full jitter after a split vote (C7). A longer series means votes that stay, and the call waits as for a holder. */
 const SPLIT = { roundTripsMax: 64, inARowMax: 12 };
-/** A distant single try needs several attempts within its patience. */
-const REPEAT_MS_MAX = 250;
 /** Polling a held key without notices: shorter is quicker and adds load. Slow nodes are polled less. */
 const POLL = { ms: 50, roundTrips: 16 };
 /** The timer behind a lost notice (Q5). It grows with the queue, and stays below the nodes' queue ttl of 60 s. */
@@ -19,14 +18,14 @@ const RECHECK = { ms: 500, msPerWaiter: 50, msPerCall: 1, msMax: 10_000, roundTr
 const WATCHED_MS = 300_000;
 /** The time that the winner of a tiebreak gets (C7). It sends no notice if it fails. */
 const TIEBREAK = { roundTrips: 16, msMin: 20, msPerWaiter: 10, msMax: 2_000 };
-/** Polling nodes that cannot vote; rarely if their recovery is reported, since polls delay reconnects. */
-const UNREACHABLE = { msMax: 200, outageMs: 10_000 };
+/** Nodes whose recovery is reported are polled rarely, since polls delay reconnects. */
+const OUTAGE_POLL_MS = 10_000;
 
 export function waitsForHolder({ why }: Denial, failures: number): boolean {
   return why === "held" || (why !== "unreachable" && failures > SPLIT.inARowMax);
 }
 
-/** A random pause, so that the contenders do not split the vote again (C7). */
+/** A random delay, so that the contenders do not split the vote again (C7). */
 export function afterSplit(denial: Denial, failures: number, chance: number): number {
   return chance * Math.min(2 ** failures, SPLIT.roundTripsMax) * roundTripMs(denial);
 }
@@ -34,7 +33,7 @@ export function afterSplit(denial: Denial, failures: number, chance: number): nu
 /** Of a single try. If another call has won the tiebreak or has a reservation, it needs a round trip to get its lock. */
 export function afterRivals(denial: Denial, attempts: number, chance: number): number {
   const turnMs = denial.why === "held" ? roundTripMs(denial) : 0;
-  return turnMs + Math.min(afterSplit(denial, attempts, chance), chance * REPEAT_MS_MAX);
+  return turnMs + Math.min(afterSplit(denial, attempts, chance), chance * RETRY_MS.most);
 }
 
 /** After a split vote, the first waiter asks again while its reservations stand, and the others give it time to win (Q9). */
@@ -70,14 +69,14 @@ export function polling(denial: Denial, queue: QueueFacts | undefined, chance: n
 }
 
 export function withoutQuorum(failures: number, chance: number): number {
-  return chance * Math.min(10 * 2 ** failures, UNREACHABLE.msMax);
+  return chance * retryMs(failures);
 }
 
 export function inOutage(chance: number): number {
-  return UNREACHABLE.outageMs * (0.5 + 0.5 * chance);
+  return OUTAGE_POLL_MS * (0.5 + 0.5 * chance);
 }
 
-/** The user's strategy, if there is one, replaces the usual pause. Undefined if it gives up. */
+/** The user's strategy, if there is one, replaces the usual delay. Undefined if it gives up. */
 export function chosen(
   retry: RetryFunction | undefined,
   state: RetryState,

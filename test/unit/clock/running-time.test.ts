@@ -1,13 +1,13 @@
 /** A silent server causes a timeout; a paused client does not. */
 import { expect, test } from "vitest";
 
-import { patiently } from "../../../src/clock/patiently.ts";
+import { afterRunning } from "../../../src/clock/running-time.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 
 function begun(ms: number): { readonly clock: VirtualClock; readonly isOver: () => boolean } {
   const clock = new VirtualClock();
   let isOver = false;
-  patiently(clock, ms, () => (isOver = true));
+  afterRunning(clock, ms, () => (isOver = true));
   return { clock, isOver: () => isOver };
 }
 
@@ -32,7 +32,7 @@ test("a long process pause doesn't use up the timeout", async () => {
 
 test("a cancelled timeout never fires", async () => {
   const clock = new VirtualClock();
-  const timer = patiently(clock, 1_000, () => expect.unreachable());
+  const timer = afterRunning(clock, 1_000, () => expect.unreachable());
   await clock.advance(500);
   timer.cancel();
   await clock.advance(5_000);
