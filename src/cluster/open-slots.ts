@@ -1,6 +1,13 @@
-/** Finds the hash slots that are being moved, and grant no new lock meanwhile (D5). No grant rests on this file. */
+/**
+ * Finds the hash slots that are being moved, and ends their incarnations, since a move may be undone without its keys (D5).
+ * Trusted: the kernel relies on this file to report an incarnation as ended only if the primary lacks the marker (spec/audit.md).
+ */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep } from "../clock/latch.ts";
+import { ownKeysOf } from "../node/reserved-names.ts";
+import type { Connection } from "../redis/connection.ts";
+import { isReply, troubleOf } from "../redis/trouble.ts";
+import { tagOf } from "./slots.ts";
 
 /** An ordinary resharding moves a slot in less time. */
 const STUCK_MS = 1_000;
@@ -10,22 +17,68 @@ const NAMED_MAX = 5;
 
 export const OPEN_SLOT_ADVICE = "finish the resharding, or run `redis-cli --cluster fix`";
 
+/** The open slots of one server. */
+export class OpenSlots {
+  readonly #server: Pick<Connection, "call" | "session">;
+  readonly #mayWrite: boolean;
+  /** The slots whose marker is about to be deleted. That happens after all requests whose refusals can arrive meanwhile. */
+  readonly #ending = new Set<number>();
+  /** The session that is refused CLUSTER NODES. */
+  #blindSession: number | undefined;
+
+  constructor(server: Pick<Connection, "call" | "session">, mayWrite: boolean) {
+    this.#server = server;
+    this.#mayWrite = mayWrite;
+  }
+
+  /** A server that fails to reply shows none. */
+  async find(): Promise<number[]> {
+    const { session } = this.#server;
+    if (session === this.#blindSession) return [];
+    try {
+      const slots = openSlotsIn(await this.#server.call("CLUSTER", "NODES"));
+      for (const slot of slots) this.note(slot);
+      return slots;
+    } catch (error) {
+      const { cause } = troubleOf(error);
+      if (isReply(cause) && cause !== "busy" && cause !== "loading") this.#blindSession = session;
+      return [];
+    }
+  }
+
+  /** Call whenever the slot is found open. After a failure, the next finding tries again. */
+  note(slot: number): void {
+    if (this.#ending.has(slot)) return;
+    this.#ending.add(slot);
+    void this.endIncarnation(slot).then(() => this.#ending.delete(slot));
+  }
+
+  /** Whether the server lacks the slot's marker now. It says so with an ASK, and can't create one until the move has ended. */
+  async endIncarnation(slot: number): Promise<boolean> {
+    if (!this.#mayWrite) return false;
+    return this.#server.call("DEL", ownKeysOf(tagOf(slot)).marker).then(
+      () => true,
+      (error: unknown) => troubleOf(error).cause === "migrating",
+    );
+  }
+}
+
 /** The slots that a server is migrating, by its reply to CLUSTER NODES. */
-function openSlotsIn(answer: unknown): number[] {
+export function openSlotsIn(answer: unknown): number[] {
   return Array.from(String(answer).matchAll(/\[(\d+)->-/g), ([, slot]) => Number(slot));
 }
 
 /**
  * Waits for the moves that are under way now, and returns the slots that are still open at the deadline, or after a second if that is
- * later. `ask` sends CLUSTER NODES. A server that refuses it shows none.
+ * later. If `find` fails, there are none.
  */
 export async function stuckSlots(
-  ask: () => Promise<unknown>,
+  find: () => Promise<number[]>,
   clock: Clock,
   deadline: Instant,
   ends: Ends = [],
 ): Promise<number[]> {
-  const read = () => ask().then(openSlotsIn, (): number[] => []);
+  const read = () => find().catch((): number[] => []);
   const until = Math.max(deadline, clock.now() + STUCK_MS);
   let slots = await read();
   while (slots.length > 0 && clock.now() < until && !hasAborted(ends)) {

@@ -29,8 +29,8 @@ import { ConnectionEndedError } from "../redis/connection.ts";
 import type { Confirmation } from "../redis/mandate/authority.ts";
 import { createShares, type Shares } from "../redis/requests/limit.ts";
 import type { Sender } from "../redis/requests/request-queue.ts";
-import { askedAddressOf, isReply, troubleOf } from "../redis/trouble.ts";
-import { describeOpenSlots, OPEN_SLOT_ADVICE, stuckSlots } from "./open-slots.ts";
+import { askedAddressOf } from "../redis/trouble.ts";
+import { describeOpenSlots, OPEN_SLOT_ADVICE, type OpenSlots, stuckSlots } from "./open-slots.ts";
 import { SlotConnection } from "./slot-connection.ts";
 import { tagOf } from "./slots.ts";
 import type { Member, Topology } from "./topology.ts";
@@ -78,8 +78,6 @@ export class Primary implements SlotServer {
   readonly #context: ClusterContext;
   /** The slots that the last `ready` has found half moved, while that is recent. */
   #stuck = { slots: [] as readonly number[], until: -Infinity };
-  /** The session whose user may not send CLUSTER NODES. */
-  #sessionWithoutNodes: number | undefined;
   readonly #closing = new AbortController();
 
   constructor(home: number, topology: Topology, context: ClusterContext, pause: Pause) {
@@ -131,6 +129,10 @@ export class Primary implements SlotServer {
     return this.master === undefined ? [] : this.#topology.slotsOf(this.master);
   }
 
+  get openSlots(): OpenSlots | undefined {
+    return this.#link?.openSlots;
+  }
+
   /** Whether requests may be sent without a look at the standing (G21). */
   hasPermit(): boolean {
     return this.node.standingForLock().withholds === undefined && this.node.isPermitted;
@@ -143,16 +145,12 @@ export class Primary implements SlotServer {
 
   /** Also waits for the slots that are being moved (D5). */
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
-    const [{ clock, terms }, { session }] = [this.#context, this];
-    const nodes = () =>
-      this.connection.call("CLUSTER", "NODES").catch((error: unknown) => {
-        if (isReply(troubleOf(error).cause)) this.#sessionWithoutNodes = session;
-      });
-    const ask = async () =>
-      session !== this.#sessionWithoutNodes && within(clock, terms.safety.nodeTimeoutMs, nodes());
+    const { clock, terms } = this.#context;
+    const find = async () =>
+      (await within(clock, terms.safety.nodeTimeoutMs, Promise.resolve(this.openSlots?.find()))) ?? [];
     const [isReady, slots] = await Promise.all([
       this.fleet.ready(deadline, signal),
-      stuckSlots(ask, clock, deadline, [signal, this.#closing.signal]),
+      stuckSlots(find, clock, deadline, [signal, this.#closing.signal]),
     ]);
     this.#stuck = { slots, until: clock.now() + STUCK_SHOWN_MS };
     return isReady && (slots.length === 0 || this.#closing.signal.aborted);
@@ -199,6 +197,10 @@ export class Primary implements SlotServer {
   admit(call: Wire): Promise<AdmitReply | Faulted> {
     const decoded = (reply: unknown) => decodeAdmission(reply) ?? oddReply(reply);
     return runScript(this.connection, ADMIT, call).then(decoded, (error: unknown) => faultOf(error));
+  }
+
+  async endIncarnation(slot: number): Promise<boolean> {
+    return this.openSlots?.endIncarnation(slot) ?? false;
   }
 
   async atOwner([key, ...args]: Step): ReturnType<MovingSlot["atOwner"]> {

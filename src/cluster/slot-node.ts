@@ -249,7 +249,6 @@ export class Slot implements LockNode, Part {
       this.askOnce(request, (vote) => {
         const isMoving = vote.kind === "faulted" && vote.cause === "migrating";
         if (!isMoving || (request.op !== "extend" && request.op !== "release")) return answered(vote);
-        if (request.op === "extend") void this.examined();
         void this.#guard.keyByKey(this.#primary, request, vote).then(answered);
       });
     this.#repeat(turn, reply);
@@ -309,13 +308,14 @@ export class Slot implements LockNode, Part {
       markerKey: marker,
       waitingKey: { count: 1, text: sized(waiting, waiting.length) },
       vote: (requests, answer) => this.#guard.vote(primary, requests, answer),
-      ownFault: (error) => this.#ownFault(error),
+      ownFault: (error) => this.#ownFault(primary, error),
     };
     return this.#caller;
   }
 
-  #ownFault(error: unknown): Faulted | undefined {
+  #ownFault(primary: Primary, error: unknown): Faulted | undefined {
     if (!(error instanceof SlotRefusal) || error.refusal === "cluster-down") return undefined;
+    if (error.refusal === "migrating") primary.openSlots?.note(this.number);
     const fault = unsent("unreachable", new SlotRefusal(error.refusal, this.number).message, {
       cause: error.refusal,
     });
@@ -409,7 +409,7 @@ export class Slot implements LockNode, Part {
     };
     this.#examining = this.#guard
       .examine(primary)
-      .then(end, (error: unknown) => end(this.#ownFault(error) ?? faultOf(error)));
+      .then(end, (error: unknown) => end(this.#ownFault(primary, error) ?? faultOf(error)));
     this.#home.keep(this);
   }
 

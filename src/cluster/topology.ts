@@ -17,7 +17,8 @@ import type { Servers } from "../redis/servers.ts";
 import { quorumOf } from "../node/majority.ts";
 import { type Confirmation, MANDATE_MS } from "../redis/mandate/authority.ts";
 import { ClusterMandate, ownerIn, SETTLE_MS } from "../redis/mandate/cluster.ts";
-import type { SafetyValues } from "../node/configuration.ts";
+import type { SafetyTerms } from "../node/configuration.ts";
+import { OpenSlots } from "./open-slots.ts";
 import { rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, viewIn } from "./views.ts";
@@ -36,12 +37,18 @@ export class Member extends Link {
   mapFault: Trouble | undefined;
   /** Until then it stays connected even without slots, since one is being moved to it. */
   wantedUntil: Instant = -Infinity;
+  readonly openSlots: OpenSlots;
+
+  constructor({ servers, times, safety }: TopologyTerms, input: NodeInput) {
+    super(servers, input, times);
+    this.openSlots = new OpenSlots(this, safety.access === "writer");
+  }
 }
 
 export interface TopologyTerms {
   readonly servers: Servers;
   readonly times: ConnectionTimes;
-  readonly safety: Pick<SafetyValues, "restartGuard" | "driftFactor">;
+  readonly safety: Pick<SafetyTerms, "restartGuard" | "driftFactor" | "access">;
   /** Without one, the polls never become rare. */
   readonly activity?: Activity;
 }
@@ -229,7 +236,7 @@ export class Topology {
   }
 
   #linkTo(input: NodeInput): Member {
-    const link = new Member(this.#terms.servers, input, this.#terms.times);
+    const link = new Member(this.#terms, input);
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
@@ -286,9 +293,15 @@ export class Topology {
       this.#isGuarded || isInTrouble || this.#clock.coarseNow() < this.#epochHeardAt + ELECTION_MS;
     // The elections only decide between maps that differ.
     const isCalm = this.#isGuarded && !isInTrouble && this.#mandates !== undefined;
-    for (const link of ready) void this.#ask(link, withMap, isCalm && link.map ? link.view : undefined);
+    for (const link of ready) this.#pollOne(link, withMap, isCalm);
     const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
     this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
+  }
+
+  #pollOne(link: Member, withMap: boolean, isCalm: boolean): void {
+    // The map doesn't show a move that is under way (D5).
+    if (this.#isGuarded) void link.openSlots.find();
+    void this.#ask(link, withMap, isCalm && link.map ? link.view : undefined);
   }
 
   #wake(): void {

@@ -23,8 +23,8 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-async function client(): Promise<Locker> {
-  const locker = createLocker({ ...OPTIONS, nodes: cluster.urls });
+async function client(more: { restartGuard?: "trust"; ttlMs?: number } = {}): Promise<Locker> {
+  const locker = createLocker({ ...OPTIONS, ...more, nodes: cluster.urls });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.ready({ timeoutMs: Infinity });
   return locker;
@@ -51,6 +51,15 @@ async function open(key: string) {
   return {
     slot,
     callOff,
+    /** Resolves once the primary has no marker for the slot. */
+    ended: () => {
+      const keys = () => from.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
+      return waitFor(async () => !(await keys()).includes(names.marker), { what: "the marker is gone" });
+    },
+    loseMoved: () =>
+      to.connected(async (redis) => {
+        for (const part of moved) await redis.pipeline().asking().del(names[part]).exec();
+      }),
     move: async (parts: readonly Part[]) => {
       for (const part of parts) await from.cli("MIGRATE", to.host, to.port, names[part], 0, 60_000);
       for (const part of parts) moved.add(part);
@@ -121,8 +130,56 @@ test("no rival gets a key whose lease went on at the target, if the move is call
   expect(await (await cluster.ownerOf(slotOf("left")))?.cli("GET", "left")).toBe(lease.holder);
 });
 
-test("a lease is lost if the move is called off before it has found its lock on the target", async () => {
-  const lease = await (await client()).acquire("stranded", { ttlMs: 100_000 });
+/** A locker under `trust` doesn't poll, so it does nothing until it is called, like a frozen one. */
+const frozen = () => client({ restartGuard: "trust" });
+
+async function expectQuarantine(key: string): Promise<void> {
+  const rival = await client();
+  expect((await failure(rival.acquire(key, { waitMs: 1_000 }))).message).toContain("quarantine");
+  for (const other of ["a", "b", "c"]) await rival.using(other, () => {});
+}
+
+test("a connected holder ends the slot's incarnation without an extension, and gets its lock back", async () => {
+  const lease = await (await client()).acquire("connected", { ttlMs: 100_000, autoExtend: false });
+  const { move, ended, loseMoved, callOff } = await open("connected");
+  await move(["lock", "record"]);
+  await ended();
+  await loseMoved();
+  await callOff();
+  await expectQuarantine("connected");
+  await lease.extend();
+  expect(await (await cluster.ownerOf(slotOf("connected")))?.cli("GET", "connected")).toBe(lease.holder);
+});
+
+test("a client that uses other slots does so for a frozen holder", async () => {
+  await (await frozen()).acquire("frozen", { ttlMs: 100_000, autoExtend: false });
+  const { move, ended, callOff } = await open("frozen");
+  await move(["lock", "record"]);
+  const bystander = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  cleanUp(() => bystander.close({ withinMs: 0 }));
+  await bystander.using("a", () => {});
+  await ended();
+  await callOff();
+  await expectQuarantine("frozen");
+});
+
+test.each<[string, (locker: Locker, key: string) => Promise<unknown>]>([
+  ["a waiting rival", (locker, key) => locker.acquire(key, { waitMs: 1_000 })],
+  ["an inspection", (locker, key) => locker.inspect(key)],
+])("so does %s, by the refusal alone", async (name, call) => {
+  const key = `refused:${name}`;
+  const [holder, caller] = [await frozen(), await frozen()];
+  await holder.acquire(key, { ttlMs: 100_000, autoExtend: false });
+  const { move, ended, callOff } = await open(key);
+  await move(["lock", "record"]);
+  await call(caller, key).catch(() => {});
+  await ended();
+  await callOff();
+  await expectQuarantine(key);
+});
+
+test("a lease is lost if its lock is gone without a move that anybody has seen", async () => {
+  const lease = await (await frozen()).acquire("stranded", { ttlMs: 100_000 });
   const { move, callOff } = await open("stranded");
   await move(["lock"]);
   await callOff();
@@ -131,7 +188,7 @@ test("a lease is lost if the move is called off before it has found its lock on 
 });
 
 test("ready() and doctor name the slot, other slots lock, and so does that one once the move has ended", async () => {
-  const locker = await client();
+  const locker = await client({ ttlMs: 4_000 });
   const { slot, callOff } = await open("named");
   const words = `slot ${slot} is being moved to another server`;
   expect((await failure(locker.ready({ timeoutMs: 1 }))).message).toContain(words);

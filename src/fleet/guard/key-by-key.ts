@@ -11,6 +11,8 @@ export type Step = readonly [key: string, step: string, holder: string, ...numbe
 
 /** Trusted to return the reply of the server that it names. */
 export interface MovingSlot {
+  /** Resolves to true once the slot's primary is known to lack the marker. */
+  endIncarnation(slot: number): Promise<boolean>;
   /** Resolves to the reply of the slot's primary, or to a way to ask the server to which its ASK points. */
   atOwner(step: Step): Promise<{ readonly reply: unknown } | { readonly atTarget: () => Promise<unknown> }>;
 }
@@ -42,14 +44,12 @@ export function stepsOf(
 
 /**
  * Whether every step found the holder's key. Each asks the owner first: once a move is called off, the owner may grant a key that the
- * target still has. An extension names the slot's `marker`, and deletes it before it relies on the target, so that the owner would do so
- * only after a quarantine.
+ * target still has. An extension `ends` the incarnation of its slot first, so that the owner would do so only after a quarantine.
  */
-export async function runSteps(steps: readonly Step[], slot: MovingSlot, marker?: string): Promise<boolean> {
+export async function runSteps(steps: readonly Step[], server: MovingSlot, ends?: number): Promise<boolean> {
+  if (ends !== undefined && !(await server.endIncarnation(ends))) return false;
   for (const step of steps) {
-    const answer = await slot.atOwner(step);
-    if ("atTarget" in answer && marker !== undefined)
-      return runSteps([[marker, "delete marker", ""], ...steps], slot);
+    const answer = await server.atOwner(step);
     if (("reply" in answer ? answer.reply : await answer.atTarget()) !== 1) return false;
   }
   return true;

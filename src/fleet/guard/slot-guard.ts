@@ -204,8 +204,8 @@ export class SlotGuard {
     const check = this.#checksOf(primary, [guard.encode(request)], true);
     const times = { lingerMs: guard.lingerMs, fenceTtlMs: this.#terms.fenceTtlMs };
     const steps = stepsOf(codec.withKeyPrefix(request, keyPrefix) as typeof request, times);
-    const marker = request.op === "extend" ? this.keys.marker : undefined;
-    if (!(await runSteps(steps, primary, marker).catch(() => false))) return refusal;
+    const ends = request.op === "extend" ? this.slot : undefined;
+    if (!(await runSteps(steps, primary, ends).catch(() => false))) return refusal;
     const at = this.#clock.coarseNow();
     const granted = { kind: "granted", nowUs: nodeTime.estimateUs(at), tookMs: at - askedAt } as const;
     if (request.op === "release") return granted;

@@ -4,12 +4,12 @@
 
   Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
 
-  KEYS   1  a lock, a record, a set of readers, or the slot's marker
+  KEYS   1  a lock, a record or a set of readers
   ARGV   1  the step, one of those below
          2  the holder
          3  for an extension the ttl in ms, and for a release the proposal
          4  for an extension, the least Redis expiry of the key in ms
-  Reply  1 if the key is the holder's or the marker, and the step is done; otherwise 0, and nothing has changed
+  Reply  1 if the key is the holder's, and the step is done; otherwise 0, and nothing has changed
 ]]
 
 -- include now.lua
@@ -19,9 +19,7 @@ local name, step, holder = KEYS[1], ARGV[1], ARGV[2]
 local now_ms = math.floor(read_time_us() / 1000)
 -- include effects.lua
 
-if step == 'delete marker' then
-  redis.call('DEL', name)
-elseif step == 'extend reader' or step == 'release reader' then
+if step == 'extend reader' or step == 'release reader' then
   local end_ms = tonumber(redis.call('ZSCORE', name, holder))
   if not end_ms or end_ms < now_ms then
     return 0

@@ -2,9 +2,10 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
+import { SLOT_COUNT, tagOf } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";
+import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
 import { Servers } from "../../../src/redis/servers.ts";
@@ -17,6 +18,9 @@ class FakeCluster {
   readonly views = new Map<string, { epoch: number; own: number; owner: string }>();
   readonly questions: string[] = [];
   readonly silent = new Set<string>();
+  /** What a's own line of CLUSTER NODES ends with, or the error for that command. */
+  moves: string | Error = "";
+  readonly deleted: string[] = [];
 
   constructor(...names: readonly string[]) {
     names.forEach((name, index) => this.views.set(name, { epoch: 3, own: index + 1, owner: "a" }));
@@ -26,6 +30,8 @@ class FakeCluster {
   answer(name: string, [, question]: readonly string[]): unknown {
     this.questions.push(`${name} ${question}`);
     const { epoch = 0, own = 0, owner = "" } = this.views.get(name) ?? {};
+    if (question === "NODES" && name === "a" && this.moves instanceof Error) throw this.moves;
+    if (question === "NODES") return `${name} myself,master ${name === "a" ? String(this.moves) : ""}\n`;
     if (question === "INFO")
       return `cluster_state:ok\ncluster_current_epoch:${epoch}\ncluster_my_epoch:${own}`;
     const others = ["b", "c"].map((host, index) => [index, index, [host, 1, host]]);
@@ -43,19 +49,32 @@ class FakeCluster {
           send: (args) =>
             this.silent.has(host)
               ? ended.then(() => Promise.reject(new Error("ended")))
-              : Promise.resolve(args[0] === "CLUSTER" ? this.answer(host, args) : ""),
+              : new Promise((resolve) => {
+                  if (args[0] === "DEL") this.deleted.push(`${host} ${args[1]}`);
+                  resolve(args[0] === "CLUSTER" ? this.answer(host, args) : "");
+                }),
           subscribe: () => Promise.resolve(),
         });
       },
     };
   }
 
-  async client(restartGuard: "strict" | "trust", activity?: Activity, seed = "a"): Promise<Topology> {
+  async client(
+    restartGuard: "strict" | "trust",
+    activity?: Activity,
+    seed = "a",
+    access: "writer" | "dry-run" = "writer",
+  ): Promise<Topology> {
     const times = { connectTimeoutMs: 500, silenceMs: 60_000 };
     const servers = new Servers(this.clock, () => 0);
     const topology = new Topology(
       [this.adapter(seed)],
-      { servers, times, safety: { restartGuard, driftFactor: 0 }, ...(activity && { activity }) },
+      {
+        servers,
+        times,
+        safety: { restartGuard, driftFactor: 0, access },
+        ...(activity && { activity }),
+      },
       this.clock,
       () => {},
     );
@@ -181,6 +200,33 @@ test("D1: a server's new IDs cost one poll, which all its slots share", async ()
 test("D1: a server that has lost the slot gets no mandate", async () => {
   const topology = await new FakeCluster("a", "b", "c").client("strict");
   expect(await topology.confirm(5, topology.ownerOf(0))).toEqual({ fault: "it no longer serves the slot" });
+});
+
+test.each([
+  ["writer", [`a ${ownKeysOf(tagOf(7)).marker}`]],
+  ["dry-run", []],
+] as const)(
+  "D5: a poll deletes the marker of a slot that is leaving, if it may (%s)",
+  async (access, deleted) => {
+    const servers = new FakeCluster("a", "b", "c");
+    await servers.client("strict", undefined, "a", access);
+    servers.moves = "[7->-b] [1-<-c]";
+    await servers.clock.advance(MANDATE_MS / 4);
+    expect(servers.deleted).toEqual(deleted);
+  },
+);
+
+test.each([
+  ["NOPERM this user has no permissions to run the 'cluster|nodes' command", 1],
+  ["BUSY Redis is busy running a script", 4],
+  ["LOADING Redis is loading the dataset in memory", 4],
+])("D5: polls keep their mandate after %j, and ask again only if that can pass", async (text, asked) => {
+  const servers = new FakeCluster("a", "b", "c");
+  const topology = await servers.client("strict");
+  [servers.moves, servers.questions.length] = [new Error(text), 0];
+  await servers.clock.advance(MANDATE_MS);
+  expect(servers.questions.filter((question) => question === "a NODES")).toHaveLength(asked);
+  expect(await hasMandate(topology)).toBe(true);
 });
 
 async function quietClient(restartGuard: "strict" | "trust") {
