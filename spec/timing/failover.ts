@@ -37,26 +37,26 @@ export const FAILOVER: Model = {
     },
     /** Both are called with the reply, from a server that needs a mandate. */
     skipsMandate: {
-      in: "NodeGuard.#answer(requests, votes, sent, answer)",
+      in: "VoteChecks.#afterConfirmation(votes, answer)",
       reaches: "answer(votes)",
       where: {
-        sent: "{ mandated: true }",
-        "this.#terms.waitReplicas": "0",
-        "requests.some(_.acquiresOrExtends)": "true",
+        "this.mandated": "true",
+        "this.#guard.terms.waitReplicas": "0",
+        "this.#requests.some(_.acquiresOrExtends)": "true",
       },
     },
     "keepsVotes(askedClock, repliedClock)": {
-      in: "NodeGuard.#confirmed(requests, votes, sent)",
+      in: "VoteChecks.#confirmed(votes)",
       where: {
-        "sent.mandated": "{ runId: 1 }",
-        "sent.askedAt": "writtenClock",
-        "requests.some(_.acquires)": "isNewLock",
+        "this.mandated": "{ runId: 1 }",
+        "this.askedAt": "writtenClock",
+        "this.#requests.some(_.acquires)": "isNewLock",
         votes: "true",
         withoutLocks: "() => false",
-        "this.#terms.waitReplicas": "0",
+        "this.#guard.terms.waitReplicas": "0",
         "Promise.all": "(results) => results",
-        "this.#clock.now()": ["repliedClock", "anyLaterClock"],
-        "this.mandate.covers": "(runId, session, clock) => covers(askedClock, clock)",
+        "this.#guard.clock.now()": ["repliedClock", "anyLaterClock"],
+        "this.#guard.mandate.covers": "(runId, session, clock) => covers(askedClock, clock)",
       },
     },
     "hasMandate(askedClock, repliedClock)": "skipsMandate || keepsVotes(askedClock, repliedClock)",
@@ -87,7 +87,7 @@ export const FAILOVER: Model = {
     },
     "keepsGrant(status, now)": {
       in: "NodeGuard.#call(requests, head, fromUs)",
-      value: "this.#checkAndAnswer(_, it)",
+      value: "_.apply(it)",
       where: {
         fromUs: "countsFromUsOf(status)",
         "decodeVotes()": "{ nowUs: 1000 * now, votes: true }",

@@ -8,7 +8,7 @@
 import type { Instant } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { faultOf, unsent } from "../fleet/faults.ts";
-import type { Requests } from "../fleet/guard/node-guard.ts";
+import type { Requests } from "../fleet/guard/votes.ts";
 import { fitServerOf, type KnownSlot, SlotGuard } from "../fleet/guard/slot-guard.ts";
 import type { Caller } from "../fleet/scripts/script-calls.ts";
 import { pauseAfter, type Standing, withheldVote } from "../fleet/standing.ts";

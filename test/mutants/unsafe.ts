@@ -66,7 +66,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
   "admission.lua:is_current_marker": ["a promotion counts as no data loss", "promotion"],
   "admit.lua:is_continuing": ["an eviction, or a server that stood in, counts as no data loss", "promotion"],
-  "NodeGuard.#call": ["a client relies on an old reading of the incarnation", "promotion"],
+  "NodeGuard.#provenUntilUs": ["a client relies on an old reading of the incarnation", "promotion"],
   verdictOn: ["a client trusts an incarnation that another server stood in for", "databases are swapped"],
   votesUntil: [
     "an incarnation votes that no client contacted in time",
@@ -145,7 +145,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   "ElapsedClock.#bootJump": ["the wall clock hides a suspend", "the wall clock hides most of two suspends"],
 
   // Failovers
-  "NodeGuard.#mandateFault": ["a vote counts without a mandate", "a request that left under a mandate"],
+  "VoteChecks.#mandateFault": ["a vote counts without a mandate", "a request that left under a mandate"],
   "NodeGuard.#noteMarker": ["a first replica goes unnoticed", "the vote that shows a first replica"],
   "NodeGuard.#outlastsOtherMandates": [
     "an extension counts while the old primary has a mandate",

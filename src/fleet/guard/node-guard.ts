@@ -1,14 +1,11 @@
 /**
- * Decides which replies of one server count as votes. It encodes the calls of the VOTE script and decodes their replies; no other code
- * turns a reply of Redis into a granted lock.
+ * Decides whether one server may vote. It encodes the calls of the VOTE script and decodes their replies; no other code turns a reply of
+ * Redis into a granted lock.
  *
  * A server that restarts or fails over may forget a lock that is still valid, and grant it again. So admission.ts gives each incarnation
- * (the time between two data losses) a quarantine that outlasts such locks, and this file enforces it. A grant counts only if:
- * - it comes from the incarnation that this client admitted, after its quarantine (`vote`; the exception is `extendInQuarantine`);
- * - a recent INFO shows that the server is still fit to vote (`#answerAfterReading`);
- * - where the script can't see a promotion or an eviction, an INFO after the grant shows none (`#checked`);
- * - a server that can be replaced has a mandate, which is a recent confirmation that it is still the primary (`#mandateFault`);
- * - as many replicas as `waitReplicas` demands have the lock (`#replicated`).
+ * (the time between two data losses) a quarantine that outlasts such locks, and this file enforces it: a grant counts only if it comes
+ * from the incarnation that this client admitted, after its quarantine. The exception is `extendInQuarantine`. The grant must then pass
+ * vote-checks.ts.
  *
  * `restartGuard: "trust"` does without quarantines and mandates. spec/glossary.md explains the terms, and spec/algorithm.md has the
  * numbered rules.
@@ -21,29 +18,29 @@ import { Mandate, type NamedConnection, type WriteRecord } from "../../redis/man
 import type { Reader } from "../../redis/reader.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
-import type {
-  AcquireRequest,
-  ExtendRequest,
-  Faulted,
-  Marker,
-  Refused,
-  Request,
-  Vote,
-} from "../../node/lock-node.ts";
+import type { Faulted, Marker, Request, Vote } from "../../node/lock-node.ts";
 import { firstFloorOf, knownNode, parseMarker } from "../../node/marker-text.ts";
 import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
-import { READERS } from "../../node/format/readers.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
 import type { Wire } from "../../node/wire/wire.ts";
 import type { ReplicaWaits } from "../../redis/requests/replica-waits.ts";
 import { quarantineOf, uncheckedQuarantineEndUs } from "./admission-rules.ts";
-import { changesBetween, type Checks, checksFor, needsCheck } from "./grant-check.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import { mayEvict, type NodeStatus, type ServerInfo } from "./node-status.ts";
-import { REPLICA_LEFT, ReplicaWatch, withEach, withoutGrant } from "./replica-wait.ts";
-import { readContinuity } from "./server-info.ts";
+import { ReplicaWatch } from "./replica-wait.ts";
+import { READING_MS, VoteChecks } from "./vote-checks.ts";
+import {
+  continuesLease,
+  IN_QUARANTINE,
+  passedIncarnationCheck,
+  type Requests,
+  UNCONFIRMED,
+  withEach,
+  withoutLocks,
+  withReply,
+} from "./votes.ts";
 
 export interface NodeTerms {
   readonly safety: SafetyTerms;
@@ -81,8 +78,6 @@ export interface GuardHost {
   readonly writeMandate: WriteRecord;
 }
 
-export type Requests = readonly codec.EncodedRequest[];
-
 /** An encoded call of VOTE. The caller is trusted to send it at once, and to give the server's reply to `decode`. */
 export interface VoteCall {
   readonly wire: Wire;
@@ -92,25 +87,6 @@ export interface VoteCall {
   readonly decode: Decode;
 }
 
-/** The state in which a call was sent. The connection and the server may change before its reply is judged. */
-interface Sent {
-  readonly session: number;
-  readonly askedAt: Instant;
-  /** The server, if its votes count only under a mandate. */
-  readonly mandated: ServerInfo | undefined;
-  readonly status: NodeStatus;
-  readonly skippedInfo: boolean;
-}
-
-/** A call that was sent while the last INFO was too old, so that its grants must wait for a new one (G14). */
-interface SentEarly extends Sent {
-  readonly incarnation: string;
-  readonly isAllowed: () => boolean;
-}
-
-/** How long an INFO counts as recent. A little more than the time between check-ups, so that a locker in use doesn't wait for one (G14). */
-const READING_MS = 6_000;
-
 /**
  * Under `restartGuard: "trust"`, how long the script may skip INFO after it has verified the incarnation. A longer time saves few INFO
  * calls, and lets a promotion go unnoticed for longer (G11).
@@ -119,6 +95,9 @@ export const INCARNATION_CHECK_MS = 100;
 
 export class NodeGuard {
   readonly host: GuardHost;
+  readonly transport: Transport;
+  readonly terms: SafetyTerms;
+  readonly clock: Clock;
   readonly index: number;
   readonly fleetSize: number;
   /** Set only by holdfast/redlock, where each database of a server has its own vote. Otherwise a server has one (G2). */
@@ -140,10 +119,7 @@ export class NodeGuard {
   /** Whether the server has refused INFO in a script (G1). */
   refusesInfo = false;
   #replicas: ReplicaWatch;
-  readonly #transport: Transport;
-  readonly #terms: SafetyTerms;
   readonly #nodeTime: NodeTerms["nodeTime"];
-  readonly #clock: Clock;
   readonly #markerKey: string;
   readonly #callKeys: codec.CallKeys;
   readonly #keysWithoutList: codec.CallKeys;
@@ -168,10 +144,10 @@ export class NodeGuard {
     this.mandate = new Mandate(transport, safety, clock, (usedUntil) =>
       this.watch.confirmed(usedUntil, transport.authority.kind !== "address"),
     );
-    this.#transport = transport;
-    this.#terms = safety;
+    this.transport = transport;
+    this.terms = safety;
     this.#nodeTime = terms.nodeTime;
-    this.#clock = clock;
+    this.clock = clock;
     this.#markerKey = ownKeys.marker;
     this.#callKeys = codec.callKeysOf(ownKeys, Number.isFinite(terms.forgetAfterMs));
     this.#keysWithoutList = codec.callKeysOf(ownKeys);
@@ -179,7 +155,7 @@ export class NodeGuard {
   }
 
   get name(): string {
-    return this.#transport.name;
+    return this.transport.name;
   }
 
   /** Whether a failover could replace this server, judging by the last reading or a later marker. Its grants then need a mandate (P1). */
@@ -189,15 +165,15 @@ export class NodeGuard {
 
   /** A new term begins with each incarnation, and each time that the Sentinels name it again (E5, E6). */
   get firstFloor(): number | undefined {
-    const [{ status }, { leadMs }] = [this, this.#terms];
+    const [{ status }, { leadMs }] = [this, this.terms];
     if (status.kind !== "admitted") return undefined;
     const namedAgainUs = this.mandate.namedAgainUs(status.marker);
     return Math.max(firstFloorOf(status.marker, leadMs), namedAgainUs && namedAgainUs + leadMs * 1_000);
   }
 
   become(status: NodeStatus): void {
-    if (this.status.kind === "admitted") this.#admittedSession = this.#transport.session;
-    this.wasJustAdmitted = this.#admittedSession === this.#transport.session;
+    if (this.status.kind === "admitted") this.#admittedSession = this.transport.session;
+    this.wasJustAdmitted = this.#admittedSession === this.transport.session;
     this.status = status;
     this.server = status.server ?? this.server;
     this.#votesForGood = false;
@@ -220,7 +196,7 @@ export class NodeGuard {
   mandateState(now?: Instant): MandateState {
     const { status } = this;
     if (!this.needsMandate || status.kind !== "admitted") return "held";
-    if (this.mandate.covers(status.server.runId, this.#transport.session, now ?? this.#clock.now()))
+    if (this.mandate.covers(status.server.runId, this.transport.session, now ?? this.clock.now()))
       return "held";
     return this.mandate.fault === undefined ? "lapsed" : "denied";
   }
@@ -232,11 +208,11 @@ export class NodeGuard {
 
   /** This and `now` only decide when renewal.ts asks. */
   get mandateMs(): number {
-    return mandateEnd(0, this.#terms.driftFactor);
+    return mandateEnd(0, this.terms.driftFactor);
   }
 
   get now(): Instant {
-    return this.#clock.coarseNow();
+    return this.clock.coarseNow();
   }
 
   async askAuthority(): Promise<void> {
@@ -260,8 +236,8 @@ export class NodeGuard {
   /** Call with each new INFO, before the status changes: admission depends on what it shows of the server's replication (G10, G14, P1). */
   noteReading(server: ServerInfo): void {
     this.#readAt = server.askedAt;
-    this.#readSession = this.#transport.session;
-    if (server.runId !== this.server?.runId) this.#replicas = new ReplicaWatch(this.#clock);
+    this.#readSession = this.transport.session;
+    if (server.runId !== this.server?.runId) this.#replicas = new ReplicaWatch(this.clock);
     this.#replicas.see(server.replicas ?? 0);
     this.mandate.noteReading(server);
     this.watch.needsMandate = this.mandate.isNeeded(server, server.marker);
@@ -273,12 +249,12 @@ export class NodeGuard {
    * them.
    */
   noteReply(askedAt: Instant, at: Instant, hasPassed: boolean): void {
-    if (hasPassed || this.#readSession === this.#transport.session) this.watch.heard(askedAt, at, hasPassed);
+    if (hasPassed || this.#readSession === this.transport.session) this.watch.heard(askedAt, at, hasPassed);
   }
 
   /** Whether scripts skip INFO, and so cannot see a change of the server's ids (G1). */
   get skipsInfo(): boolean {
-    return !this.#terms.infoInScripts || this.refusesInfo || (this.server?.lacks.length ?? 0) > 0;
+    return !this.terms.infoInScripts || this.refusesInfo || (this.server?.lacks.length ?? 0) > 0;
   }
 
   /**
@@ -286,12 +262,12 @@ export class NodeGuard {
    * because each locker checks the incarnation's start again on the reply, in admission.ts (G6).
    */
   admitCall(request: AdmitRequest): { readonly name: string; readonly call: () => Wire } {
-    const [marker, { clockWindowMs }] = [this.#markerKey, this.#terms];
+    const [marker, { clockWindowMs }] = [this.#markerKey, this.terms];
     const facts = this.skipsInfo ? { isAll: true, evictedKeys: this.server?.evictedKeys } : { isAll: false };
     const name = JSON.stringify([marker, clockWindowMs, facts, { ...request, tauUs: 0, notBeforeUs: 0 }]);
     return {
       name,
-      call: () => codec.admitCall(marker, codec.admissionWire(request, this.#terms, facts)),
+      call: () => codec.admitCall(marker, codec.admissionWire(request, this.terms, facts)),
     };
   }
 
@@ -302,14 +278,14 @@ export class NodeGuard {
   readonly mayVote = (): boolean => {
     const { status } = this;
     if (this.#votesForGood || status.kind !== "admitted") return this.#votesForGood;
-    const now = this.#clock.now();
+    const now = this.clock.now();
     this.#votesForGood = now >= status.votesFrom && status.votesUntil === Infinity;
     return now >= status.votesFrom && now <= status.votesUntil;
   };
 
   /** A request omits the ttl that the head of its call carries, so both are encoded here, from the same terms. */
   encode(request: Request): codec.EncodedRequest {
-    return codec.encodeRequest(codec.withKeyPrefix(request, this.#transport.keyPrefix), this.#terms.ttlMs);
+    return codec.encodeRequest(codec.withKeyPrefix(request, this.transport.keyPrefix), this.terms.ttlMs);
   }
 
   vote(requests: Requests, answer: Answer): VoteCall {
@@ -350,79 +326,45 @@ export class NodeGuard {
    * wait for a new INFO, `isAllowed` says afterwards whether the node may still cast them.
    */
   #call(requests: Requests, head: Wire, fromUs: number, isAllowed: () => boolean, answer: Answer): VoteCall {
-    const nodeTime = this.#nodeTime;
-    const { session } = this.#transport;
-    const { server, status, skipsInfo } = this;
-    const neededMandate = this.needsMandate;
-    const askedAt = this.#clock.coarseNow();
-    const isProven = session === this.#incarnationCheck.session && askedAt < this.#incarnationCheck.until;
-    const provenUntilUs = skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#incarnationCheck.untilUs : 0;
+    const { server, needsMandate } = this;
+    const checks = new VoteChecks(
+      this,
+      requests,
+      this.skipsInfo,
+      head === this.unadmittedHead ? undefined : isAllowed,
+    );
+    const { session, askedAt } = checks;
+    const provenUntilUs = checks.skippedInfo ? Number.MAX_SAFE_INTEGER : this.#provenUntilUs(checks);
     const keys = session === this.sessionWithoutList ? this.#keysWithoutList : this.#callKeys;
-    const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
-    const incarnation =
-      head === this.unadmittedHead ? undefined : this.#unconfirmedIncarnation(requests, askedAt);
-    if (incarnation !== undefined) void this.host.reread(askedAt - READING_MS);
+    const wire = codec.voteCall(requests, head, this.#nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const decode: Decode = (reply, onVotes) => {
-      const at = this.#clock.coarseNow();
+      const at = this.clock.coarseNow();
       const found = decodeVotes(reply, requests, at - askedAt);
       if (found === undefined) return false;
       const { nowUs, marker } = found;
       const votes = nowUs < fromUs ? withoutLocks(requests, found.votes, IN_QUARANTINE) : found.votes;
       const hasPassed = passedIncarnationCheck(requests, votes);
-      if (incarnation === undefined) this.noteReply(askedAt, at, hasPassed);
-      nodeTime.observe(this.index, nowUs, askedAt, at);
-      if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && hasPassed)
+      if (!checks.awaitsReading) this.noteReply(askedAt, at, hasPassed);
+      this.#nodeTime.observe(this.index, nowUs, askedAt, at);
+      if (this.terms.restartGuard === "trust" && nowUs > provenUntilUs && hasPassed)
         this.#incarnationCheck = {
           session,
           until: at + INCARNATION_CHECK_MS,
           untilUs: nowUs + INCARNATION_CHECK_MS * 1_000,
         };
-      const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
+      if ((marker !== undefined && this.#noteMarker(marker, session)) || needsMandate)
+        checks.mandated = server;
       onVotes?.(votes);
-      const sent = {
-        session,
-        askedAt,
-        mandated: needsMandate ? server : undefined,
-        status,
-        skippedInfo: skipsInfo,
-      };
-      if (incarnation === undefined) this.#checkAndAnswer(requests, votes, sent, answer);
-      else void this.#answerAfterReading(requests, votes, { ...sent, incarnation, isAllowed }, answer);
+      checks.apply(votes, answer);
       return true;
     };
     return { wire, requests, answer, decode };
   }
 
-  /** The admitted incarnation, if grants to these requests must wait for a new INFO to confirm it; otherwise undefined (G14). */
-  #unconfirmedIncarnation(requests: Requests, askedAt: Instant): string | undefined {
-    const { status } = this;
-    const isOld = this.isReadingOldAt(askedAt) && requests.some(codec.acquiresOrExtends);
-    return isOld && status.kind === "admitted" ? status.marker.incarnation : undefined;
-  }
-
-  /** Holds the votes back until a new INFO has come, since the script sees no new eviction policy or replica (G14). */
-  async #answerAfterReading(
-    requests: Requests,
-    votes: readonly Vote[],
-    sent: SentEarly,
-    answer: Answer,
-  ): Promise<void> {
-    const { askedAt } = sent;
-    if (this.isReadingOldAt(askedAt)) await this.host.reread(askedAt - READING_MS);
-    // With too many readings in flight, that one may have been from before a pause of this process.
-    if (this.isReadingOldAt(askedAt)) await this.host.reread(askedAt - READING_MS);
-    if (!this.#isConfirmedByReading(sent)) return answer(withoutLocks(requests, votes, UNCONFIRMED));
-    // Only now is it certain that the known incarnation replied. Had a successor's refusal been recorded as its reply, the two would seem
-    // to overlap, and this client would quarantine a successor that others have long been using (G6).
-    this.watch.heard(askedAt, this.#clock.coarseNow());
-    const mandated = sent.mandated ?? (this.needsMandate ? this.server : undefined);
-    this.#checkAndAnswer(requests, votes, { ...sent, mandated }, answer);
-  }
-
-  #isConfirmedByReading({ session, askedAt, incarnation, isAllowed }: SentEarly): boolean {
-    const { status } = this;
-    if (session !== this.#transport.session || this.isReadingOldAt(askedAt)) return false;
-    return status.kind === "admitted" && status.marker.incarnation === incarnation && isAllowed();
+  /** Until when, by its clock, the script may skip INFO (G11). */
+  #provenUntilUs({ session, askedAt }: VoteChecks): number {
+    const proof = this.#incarnationCheck;
+    return session === proof.session && askedAt < proof.until ? proof.untilUs : 0;
   }
 
   /** Learns from the marker that a reply carries if the client's copy is outdated. True if it shows that the server needs a mandate (P1). */
@@ -430,97 +372,24 @@ export class NodeGuard {
     const marker = parseMarker(text);
     if (marker === undefined || this.server === undefined) return false;
     const wasRefused = this.isMandateRefused;
-    if (session === this.#transport.session) this.#learn(marker);
+    if (session === this.transport.session) this.#learn(marker);
     if (this.isMandateRefused !== wasRefused) this.host.changed();
     return this.mandate.isNeeded(this.server, marker);
   }
 
-  #checkAndAnswer(requests: Requests, votes: readonly Vote[], sent: Sent, answer: Answer): void {
-    // By the last reading, which may have come after the request (G14).
-    const checks = this.server && checksFor(this.server, sent.skippedInfo, this.#terms);
-    if (checks === undefined || !hasVoteToCheck(requests, votes, checks))
-      this.#answer(requests, votes, sent, answer);
-    else
-      void this.#checked(requests, votes, sent, checks).then((checked) =>
-        this.#answer(requests, checked, sent, answer),
-      );
-  }
-
-  /** The votes, without those that an INFO after them contradicts (G19). */
-  async #checked(
-    requests: Requests,
-    votes: readonly Vote[],
-    { session, status }: Sent,
-    checks: Checks,
-  ): Promise<readonly Vote[]> {
-    const without = (failed: Checks, fault: Faulted) => withoutChecked(requests, votes, failed, fault);
-    if (status.kind !== "admitted") return without(checks, UNCONFIRMED);
-    const admitted = { ...status.server, evictedKeys: status.marker.evictedKeys };
-    const now = await readContinuity(this.#transport).catch((error: unknown) => this.host.faultOf(error));
-    if ("kind" in now) return without(checks, { ...now, sent: true });
-    if (session !== this.#transport.session) return without(checks, UNCONFIRMED);
-    const changes = changesBetween(admitted, now, checks);
-    if (!changes.ids && !changes.evictions) return votes;
-    // The call then finds the quarantine, and waits for its end.
-    this.outdateReading();
-    await this.host.reread();
-    return without(changes, now.evictedKeys > admitted.evictedKeys ? EVICTED : UNCONFIRMED);
-  }
-
-  #answer(requests: Requests, votes: readonly Vote[], sent: Sent, answer: Answer): void {
-    const isFinal = sent.mandated === undefined && this.#terms.waitReplicas === 0;
-    if (isFinal || !requests.some(codec.acquiresOrExtends)) answer(votes);
-    else void this.#confirmed(requests, votes, sent).then(answer);
-  }
-
-  /** The votes, without the grants that lack a mandate (P1) or the replicas (G10). */
-  async #confirmed(
-    requests: Requests,
-    votes: readonly Vote[],
-    { session, askedAt, mandated }: Sent,
-  ): Promise<readonly Vote[]> {
-    const neededAt = requests.some(codec.acquires) ? this.#clock.now() : askedAt;
-    const [fault, replicated] = await Promise.all([
-      mandated && this.#mandateFault(mandated.runId, session, neededAt),
-      this.#terms.waitReplicas > 0 ? this.#replicated(requests, votes, session) : votes,
-    ]);
-    return fault === undefined ? replicated : withoutLocks(requests, replicated, fault);
-  }
-
-  /**
-   * A replaced primary goes on granting locks. So a new lock counts only if a mandate lasts until its reply, and an extension if one lasts
-   * until its request, from which its validity counts. A mandate that is obtained later also does (P1).
-   */
-  async #mandateFault(runId: string, session: number, neededAt: Instant): Promise<Faulted | undefined> {
-    const isCovered = () => this.mandate.covers(runId, session, neededAt);
-    if (!isCovered()) await this.host.renewMandate(neededAt);
-    // That renewal may have been in flight since before a pause of this process, and be too old already.
-    if (!isCovered() && this.mandate.fault === undefined) await this.host.renewMandate(neededAt);
-    if (isCovered()) return undefined;
-    const detail = `granted, but without a mandate: ${this.mandate.fault ?? "the primary has changed"}`;
-    return { kind: "faulted", reason: "not-admitted", detail, sent: true };
-  }
-
   async replicaFault(session: number, isNewLock: boolean): Promise<Faulted | undefined> {
     // WAIT covers only the writes of its own session, so it would succeed on a new one.
-    if (session !== this.#transport.session) return this.host.faultOf();
+    if (session !== this.transport.session) return this.host.faultOf();
     const watch = this.#replicas;
-    const request = watch.requestFor(this.#terms, isNewLock);
+    const request = watch.requestFor(this.terms, isNewLock);
     try {
-      const result = await this.#transport.server?.replicas.wait(request);
+      const result = await this.transport.server?.replicas.wait(request);
       if (result === undefined) return this.host.faultOf();
       if (result.acknowledged < request.replicas) this.host.replicasFellShort();
       return watch.faultOf(request, result);
     } catch (error) {
       return this.host.faultOf(error);
     }
-  }
-
-  async #replicated(requests: Requests, votes: readonly Vote[], session: number): Promise<readonly Vote[]> {
-    const fault = await this.replicaFault(session, requests.some(codec.acquires));
-    // A replica that left may have been promoted, which stops new locks. It may also just be restarting, so extensions still count (G10).
-    const affected = requests.map(fault === REPLICA_LEFT ? codec.acquires : codec.acquiresOrExtends);
-    return votes.map((vote, index) => (fault && affected[index] ? withoutGrant(vote, fault) : vote));
   }
 
   /** Updates the copy of the marker that calls carry. Ignores the marker of another incarnation, which admission.ts must judge first. */
@@ -533,13 +402,13 @@ export class NodeGuard {
 
   /** A lock whose record is evicted ends only by Redis's expiry (N10). */
   get lingerMs(): number {
-    return this.server && mayEvict(this.server) ? 0 : this.#terms.lingerMs;
+    return this.server && mayEvict(this.server) ? 0 : this.terms.lingerMs;
   }
 
   /** `marker`: or only a name for it (D4). */
   headFor(marker: Marker | string | undefined, quarantineMs: number): Wire {
     const { lingerMs } = this;
-    const terms = { ...this.#terms, lingerMs, quarantineMs, usualTtlMs: this.#terms.ttlMs };
+    const terms = { ...this.terms, lingerMs, quarantineMs, usualTtlMs: this.terms.ttlMs };
     const known =
       typeof marker === "object"
         ? knownNode(marker, terms)
@@ -549,7 +418,7 @@ export class NodeGuard {
 
   /** For a hash slot whose marker is unknown: any incarnation of this process may vote, after the shortest quarantine (D4). */
   get anySlotHead(): Wire {
-    const ownMs = quarantineOf(0, this.#terms);
+    const ownMs = quarantineOf(0, this.terms);
     return (this.#anySlotHead ??= this.headFor(this.server?.runId, ownMs && ownMs + MANDATE_MS));
   }
 
@@ -561,82 +430,13 @@ export class NodeGuard {
     requests: Requests,
     skippedInfo: boolean,
   ): (votes: readonly Vote[], marker: Marker | undefined, answer: Answer) => void {
-    const [{ session }, { status: own }, askedAt] = [this.#transport, this, this.#clock.coarseNow()];
-    const incarnation = this.#unconfirmedIncarnation(requests, askedAt);
-    if (incarnation !== undefined) void this.host.reread(askedAt - READING_MS);
+    const checks = new VoteChecks(this, requests, skippedInfo, () => true);
     return (votes, marker, answer) => {
-      const status = marker !== undefined && own.kind === "admitted" ? { ...own, marker } : own;
-      const sent = { session, askedAt, mandated: undefined, status, skippedInfo };
-      if (incarnation === undefined) this.#checkAndAnswer(requests, votes, sent, answer);
-      else
-        void this.#answerAfterReading(
-          requests,
-          votes,
-          { ...sent, incarnation, isAllowed: () => true },
-          answer,
-        );
+      if (marker !== undefined && checks.status.kind === "admitted")
+        checks.status = { ...checks.status, marker };
+      checks.apply(votes, answer);
     };
   }
 }
 
 type Decode = (reply: unknown, onVotes?: Answer) => boolean;
-
-export const UNCONFIRMED: Faulted = {
-  kind: "faulted",
-  reason: "not-admitted",
-  detail: "granted, but the server has changed since it was last checked",
-  sent: true,
-};
-
-const EVICTED: Faulted = { ...UNCONFIRMED, detail: "it has evicted keys, which may have included this lock" };
-
-export const IN_QUARANTINE: Faulted = {
-  ...UNCONFIRMED,
-  detail: "granted, but before its quarantine had ended",
-};
-
-export function continuesLease(request: Request): request is AcquireRequest | ExtendRequest {
-  return request.op === "extend" || (request.op === "acquire" && request.isTopUp === true);
-}
-
-export function withReply(refusal: Vote, reply: Refused, { evictedKeys }: Marker): Vote {
-  if (refusal.kind !== "refused" || refusal.reason !== "quarantined") return refusal;
-  // Other readers may have reclaimed a shared key first (E5).
-  const holder = reply.reason === "missing" && reply.holder !== READERS ? reply.holder : undefined;
-  return { ...refusal, reply: reply.reason, holder, ...(evictedKeys > 0 && { hasEvicted: true }) };
-}
-
-/** Replaces each grant of an acquire or extension with `fault`. Other votes stand, since they give no client a lock. */
-export function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
-  const isAffected = requests.map(codec.acquiresOrExtends);
-  return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
-}
-
-function hasVoteToCheck(requests: Requests, votes: readonly Vote[], checks: Checks): boolean {
-  return requests.some((request, index) => {
-    const vote = codec.acquiresOrExtends(request) ? votes[index] : undefined;
-    const all = vote === undefined ? [] : [vote, ...(vote.each ?? [])];
-    return all.some((one) => needsCheck(one, codec.acquires(request), checks));
-  });
-}
-
-/** Replaces each vote that depends on one of the `failed` checks with `fault`. */
-function withoutChecked(
-  requests: Requests,
-  votes: readonly Vote[],
-  failed: Checks,
-  fault: Faulted,
-): readonly Vote[] {
-  return votes.map((vote, index) => {
-    const request = requests[index];
-    if (request === undefined || !codec.acquiresOrExtends(request)) return vote;
-    return withEach(vote, (one) => (needsCheck(one, codec.acquires(request), failed) ? fault : one));
-  });
-}
-
-/** Whether the votes show that the admitted incarnation replied. The script checks that only for acquires and extensions (G6, G11). */
-export function passedIncarnationCheck(requests: Requests, votes: readonly Vote[]): boolean {
-  const passed = (vote?: Vote) =>
-    vote?.kind === "granted" || (vote?.kind === "refused" && vote.reason !== "unadmitted");
-  return requests.some((request, index) => codec.acquiresOrExtends(request) && passed(votes[index]));
-}

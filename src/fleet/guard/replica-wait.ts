@@ -3,7 +3,7 @@
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
-import type { Faulted, Vote } from "../../node/lock-node.ts";
+import type { Faulted } from "../../node/lock-node.ts";
 import type { WaitRequest, WaitResult } from "../../redis/requests/replica-waits.ts";
 
 export interface ReplicaTerms {
@@ -48,15 +48,6 @@ export class ReplicaWatch {
     if (acknowledged < replicas) return fault(`${acknowledged} of ${replicas} replicas have it`);
     return !countsOnline || this.see(online) ? undefined : REPLICA_LEFT;
   }
-}
-
-export function withoutGrant(vote: Vote, instead: Faulted): Vote {
-  return withEach(vote, (one) => (one.kind === "granted" ? instead : one));
-}
-
-/** Replaces a vote, and each one within a batched extension (K3). */
-export function withEach(vote: Vote, counted: (one: Vote) => Vote): Vote {
-  return vote.each === undefined ? counted(vote) : { ...counted(vote), each: vote.each.map(counted) };
 }
 
 function fault(why: string): Faulted {

@@ -23,17 +23,26 @@ import { type Confirmation, mandateEnd } from "../../redis/mandate/authority.ts"
 import * as rules from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import { type MovingSlot, runSteps, stepsOf } from "./key-by-key.ts";
-import * as node from "./node-guard.ts";
+import { INCARNATION_CHECK_MS, type NodeGuard, type NodeTerms, type VoteCall } from "./node-guard.ts";
 import { incarnationOf, type MarkerReading, type ServerInfo } from "./node-status.ts";
 import { recordedTtlMs } from "./recorded-ttls.ts";
-import { withEach } from "./replica-wait.ts";
+import {
+  continuesLease,
+  IN_QUARANTINE,
+  passedIncarnationCheck,
+  type Requests,
+  UNCONFIRMED,
+  withEach,
+  withoutLocks,
+  withReply,
+} from "./votes.ts";
 
 /** A cluster's primary. Trusted to change `session` with the socket or the server, and to ask on that session. */
 export interface SlotServer extends MovingSlot {
   readonly keyPrefix: string;
-  readonly guard: node.NodeGuard;
+  readonly guard: NodeGuard;
   readonly session: number;
-  readonly nodeTime: node.NodeTerms["nodeTime"];
+  readonly nodeTime: NodeTerms["nodeTime"];
   /** Stored in new markers. */
   readonly options: string;
   /** Whether its calls list their records (N11). */
@@ -161,7 +170,7 @@ export class SlotGuard {
     return true;
   }
 
-  vote(primary: SlotServer, requests: node.Requests, answer: Answer): node.VoteCall {
+  vote(primary: SlotServer, requests: Requests, answer: Answer): VoteCall {
     const { guard } = primary;
     // The home slot's quarantine holds for all, also for those whose marker a jump of the clock has aged unseen (G7, G8).
     const head = guard.mayVote() ? this.#headFor(primary, this.knownAt(primary)) : guard.unadmittedHead;
@@ -174,14 +183,14 @@ export class SlotGuard {
     request: Request,
     refusal: Vote,
     reply: (vote: Vote) => void,
-  ): node.VoteCall | undefined {
+  ): VoteCall | undefined {
     const known = this.knownAt(primary);
-    if (known === undefined || !node.continuesLease(request)) return undefined;
+    if (known === undefined || !continuesLease(request)) return undefined;
     const counts = (slot: KnownSlot) => outlastsMandates(request, slot);
     if (!counts(known)) return undefined;
     const counted = (vote: Vote): Vote => {
       if (vote.kind === "granted") return { ...vote, quarantine: refusal };
-      return vote.kind === "refused" ? node.withReply(refusal, vote, known.marker) : vote;
+      return vote.kind === "refused" ? withReply(refusal, vote, known.marker) : vote;
     };
     const [requests, head] = [[primary.guard.encode(request)], primary.guard.headFor(known.marker, 0)];
     return this.#call(primary, requests, head, counts, ([vote = refusal]) => reply(withEach(vote, counted)));
@@ -218,7 +227,7 @@ export class SlotGuard {
   /** Call before a request is sent. The result answers with its votes, less the grants that the primary's checks or its mandate deny. */
   #checksOf(
     primary: SlotServer,
-    requests: node.Requests,
+    requests: Requests,
     skippedInfo: boolean,
   ): (votes: readonly Vote[], marker: Marker | undefined, answer: Answer) => void {
     const [{ session }, askedAt] = [primary, this.#clock.coarseNow()];
@@ -234,9 +243,7 @@ export class SlotGuard {
         void primary.confirm(this.slot).then((reply) => {
           this.waitingVotes--;
           const detail = `granted, but without a mandate: ${"fault" in reply ? reply.fault : "the primary has changed"}`;
-          answer(
-            covers(reply) ? checked : node.withoutLocks(requests, checked, { ...node.UNCONFIRMED, detail }),
-          );
+          answer(covers(reply) ? checked : withoutLocks(requests, checked, { ...UNCONFIRMED, detail }));
         });
       });
   }
@@ -250,11 +257,11 @@ export class SlotGuard {
   /** `counts`: whether a grant counts under the marker that it came with. */
   #call(
     primary: SlotServer,
-    requests: node.Requests,
+    requests: Requests,
     head: Wire,
     counts: (known: KnownSlot, nowUs: number, at: Instant) => boolean,
     answer: Answer,
-  ): node.VoteCall {
+  ): VoteCall {
     const { guard, session, nodeTime } = primary;
     const { skipsInfo } = guard;
     const [sent, askedAt] = [this.knownAt(primary), this.#clock.coarseNow()];
@@ -266,7 +273,7 @@ export class SlotGuard {
     const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, keys);
     const judge = requests.some(codec.acquiresOrExtends) ? this.expectMarker(primary) : undefined;
     const check = this.#checksOf(primary, requests, skipsInfo);
-    const decode: node.VoteCall["decode"] = (reply, onVotes) => {
+    const decode: VoteCall["decode"] = (reply, onVotes) => {
       const at = this.#clock.coarseNow();
       const found = decodeVotes(reply, requests, at - askedAt);
       if (found === undefined) return false;
@@ -275,7 +282,7 @@ export class SlotGuard {
       nodeTime.observe(guard.index, nowUs, askedAt, at);
       onVotes?.(votes);
       // The script returns the marker unless it is the one that the call had.
-      const hasPassed = node.passedIncarnationCheck(requests, votes);
+      const hasPassed = passedIncarnationCheck(requests, votes);
       const marker = found.marker === undefined && hasPassed ? sent?.marker : parseMarker(found.marker);
       const known = judge?.({ marker, nodeUs: nowUs, askedAt });
       if (hasPassed && nowUs > provenUntilUs) this.#noteProven(session, at, nowUs);
@@ -283,8 +290,8 @@ export class SlotGuard {
       check(votes, marker, (checked) => {
         // The primary's checks may have taken a new reading.
         const isSame = isCounted && this.knownAt(primary)?.marker.incarnation === known.marker.incarnation;
-        const fault = known === undefined || isCounted ? node.UNCONFIRMED : node.IN_QUARANTINE;
-        answer(isSame ? checked : node.withoutLocks(requests, checked, fault));
+        const fault = known === undefined || isCounted ? UNCONFIRMED : IN_QUARANTINE;
+        answer(isSame ? checked : withoutLocks(requests, checked, fault));
       });
       return true;
     };
@@ -293,7 +300,7 @@ export class SlotGuard {
 
   /** G11. */
   #noteProven(session: number, at: Instant, nowUs: number): void {
-    const ms = node.INCARNATION_CHECK_MS;
+    const ms = INCARNATION_CHECK_MS;
     if (this.#terms.restartGuard === "trust")
       this.#proven = { session, until: at + ms, untilUs: nowUs + ms * 1_000 };
   }

@@ -2,7 +2,8 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { REPLICA_LEFT, ReplicaWatch, withoutGrant } from "../../../src/fleet/guard/replica-wait.ts";
+import { REPLICA_LEFT, ReplicaWatch } from "../../../src/fleet/guard/replica-wait.ts";
+import { withoutGrant } from "../../../src/fleet/guard/votes.ts";
 import type { Vote } from "../../../src/node/lock-node.ts";
 import { replicasIn } from "../../../src/redis/requests/replica-waits.ts";
 import { votesOf } from "../support/votes.ts";

@@ -96,7 +96,7 @@ function transportOf({ index = 0, authority }: Place, clock: VirtualClock) {
 }
 
 export class ScriptedNode extends NodeGuard {
-  readonly transport: ReturnType<typeof transportOf>;
+  declare readonly transport: ReturnType<typeof transportOf>;
   /** What the guard has asked of its host. */
   readonly calls: string[] = [];
   changes = 0;
@@ -122,7 +122,6 @@ export class ScriptedNode extends NodeGuard {
       admit: (request) => this.onAdmit(request),
       writeMandate: (request) => this.onMandate(request),
     });
-    this.transport = transport;
   }
 
   /** Puts the node into the state that this reply to INFO leads to. */
