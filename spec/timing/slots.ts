@@ -101,7 +101,7 @@ export const SLOTS: Model = {
     /** Whether the votes keep their grants. */
     "slotKeepsGrant(counts, now)": {
       ...REPLY,
-      value: "_answer(it ? _ : _.withoutLocks())",
+      value: "_answer(it ? _ : withoutLocks())",
       where: {
         ...REPLY.where,
         counts: "counts",
@@ -112,7 +112,7 @@ export const SLOTS: Model = {
     countsAsVote: { in: "SlotGuard.vote", value: "this.#call(_, _, _, it)" },
 
     slotChecks: CHECKS,
-    isConfirmedLater: { ...CHECKS, value: "_answer(it ? _ : _.withoutLocks())" },
+    isConfirmedLater: { ...CHECKS, value: "_answer(it ? _ : withoutLocks())" },
     hasSlotMandate: "slotChecks(true, marker, (votes) => votes) || isConfirmedLater",
 
     slotRequest: "{ op, isTopUp, validUntil: aUntil }",

@@ -80,7 +80,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource, SlotHome {
     this.context = { ...context, terms, keyPrefix: keyPrefixOf(first), masterChanged };
     this.#releases = new PendingReleases(
       background,
-      (request, reply) => this.slotOf(request.keys).askOnce(request, reply),
+      { ask: (request, reply) => this.slotOf(request.keys).askOnce(request, reply) },
       () => this.#planReleases(),
     );
     const leaveLimits = () => this.#primaries.forEach((primary) => primary.leaveLimits());

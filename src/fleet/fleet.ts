@@ -97,8 +97,7 @@ export class RedisFleet implements Fleet {
         this.#revokePermits();
         this.#schedule.plan();
       },
-      used: () => this.activity.use(),
-      lists: () => this.#ownLists,
+      activity: this.activity,
     };
     const nodeTerms = {
       safety,
@@ -114,6 +113,7 @@ export class RedisFleet implements Fleet {
     const guards = this.nodes.map(({ guard }) => guard);
     const context = { nodes: guards, terms: safety, quorum: this.#quorum, learnFloor, clock, nodeTime };
     this.lists = terms.lists && new ListWatch(guards, connections, terms.lists, clock, changed);
+    for (const node of this.nodes) node.lists = this.#ownLists;
     this.notes = terms.lists && new ClientNotes(guards, connections, terms.lists.guard, clock);
     this.#report = admissionReport({ ...context, warn: terms.warn }, events, changed, this.notes);
     this.#admission = new Admission(context, this.#report);

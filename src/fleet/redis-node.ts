@@ -19,11 +19,10 @@ import { withCause } from "../node/with-cause.ts";
 import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
 import type { Reader } from "../redis/reader.ts";
 import type { WaitResult } from "../redis/requests/replica-waits.ts";
-import type { Sender } from "../redis/requests/request-queue.ts";
 import type { Server } from "../redis/server.ts";
 import { withRemedy } from "../redis/remedies.ts";
 import { troubleOf } from "../redis/trouble.ts";
-import { QUIET_CHECK_MS } from "./schedule/activity.ts";
+import { type Activity, QUIET_CHECK_MS } from "./schedule/activity.ts";
 import { DryRun } from "./scripts/dry-run.ts";
 import { Distance } from "./distance.ts";
 import { faultOf } from "./faults.ts";
@@ -48,10 +47,8 @@ export interface RedisNodeEvents {
   readonly changed: () => void;
   /** The node's background work (`stepFacts`) may have changed, although its standing has not. */
   readonly needsChanged: () => void;
-  /** Called with each request. */
-  used(): void;
-  /** Undefined if the locker keeps no list of nodes in use (G17). */
-  lists(): Pick<ListWatch, "checked" | "refusal"> | undefined;
+  /** Is told of each request. */
+  readonly activity: Pick<Activity, "use">;
 }
 
 export interface RedisNodeTerms extends NodeTerms {
@@ -79,11 +76,12 @@ export class RedisNode implements LockNode {
   readonly scripts: ScriptCalls;
   /** From a request that finds the server voting until the fleet's next change: requests are sent without a look at the standing (G21). */
   hasPermit = false;
+  /** Set by its fleet, if the locker keeps a list of nodes in use (G17). */
+  lists: Pick<ListWatch, "checked" | "refusal"> | undefined;
   readonly #connection: Connection;
   readonly #clock: Clock;
   readonly #terms: RedisNodeTerms;
   readonly #events: RedisNodeEvents;
-  readonly #sender: Sender;
   readonly #readings: ServerReadings;
   readonly #renewal: MandateRenewal;
   readonly #pendingReleases: PendingReleases;
@@ -112,7 +110,6 @@ export class RedisNode implements LockNode {
     this.#distance =
       safety.serverMode === "cluster" ? undefined : new Distance(safety, this.#replyWatch, noteTrip);
     this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
-    this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.scripts.send };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };
     this.#readings = new ServerReadings(connection, where, clock, {
       read: (server) => this.#onReading(this.#dryRun?.overlaid(server) ?? server),
@@ -124,11 +121,7 @@ export class RedisNode implements LockNode {
       refused: (error) => this.#onRefusedReading(error),
     });
     this.#spent = new SpentRecords(connection, this.scripts.memory, terms, clock);
-    this.#pendingReleases = new PendingReleases(
-      clock,
-      (request, reply) => this.ask(request, reply),
-      events.needsChanged,
-    );
+    this.#pendingReleases = new PendingReleases(clock, this, events.needsChanged);
   }
 
   get name(): string {
@@ -183,7 +176,7 @@ export class RedisNode implements LockNode {
   }
 
   get isFlushed(): boolean {
-    return this.#connection.isReady && this.#sender.unwritten === 0;
+    return this.#connection.isReady && this.scripts.unwritten === 0;
   }
 
   /** Whether one request may extend several locks. Not in a cluster, where each lock has the node of its slot. */
@@ -255,21 +248,23 @@ export class RedisNode implements LockNode {
     const { server } = this.#connection;
     this.#pendingReleases.close((request) => server && this.#handReleaseTo(server, request));
     await this.#spent.close();
-    this.#connection.server?.queue.drain(this.#sender);
+    this.#connection.server?.queue.drain(this.scripts);
     this.#replyWatch.close();
     await this.#connection.close();
   }
 
   ask(request: Request, reply: (vote: Vote) => void): void {
-    this.#events.used();
-    if ("tauUs" in request)
-      return this.#askForLock(
-        request,
-        this.#events.lists()?.checked(this.guard.index, request, reply) ?? reply,
-      );
+    this.#events.activity.use();
+    if ("tauUs" in request) {
+      reply = this.lists?.checked(this.guard.index, request, reply) ?? reply;
+      const standing = this.standingForLock();
+      if (standing.withholds !== undefined) return this.#withhold(standing, request, reply);
+      this.#renewal.noteRequest();
+    }
     // A release needs no admission: it only removes what its sender wrote.
-    if (!this.#connection.isReady) return this.#replyUnsent(reply, this.scripts.notConnected());
-    this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
+    else if (!this.#connection.isReady) return this.#replyUnsent(reply, this.scripts.notConnected());
+    this.#connection.server?.queue.put(this.scripts, this.guard.encode(request), reply);
+    if (request.op === "acquire") this.#spent.note(request);
   }
 
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
@@ -424,7 +419,7 @@ export class RedisNode implements LockNode {
       refusal: this.scripts.refusal,
       isFull: this.scripts.memory.isFull,
       distance: this.#distance,
-      rivalList: this.#events.lists()?.refusal,
+      rivalList: this.lists?.refusal,
       address: () => this.#primaryAddress ?? this.name,
     };
   }
@@ -434,10 +429,9 @@ export class RedisNode implements LockNode {
     return this.#connection.isReady ? this.#connection.server?.primaryAddress : undefined;
   }
 
-  #askForLock(request: Request, reply: (vote: Vote) => void): void {
-    const standing = this.standingForLock();
+  /** Answers for a server that may not vote, unless the request continues a lease in its quarantine (E4). */
+  #withhold(standing: Standing, request: Request, reply: (vote: Vote) => void): void {
     const { withholds } = standing;
-    if (withholds === undefined) return this.#queueForLock(request, reply);
     const withheld = withheldVote(standing, this.#clock.coarseNow(), this.#terms.nodeTime);
     const extension = withholds === "quarantined" && this.guard.extendInQuarantine(request, withheld, reply);
     if (extension) {
@@ -448,12 +442,6 @@ export class RedisNode implements LockNode {
     // An admitted node stops voting after `staleAfterMs` without contact, until a new reading has been judged (G7).
     if (standing.kind === "recovering" && this.guard.status.kind === "admitted") void this.reread();
     this.#replyUnsent(reply, withheld);
-  }
-
-  #queueForLock(request: Request, reply: (vote: Vote) => void): void {
-    this.#renewal.noteRequest();
-    if (request.op === "acquire") this.#spent.note(request);
-    this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
   }
 
   #replyUnsent<Reply>(reply: (vote: Reply) => void, vote: Reply): void {
@@ -489,7 +477,7 @@ export class RedisNode implements LockNode {
     if (this.#connection.isReady) scripts.recheckRefusal();
     this.#pendingReleases.collect();
     this.#spent.collect();
-    if (this.#spent.needsCheckUps) this.#events.used();
+    if (this.#spent.needsCheckUps) this.#events.activity.use();
   }
 
   /** A connection that ended reports its end itself, with a better reason. */

@@ -3,6 +3,7 @@
  * Trusted: the kernel relies on this file to report each node's reply to a read once, and as that node's, since an adoption relies on
  * it (spec/audit.md).
  */
+import type { Instant } from "../clock/clock.ts";
 import { reliableMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";
 import type { Waiter } from "../node/lock-node.ts";
@@ -14,9 +15,9 @@ import type { AttemptOptions, Denial, HandOver, LockProtocol } from "./contract.
 import { denialOf, queuedDenial } from "./denial.ts";
 import { extendTogether } from "./extend-together.ts";
 import { handOver } from "./hand-over.ts";
-import type { Grant, HeldLock, VotedLock } from "./held-lock.ts";
+import type { Grant, HeldLock, ReleaseReport, VotedLock } from "./held-lock.ts";
 import { Queueing } from "./queueing.ts";
-import { release } from "./release.ts";
+import { Release } from "./release.ts";
 import { isClockVote } from "./report.ts";
 import { attemptTimeoutMs } from "./silence.ts";
 import type { Tally } from "./tally.ts";
@@ -31,55 +32,76 @@ export interface ProtocolContext extends ClientContext {
   readonly extensionLimit: AttemptLimit;
 }
 
-export class VotingProtocol implements LockProtocol {
-  readonly #context: ProtocolContext & KernelContext;
+export class VotingProtocol implements LockProtocol, KernelContext {
+  readonly voters: ProtocolContext["voters"];
+  readonly shardName: string;
+  readonly rules: ProtocolContext["rules"];
+  readonly clock: ProtocolContext["clock"];
+  readonly entropy: ProtocolContext["entropy"];
+  readonly nodeTime: ProtocolContext["nodeTime"];
+  readonly proposals: ProtocolContext["proposals"];
+  readonly attemptLimit: AttemptLimit;
+  readonly extensionLimit: AttemptLimit;
   #queued: Denial | undefined;
-  readonly #freeUnusedSlot = (): void => this.#context.attemptLimit.freeSlot(-Infinity);
+  readonly #freeUnusedSlot = (): void => this.attemptLimit.freeSlot(-Infinity);
 
   constructor(context: ProtocolContext) {
-    const { clock, extensionLimit, rules, voters } = context;
-    this.#context = {
-      ...context,
-      release: (lock, beganAt, endsAt) => release(context, lock, beganAt, endsAt),
-      readAll: (nodeKeys, onReply) => readAll(voters.nodes, nodeKeys, clock, rules.nodeTimeoutMs, onReply),
-      async limitExtension(extend, weight) {
-        if (extensionLimit.hasRoom) extensionLimit.takeSlot(weight);
-        else await extensionLimit.waitForSlot(weight);
-        const outcome = await extend();
-        const { tally } = outcome;
-        if (tally?.won === false) narrow(extensionLimit, tally);
-        extensionLimit.freeSlot(tally?.t0 ?? -Infinity, weight);
-        return outcome;
-      },
-    };
+    this.voters = context.voters;
+    this.shardName = context.shardName ?? "";
+    this.rules = context.rules;
+    this.clock = context.clock;
+    this.entropy = context.entropy;
+    this.nodeTime = context.nodeTime;
+    this.proposals = context.proposals;
+    this.attemptLimit = context.attemptLimit;
+    this.extensionLimit = context.extensionLimit;
   }
 
   attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial> {
-    const { attemptLimit } = this.#context;
+    const { attemptLimit } = this;
     if (!attemptLimit.hasRoom && options?.bypassesLimit !== true)
       return attemptLimit.waitForSlot().then(() => this.#start(request, options));
     attemptLimit.takeSlot();
     return this.#start(request, options);
   }
 
+  release(lock: HeldLock, beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport> {
+    return new Release(this, lock, beganAt, endsAt).report;
+  }
+
+  async limitExtension<T extends { readonly tally?: Tally | undefined }>(
+    extend: () => Promise<T>,
+    weight?: number,
+  ): Promise<T> {
+    const { extensionLimit } = this;
+    if (extensionLimit.hasRoom) extensionLimit.takeSlot(weight);
+    else await extensionLimit.waitForSlot(weight);
+    const outcome = await extend();
+    const { tally } = outcome;
+    if (tally?.won === false) narrow(extensionLimit, tally);
+    extensionLimit.freeSlot(tally?.t0 ?? -Infinity, weight);
+    return outcome;
+  }
+
+  readAll(...[nodeKeys, onReply]: Parameters<KernelContext["readAll"]>): Promise<void> {
+    return readAll(this.voters.nodes, nodeKeys, this.clock, this.rules.nodeTimeoutMs, onReply);
+  }
+
   adopt(detached: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
-    return adopt(this.#context, detached, ttlMs, minValidityMs);
+    return adopt(this, detached, ttlMs, minValidityMs);
   }
 
   handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
-    this.#context.attemptLimit.takeSlot(); // A handover never waits for a slot, or the key would sit idle (C8).
-    return handOver(from as VotedLock, request, new Plan(this.#context, request));
+    this.attemptLimit.takeSlot(); // A handover never waits for a slot, or the key would sit idle (C8).
+    return handOver(from as VotedLock, request, new Plan(this, request));
   }
 
   get extendTogether(): LockProtocol["extendTogether"] {
-    if (!this.#context.voters.nodes.every((node) => node.extendsTogether === true)) return undefined;
+    if (!this.voters.nodes.every((node) => node.extendsTogether === true)) return undefined;
     return async (due, ttlMs) => {
       for (let repeats = 0; repeats <= LATE_REPEATS; repeats++) {
         const extend = () => extendTogether(due() as VotedLock[], ttlMs);
-        const { tally } = await this.#context.limitExtension(
-          extend,
-          Math.ceil(due().length * BATCHED_WEIGHT),
-        );
+        const { tally } = await this.limitExtension(extend, Math.ceil(due().length * BATCHED_WEIGHT));
         if (tally === undefined || tally.won || !tally.votes.some(isClockVote)) return;
       }
     };
@@ -87,17 +109,16 @@ export class VotingProtocol implements LockProtocol {
 
   /** The call has its slot in the limit. It makes no attempt if it has ended meanwhile, or starts in the nodes' queue (Q5). */
   #start(request: AttemptRequest, options: AttemptOptions | undefined): Promise<Grant | Denial> {
-    const context = this.#context;
     if (options?.hasEnded === true) {
       // Not at once: the next call would start, and draining 100,000 ended calls in one turn would delay extensions.
-      context.clock.whenRead(this.#freeUnusedSlot);
+      this.clock.whenRead(this.#freeUnusedSlot);
       return new Promise<never>(() => {});
     }
     if (options?.startsInQueue?.(this.#freeUnusedSlot) === true) {
-      this.#queued ??= queuedDenial(context);
+      this.#queued ??= queuedDenial(this);
       return Promise.resolve(this.#queued);
     }
-    return attempt(context, request, new Plan(context, request, options));
+    return attempt(this, request, new Plan(this, request, options));
   }
 }
 

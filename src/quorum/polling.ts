@@ -4,7 +4,7 @@
  * refuses: see contest.ts.
  */
 import type { Clock } from "../clock/clock.ts";
-import type { LockNode, Vote } from "../node/lock-node.ts";
+import type { Faulted, LockNode, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/majority.ts";
 import { Contest } from "./contest.ts";
 import type { Poll, Voters } from "./context.ts";
@@ -26,24 +26,10 @@ export class Quorum implements Voters {
   }
 
   poll(tally: Tally, poll: Poll): Promise<void> {
-    return new Promise((resolve) => {
-      const { nodes, patience } = this;
-      const round = new Round(this.#clock, tally, (timeout) => {
-        if (timeout !== undefined) for (const index of tally.silentNodes()) patience.late.add(index);
-        resolve(tally.close(timeout));
-      });
-      let contest: Contest | undefined;
-      const contested = () => (contest ??= new Contest(this.#clock, round, tally, poll, patience));
-      const onVote = (vote: Vote, index: number): void => {
-        if (patience.late.size > 0 && tally.asked[index] === true) patience.late.delete(index);
-        if (round.hasEnded) return;
-        if (contest !== undefined || vote.kind === "refused") contested().onVote(vote);
-        else if (tally.isClosed) round.end();
-      };
-      if (poll.breaksTie === true) contested().breakTie(this.#tiebreakOrder(), onVote);
-      else tally.askAll(onVote);
-      round.wait(nodes, poll);
-    });
+    const round = new QuorumRound(this.#clock, tally, poll, this.patience);
+    if (poll.breaksTie === true) round.contest.breakTie(this.#tiebreakOrder(), round.onVote);
+    else tally.askAll(round.onVote);
+    return round.wait(this.nodes, poll);
   }
 
   /** Responsive nodes by run id, an order that all clients share. */
@@ -53,5 +39,36 @@ export class Quorum implements Voters {
     return [...nodes.keys()]
       .filter((index) => nodes[index]?.isHealthy === true && !patience.late.has(index))
       .sort((a, b) => (identity(a) < identity(b) ? -1 : 1));
+  }
+}
+
+class QuorumRound extends Round {
+  readonly #tally: Tally;
+  readonly #poll: Poll;
+  readonly #patience: NodePatience;
+  #contest: Contest | undefined;
+
+  constructor(clock: Clock, tally: Tally, poll: Poll, patience: NodePatience) {
+    super(clock, tally);
+    this.#tally = tally;
+    this.#poll = poll;
+    this.#patience = patience;
+  }
+
+  get contest(): Contest {
+    return (this.#contest ??= new Contest(this.clock, this, this.#tally, this.#poll, this.#patience));
+  }
+
+  readonly onVote = (vote: Vote, index: number): void => {
+    const { late } = this.#patience;
+    if (late.size > 0 && this.#tally.asked[index] === true) late.delete(index);
+    if (this.hasEnded) return;
+    if (this.#contest !== undefined || vote.kind === "refused") this.contest.onVote(vote);
+    else if (this.#tally.isClosed) this.end();
+  };
+
+  override end(timeout?: Faulted): void {
+    if (timeout !== undefined) for (const index of this.#tally.silentNodes()) this.#patience.late.add(index);
+    super.end(timeout);
   }
 }

@@ -6,35 +6,38 @@ import type { Poll } from "./context.ts";
 import { silenceEnds } from "./silence.ts";
 
 /** The votes on an acquire or extension (tally.ts), or the confirmations of a release (release.ts). */
-export interface Count {
+export interface Count<Result> {
   /** When the nodes were asked. */
   readonly t0: Instant;
   /** How many more votes it takes to be worth the wait. Default 1. */
   readonly missing?: number;
   silentNodes(): number[];
+  /** Called once. `timeout`: what the silent nodes count as, if the round has timed out. */
+  close(timeout?: Faulted): Result;
 }
 
-export class Round {
+export class Round<Result = void> {
   hasEnded = false;
-  readonly #clock: Clock;
-  readonly #count: Count;
-  readonly #onEnd: (timeout: Faulted | undefined) => void;
+  protected readonly clock: Clock;
+  readonly #count: Count<Result>;
+  #resolve!: (result: Result) => void;
+  readonly #result = new Promise<Result>((resolve) => (this.#resolve = resolve));
   #timer: Timer | undefined;
   #endsAt: Instant = Infinity;
 
-  constructor(clock: Clock, count: Count, onEnd: (timeout: Faulted | undefined) => void) {
-    this.#clock = clock;
+  constructor(clock: Clock, count: Count<Result>) {
+    this.clock = clock;
     this.#count = count;
-    this.#onEnd = onEnd;
   }
 
-  /** Call once the request is on its way, so that the nodes work meanwhile. */
-  wait(nodes: readonly LockNode[], poll: Poll): void {
+  /** Call once the request is on its way, so that the nodes work meanwhile. Never rejects. */
+  wait(nodes: readonly LockNode[], poll: Poll): Promise<Result> {
     this.waitUntil(this.#count.t0 + poll.timeoutMs, () => {
       // A timer this late means that the process was paused, and may only just have written its request.
-      const now = this.#clock.coarseNow();
+      const now = this.clock.coarseNow();
       this.#waitForBusy(nodes, poll, now - this.#endsAt > poll.timeoutMs / 4 ? now : -Infinity);
     });
+    return this.#result;
   }
 
   /** Can only bring the end forward. */
@@ -42,20 +45,20 @@ export class Round {
     if (this.hasEnded || instant >= this.#endsAt) return;
     this.#endsAt = instant;
     this.#timer?.cancel();
-    this.#timer = deadline(this.#clock, instant, onTimeout);
+    this.#timer = deadline(this.clock, instant, onTimeout);
   }
 
   end(timeout?: Faulted): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
     this.#timer?.cancel();
-    this.#onEnd(timeout);
+    this.#resolve(this.#count.close(timeout));
   }
 
   /** A node that replies to other requests is busy, not dead. Waits while enough of them are left to supply the missing votes. */
   #waitForBusy(nodes: readonly LockNode[], poll: Poll, writtenAt: Instant): void {
     const { t0, missing = 1 } = this.#count;
-    const now = this.#clock.coarseNow();
+    const now = this.clock.coarseNow();
     const heard = this.#count.silentNodes().map((index) => nodes[index]?.heardAt ?? -Infinity);
     const ends = heard.map((at) => silenceEnds(Math.max(at, writtenAt), poll, t0));
     const endsAt = ends.sort((a, b) => b - a)[missing - 1] ?? -Infinity;

@@ -16,10 +16,8 @@ export class Single implements Voters {
   }
 
   poll(tally: Tally, poll: Poll): Promise<void> {
-    return new Promise((resolve) => {
-      const round = new Round(this.#clock, tally, (timeout) => resolve(tally.close(timeout)));
-      tally.askAll(() => round.end());
-      round.wait(this.nodes, poll);
-    });
+    const round = new Round(this.#clock, tally);
+    tally.askAll(() => round.end());
+    return round.wait(this.nodes, poll);
   }
 }

@@ -24,7 +24,7 @@ import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
-import type { Wire } from "../../node/wire/wire.ts";
+import { type Wire, wireOf } from "../../node/wire/wire.ts";
 import type { ReplicaWaits } from "../../redis/requests/replica-waits.ts";
 import { quarantineOf, uncheckedQuarantineEndUs } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
@@ -98,6 +98,8 @@ export class NodeGuard {
   readonly transport: Transport;
   readonly terms: SafetyTerms;
   readonly clock: Clock;
+  readonly markerKey: string;
+  readonly waitingKey: Wire;
   readonly index: number;
   readonly fleetSize: number;
   /** Set only by holdfast/redlock, where each database of a server has its own vote. Otherwise a server has one (G2). */
@@ -120,7 +122,6 @@ export class NodeGuard {
   refusesInfo = false;
   #replicas: ReplicaWatch;
   readonly #nodeTime: NodeTerms["nodeTime"];
-  readonly #markerKey: string;
   readonly #callKeys: codec.CallKeys;
   readonly #keysWithoutList: codec.CallKeys;
   #head: Wire;
@@ -148,7 +149,8 @@ export class NodeGuard {
     this.terms = safety;
     this.#nodeTime = terms.nodeTime;
     this.clock = clock;
-    this.#markerKey = ownKeys.marker;
+    this.markerKey = ownKeys.marker;
+    this.waitingKey = wireOf([ownKeys.waiting]);
     this.#callKeys = codec.callKeysOf(ownKeys, Number.isFinite(terms.forgetAfterMs));
     this.#keysWithoutList = codec.callKeysOf(ownKeys);
     this.#head = this.unadmittedHead = this.headFor(undefined, 0);
@@ -262,7 +264,7 @@ export class NodeGuard {
    * because each locker checks the incarnation's start again on the reply, in admission.ts (G6).
    */
   admitCall(request: AdmitRequest): { readonly name: string; readonly call: () => Wire } {
-    const [marker, { clockWindowMs }] = [this.#markerKey, this.terms];
+    const [marker, { clockWindowMs }] = [this.markerKey, this.terms];
     const facts = this.skipsInfo ? { isAll: true, evictedKeys: this.server?.evictedKeys } : { isAll: false };
     const name = JSON.stringify([marker, clockWindowMs, facts, { ...request, tauUs: 0, notBeforeUs: 0 }]);
     return {

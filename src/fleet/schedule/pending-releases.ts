@@ -11,7 +11,9 @@ interface PendingRelease {
   readonly until: Instant;
 }
 
-type Ask = (request: ReleaseRequest, reply: (vote: Vote) => void) => void;
+interface Asked {
+  ask(request: ReleaseRequest, reply: (vote: Vote) => void): void;
+}
 
 /** Beyond this many, the oldest locks are left to expire. A process may hold 100,000, and lose its server. */
 const RELEASES_MAX = 100_000;
@@ -20,16 +22,16 @@ export const RETRIES_MAX = 500;
 
 export class PendingReleases {
   readonly #clock: Clock;
-  readonly #ask: Ask;
+  readonly #node: Asked;
   readonly #onFirst: () => void;
   #releases = new Set<PendingRelease>();
   /** Set by `close`. */
   #leave: ((request: ReleaseRequest) => void) | undefined;
 
   /** Calls `onFirst` when a release is kept while no other is. next-step.ts says when they are repeated. */
-  constructor(clock: Clock, ask: Ask, onFirst: () => void) {
+  constructor(clock: Clock, node: Asked, onFirst: () => void) {
     this.#clock = clock;
-    this.#ask = ask;
+    this.#node = node;
     this.#onFirst = onFirst;
   }
 
@@ -39,7 +41,7 @@ export class PendingReleases {
 
   /** `reply` gets only the first vote. */
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
-    this.#ask(request, (vote) => {
+    this.#node.ask(request, (vote) => {
       if (!isFinal(vote)) this.#keep({ request, until });
       reply(vote);
     });
@@ -54,7 +56,7 @@ export class PendingReleases {
       this.#releases.delete(release);
       asked++;
       // One last try: the clock may have jumped past `until` while the lock still exists.
-      if (now >= release.until) this.#ask(release.request, () => {});
+      if (now >= release.until) this.#node.ask(release.request, () => {});
       else this.ensureReleased(release.request, release.until, () => {});
     }
   }

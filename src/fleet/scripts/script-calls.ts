@@ -13,12 +13,13 @@ import {
 } from "../../redis/mandate/record.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
 import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
-import type { Answer } from "../../node/wire/batch.ts";
+import type { Answer, Batch } from "../../node/wire/batch.ts";
 import { decodeAdmission, decodeSnapshot } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
 import { noOpFor } from "../../node/wire/upkeep-codec.ts";
-import { type Wire, wireOf } from "../../node/wire/wire.ts";
+import type { Wire } from "../../node/wire/wire.ts";
 import { type Connection, ConnectionEndedError } from "../../redis/connection.ts";
+import type { Sender } from "../../redis/requests/request-queue.ts";
 import { withRemedy } from "../../redis/remedies.ts";
 import { isMendedByRedial, type Trouble, troubleOf } from "../../redis/trouble.ts";
 import type { NodeGuard, NodeTerms, VoteCall } from "../guard/node-guard.ts";
@@ -43,20 +44,28 @@ export interface Caller {
   ownFault?(error: unknown): Faulted | undefined;
 }
 
-export class ScriptCalls {
+/** What a call asked of the server, and on which session. */
+interface Sent {
+  readonly session: number;
+  readonly skipsInfo: boolean;
+  readonly hasList: boolean;
+}
+
+export class ScriptCalls implements Sender {
+  readonly batches: Batch[] = [];
+  unwritten = 0;
+  readonly isOnly: boolean;
   readonly memory: ServerMemory = new ServerMemory();
   readonly #connection: Connection;
   readonly #guard: NodeGuard;
-  readonly #own: Caller;
   readonly #nodeTime: NodeTerms["nodeTime"];
   readonly #clock: Clock;
   #refusal: Refusal | undefined;
 
-  constructor(connection: Connection, guard: NodeGuard, { ownKeys, nodeTime }: NodeTerms, clock: Clock) {
+  constructor(connection: Connection, guard: NodeGuard, { nodeTime }: NodeTerms, clock: Clock) {
     this.#connection = connection;
     this.#guard = guard;
-    const vote: Caller["vote"] = (requests, answer) => guard.vote(requests, answer);
-    this.#own = { markerKey: ownKeys.marker, waitingKey: wireOf([ownKeys.waiting]), vote };
+    this.isOnly = guard.fleetSize === 1;
     this.#nodeTime = nodeTime;
     this.#clock = clock;
   }
@@ -72,7 +81,8 @@ export class ScriptCalls {
 
   /** Tries whether a server that refused a whole call takes one again. */
   recheckRefusal(): void {
-    const { noOp, caller = this.#own } = this.#refusal ?? {};
+    const noOp = this.#refusal?.noOp;
+    const caller: Caller = this.#refusal?.caller ?? this.#guard;
     if (noOp !== undefined)
       this.run(
         caller.vote([noOp], () => {}),
@@ -81,13 +91,13 @@ export class ScriptCalls {
   }
 
   /** Takes a batch from the queue. */
-  readonly send = (requests: Requests, answer: Answer, caller: Caller = this.#own): void => {
+  send(requests: Requests, answer: Answer, caller: Caller = this.#guard): void {
     if (!this.#connection.isReady)
       return nextMicrotask(() => answer(requests.map(() => this.notConnected())));
     const only = requests.length === 1 && this.#refusal === undefined ? requests[0] : undefined;
     if (only?.opcodes === codec.LONE_RELEASE) this.#release(only, answer, caller);
     else this.run(caller.vote(requests, answer), caller);
-  };
+  }
 
   get hasLoggedIn(): boolean {
     return this.#guard.wasAdmitted || this.#connection.hasInheritedLogin === true;
@@ -99,33 +109,38 @@ export class ScriptCalls {
     return unsent("unreachable", `not connected: ${withRemedy(lastError)}`, standing);
   }
 
-  run({ wire, requests, answer, decode }: VoteCall, caller: Caller = this.#own): void {
+  run(call: VoteCall, caller: Caller = this.#guard): void {
     const { session } = this.#connection;
-    const { skipsInfo, sessionWithoutList } = this.#guard;
-    const fail = (fault: Faulted) => answer(requests.map(() => fault));
+    const { skipsInfo } = this.#guard;
+    const hasList = this.#guard.sessionWithoutList !== session;
     this.#connection.run(
       VOTE,
-      wire,
-      (reply) => {
-        const isRoutine = typeof reply === "number" && this.#refusal === undefined && !this.memory.isFull;
-        const onVotes: Answer | undefined = isRoutine
-          ? undefined
-          : (votes) => this.#onVotes(requests, votes, session, caller);
-        if (!decode(reply, onVotes)) fail(oddReply(reply));
-      },
-      (error) => {
-        const own = caller.ownFault?.(error);
-        if (own !== undefined) return fail(own);
-        const trouble = troubleOf(error);
-        const canAskForLess =
-          (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) ||
-          (sessionWithoutList !== session && this.#doesWithoutList(trouble.cause, session));
-        if (canAskForLess) return this.run(caller.vote(requests, answer), caller);
-        if (!(error instanceof ConnectionEndedError))
-          this.#noteRefusal({ ...trouble, noOp: requests[0] && noOpFor(requests[0]), caller }, session);
-        fail(faultOf(error, trouble));
-      },
+      call.wire,
+      (reply) => this.#onReply(reply, call, caller, session),
+      (error) => this.#onError(error, call, caller, { session, skipsInfo, hasList }),
     );
+  }
+
+  #onReply(reply: unknown, call: VoteCall, caller: Caller, session: number): void {
+    const isRoutine = typeof reply === "number" && this.#refusal === undefined && !this.memory.isFull;
+    const isDecoded = isRoutine
+      ? call.decode(reply)
+      : call.decode(reply, (votes) => this.#onVotes(call.requests, votes, session, caller));
+    if (!isDecoded) fail(call, oddReply(reply));
+  }
+
+  #onError(error: unknown, call: VoteCall, caller: Caller, { session, skipsInfo, hasList }: Sent): void {
+    const { requests, answer } = call;
+    const own = caller.ownFault?.(error);
+    if (own !== undefined) return fail(call, own);
+    const trouble = troubleOf(error);
+    const canAskForLess =
+      (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) ||
+      (hasList && this.#doesWithoutList(trouble.cause, session));
+    if (canAskForLess) return this.run(caller.vote(requests, answer), caller);
+    if (!(error instanceof ConnectionEndedError))
+      this.#noteRefusal({ ...trouble, noOp: requests[0] && noOpFor(requests[0]), caller }, session);
+    fail(call, faultOf(error, trouble));
   }
 
   async admit(request: AdmitRequest): Promise<AdmitReply | Faulted> {
@@ -156,7 +171,7 @@ export class ScriptCalls {
   inspect(
     keys: readonly string[],
     reply: (snapshot: NodeSnapshot | Faulted) => void,
-    caller: Caller = this.#own,
+    caller: Caller = this.#guard,
   ): void {
     const { session } = this.#connection;
     this.#connection.run(
@@ -237,7 +252,7 @@ export class ScriptCalls {
       Object.assign(vote, trouble);
       if (isMendedByRedial(trouble.cause)) this.#noteRefusal({ ...trouble, noOp: undefined }, session);
     }
-    if (vote.kind !== "refused" || caller !== this.#own) return;
+    if (vote.kind !== "refused" || caller !== this.#guard) return;
     // Its clock has stepped back into its quarantine (G21).
     if (vote.reason === "quarantined") this.#guard.host.changed();
     if (vote.reason !== "unadmitted") return;
@@ -252,4 +267,8 @@ export class ScriptCalls {
     this.#guard.host.changed();
     if (isMendedByRedial(refusal.cause)) this.#connection.redial(refusal.cause);
   }
+}
+
+function fail({ requests, answer }: VoteCall, fault: Faulted): void {
+  answer(requests.map(() => fault));
 }

@@ -7,19 +7,19 @@ import type { Vote } from "../lock-node.ts";
 import type { EncodedRequest } from "./script-codec.ts";
 
 export type Answer = (votes: readonly Vote[]) => void;
-export type Send = (requests: readonly EncodedRequest[], answer: Answer) => void;
 
 export class Batch {
   // No literals: V8 pretenures those in a burst, and each then keeps its calls alive (30 % more CPU for 100,000 acquires).
-  readonly #requests = Array<EncodedRequest>();
+  readonly requests: EncodedRequest[] = Array<EncodedRequest>();
   readonly #replies = Array<(vote: Vote) => void>();
 
   #locks = 0;
   #keys = 0;
+  #isAnswered = false;
 
   /** The number of requests. */
   get size(): number {
-    return this.#requests.length;
+    return this.requests.length;
   }
 
   /** A batched extension (K3) is one request for many locks. */
@@ -35,19 +35,16 @@ export class Batch {
   add(request: EncodedRequest, reply: (vote: Vote) => void): void {
     this.#locks += request.letter.length;
     this.#keys += request.keyCount;
-    this.#requests.push(request);
+    this.requests.push(request);
     this.#replies.push(reply);
   }
 
-  send(send: Send, onReply: () => void): void {
-    const { length } = this.#requests;
-    let isAnswered = false;
-    send(this.#requests, (votes) => {
-      assert(!isAnswered, "a script call was answered twice");
-      if (votes.length !== length) throw new Error(`bug: ${votes.length} votes for ${length} requests`);
-      isAnswered = true;
-      onReply();
-      votes.forEach((vote, index) => this.#replies[index]?.(vote));
-    });
+  answer(votes: readonly Vote[]): void {
+    const { length } = this.#replies;
+    assert(!this.#isAnswered, "a script call was answered twice");
+    if (votes.length !== length) throw new Error(`bug: ${votes.length} votes for ${length} requests`);
+    this.#isAnswered = true;
+    let index = 0;
+    for (const vote of votes) this.#replies[index++]?.(vote);
   }
 }

@@ -3,7 +3,7 @@
  * Trusted: the kernel relies on this file to give each request its own reply (spec/audit.md).
  */
 import { nextMicrotask } from "../../clock/clock.ts";
-import { Batch, type Send } from "../../node/wire/batch.ts";
+import { type Answer, Batch } from "../../node/wire/batch.ts";
 import { LOCKS_PER_CALL_MAX } from "../../node/wire/commands.ts";
 import { notAsked } from "../../node/faults.ts";
 import type { Vote } from "../../node/lock-node.ts";
@@ -24,7 +24,7 @@ export interface Sender {
   unwritten: number;
   /** Whether its locker has no other node. */
   readonly isOnly: boolean;
-  readonly send: Send;
+  send(requests: readonly EncodedRequest[], answer: Answer): void;
 }
 
 export class RequestQueue {
@@ -83,9 +83,10 @@ export class RequestQueue {
     this.#written += size;
     this.sending = { mayWait: this.#senders.size > 0, isOnly: sender.isOnly };
     if (sender.unwritten > 0) this.#senders.add(sender);
-    batch.send(sender.send, () => {
+    sender.send(batch.requests, (votes) => {
       this.#written -= size;
       this.#planFlush();
+      batch.answer(votes);
     });
   }
 }

@@ -17,7 +17,7 @@ function setUp(says: (asked: number, nowUs: number) => Vote) {
     const vote = says(++state.asked, nowUs());
     queueMicrotask(() => reply(vote));
   };
-  const pending = new PendingReleases(clock, ask, () => state.firsts++);
+  const pending = new PendingReleases(clock, { ask }, () => state.firsts++);
   /** Repeats them every 250 ms, as the schedule does. */
   const pass = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 250) {

@@ -65,8 +65,7 @@ function nodeOver(
       read: (_guard, found) => read(found),
       changed: () => {},
       needsChanged: () => {},
-      used: () => {},
-      lists: () => undefined,
+      activity: { use: () => {} },
     },
   );
 }

@@ -65,7 +65,7 @@ test.each([{ asked: keysOf(["k", "other"]) }, { asked: keysOf(["k"], true) }, { 
 test("a lock can't be released, handed over or detached while its lease is valid", async () => {
   const { clock, nodes, protocol, lock, lease } = await acquire();
   lease().lose("closed"); // The holder still has the rest of the validity.
-  await expect(lock.release()).rejects.toThrow("under a valid lease");
+  expect(() => lock.release()).toThrow("under a valid lease");
   await expect(protocol.handOver(lock, REQUEST)).rejects.toThrow("under a valid lease");
   expect(() => lock.end("detached")).toThrow("under a valid lease");
   await clock.advance(10);
@@ -75,7 +75,7 @@ test("a lock can't be released, handed over or detached while its lease is valid
 test("a detached lock can't be released or extended (H1)", async () => {
   const { nodes, lock } = await acquire();
   lock.end("detached");
-  await expect(lock.release()).rejects.toThrow("released and detached");
+  expect(() => lock.release()).toThrow("released and detached");
   expect(await lock.extend(TTL_MS)).toMatchObject({ kind: "lost" });
   expect(nodes[0]?.asked).toEqual(["acquire"]);
 });

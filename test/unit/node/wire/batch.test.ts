@@ -2,7 +2,6 @@ import { expect, test } from "vitest";
 
 import { Batch } from "../../../../src/node/wire/batch.ts";
 import { failed } from "../../../../src/node/faults.ts";
-import type { Vote } from "../../../../src/node/lock-node.ts";
 import { EncodedRequest } from "../../../../src/node/wire/script-codec.ts";
 
 test("a batch counts its requests, locks and keys, and gives each request its own vote", () => {
@@ -13,23 +12,14 @@ test("a batch counts its requests, locks and keys, and gives each request its ow
     batch.add(request, (vote) => heard.push(`${letter} ${"detail" in vote && vote.detail}`));
   }
   expect(batch).toMatchObject({ size: 2, locks: 3, keys: 6 });
-  batch.send(
-    (_, answer) => answer([failed("first"), failed("second")]),
-    () => heard.push("reply"),
-  );
-  expect(heard).toEqual(["reply", "a first", "ee second"]);
+  batch.answer([failed("first"), failed("second")]);
+  expect(heard).toEqual(["a first", "ee second"]);
 });
 
 test("throws if a batch gets two replies or the wrong number of votes", () => {
   const batch = new Batch();
   batch.add(new EncodedRequest(), () => {});
-  const answerWith =
-    (...calls: Vote[][]) =>
-    () =>
-      batch.send(
-        (_, answer) => calls.forEach(answer),
-        () => {},
-      );
-  expect(answerWith([])).toThrow("0 votes for 1 requests");
-  expect(answerWith([failed("first")], [failed("again")])).toThrow("answered twice");
+  expect(() => batch.answer([])).toThrow("0 votes for 1 requests");
+  batch.answer([failed("first")]);
+  expect(() => batch.answer([failed("again")])).toThrow("answered twice");
 });
