@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { filesIn } from "./sources.mjs";
 
-/** @param {string} root the repository, or an installed package */
+/** @param {string} root the repository */
 export const kernelFiles = (root = ".") => filesMarked("Kernel", root);
 
 /** @param {string} root */

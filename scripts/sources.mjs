@@ -14,7 +14,7 @@ export const SHIPPED = ["src", "lab", "cli"];
  *
  * @param {string} folder relative to the repository
  * @param {string} ending
- * @param {string} root another repository, or an installed package
+ * @param {string} root another repository
  * @returns {string[]} paths relative to the repository, with forward slashes
  */
 export function filesIn(folder, ending, root = repository) {

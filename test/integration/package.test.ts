@@ -39,7 +39,6 @@ let packed: Packed;
 const NEIGHBOURS = [
   "ioredis",
   "cluster-key-slot",
-  "uuid",
   "prom-client",
   "@opentelemetry/api",
   "redis",
@@ -95,7 +94,7 @@ test("the package contains the required files, and no tests", () => {
   for (const file of shims) expect(files).toContain(`dist/commonjs/${file}`);
   expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual(["benchmarks/results.md"]);
   // An alarm for something packed by mistake, such as a dependency.
-  expect(packed.unpackedSize).toBeLessThan(6_500_000);
+  expect(packed.unpackedSize).toBeLessThan(4_700_000);
 });
 
 describe("for an auditor", () => {
@@ -103,22 +102,23 @@ describe("for an auditor", () => {
   const filesIn = (pattern: RegExp): string[] =>
     packed.files.map(({ path }) => path).filter((path) => pattern.test(path));
 
-  /** The modules in a built file, as paths in the package. */
+  /** The modules in a built file, as paths in the repository. */
   function sourcesOf(file: string): string[] {
     return textOf(file).match(/(?<=^\/\/ )(?:src|lab|cli)\/\S+\.ts$/gm) ?? [];
   }
 
-  /** The packed source file that declares this function. */
+  /** The source file that declares this function. */
   function sourceOf(name: string): string {
     const declaration = new RegExp(`^export (?:async )?function ${name}\\b`, "m");
-    const found = filesIn(/^src\/.*\.ts$/).filter((file) => declaration.test(textOf(file)));
+    const found = sourceFilesIn("src", ".ts").filter((file) =>
+      declaration.test(readFileSync(join(root, file), "utf8")),
+    );
     expect(found, name).toHaveLength(1);
     return found[0] ?? "";
   }
 
   test("every path that a packed page names is in the package", () => {
-    // All of src/ is packed, and `npm run lint` finds a dead path in it.
-    expect(filesIn(/^src\//).toSorted()).toEqual(sourceFilesIn("src", ""));
+    // Paths in src/ are those of a clone, and `npm run lint` finds a dead one.
     const path =
       /`((?:dist|docs|lab|cli|test|scripts|spec|benchmarks|demo|examples|site)\/[\w./-]*|[A-Z]+\.md)`/g;
     const isPacked = (named: string) =>
@@ -130,15 +130,10 @@ describe("for an auditor", () => {
     expect(named.filter(({ file }) => !isPacked(file))).toEqual([]);
   });
 
-  test("the kernel's files are packed with their comments", () => {
-    expect(kernelFiles(root)).not.toEqual([]);
-    expect(kernelFiles(installed)).toEqual(kernelFiles(root));
-  });
-
-  test("the library's built modules name packed sources, and have no source maps", () => {
+  test("the library's built modules name their sources, and have no source maps", () => {
     const sources = filesIn(/^dist\/commonjs\/lock\/.*\.js$/).flatMap(sourcesOf);
     expect(sources).toContain(sourceOf("attempt"));
-    expect(sources.filter((source) => !existsSync(join(installed, source)))).toEqual([]);
+    expect(sources.filter((source) => !existsSync(join(root, source)))).toEqual([]);
     expect(filesIn(/\.map$/)).toEqual([]);
   });
 
@@ -151,7 +146,7 @@ describe("for an auditor", () => {
     );
     expect(foreign).toEqual([]);
     expect(textOf("dist/commonjs/lab/simulation.js")).toMatch(/^\/\/ lab\//m);
-    const kernel = new Set(kernelFiles(installed).map((file) => `src/${file}`));
+    const kernel = new Set(kernelFiles(root).map((file) => `src/${file}`));
     const withKernel = built.filter((file) => sourcesOf(file).some((source) => kernel.has(source)));
     expect(new Set(withKernel.map(dirname))).toEqual(new Set(["dist/commonjs/lock"]));
     expect(textOf("dist/commonjs/lock/library.js")).toContain(`\n// ${sourceOf("attempt")}\n`);
@@ -446,6 +441,5 @@ test("the package's top level contains no build leftovers", () => {
     "docs",
     "package.json",
     "spec",
-    "src",
   ]);
 });
