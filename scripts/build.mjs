@@ -27,7 +27,7 @@ import { checkDeclared } from "./declared.mjs";
 import { BIN, ENTRIES } from "./entries.mjs";
 import { licensesOf } from "./licenses.mjs";
 import { orSay, withPackages } from "./packages.mjs";
-import { fileInPart, GROUPS } from "./parts.mjs";
+import { asciiLibrary, fileInPart, GROUPS } from "./parts.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
 import { bundleThread, THREAD, withThreadCode } from "./thread.mjs";
 
@@ -113,7 +113,7 @@ async function writeCode(thread) {
       comments,
     },
     groups: GROUPS,
-    plugins: [withThreadCode(thread)],
+    plugins: [withThreadCode(thread), asciiLibrary],
     sharedFile: fileInPart,
   });
 }

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 import { ENTRIES } from "./entries.mjs";
 
-/** @import { ChunkingContext, CodeSplittingGroup, PreRenderedChunk } from "rolldown" */
+/** @import { ChunkingContext, CodeSplittingGroup, Plugin, PreRenderedChunk } from "rolldown" */
 
 const SOURCES = fileURLToPath(new URL("..", import.meta.url));
 
@@ -45,6 +45,26 @@ export const GROUPS = [
   { debugName: "basics", name: (module, graph) => (isBasic(module, graph) ? "basics" : null) },
   { name: "library", test: isLibrary },
 ];
+
+/**
+ * Escapes what is not ASCII in the library's two files. One such character makes V8 keep a whole file in two bytes a character, and take
+ * a tenth longer to load it. The bundler's own option would also inline constants. There, `String.raw` only builds regular expressions,
+ * in which an escape means the same.
+ *
+ * @type {Plugin}
+ */
+export const asciiLibrary = {
+  name: "ascii-library",
+  // The bundler prints the code once more after `renderChunk`, without escapes.
+  generateBundle(_, files) {
+    for (const file of Object.values(files))
+      if (file.type === "chunk" && ["basics", "library"].includes(file.name))
+        file.code = file.code.replaceAll(
+          /[\u0080-\uffff]/g,
+          (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, "0")}`,
+        );
+  },
+};
 
 /**
  * Library code that only the command line or the laboratory uses goes into their files, never the reverse.

@@ -175,6 +175,11 @@ describe("for an auditor", () => {
     expect(new Set(loaded.flatMap(packagesIn))).toEqual(new Set(["jsonc-parser", "leven", "uuid"]));
   });
 
+  test("the files that every application loads are ASCII, which loads faster", () => {
+    for (const name of ["basics", "library"])
+      expect(textOf(`dist/commonjs/lock/${name}.js`).match(/\P{ASCII}/gu), name).toBeNull();
+  });
+
   test("a stack trace names the function as the source does", async () => {
     const program =
       'try { require("holdfast").createLocker({}); } catch (error) { console.log(error.stack); }';
