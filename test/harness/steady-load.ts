@@ -1,5 +1,5 @@
 /** A service that holds leases and takes short locks during maintenance, and lists what that has cost it. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { setTimeout } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 
@@ -21,15 +21,20 @@ export interface Load {
 
 const CALL_PAUSE_MS = 100;
 
+/** Resolves after `ms`, or when `signal` aborts. */
+type Pause = (ms: number, signal: AbortSignal) => Promise<void>;
+
+const realPause: Pause = (ms, signal) => setTimeout(ms, undefined, { signal }).catch(() => {});
+
 let loads = 0;
 
 /** Holds two leases by `autoExtend` and one by `extend()`. A call waits for half a TTL, so a quarantine of the majority fails it. */
-export async function startLoad(locker: Locker, ttlMs: number): Promise<Load> {
+export async function startLoad(locker: Locker, ttlMs: number, pause = realPause): Promise<Load> {
   const name = `load:${loads++}`;
   const hold = (job: string, autoExtend: boolean): Promise<Lease> =>
     locker.acquire(`${name}:${job}`, { ttlMs, autoExtend, waitMs: ttlMs / 2 });
   const leases = await Promise.all([hold("a", true), hold("b", true), hold("manual", false)]);
-  const calls = new Repeating();
+  const calls = new Repeating(pause);
   calls.every(CALL_PAUSE_MS, () => locker.using(`${name}:short`, { waitMs: ttlMs / 2 }, () => {}));
   calls.every(ttlMs / 3, () => leases[2].extend());
   return {
@@ -52,7 +57,7 @@ export async function startRedlockLoad(
   const clients = urls.map((url) => new Redis(url).on("error", () => {}));
   const redlock = new Redlock(clients, { holdfast: { maxTtlMs } }).on("error", () => {});
   await redlock.using([`${name}:short`], ttlMs, { retryCount: -1 }, () => Promise.resolve());
-  const calls = new Repeating();
+  const calls = new Repeating(realPause);
   const job = redlock.using([`${name}:job`], ttlMs, async (signal) => {
     await calls.stopped;
     signal.throwIfAborted();
@@ -76,12 +81,20 @@ class Repeating {
   readonly stopped = new Promise((resolve) => this.#stopping.signal.addEventListener("abort", resolve));
   readonly #failures: string[] = [];
   readonly #loops: Promise<void>[] = [];
+  readonly #pause: Pause;
+
+  constructor(pause: Pause) {
+    this.#pause = pause;
+  }
 
   every(pauseMs: number, call: () => Promise<unknown>): void {
     const { signal } = this.#stopping;
     const loop = async (): Promise<void> => {
-      while (await sleep(pauseMs, true, { signal }).catch(() => false))
+      for (;;) {
+        await this.#pause(pauseMs, signal);
+        if (signal.aborted) return;
         await call().catch((error: unknown) => this.#failures.push(messageOf(error)));
+      }
     };
     this.#loops.push(loop());
   }

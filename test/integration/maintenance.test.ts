@@ -1,26 +1,29 @@
-/** The rolling restart and the replacements of docs/operations.md, on real servers under load. */
+/**
+ * The commands of docs/operations.md for a rolling restart and a replacement, on real servers. A pause of the machine can cost any
+ * lease, so test/scripted/maintenance.test.ts checks what these steps cost a service.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
+import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
 import { RECENT_US } from "../../src/fleet/guard/recorded-ttls.ts";
 import { createLocker, type HoldfastEvent } from "../../src/index.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../lab/chaos/servers/redis-binary.ts";
 import { machine } from "../../src/locker/environment.ts";
 import { Locker } from "../../src/locker/locker.ts";
 import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { CLI_MAIN, runCli } from "../harness/cli.ts";
-import { type Cost, NO_COST, startLoad, startRedlockLoad } from "../harness/steady-load.ts";
+import { OPERATIONS as PAGE, REPLACEMENTS, STEP_WAIT_MS, stepsOf } from "../harness/maintenance-steps.ts";
 
-const PAGE = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
-
-/** A busy machine pauses this process for a second or two, which must cost no lease and look like no distant server. */
+/** A pause of this process must look like no distant server. */
 const TIMES = { ttlMs: 6_000, nodeTimeoutMs: 2_000, clockWindowMs: 0 };
 const ENV = { HOLDFAST_TTL_MS: "6000", HOLDFAST_NODE_TIMEOUT_MS: "2000", HOLDFAST_CLOCK_WINDOW_MS: "0" };
 const REDLOCK_QUARANTINE_MS = 12_000;
@@ -33,10 +36,7 @@ async function startServers(size: number, inUse: number): Promise<Cluster> {
 }
 
 /** Runs the manual's script with these servers. Its `ssh` asks this process for the restart. */
-async function rollingRestart({
-  nodes,
-  urls,
-}: Cluster): Promise<{ code: unknown; restarted: number[]; log: string }> {
+async function rollingRestart({ nodes, urls }: Cluster) {
   const [, printed = ""] = /^## Restarts and upgrades\n.*?```sh\n(.*?)```/ms.exec(PAGE) ?? [];
   const script = printed.replace(/for host in [^;]+/, `for host in ${[...nodes.keys()].join(" ")}`);
   const cwd = mkdtempSync(join(tmpdir(), "holdfast-restart-"));
@@ -48,114 +48,107 @@ async function rollingRestart({
   });
   const ended = once(shell, "close").finally(() => rmSync(cwd, { recursive: true }));
   const restarted: number[] = [];
+  const times: number[] = [];
   let log = "";
   shell.stderr.on("data", (bytes: Buffer) => (log += bytes.toString()));
   for await (const host of createInterface(shell.stdout)) {
+    times.push(performance.now());
     await nodes[Number(host)]?.restartEmpty();
     restarted.push(Number(host));
     shell.stdin.write("\n");
   }
-  return { code: (await ended)[0], restarted, log };
+  const [code] = (await ended) as [number];
+  const gapsMs = times.map((at, index) => (times[index + 1] ?? performance.now()) - at);
+  return { code, restarted, gapsMs, log };
 }
 
-/** One process of the service, under load. */
+/** Takes a lock now and then, as a service does. A call may fail. */
+function keepLocking(lock: () => Promise<unknown>): AsyncDisposable {
+  const stop = new AbortController();
+  const loop = async (): Promise<void> => {
+    for (; !stop.signal.aborted; await sleep(100)) await lock().catch(() => {});
+  };
+  const ended = loop();
+  return { [Symbol.asyncDispose]: () => (stop.abort(), ended) };
+}
+
+/** One process of the service. */
 async function deploy(nodes: readonly string[]) {
   const alarms: string[] = [];
   const warn = (code: string, message: string) => void (code === "HOLDFAST_NODES" && alarms.push(message));
   const observer = (event: HoldfastEvent) =>
     void (event.type === "mixed-options" && alarms.push(event.others));
   const locker = new Locker({ mode: "quorum", nodes, observer, ...TIMES }, { ...machine, warn });
-  const load = await startLoad(locker, TIMES.ttlMs);
-  const exit = async (): Promise<Cost> => {
-    await using _ = locker;
-    return await load.stop();
+  await locker.ready({ timeoutMs: Infinity });
+  const calls = keepLocking(() => locker.tryUsing("job", () => {}));
+  const exit = async (): Promise<void> => {
+    await calls[Symbol.asyncDispose]();
+    await locker.close();
   };
-  return { nodes, locker, alarms, exit };
+  return { nodes, alarms, exit };
 }
 
-/** The second column of the table under this heading. */
-function stepsOf(heading: string): string[] {
-  const [, section = ""] = PAGE.split(`### ${heading}\n`);
-  return [...(section.split("\n#")[0] ?? "").matchAll(/^\| \d +\| (.*?) +\|/gm)].map(([, step = ""]) => step);
-}
-
-/** Follows the manual's steps to replace the first server with the last. */
+/** Follows the manual's steps to replace the first server with the last, and returns the list that is then in use. */
 async function replace({ nodes, urls }: Cluster, heading: string, isDead: boolean) {
   const [oldUrl = "", newUrl = ""] = [urls[0], urls.at(-1)];
-  const costs: Cost[] = [];
-  const listWarnings: string[] = [];
   let service = await deploy(urls.slice(0, -1));
-  const retire = async (): Promise<void> => {
-    costs.push(await service.exit());
-    listWarnings.push(...service.alarms.filter((text) => text.includes("may not overlap")));
-  };
-  const rollOut = async (list: readonly string[]): Promise<void> => {
-    const next = await deploy(list);
-    // Each generation in turn holds a lock that the other wants.
-    for (const [holder, rival] of [
-      [service, next],
-      [next, service],
-    ] as const)
-      await holder.locker.using("shared", { waitMs: 60_000 }, async () =>
-        expect(await rival.locker.tryAcquire("shared")).toBeUndefined(),
-      );
-    await retire();
-    service = next;
-    await sleep(TIMES.ttlMs + 17_000); // The manual's wait.
-  };
   if (isDead) await nodes[0]?.kill();
-  for (const step of stepsOf(heading)) {
-    const [, command] = /^Run `holdfast ([^`]+)` with that list$/.exec(step) ?? [];
-    if (command !== undefined) {
+  for (const step of stepsOf(heading, oldUrl, newUrl)) {
+    if (step.does === "run") {
       const env = { ...ENV, HOLDFAST_NODES: service.nodes.join() };
-      expect(await runCli(command.replace("OLD", oldUrl).split(" "), env)).toMatchObject({ code: 0 });
-    } else if (step.endsWith("with NEW added")) await rollOut([...service.nodes, newUrl]);
-    else if (step.endsWith("with OLD removed")) await rollOut(service.nodes.filter((url) => url !== oldUrl));
-    else if (step === "Stop OLD") await nodes[0]?.kill();
-    else throw new Error(`unknown step: ${step}`);
+      expect(await runCli(step.args, env)).toMatchObject({ code: 0 });
+    } else if (step.does === "roll out") {
+      const next = await deploy(step.change(service.nodes));
+      await service.exit();
+      service = next;
+      await sleep(TIMES.ttlMs + STEP_WAIT_MS);
+    } else await nodes[0]?.kill();
   }
-  await sleep(TIMES.ttlMs); // A lease that the last step has cost ends within this time.
-  await retire();
-  return { list: service.nodes, costs, listWarnings };
+  await service.exit();
+  return service.nodes;
 }
 
 describe.concurrent.each([3, 5])("%i servers", (size) => {
-  test("the manual's rolling restart costs no call and no lease, although holdfast/redlock waits longer than the command", async () => {
+  test("the manual's rolling restart waits for holdfast/redlock, whose quarantine is longer than the command's", async () => {
     await using cluster = await startServers(size, size);
-    const locker = createLocker({ mode: "quorum", nodes: cluster.urls, ...TIMES });
+    const clients = cluster.urls.map((url) => new Redis(url).on("error", () => {}));
+    const redlock = new Redlock(clients, { holdfast: { maxTtlMs: REDLOCK_QUARANTINE_MS } }).on(
+      "error",
+      () => {},
+    );
+    const lock = () =>
+      redlock.acquire(["job"], TIMES.ttlMs, { retryCount: -1 }).then((held) => held.release());
     try {
-      const loads = [
-        await startLoad(locker, TIMES.ttlMs),
-        await startRedlockLoad(cluster.urls, TIMES.ttlMs, REDLOCK_QUARANTINE_MS),
-      ];
-      const { code, restarted, log } = await rollingRestart(cluster);
-      expect(await Promise.all(loads.map((load) => load.stop())), log).toEqual([NO_COST, NO_COST]);
+      await lock();
+      await using _ = keepLocking(lock);
+      const { code, restarted, gapsMs, log } = await rollingRestart(cluster);
       expect({ code, restarted }, log).toEqual({ code: 0, restarted: [...cluster.nodes.keys()] });
+      // A slow machine only lengthens a gap.
+      expect(Math.min(...gapsMs), log).toBeGreaterThan(REDLOCK_QUARANTINE_MS);
     } finally {
-      await locker.close({ withinMs: 0 });
+      for (const client of clients) client.disconnect();
     }
   });
 
-  test.each([
-    ["Replacing a server that works", false],
-    ["Replacing a dead server", true],
-  ])("the steps of %j cost no call and no lease, and leave no warning", async (heading, isDead) => {
+  test.each(REPLACEMENTS)("the commands of %j succeed, and leave no warning", async (heading, isDead) => {
     await using cluster = await startServers(size + 1, size);
-    const { list, costs, listWarnings } = await replace(cluster, heading, isDead);
+    const list = await replace(cluster, heading, isDead);
     expect(list).toEqual(cluster.urls.slice(1));
-    expect({ costs, listWarnings }).toEqual({ costs: [NO_COST, NO_COST, NO_COST], listWarnings: [] });
 
-    await sleep(RECENT_US / 1_000 - TIMES.ttlMs); // The list in between is now out of use.
+    await sleep(RECENT_US / 1_000); // The list in between is now out of use.
     const later = await deploy(list);
     const doctor = await runCli(["doctor", "--nodes", list.join()], ENV);
     expect(doctor.out).not.toContain("fleet of");
     expect(later.alarms).toEqual([]);
 
     await cluster.nodes[0]?.restart();
-    const forgotten = await deploy(cluster.urls.slice(0, -1));
+    await using forgotten = createLocker({ mode: "quorum", nodes: cluster.urls.slice(0, -1), ...TIMES });
+    await using _ = keepLocking(() =>
+      forgotten.tryUsing("job", { signal: AbortSignal.timeout(1_000) }, () => {}),
+    );
     const isReported = () => later.alarms.some((text) => text.includes("may not overlap"));
     await waitFor(isReported, { what: "a process with the old list is reported" });
-    await Promise.all([later.exit(), forgotten.exit()]);
+    await later.exit();
   });
 });
 
