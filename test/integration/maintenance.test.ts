@@ -73,19 +73,24 @@ function keepLocking(lock: () => Promise<unknown>): AsyncDisposable {
 }
 
 /** One process of the service. */
-async function deploy(nodes: readonly string[]) {
+function startService(nodes: readonly string[]) {
   const alarms: string[] = [];
   const warn = (code: string, message: string) => void (code === "HOLDFAST_NODES" && alarms.push(message));
   const observer = (event: HoldfastEvent) =>
     void (event.type === "mixed-options" && alarms.push(event.others));
   const locker = new Locker({ mode: "quorum", nodes, observer, ...TIMES }, { ...machine, warn });
-  await locker.ready({ timeoutMs: Infinity });
-  const calls = keepLocking(() => locker.tryUsing("job", () => {}));
+  const calls = keepLocking(() => locker.tryUsing("job", { signal: AbortSignal.timeout(1_000) }, () => {}));
   const exit = async (): Promise<void> => {
     await calls[Symbol.asyncDispose]();
     await locker.close();
   };
-  return { nodes, alarms, exit };
+  return { nodes, locker, alarms, exit };
+}
+
+async function deploy(nodes: readonly string[]) {
+  const service = startService(nodes);
+  await service.locker.ready({ timeoutMs: Infinity });
+  return service;
 }
 
 /** Follows the manual's steps to replace the first server with the last, and returns the list that is then in use. */
@@ -142,13 +147,12 @@ describe.concurrent.each([3, 5])("%i servers", (size) => {
     expect(later.alarms).toEqual([]);
 
     await cluster.nodes[0]?.restart();
-    await using forgotten = createLocker({ mode: "quorum", nodes: cluster.urls.slice(0, -1), ...TIMES });
-    await using _ = keepLocking(() =>
-      forgotten.tryUsing("job", { signal: AbortSignal.timeout(1_000) }, () => {}),
-    );
-    const isReported = () => later.alarms.some((text) => text.includes("may not overlap"));
+    const forgotten = startService(cluster.urls.slice(0, -1));
+    // If it is refused before it has left an entry, the service never learns of it.
+    const isReported = () =>
+      [...forgotten.alarms, ...later.alarms].some((text) => text.includes("may not overlap"));
     await waitFor(isReported, { what: "a process with the old list is reported" });
-    await later.exit();
+    await Promise.all([later.exit(), forgotten.exit()]);
   });
 });
 
