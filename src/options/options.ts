@@ -6,76 +6,77 @@ import type { RetryStrategy } from "./retry-strategies.ts";
 
 /** The options of all modes. Times are in milliseconds. */
 interface CommonOptions {
+  /** Prepended to every key, after the Redis client's own `keyPrefix`. Default none. */
+  readonly keyPrefix?: string | undefined;
   /**
    * How long a crashed holder blocks its key, and how long new locks pause after a server has lost its data. It doesn't limit your work,
    * because leases are extended. Integer, 1 … 86 400 000; default 10 000.
    */
   readonly ttlMs?: number | undefined;
-  /** Rarely needed: refuses calls that request a longer ttl. Integer, `ttlMs` … 2^52; default 2^52. If you set it, it is also the default of `quarantineTtlMs`. */
-  readonly maxTtlMs?: number | undefined;
-  /**
-   * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, within 25 … 250. If you set it, a single try
-   * also fails after that much silence, and waits for no outage.
-   */
-  readonly nodeTimeoutMs?: number | undefined;
-  /**
-   * How much slower this client's clock may run than the nodes' clocks. Every validity is shortened by this fraction of the ttl. 0 … 0.25;
-   * default 0.085 (0.01 in memory mode), because chrony can slew a clock by 8.33 % undetected. Lower it only if your clocks slew less.
-   */
-  readonly driftFactor?: number | undefined;
-  /** A lock granted with less validity is released again. 0 … `maxTtlMs`; default 10 % of the ttl, or about 50 % in `using`. */
-  readonly minValidityMs?: number | undefined;
   /**
    * How long `acquire` and `using` wait for a held lock or for nodes, not counting the first connection. At least 0; default 10 000, or on a
    * quorum its quarantine plus 2 500 if that is longer (12 800 with the defaults). Without a positive value, a call also waits through a
    * quarantine, and through an outage until that is as old as the default.
    */
   readonly waitMs?: number | undefined;
+  /** Receives every `HoldfastEvent` of this locker. Default none. */
+  readonly observer?: Observer | undefined;
   /**
-   * Whether waiting calls subscribe to release notices instead of polling. This takes a second connection per node, until 5 s after the
-   * last wait. Releases always notify other clients. Default true.
+   * How long a node may take to vote. At least 1 and below `ttlMs`; default `ttlMs / 20`, within 25 … 250. If you set it, a single try
+   * also fails after that much silence, and waits for no outage.
    */
-  readonly notify?: boolean | undefined;
-  /**
-   * The delays between attempts when no notice can arrive: `notify` is off, another library holds the lock, or there is no quorum. The call
-   * gives up when the delays run out. Default 25 … 50 ms for a held key and up to 200 ms without a quorum, until `waitMs`.
-   */
-  readonly retry?: RetryStrategy | undefined;
-  /** How many calls may queue per shard before `QueueFullError`. Integer, at least 0; default 10 000. */
-  readonly queueLengthMax?: number | undefined;
-  /**
-   * Whether a nested `using` of the same key shares the outer lease. Nesting is detected by async context, so unrelated tasks run by one
-   * queue, event emitter or batch loader may then fail to exclude each other. Default false.
-   */
-  readonly reentrant?: boolean | undefined;
+  readonly nodeTimeoutMs?: number | undefined;
   /**
    * Whether `using` waits for the nodes to confirm its release. With false it settles one round trip sooner, once the release is written to
    * the sockets. Other processes may then still find the key held, and a failed release shows only in the `released` event. Default true.
    */
   readonly awaitRelease?: boolean | undefined;
-  /** Prepended to every key, after the Redis client's own `keyPrefix`. Default none. */
-  readonly keyPrefix?: string | undefined;
   /** The readable part of the holder value. 1 … 128 printable characters without `#`; default `<host>:<process id>`. */
   readonly owner?: string | undefined;
+  /** Whether the process may exit without `close()` while no lease is held and no call is pending. Default false. */
+  readonly unref?: boolean | undefined;
   /**
-   * How long a node keeps an unused key's last fence. Integer, from twice `quarantineTtlMs` (2 days always suffice) to 366
+   * Rarely needed. Refuses calls that request a longer ttl. Integer, `ttlMs` … 2^52; default 2^52. If you set it, it is also the default of
+   * `quarantineTtlMs`.
+   */
+  readonly maxTtlMs?: number | undefined;
+  /**
+   * Rarely needed. How much slower this client's clock may run than the nodes' clocks. Every validity is shortened by this fraction of the
+   * ttl. 0 … 0.25; default 0.085 (0.01 in memory mode), because chrony can slew a clock by 8.33 % undetected. Lower it only if your clocks
+   * slew less.
+   */
+  readonly driftFactor?: number | undefined;
+  /**
+   * Rarely needed. A lock granted with less validity is released again. 0 … `maxTtlMs`; default 10 % of the ttl, or about 50 % in `using`.
+   */
+  readonly minValidityMs?: number | undefined;
+  /**
+   * Rarely needed. Whether waiting calls subscribe to release notices instead of polling. This takes a second connection per node, until
+   * 5 s after the last wait. Releases always notify other clients. Default true.
+   */
+  readonly notify?: boolean | undefined;
+  /**
+   * Rarely needed. The delays between attempts when no notice can arrive: `notify` is off, another library holds the lock, or there is no
+   * quorum. The call gives up when the delays run out. Default 25 … 50 ms for a held key and up to 200 ms without a quorum, until `waitMs`.
+   */
+  readonly retry?: RetryStrategy | undefined;
+  /** Rarely needed. How many calls may queue per shard before `QueueFullError`. Integer, at least 0; default 10 000. */
+  readonly queueLengthMax?: number | undefined;
+  /**
+   * Rarely needed. Whether a nested `using` of the same key shares the outer lease. Nesting is detected by async context, so unrelated
+   * tasks run by one queue, event emitter or batch loader may then fail to exclude each other. Default false.
+   */
+  readonly reentrant?: boolean | undefined;
+  /**
+   * Rarely needed. How long a node keeps an unused key's last fence. Integer, from twice `quarantineTtlMs` (2 days always suffice) to 366
    * days. Default an hour after a release; otherwise 24 h, or the lower bound if that is longer. Unless it is set, a server forgets ended
    * locks sooner once they take about 16 MB.
    */
   readonly fenceTtlMs?: number | undefined;
-  /** Whether the process may exit without `close()` while no lease is held and no call is pending. Default false. */
-  readonly unref?: boolean | undefined;
-  /** Receives every `HoldfastEvent` of this locker. Default none. */
-  readonly observer?: Observer | undefined;
 }
 
 /** The options of the modes with Redis servers. */
 interface RedisModeOptions extends CommonOptions {
-  /**
-   * The largest accepted skew between the nodes' clocks; 0 disables the check. Every validity is shortened by three times this value. 0 …
-   * 86 400 000; default 100 in quorum mode, 0 in single mode.
-   */
-  readonly clockWindowMs?: number | undefined;
   /**
    * How to treat a node that lost its data. `strict` quarantines it until every lock it may have forgotten has expired, and stops
    * counting the votes of a primary that a failover has replaced. `trust` lets it vote immediately, which can break exclusion. `first-use` is
@@ -84,17 +85,10 @@ interface RedisModeOptions extends CommonOptions {
    */
   readonly restartGuard?: RestartGuard | undefined;
   /**
-   * How long a node that lost its data grants no lock, and so how long a lease is relied on after the nodes last confirmed it, whatever its
-   * ttl. Raise it in all clients to outlast longer pauses and outages. Integer, 500 … `maxTtlMs`, at most a day; default `maxTtlMs` if you
-   * set that, and otherwise `ttlMs`.
+   * The largest accepted skew between the nodes' clocks; 0 disables the check. Every validity is shortened by three times this value. 0 …
+   * 86 400 000; default 100 in quorum mode, 0 in single mode.
    */
-  readonly quarantineTtlMs?: number | undefined;
-  /**
-   * Quarantines a node that no client has written to for this long, even if it was merely idle. This guards against a host name that moves
-   * to another server and back, which otherwise only clients that saw both servers detect. Not with `trust`. 0 for never, or 1 000 … the
-   * quarantine for `quarantineTtlMs`; default 0. Above 0, no lease goes on through a failover or a restart of its only server.
-   */
-  readonly staleAfterMs?: number | undefined;
+  readonly clockWindowMs?: number | undefined;
   /**
    * How long new connections may still reach the old primary after one has reached the new one, behind a host name, virtual address or
    * proxy. Set it to at least the DNS TTL. It lengthens the quarantine of a promoted replica and, once set, of any server at the address.
@@ -119,11 +113,24 @@ interface RedisModeOptions extends CommonOptions {
    */
   readonly allowEviction?: boolean | undefined;
   /**
-   * Whether scripts call INFO. They stop by themselves on a server that refuses it, such as Redis Enterprise. With false, the restart
-   * guard needs one more round trip for each lock. Default true.
+   * Rarely needed. How long a node that lost its data grants no lock, and so how long a lease is relied on after the nodes last confirmed
+   * it, whatever its ttl. Raise it in all clients to outlast longer pauses and outages. Integer, 500 … `maxTtlMs`, at most a day; default
+   * `maxTtlMs` if you set that, and otherwise `ttlMs`.
+   */
+  readonly quarantineTtlMs?: number | undefined;
+  /**
+   * Rarely needed. Quarantines a node that no client has written to for this long, even if it was merely idle. This guards against a host
+   * name that moves to another server and back, which otherwise only clients that saw both servers detect. Not with `trust`. 0 for never,
+   * or 1 000 … the quarantine for `quarantineTtlMs`; default 0. Above 0, no lease goes on through a failover or a restart of its only
+   * server.
+   */
+  readonly staleAfterMs?: number | undefined;
+  /**
+   * Rarely needed. Whether scripts call INFO. They stop by themselves on a server that refuses it, such as Redis Enterprise. With false,
+   * the restart guard needs one more round trip for each lock. Default true.
    */
   readonly infoInScripts?: boolean | undefined;
-  /** How long a connection attempt may take. 1 … 86 400 000; default 1 000. */
+  /** Rarely needed. How long a connection attempt may take. 1 … 86 400 000; default 1 000. */
   readonly connectTimeoutMs?: number | undefined;
 }
 
@@ -189,33 +196,33 @@ export interface ReadyOptions {
 
 /** Options of one acquire. Most calls need at most `waitMs`, `signal`, `maxHoldMs` or `maxBlockMs`. Times are in milliseconds. */
 export interface AcquireOptions {
-  /**
-   * Takes a read lock, on all keys or on those listed. A key has many readers or one writer, and a waiting writer blocks new readers.
-   * Default false.
-   */
-  readonly shared?: boolean | readonly string[] | undefined;
-  /** The ttl of the lock. In a call without a body, it turns `autoExtend` off. Integer, 1 … the locker's `maxTtlMs`; default the locker's option. */
-  readonly ttlMs?: number | undefined;
   /** How long to wait for a held key; in `tryAcquire`, only for servers. At least 0, which makes a single try; default the locker's option. */
   readonly waitMs?: number | undefined;
   /** Aborts the call with the signal's reason, leaving no lock behind, except that `adopt` leaves the token's lock. Default none. */
   readonly signal?: AbortSignal | undefined;
-  /** The readable part of the holder value. Default the locker's option. */
-  readonly owner?: string | undefined;
-  /** Shown beside the owner by `inspect` and the command line, such as a job id. 1 … 200 printable characters; default none. */
-  readonly note?: string | undefined;
+  /** Frees the lock after this time, extensions included, even if its holder hangs. At least 1; default no limit. */
+  readonly maxHoldMs?: number | undefined;
+  /**
+   * How long the work may block the event loop at a time. A thread then renews the lease, and stops after a longer block. 0 … 86 400 000;
+   * default 0, for no thread.
+   */
+  readonly maxBlockMs?: number | undefined;
+  /** The ttl of the lock. In a call without a body, it turns `autoExtend` off. Integer, 1 … the locker's `maxTtlMs`; default the locker's option. */
+  readonly ttlMs?: number | undefined;
   /**
    * Whether to extend the lease until it is released. Default true, except in a call without a body that names a `ttlMs`. Only an explicit
    * true also extends a lease that the program has dropped.
    */
   readonly autoExtend?: boolean | undefined;
   /**
-   * How long the work may block the event loop at a time. A thread then renews the lease, and stops after a longer block. 0 … 86 400 000;
-   * default 0, for no thread.
+   * Takes a read lock, on all keys or on those listed. A key has many readers or one writer, and a waiting writer blocks new readers.
+   * Default false.
    */
-  readonly maxBlockMs?: number | undefined;
-  /** Frees the lock after this time, extensions included, even if its holder hangs. At least 1; default no limit. */
-  readonly maxHoldMs?: number | undefined;
+  readonly shared?: boolean | readonly string[] | undefined;
+  /** The readable part of the holder value. Default the locker's option. */
+  readonly owner?: string | undefined;
+  /** Shown beside the owner by `inspect` and the command line, such as a job id. 1 … 200 printable characters; default none. */
+  readonly note?: string | undefined;
   /**
    * Keeps the lock for this long after the acquire, even if it is released earlier, so that a short job started on many machines runs once.
    * Does not apply after a crash, a lost lease, work interrupted by `close`, or `release({ done: false })`. `adopt` needs the option again
@@ -227,14 +234,17 @@ export interface AcquireOptions {
    * resources that check no fence. A normal release is not delayed. Integer, 0 … the locker's `maxTtlMs` − `ttlMs`; default 0.
    */
   readonly lockDelayMs?: number | undefined;
-  /** A lock granted with less validity is released again; `adopt` leaves it in place. At least 0; default the locker's option. */
-  readonly minValidityMs?: number | undefined;
-  /** The delays between attempts when no notice can arrive. Default the locker's option. */
-  readonly retry?: RetryStrategy | undefined;
   /** Ignored except by `using` and `tryUsing`, so calls can share options. Default the locker's option. */
   readonly reentrant?: boolean | undefined;
   /** Whether `using` and `tryUsing` wait for the nodes to confirm the release; other calls ignore it. Default the locker's option. */
   readonly awaitRelease?: boolean | undefined;
+  /**
+   * Rarely needed. A lock granted with less validity is released again; `adopt` leaves it in place. At least 0; default the locker's
+   * option.
+   */
+  readonly minValidityMs?: number | undefined;
+  /** Rarely needed. The delays between attempts when no notice can arrive. Default the locker's option. */
+  readonly retry?: RetryStrategy | undefined;
 }
 
 /** Options of one `using`. Most calls need at most `waitMs`, `signal`, `maxHoldMs` or `maxBlockMs`. */
