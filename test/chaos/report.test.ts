@@ -9,12 +9,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { CONTESTANTS } from "../../benchmarks/chaos/contestants.ts";
 import { onPath } from "../../lab/chaos/machine/on-path.ts";
-import {
-  renderReport,
-  type ReportAbout,
-  comparisonReportOf,
-  reportOf,
-} from "../../lab/chaos/report/report.ts";
+import { renderReport } from "../harness/chaos-report.ts";
+import { type ReportAbout, comparisonReportOf, reportOf } from "../../lab/chaos/report/report.ts";
 import type { ScenarioResult } from "../../lab/chaos/results/result.ts";
 import { runIn } from "../../lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../lab/chaos/scenarios/index.ts";

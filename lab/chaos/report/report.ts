@@ -14,7 +14,7 @@ import { timelineOf } from "./timeline.ts";
 import { faultsInWords, outputPanes, timeIn } from "./story.ts";
 import { totalEvidence } from "../results/run-summary.ts";
 import { describeEvidence, describeOutcome, duration, listFailures } from "./words.ts";
-import { type RunVerdict, runVerdictOf } from "../judge/run-verdict.ts";
+import type { RunVerdict } from "../judge/run-verdict.ts";
 
 export interface ReportAbout {
   readonly title: string;
@@ -32,10 +32,6 @@ export interface ReportAbout {
 const LISTED_MAX = 60;
 /** Further failures are folded away, so that the timeline stays in view. */
 const REASONS_SHOWN = 3;
-
-export function renderReport(results: readonly ScenarioResult[], about: ReportAbout): string {
-  return reportOf(results, about, runVerdictOf(results.map(recordOf), {}));
-}
 
 export function reportOf(
   results: readonly ScenarioResult[],

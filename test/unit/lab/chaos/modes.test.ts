@@ -8,7 +8,7 @@ import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
 import { planOfModes } from "../../../../lab/chaos/modes/plan.ts";
 import { presentModes } from "../../../../lab/chaos/modes/presentation.ts";
 import { callsPicture } from "../../../../lab/chaos/report/calls.ts";
-import { renderReport } from "../../../../lab/chaos/report/report.ts";
+import { renderReport } from "../../../harness/chaos-report.ts";
 import { recordOf } from "../../../../lab/chaos/results/record.ts";
 import type { ScenarioResult } from "../../../../lab/chaos/results/result.ts";
 import { forgedModes, PLAN, USUAL } from "./forged-modes.ts";

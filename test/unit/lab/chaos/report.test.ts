@@ -3,7 +3,8 @@ import { describe, expect, test } from "vitest";
 
 import { figuresOf } from "../../../../lab/chaos/results/figures.ts";
 import { unmet } from "../../../../lab/chaos/judge/outcomes.ts";
-import { renderReport, type ReportAbout } from "../../../../lab/chaos/report/report.ts";
+import { renderReport } from "../../../harness/chaos-report.ts";
+import type { ReportAbout } from "../../../../lab/chaos/report/report.ts";
 import { renderTable } from "../../../../lab/chaos/report/table.ts";
 import type { FinishedScenario, ScenarioResult } from "../../../../lab/chaos/results/result.ts";
 import type { Outcome, Scenario } from "../../../../lab/chaos/definition/scenario.ts";
