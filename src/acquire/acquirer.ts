@@ -17,7 +17,7 @@ import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import { deadlineOf, despitePauses } from "../node/patience.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptLimit } from "../quorum/attempt-limit.ts";
-import type { AttemptRequest, DetachedLock, LockProtocol } from "../quorum/contract.ts";
+import type { AttemptOptions, AttemptRequest, DetachedLock, LockProtocol } from "../quorum/contract.ts";
 import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
 import { reportsOfTally } from "../quorum/report.ts";
 import { type CallEvent, type CallState, NEW_CALL } from "./call-step.ts";
@@ -28,7 +28,7 @@ import { KeptLocks } from "./kept-locks.ts";
 import { LocalQueue } from "./local-queue.ts";
 import { AttemptPace } from "./pace.ts";
 import { ReleaseNotices } from "./release-notices.ts";
-import { RunningCall } from "./running-call.ts";
+import { outcomeWithin, RunningCall } from "./running-call.ts";
 import { Ticket } from "./ticket.ts";
 
 export interface AcquirerContext {
@@ -75,10 +75,10 @@ export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition
 /** Longer keeps idle connections for notices open; shorter reconnects more often. */
 const LISTENING_IDLE_MS = 5_000;
 /** Further calls wait for the limit (C8), and may start in the nodes' queue by then (Q5). */
-const DIRECT_CALLS_MAX = 1_000;
+const DIRECT_CALLS_MAX = 256;
 
 /** One call of acquire, from its start until its lease has ended. */
-export class Acquisition extends Ticket implements LeaseTerms {
+export class Acquisition extends Ticket implements LeaseTerms, AttemptOptions {
   call: AcquireCall;
   readonly home: AcquireParts;
   state: CallState = NEW_CALL;
@@ -99,6 +99,11 @@ export class Acquisition extends Ticket implements LeaseTerms {
     super(call.nodeKeys, call.sharedKeys);
     this.call = call;
     this.home = home;
+  }
+
+  /** For a first attempt that waits for the limit (C8). */
+  get hasEnded(): boolean {
+    return this.call.signal?.aborted === true;
   }
 
   /** Call once for each attempt. */
@@ -145,15 +150,19 @@ export class Acquirer {
 
   /** Never rejects. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    const { open, pace, protocol, queue } = this.#parts;
+    const { clock, open, pace, protocol, queue } = this.#parts;
+    const { signal } = call;
     const acquisition = new Acquisition(call, this.#parts);
     if (!queue.joinIfIdle(acquisition) && !isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
     const holdBackMs = call.began < pace.delaysUntil ? pace.holdBackMs(call.nodeKeys) : 0;
-    if (call.signal !== undefined || holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
+    if (holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
       return this.#start(acquisition, { type: "began", holdBackMs });
     // Most first attempts are granted. Without a `RunningCall`, 200 locks in flight take 7 % less CPU.
-    return protocol.attempt(call).then((first) => {
+    const attempt = protocol.attempt(call, signal && acquisition);
+    const outcome = signal === undefined ? attempt : outcomeWithin(clock, Infinity, attempt, signal);
+    return outcome.then((first) => {
+      if (first === undefined) return this.#finish(acquisition, { kind: "given-up", error: signal?.reason });
       if (first.kind === "denied")
         return new Promise((resolve) => new RunningCall(acquisition, resolve).onOutcome(first));
       return this.#finish(acquisition, first);

@@ -3,7 +3,7 @@
  * would add to the memory of each waiting call.
  */
 import { assert } from "../support/assert.ts";
-import type { Instant } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep, within } from "../clock/latch.ts";
 import { LockerClosedError } from "../errors.ts";
 import { type Pause, votersOf } from "../node/fleet.ts";
@@ -41,6 +41,19 @@ function termsOf({ call, home: { fleet, settings } }: Acquisition): CallTerms {
     followsQuietTime: fleet.activity?.wasWakingAt(call.began) === true,
     retry: isSingleTry(call) ? undefined : call.retry,
   };
+}
+
+/** Undefined if the attempt takes longer, or the signal aborts. A grant is then released, since no caller will use it (C5). */
+export async function outcomeWithin(
+  clock: Clock,
+  ms: number,
+  attempt: Promise<Grant | Denial>,
+  signal: AbortSignal | undefined,
+): Promise<Grant | Denial | undefined> {
+  const outcome = await within(clock, ms, attempt, [signal]);
+  if (outcome !== undefined && signal?.aborted !== true) return outcome;
+  void attempt.then((late) => (late.kind === "granted" ? late.lock.release() : undefined));
+  return undefined;
 }
 
 export class RunningCall implements AttemptOptions {
@@ -178,11 +191,10 @@ export class RunningCall implements AttemptOptions {
     const endsInTime = withinMs === Infinity || (isNotified && withinMs > 2 * call.ttlMs);
     if (signal === undefined && endsInTime)
       return void attempt.then((outcome) => this.onOutcome(outcome), fail);
-    within(this.#parts.clock, withinMs, attempt, [signal]).then((outcome) => {
-      if (outcome !== undefined && signal?.aborted !== true) return this.onOutcome(outcome);
-      void attempt.then((late) => (late.kind === "granted" ? late.lock.release() : undefined)); // No caller will use it (C5).
-      this.on({ type: "overdue" });
-    }, fail);
+    outcomeWithin(this.#parts.clock, withinMs, attempt, signal).then(
+      (outcome) => (outcome === undefined ? this.on({ type: "overdue" }) : this.onOutcome(outcome)),
+      fail,
+    );
   }
 
   #wait({ on, afterMs, notBeforeMs }: Wait): Promise<unknown> {
