@@ -2,7 +2,7 @@
  * Turns encoded arguments into what a socket or a client library takes.
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, since it must leave every argument unchanged (spec/audit.md).
  */
-import { sized, type Wire, wireOf } from "./wire.ts";
+import { type Wire, wireOf } from "./wire.ts";
 
 export function commandOf(args: readonly string[]): string {
   return `*${args.length}\r\n${wireOf(args).text}`;
@@ -10,10 +10,8 @@ export function commandOf(args: readonly string[]): string {
 
 /** `call` is encoded already: the number of keys, the keys and the arguments. */
 export function evalshaOf(sha: string, call: Wire): string {
-  return `*${call.count + 2}\r\n${EVALSHA}${sized(sha, sha.length)}${call.text}`;
+  return `*${call.count + 2}\r\n$7\r\nEVALSHA\r\n$40\r\n${sha}\r\n${call.text}`;
 }
-
-const EVALSHA = wireOf(["EVALSHA"]).text;
 
 /** The inverse of `wireOf`, for clients that do their own encoding. */
 export function argumentsOf({ text }: Wire): string[] {

@@ -214,8 +214,10 @@ export const LONE_RELEASE: string = LETTER.release + BID_FIELDS;
 
 export function loneReleaseCall({ opcodes, keys, sets, fields }: EncodedRequest, waitingKey: Wire): Wire {
   assert(opcodes === LONE_RELEASE, "another request would be answered as a release");
-  return { count: 7, text: bulk(4) + waitingKey.text + keys + sets + fields };
+  return { count: 7, text: FOUR_KEYS + waitingKey.text + keys + sets + fields };
 }
+
+const FOUR_KEYS = bulk(4);
 
 /** Facts that spare ADMIT its INFO calls, which dominate when a client admits thousands of cluster slots. */
 export interface ReportedFacts {
