@@ -108,12 +108,18 @@ if needs_new_floor then
   redis.call('SET', KEYS[1], table.concat(marker, '|'))
 end
 
--- Another client may have removed an entry, and its part of the tally, already.
-local further_count = 0
+-- Another client may have removed an entry, and its part of the tally, already. An entry of one name has no part.
+local further_count, single_entries = 0, {}
 for position = 3, #ARGV, 2 do
-  if redis.pcall('ZREM', list_name, ARGV[position]) == 1 then
-    further_count = further_count + ARGV[position + 1] - 1
+  local entry, name_count = ARGV[position], ARGV[position + 1]
+  if name_count == '1' then
+    single_entries[#single_entries + 1] = entry
+  elseif redis.pcall('ZREM', list_name, entry) == 1 then
+    further_count = further_count + name_count - 1
   end
+end
+if single_entries[1] then
+  redis.pcall('ZREM', list_name, unpack(single_entries))
 end
 if further_count > 0 then
   local tally = redis.pcall('ZADD', list_name, 'INCR', integer_text(further_count), LIST_TALLY)

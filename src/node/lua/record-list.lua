@@ -28,7 +28,7 @@ local function add_to_list(list_name, names, time_text)
   end
   local ms_text = string.sub(time_text, 1, -4)
   for first = 1, #names, ENTRY_NAMES_MAX do
-    local last = math.min(#names, first + ENTRY_NAMES_MAX - 1)
+    local last = names[first + ENTRY_NAMES_MAX] and first + ENTRY_NAMES_MAX - 1 or #names
     local entry, further_text = names[first], '000'
     if last > first then
       entry, further_text =

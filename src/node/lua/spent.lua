@@ -46,13 +46,20 @@ local wanted_count = is_short and math.min(excess, DUE_KEYS_MAX) or DUE_KEYS_MAX
 local due_before_us = now_us - ARGV[is_short and 4 or 3]
 
 local due_entries, last_score = {}, 0
-local now_ms_text = string.sub(integer_text(now_us), 1, -4)
-while entry and wanted_count > 0 and score + 0 < due_before_us do
-  local further_count = score % 1000
+-- The new score of an entry, by its number of further names.
+local new_scores = {}
+while entry and wanted_count > 0 do
+  local listed_us = score + 0
+  if listed_us >= due_before_us then
+    break
+  end
+  local further_count = listed_us % 1000
+  new_scores[further_count] = new_scores[further_count]
+    or integer_text(now_us - now_us % 1000 + further_count)
   wanted_count = wanted_count - 1 - further_count
   due_entries[#due_entries + 1] = entry
   last_score = score
-  put_back(entry, string.format('%s%03d', now_ms_text, further_count))
+  put_back(entry, new_scores[further_count])
   entry, score = pop()
 end
 if entry then

@@ -49,15 +49,18 @@ end
 -- Step 1: read the time and the keys.
 
 -- include now.lua
--- include values.lua
 -- include admission.lua
 
 local now_us = read_time_us()
 local opcodes = ARGV[CALL.opcodes]
 -- The position in KEYS of the last record.
 local records_end = 2 + #opcodes
--- values[i] is stored under KEYS[i], or false. All modules use this table, and every write updates it.
-local values = read_values(records_end)
+-- values[i] is stored under KEYS[i], or false if that key is absent or of another type. All modules use this
+-- table, and every write updates it.
+local values = redis.call('MGET', unpack(KEYS, 1, records_end < UNPACK_MAX and records_end or UNPACK_MAX))
+for at = UNPACK_MAX + 1, records_end do
+  values[at] = redis.call('MGET', KEYS[at])[1]
+end
 
 -- include effects.lua
 -- include modules.lua
