@@ -37,7 +37,8 @@ import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
 const ttlMs = 600_000;
 const DAY_MS = 86_400_000;
 const TERMS = {
-  clockWindowMs: 0,
+  // A quorum has a window, and this one outlasts the run.
+  clockWindowMs: ttlMs,
   leadMs: 1_000,
   fenceTtlMs: DAY_MS,
   lingerMs: DAY_MS,
@@ -59,6 +60,8 @@ async function startCounted() {
   ];
   const binary = findRedisServer();
   const options = ["--port", "0", "--unixsocket", socket, "--save", "", "--hz", "1"];
+  // A list of records in use is too long for the compact encoding, whose cost grows with its length.
+  options.push("--zset-max-ziplist-entries", "0");
   const server = spawn("valgrind", [...tool, binary, ...options], { cwd: folder, stdio: "ignore" });
   await once(server, "spawn");
   while (!existsSync(socket)) {
@@ -88,7 +91,7 @@ async function admit(redis: Redis): Promise<void> {
   const incarnation = [/run_id:(\w+)/, /master_replid:(\w+)/].map((id) => id.exec(info)?.[1]).join(":");
   const admission = admissionWire(
     { ...NEUTRAL_ADMISSION, incarnation, options: "x".repeat(60) },
-    { ...TERMS, leadMs: 0 },
+    { clockWindowMs: 0, leadMs: 0 },
   );
   await redis.call("EVAL", ADMIT_SCRIPT, ...argumentsOf(admitCall(MARKER_KEY, admission)));
 }
@@ -116,14 +119,13 @@ async function loaded(redis: Redis, script: string): Promise<Run> {
   return (call) => redis.call("EVALSHA", sha, ...argumentsOf(call));
 }
 
-/** The instructions of `work` for each lock. Collecting keeps it from paying for earlier garbage, and from leaving its own. */
+/** The instructions of `work` for each lock. It pays for collecting its own garbage, but not for a collection that finds none. */
 async function perLock(server: Counted, work: () => Promise<void>): Promise<number> {
-  const { redis } = server;
-  await redis.eval("collectgarbage()", 0);
-  await server.count();
+  const collect = () => server.redis.eval("collectgarbage()", 0).then(() => server.count());
+  await collect();
+  const idle = await collect();
   await work();
-  await redis.eval("collectgarbage()", 0);
-  return Math.round((await server.count()) / LOCKS);
+  return Math.round(((await collect()) - idle) / LOCKS);
 }
 
 interface Voting {
