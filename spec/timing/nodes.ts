@@ -206,7 +206,7 @@ export const NODES: Model = {
       where: {
         ARGV: "admitArguments",
         "read_time_us()": "1000 * now",
-        "_reported ~= ARGV[ADMIT.incarnation] or not string.find(_info, 'role:master', 1, true)": "false",
+        "_reported ~= ARGV[ADMIT.incarnation] or not string.find(_info, 'role:master')": "false",
         "_old and string.find(_old, '^%d+|' .. REPLICATION_ID_PREFIX)": "false",
         // G4 only refuses more.
         "ARGV[ADMIT.onlyFor] ~= '' and not (is_continuing() and _[MARKER.incarnation] == ARGV[ADMIT.onlyFor])":

@@ -189,7 +189,7 @@ local now_us = read_time_us()
 local server_info, replication_info = read_info()
 local replication_id = string.match(replication_info, 'master_replid:(%x+)')
 local reported_ids = (string.match(server_info, 'run_id:(%x+)') or '') .. ':' .. replication_id
-if reported_ids ~= server_ids or not string.find(replication_info, 'role:master', 1, true) then
+if reported_ids ~= server_ids or not string.find(replication_info, 'role:master') then
   return { now_us, STATUS.unadmitted }
 end
 

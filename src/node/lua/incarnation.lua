@@ -17,12 +17,12 @@
   Output  the counts as one text, which stays the same while none of that happens; '' if they are unknown
 ]]
 local function read_history(server_info)
-  local is_cluster = string.find(server_info, '_mode:cluster', 1, true)
-  if not is_cluster and not string.find(server_info, '_mode:standalone', 1, true) then
+  local is_cluster = string.find(server_info, '_mode:cluster')
+  if not is_cluster and not string.find(server_info, '_mode:standalone') then
     return ''
   end
   local stats = redis.call('INFO', 'commandstats')
-  if not string.find(stats, 'cmdstat_info:', 1, true) then
+  if not string.find(stats, 'cmdstat_info:') then
     return ''
   end
 
@@ -45,9 +45,7 @@ local function read_history(server_info)
 
   if is_cluster then
     local cluster_info = redis.pcall('CLUSTER', 'INFO')
-    if
-      type(cluster_info) ~= 'string' or not string.find(cluster_info, 'cluster_stats_messages_sent:', 1, true)
-    then
+    if type(cluster_info) ~= 'string' or not string.find(cluster_info, 'cluster_stats_messages_sent:') then
       return ''
     end
     counts[#counts + 1] = string.match(cluster_info, 'auth%-req_sent:(%d+)') or '0'
@@ -62,7 +60,7 @@ end
 ]]
 local function has_stayed_primary(incarnation, old_history, server_info, replication_info, history)
   local is_same_process = string.sub(incarnation, 1, ID_LENGTH) == string.match(server_info, 'run_id:(%x+)')
-  local is_primary = string.find(replication_info, 'role:master', 1, true)
-  local was_promoted = not string.find(replication_info, 'master_replid2:' .. NO_REPLID, 1, true)
+  local is_primary = string.find(replication_info, 'role:master')
+  local was_promoted = not string.find(replication_info, 'master_replid2:' .. NO_REPLID)
   return is_same_process and is_primary and not was_promoted and history ~= '' and history == old_history
 end

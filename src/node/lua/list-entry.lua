@@ -9,5 +9,5 @@
 
 -- Returns a lock name in a form that contains no NAME_SEPARATOR. It is also the entry of that one name.
 local function escaped(name)
-  return string.find(name, '|', 1, true) and string.gsub(name, '|', ESCAPED_BAR) or name
+  return string.find(name, '|') and string.gsub(name, '|', ESCAPED_BAR) or name
 end

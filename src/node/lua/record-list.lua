@@ -20,7 +20,7 @@
   Output  nothing
 ]]
 local function add_to_list(list_name, names, time_text)
-  if string.find(names[2] and table.concat(names) or names[1], '|', 1, true) then
+  if string.find(names[2] and table.concat(names) or names[1], '|') then
     -- include list-entry.lua
     for position = 1, #names do
       names[position] = escaped(names[position])
