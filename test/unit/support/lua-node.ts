@@ -9,7 +9,7 @@ import type { AdmitReply, AdmitRequest, ServerFacts } from "../../../src/node/fo
 import { isReservation } from "../../../src/node/format/claims.ts";
 import { OTHER_TYPE } from "../../../src/node/format/lock-record.ts";
 import type { ScriptTerms } from "../../../src/node/format/terms.ts";
-import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../../src/node/key-names.ts";
+import { MARKER_KEY, noticeChannel, OWN_KEYS, WAITING_KEY } from "../../../src/node/key-names.ts";
 import type { Marker, NodeSnapshot, Request, Vote } from "../../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../../src/node/marker-text.ts";
 import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../../src/node/scripts.ts";
@@ -33,6 +33,10 @@ export class LuaNode {
   readonly #notify: Notify;
   data = new Keyspace();
   refuses: WriteRefusal | undefined;
+  /** Whether its client lets it list new records (N11). */
+  listsRecords = false;
+  /** Sees each command of a script, and may answer in place of the server. */
+  intercept: (words: readonly string[]) => Value | undefined = () => undefined;
 
   /** `server` may change between requests. `marker` comes from a restored snapshot. */
   constructor(server: ServerFacts, marker?: Marker, notify: Notify = () => false) {
@@ -70,7 +74,10 @@ export class LuaNode {
   }
 
   run(script: string, call: Wire, nowUs: number): Value {
-    return this.commands(nowUs).evaluate(script, argumentsOf(call));
+    const commands = this.commands(nowUs);
+    const run = commands.run.bind(commands);
+    commands.run = (words) => this.intercept(words) ?? run(words);
+    return commands.evaluate(script, argumentsOf(call));
   }
 
   apply(request: Request, terms: ScriptTerms, nowUs: number): Vote {
@@ -95,6 +102,7 @@ export class LuaNode {
       codec.callHead(known, terms, usualTtlMs),
       tauUs,
       terms.provenUntilUs,
+      codec.callKeysOf(OWN_KEYS, this.listsRecords),
     );
     const reply = this.run(VOTE_SCRIPT, call, nowUs);
     if (isFailure(reply)) return requests.map(() => failed(reply.err));
@@ -105,8 +113,9 @@ export class LuaNode {
     request: AdmitRequest,
     terms: Pick<ScriptTerms, "clockWindowMs" | "leadMs">,
     nowUs: number,
+    facts?: codec.ReportedFacts,
   ): AdmitReply {
-    const call = codec.admitCall(MARKER_KEY, codec.admissionWire(request, terms));
+    const call = codec.admitCall(MARKER_KEY, codec.admissionWire(request, terms, facts));
     return decodeAdmission(this.run(ADMIT_SCRIPT, call, nowUs))!;
   }
 

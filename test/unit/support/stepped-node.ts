@@ -1,4 +1,5 @@
 /** One admitted node whose clock the test sets, with a short call for each request. */
+import type { Value } from "../../../lab/sim/redis/lua.ts";
 import type {
   AcquireRequest,
   ExtendRequest,
@@ -80,6 +81,32 @@ export class SteppedNode {
 
   key(name = "k") {
     return this.state.inspect([name], this.nowUs).keys[0];
+  }
+
+  /** The text under a Redis key. */
+  text(name: string): string | undefined {
+    return this.state.data.textOf(name, this.nowUs);
+  }
+
+  /** As PTTL, but undefined for an absent key. */
+  expiryMs(name: string): number | undefined {
+    const entry = this.state.data.peek(name, this.nowUs);
+    return entry && entry.endMs - Math.floor(this.nowUs / 1_000);
+  }
+
+  /** Runs one command of Redis. */
+  command(...words: (string | number)[]): Value {
+    return this.state.commands(this.nowUs).run(words.map(String));
+  }
+
+  /** The names of the commands that the scripts run during the work. */
+  commandsOf(work: () => unknown): string[] {
+    const names: string[] = [];
+    const { intercept } = this.state;
+    this.state.intercept = (words) => (names.push(words[0]!), intercept(words));
+    work();
+    this.state.intercept = intercept;
+    return names;
   }
 
   /** A grant with exactly these details. */
