@@ -1,3 +1,7 @@
+const FROM_START = "Lua reads a text from position 0 as from position 1";
+const WHOLE_MS = "A span that isn't 0 is at least 1 ms";
+const FAR_FROM_ZERO = "A score is a time or minus one, and every time is later than the first second of 1970";
+
 /**
  * By function of the kernel: how many of its mutants make no difference, and why. The list is model-labelled. A run fails if more
  * survive, or if its search finds one of these. Only with `--recount` does it search on once this many are left.
@@ -82,4 +86,56 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "LockTable.#nowMs": [[2, "Every call sets it first"]],
   "LockTable.#extend": [[2, "Only for the compiler: the holder has every key"]],
   stay: [[1, "Its caller takes undefined for a plain grant"]],
+
+  "acquire.lua:acquire": [[1, "Any negative rank means none"]],
+  "admission.lua:is_current_marker": [[1, FROM_START]],
+  "admit.lua": [
+    [1, FROM_START],
+    [1, WHOLE_MS],
+  ],
+  "admit.lua:is_continuing": [[1, FROM_START]],
+  "admit.lua:renew_marker": [[1, WHOLE_MS]],
+  "forget.lua": [
+    [1, "The quotient is rounded down"],
+    [1, "A position beyond the locks has no record"],
+    [2, "Any number that isn't negative removes the tally"],
+  ],
+  "forget.lua:floor_for": [[1, "The function returns nil anyway"]],
+  "holder.lua:holder_of": [[2, "A shortcut: no record names an absent lock"]],
+  "incarnation.lua:has_stayed_primary": [[1, FROM_START]],
+  "mandate.lua": [[1, WHOLE_MS]],
+  "marker.lua:is_continuing": [[1, FROM_START]],
+  "marker.lua:read_admission": [
+    [1, WHOLE_MS],
+    [2, "A node's clock is later than the first ms of 1970"],
+  ],
+  "modules.lua:load_module": [[2, "A cache"]],
+  "one-key.lua": [[1, "It sets the expiry that the key has"]],
+  "prolong.lua:prolong": [[1, "Every ttl is at least 1 ms"]],
+  "readers.lua:last_end_of": [[1, "Any negative end means no reader"]],
+  "readers.lua:is_behind_writer": [
+    [2, "A shortcut: without the waiting flag, every queue is empty"],
+    [1, "Its callers take nil for false"],
+  ],
+  "readers.lua:view": [
+    [4, FAR_FROM_ZERO],
+    [1, "Only a key that the reader has can make it a duplicate"],
+  ],
+  "readers.lua:open": [[2, FAR_FROM_ZERO]],
+  "readers.lua:add_to_all": [[2, FAR_FROM_ZERO]],
+  "readers.lua:extend": [[2, FAR_FROM_ZERO]],
+  "readers.lua:remove": [[4, FAR_FROM_ZERO]],
+  "readers.lua:note_released": [[4, FAR_FROM_ZERO]],
+  "record-list.lua:add_to_list": [[1, FROM_START]],
+  "requests.lua:run_request": [[1, "Nothing takes the further character"]],
+  "tombstone.lua:has_tombstone": [
+    [1, FROM_START],
+    [1, "A fence that equals the proposal has the same text"],
+  ],
+  "vote.lua": [
+    [1, "Only sizes the table: the floor is set before any grant"],
+    [1, "It only saves a table: one key can't occur twice"],
+    [1, "Nothing takes the further characters"],
+    [4, "A shortcut: requests.lua then gives the same vote"],
+  ],
 };

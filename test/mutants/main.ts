@@ -46,6 +46,8 @@ const LONG_STEPS = 20_000_000;
 const ENDLESS_TESTS_MAX = 2;
 /** The folder whose virtual clock the simulator runs on. */
 const NOT_THE_LOCK = /^src\/clock\//;
+/** The queue's Lua: a slip there changes who gets a key next, or when. */
+const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake)\.lua$/;
 
 const isWholeRun = flags.only.includes("");
 const kernelSources = kernelFiles().map((file) => `src/${file}`);
@@ -60,15 +62,30 @@ if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${fla
 
 /** A mutant that changes nothing always survives. So a function is guarded if no more survive than equivalent.ts explains. */
 async function kernel(): Promise<void> {
-  // equivalent.ts doesn't explain the survivors in the Lua yet.
-  const kernelSites = kernelSources
-    .filter((file) => !isWholeRun || file.endsWith(".ts"))
-    .flatMap((file) => sitesIn(file, slips));
-  const sites = kernelSites.filter(isChosen);
-  const suite = new Suite(testFiles("test/unit", "test/scripted"), kernelSites, { stepsMax: QUICK_STEPS });
-  const owners = [...sites.map(({ owner }) => owner), ...(isWholeRun ? Object.keys(EQUIVALENT) : [])];
+  const inTypeScript = kernelSources.filter((file) => file.endsWith(".ts"));
+  const inLua = kernelSources.filter((file) => file.endsWith(".lua") && !ONLY_FAIRNESS.test(file));
+  const owners = [
+    ...(await guard("TypeScript", inTypeScript, ["test/unit", "test/scripted"])),
+    // A switch in the Lua would add steps to every simulation, and a mutant that changes nothing would have to pass them all.
+    ...(await guard("Lua", inLua, ["test/unit/node/lua"])),
+  ];
+  for (const owner of isWholeRun ? Object.keys(EQUIVALENT) : [])
+    if (!owners.includes(owner)) fail(`test/mutants/equivalent.ts explains ${owner}, which has no mutants`);
+}
+
+/** Returns the functions that it has judged. */
+async function guard(
+  language: string,
+  sources: readonly string[],
+  folders: readonly string[],
+): Promise<string[]> {
+  const allSites = sources.flatMap((file) => sitesIn(file, slips));
+  const sites = allSites.filter(isChosen);
+  if (sites.length === 0) return [];
+  const suite = new Suite(testFiles(...folders), allSites, { stepsMax: QUICK_STEPS });
+  const owners = [...new Set(sites.map(({ owner }) => owner))];
   let survived = 0;
-  await share([...new Set(owners)], runners, async (owner, runner) => {
+  await share(owners, runners, async (owner, runner) => {
     const own = sites.filter((site) => site.owner === owner);
     const explained = (EQUIVALENT[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
     const survivors = await suite.survivorsOf(own, flags.recount ? 0 : explained, runner);
@@ -79,7 +96,12 @@ async function kernel(): Promise<void> {
     for (const { name, text } of survivors)
       console.log(`  ${name}: ${text.replaceAll(/\s+/g, " ").slice(0, 100)}`);
   });
-  summarize(suite, sites, `kernel: tests find ${sites.length - survived} of ${sites.length} mutants`);
+  summarize(
+    suite,
+    sites,
+    `kernel, ${language}: tests find ${sites.length - survived} of ${sites.length} mutants`,
+  );
+  return owners;
 }
 
 async function unsafe(): Promise<void> {

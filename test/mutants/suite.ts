@@ -148,7 +148,7 @@ function hasFailed(run: TestRun): run is Failure {
 
 /** The module's own tests, the `proven` ones, the tests of the module's top folder, and then the rest. */
 function nearestFirst(files: readonly string[], source: string, proven: readonly string[]): string[] {
-  const own = files.filter((file) => posix.basename(file, ".test.ts") === posix.basename(source, ".ts"));
+  const own = files.filter((file) => posix.basename(file, ".test.ts") === posix.parse(source).name);
   const near = files.filter((file) => file.startsWith(`test/unit/${source.split("/")[1]}/`));
   return [...new Set([...own, ...proven, ...near, ...files])];
 }
