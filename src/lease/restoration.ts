@@ -15,6 +15,8 @@ export class Restoration {
   readonly #clock: Clock;
   /** In order. A lease that still waits keeps its place when another server returns. */
   readonly #waiting = new Set<Restorable>();
+  /** Those of this turn. It outlasts a run, since each batch of extensions may add too few leases to fill one. */
+  readonly #rounds: Promise<void>[] = [];
   #isRunning = false;
 
   constructor(clock: Clock) {
@@ -28,14 +30,12 @@ export class Restoration {
   }
 
   async #run(): Promise<void> {
-    let rounds: Promise<unknown>[] = [];
     for (const each of this.#waiting) {
       this.#waiting.delete(each);
-      if (rounds.push(each.pursue("restore")) < AT_A_TIME) continue;
+      if (this.#rounds.push(each.pursue("restore").then(() => {})) < AT_A_TIME) continue;
       const began = this.#clock.coarseNow();
-      await within(this.#clock, TURN_MS_MAX, Promise.all(rounds));
+      await within(this.#clock, TURN_MS_MAX, Promise.all(this.#rounds.splice(0)));
       await sleep(this.#clock, PAUSE_FACTOR * (this.#clock.coarseNow() - began));
-      rounds = [];
     }
     this.#isRunning = false;
   }

@@ -50,5 +50,12 @@ test("a second return repeats the rounds that have begun, behind the leases that
   await after(reply);
   await after(reply);
   expect(asked).toEqual([...Array(150).keys(), ...Array(100).keys()]);
-  expect(await after(begin)).toBe(350);
+  // The last 50 rounds have half filled the next turn.
+  expect(await after(begin)).toBe(300);
+});
+
+test("leases that come a few at a time, as from batches of extensions, share their turns", async () => {
+  const { after, begin } = holding(60);
+  expect(await after(begin)).toBe(60);
+  expect(await after(begin)).toBe(100);
 });
