@@ -135,7 +135,8 @@ export class Primary implements SlotServer {
 
   /** Whether requests may be sent without a look at the standing (G21). */
   hasPermit(): boolean {
-    return this.node.standingForLock().withholds === undefined && this.node.isPermitted;
+    const { node } = this;
+    return node.isPermitted || (node.standingForLock().withholds === undefined && node.hasPermit);
   }
 
   async opened(): Promise<void> {

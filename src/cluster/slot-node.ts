@@ -146,10 +146,9 @@ export class Slot implements LockNode, Part {
     if (this.#protocol?.of === of) return this.#protocol.value;
     const { clock, entropy, terms } = this.#home.context;
     const { attemptLimit, extensionLimit } = of.limits;
-    const [voters, rules] = [new Single(this, clock), terms.safety];
     const value = new VotingProtocol({
-      voters,
-      rules,
+      voters: new Single(this, clock),
+      rules: terms.safety,
       clock,
       entropy,
       nodeTime: this,
@@ -245,13 +244,20 @@ export class Slot implements LockNode, Part {
 
   ask(request: Request, reply: (vote: Vote) => void): void {
     if (request.op === "leave" || request.op === "stay") return this.askOnce(request, reply);
-    const turn = (answered: (vote: Vote) => void) =>
-      this.askOnce(request, (vote) => {
-        const isMoving = vote.kind === "faulted" && vote.cause === "migrating";
-        if (!isMoving || (request.op !== "extend" && request.op !== "release")) return answered(vote);
-        void this.#guard.keyByKey(this.#primary, request, vote).then(answered);
-      });
-    this.#repeat(turn, reply);
+    const beganAt = this.#now;
+    this.#askOrGoKeyByKey(request, (vote) => {
+      if (isUnexecuted(vote))
+        this.#repeat((answered) => this.#askOrGoKeyByKey(request, answered), reply, vote, beganAt);
+      else reply(vote);
+    });
+  }
+
+  #askOrGoKeyByKey(request: Request, reply: (vote: Vote) => void): void {
+    if (request.op !== "extend" && request.op !== "release") return this.askOnce(request, reply);
+    this.askOnce(request, (vote) => {
+      if (vote.kind !== "faulted" || vote.cause !== "migrating") reply(vote);
+      else void this.#guard.keyByKey(this.#primary, request, vote).then(reply);
+    });
   }
 
   askOnce(request: Request, reply: (vote: Vote) => void): void {
@@ -280,7 +286,8 @@ export class Slot implements LockNode, Part {
   }
 
   inspect(keys: readonly string[], reply: (answer: NodeSnapshot | Faulted) => void): void {
-    this.#repeat((answered: typeof reply) => {
+    const beganAt = this.#now;
+    const ask = (answered: typeof reply) => {
       const primary = this.#primary;
       const { connection, node } = primary;
       if (!connection.isReady) return node.inspect(keys, answered);
@@ -297,7 +304,8 @@ export class Slot implements LockNode, Part {
         heard,
         this.#callerAt(primary),
       );
-    }, reply);
+    };
+    ask((answer) => this.#repeat(ask, reply, answer, beganAt));
   }
 
   #callerAt(primary: Primary): Caller {
@@ -442,22 +450,21 @@ export class Slot implements LockNode, Part {
     this.#home.keep(this);
   }
 
+  /** Replies with `answer`, or asks again if no server has executed the request. */
   #repeat<Reply extends Vote | NodeSnapshot>(
     ask: (answered: (answer: Reply) => void) => void,
     reply: (answer: Reply) => void,
+    answer: Reply,
+    beganAt: Instant,
+    pauseMs = AGAIN_MS,
   ): void {
     const { clock, terms } = this.#home.context;
-    const deadline = clock.coarseNow() + RETRY_SHARE_OF_TIMEOUT * terms.safety.nodeTimeoutMs;
-    const turn = (pauseMs: number): void =>
-      ask((answer) => {
-        if (!isUnexecuted(answer)) return reply(answer);
-        const [now, examining] = [clock.coarseNow(), this.#examining];
-        if (now + pauseMs > deadline) return reply(answer);
-        const again = () => turn(2 * pauseMs);
-        if (examining === undefined || pauseMs > AGAIN_MS) clock.at(now + pauseMs, again);
-        else void within(clock, deadline - now, examining).then(again);
-      });
-    turn(AGAIN_MS);
+    const [now, examining] = [this.#now, this.#examining];
+    const deadline = beganAt + RETRY_SHARE_OF_TIMEOUT * terms.safety.nodeTimeoutMs;
+    if (!isUnexecuted(answer) || now + pauseMs > deadline) return reply(answer);
+    const again = () => ask((next) => this.#repeat(ask, reply, next, beganAt, 2 * pauseMs));
+    if (examining === undefined || pauseMs > AGAIN_MS) clock.at(now + pauseMs, again);
+    else void within(clock, deadline - now, examining).then(again);
   }
 }
 

@@ -23,7 +23,7 @@ import { type Confirmation, mandateEnd } from "../../redis/mandate/authority.ts"
 import * as rules from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import { type MovingSlot, runSteps, stepsOf } from "./key-by-key.ts";
-import { INCARNATION_CHECK_MS, type NodeGuard, type NodeTerms, type VoteCall } from "./node-guard.ts";
+import type { NodeGuard, NodeTerms, VoteCall } from "./node-guard.ts";
 import { incarnationOf, type MarkerReading, type ServerInfo } from "./node-status.ts";
 import { recordedTtlMs } from "./recorded-ttls.ts";
 import {
@@ -88,7 +88,6 @@ export class SlotGuard {
     | Readonly<{ marker: Marker; server: ServerInfo | undefined; quarantineMs: number; wire: Wire }>
     | undefined;
   #callKeys: codec.CallKeys | undefined;
-  #proven = { session: -1, until: -Infinity, untilUs: 0 };
 
   constructor(slot: number, keys: OwnKeys, terms: SafetyTerms, clock: Clock) {
     terms.configuration?.assertTerms(terms);
@@ -101,7 +100,8 @@ export class SlotGuard {
 
   /** Undefined if the primary's last reading shows that the incarnation has ended (G1, G2). */
   knownAt({ guard }: SlotServer): KnownSlot | undefined {
-    const [known, { server }] = [this.#known, guard];
+    const known = this.#known;
+    const { server } = guard;
     if (known === undefined || server?.runId !== known.runId) return undefined;
     return this.#terms.allowEviction || server.evictedKeys <= known.marker.evictedKeys ? known : undefined;
   }
@@ -117,7 +117,8 @@ export class SlotGuard {
 
   /** Call before a request whose reply shows the marker. The result judges that marker, and returns what is known by it. */
   expectMarker(primary: SlotServer): (shown: Omit<Reading, "answeredAt">) => KnownSlot | undefined {
-    const [turn, { session }] = [++this.#turns, primary];
+    const turn = ++this.#turns;
+    const { session } = primary;
     return (shown) => {
       // The coarse clock misses a suspend, and an early date would bring the end of the quarantine forward (K6, E4).
       const reading = { ...shown, answeredAt: this.#clock.now() };
@@ -202,11 +203,8 @@ export class SlotGuard {
     request: ExtendRequest | ReleaseRequest,
     refusal: Faulted,
   ): Promise<Vote> {
-    const [{ guard, nodeTime, keyPrefix }, known, askedAt] = [
-      primary,
-      this.knownAt(primary),
-      this.#clock.coarseNow(),
-    ];
+    const { guard, nodeTime, keyPrefix } = primary;
+    const [known, askedAt] = [this.knownAt(primary), this.#clock.coarseNow()];
     const isSameTerm =
       guard.status.kind === "admitted" && known?.marker.replicationId === guard.server?.replicationId;
     if (request.op === "extend" && !(isSameTerm && outlastsMandates(request, known))) return refusal;
@@ -230,7 +228,8 @@ export class SlotGuard {
     requests: Requests,
     skippedInfo: boolean,
   ): (votes: readonly Vote[], marker: Marker | undefined, answer: Answer) => void {
-    const [{ session }, askedAt] = [primary, this.#clock.coarseNow()];
+    const { session } = primary;
+    const askedAt = this.#clock.coarseNow();
     const check = primary.guard.checksOfSlot(requests, skippedInfo);
     return (votes, marker, answer) =>
       check(votes, marker, (checked) => {
@@ -262,11 +261,11 @@ export class SlotGuard {
     counts: (known: KnownSlot, nowUs: number, at: Instant) => boolean,
     answer: Answer,
   ): VoteCall {
-    const { guard, session, nodeTime } = primary;
+    const { guard, nodeTime } = primary;
     const { skipsInfo } = guard;
-    const [sent, askedAt] = [this.knownAt(primary), this.#clock.coarseNow()];
-    const isProven = sent !== undefined && session === this.#proven.session && askedAt < this.#proven.until;
-    const provenUntilUs = skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proven.untilUs : 0;
+    const sent = this.knownAt(primary);
+    const askedAt = this.#clock.coarseNow();
+    const provenUntilUs = skipsInfo ? Number.MAX_SAFE_INTEGER : 0;
     const keys = primary.listsRecords
       ? (this.#callKeys ??= codec.callKeysOf(this.keys, true))
       : codec.callKeysOf(this.keys);
@@ -282,10 +281,9 @@ export class SlotGuard {
       nodeTime.observe(guard.index, nowUs, askedAt, at);
       onVotes?.(votes);
       // The script returns the marker unless it is the one that the call had.
-      const hasPassed = passedIncarnationCheck(requests, votes);
-      const marker = found.marker === undefined && hasPassed ? sent?.marker : parseMarker(found.marker);
+      const isAsSent = found.marker === undefined && passedIncarnationCheck(requests, votes);
+      const marker = isAsSent ? sent?.marker : parseMarker(found.marker);
       const known = judge?.({ marker, nodeUs: nowUs, askedAt });
-      if (hasPassed && nowUs > provenUntilUs) this.#noteProven(session, at, nowUs);
       const isCounted = known !== undefined && counts(known, nowUs, at);
       check(votes, marker, (checked) => {
         // The primary's checks may have taken a new reading.
@@ -298,19 +296,10 @@ export class SlotGuard {
     return { wire, requests, answer, decode };
   }
 
-  /** G11. */
-  #noteProven(session: number, at: Instant, nowUs: number): void {
-    const ms = INCARNATION_CHECK_MS;
-    if (this.#terms.restartGuard === "trust")
-      this.#proven = { session, until: at + ms, untilUs: nowUs + ms * 1_000 };
-  }
-
   /** The rules of admission.ts for a lone node, less G7, which is the home slot's. */
   #judge({ guard, options }: SlotServer, server: ServerInfo, reading: Reading): KnownSlot | undefined {
-    const [{ marker, nodeUs, askedAt, answeredAt }, { runId, replicationId, evictedKeys }] = [
-      reading,
-      server,
-    ];
+    const { marker, nodeUs, askedAt, answeredAt } = reading;
+    const { runId, replicationId, evictedKeys } = server;
     this.watch.noteReading({ runId, marker: undefined, askedAt });
     const terms = { allowEviction: this.#terms.allowEviction, staleAfterMs: 0 };
     const verdict = rules.verdictOn(
@@ -336,7 +325,8 @@ export class SlotGuard {
     recordedMs: number,
     extraMs: number,
   ): Period {
-    const [{ watch }, terms] = [this, this.#terms];
+    const { watch } = this;
+    const terms = this.#terms;
     watch.accept(marker, nodeUs, askedAt, answeredAt, extraMs);
     watch.note(marker, rules.outstandingTtlMs(marker, nodeUs), answeredAt);
     const wantedMs = rules.quarantineOf(marker.forgotTtlMs ?? watch.formerTtlMs(answeredAt), terms);
