@@ -11,6 +11,8 @@ export class Slots {
   readonly permits: number;
   readonly requested: Set<number> = new Set();
   readonly #leases = new Map<number, Lease>();
+  /** The slots that have got a lease since `takeNewlyHeld`. */
+  readonly #newlyHeld = new Set<number>();
   #last: number;
 
   /** `chance` is uniform in [0, 1), so that processes start at different slots. */
@@ -23,7 +25,8 @@ export class Slots {
   next(): number | undefined {
     for (let step = 0; step < this.permits; step++) {
       const slot = (this.#last + step) % this.permits;
-      if (!this.isInUse(slot)) return slot;
+      // The next search begins there, or a burst of calls would pass the same slots again and again.
+      if (!this.isInUse(slot)) return (this.#last = slot);
     }
     return undefined;
   }
@@ -48,7 +51,7 @@ export class Slots {
   }
 
   isInUse(slot: number): boolean {
-    return this.isHeld(slot) || this.requested.has(slot);
+    return this.requested.has(slot) || this.isHeld(slot);
   }
 
   isHeld(slot: number): boolean {
@@ -58,7 +61,15 @@ export class Slots {
 
   noteLease(slot: number, lease: Lease): void {
     this.#leases.set(slot, lease);
+    this.#newlyHeld.add(slot);
     this.#last = slot;
+  }
+
+  /** The held slots whose lease is new since the last call, or with `all` every held one. */
+  takeNewlyHeld(all: boolean): number[] {
+    const slots = [...(all ? this.#leases.keys() : this.#newlyHeld)];
+    this.#newlyHeld.clear();
+    return slots.filter((slot) => this.isHeld(slot));
   }
 }
 

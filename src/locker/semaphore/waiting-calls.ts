@@ -11,7 +11,7 @@ import { OpenCalls } from "../../clock/open-calls.ts";
 import { LockerClosedError, QueueFullError } from "../../errors.ts";
 import { controlOf, Lease } from "../../lease/lease.ts";
 import type { LockerParts } from "../environment.ts";
-import { rotated, type Slots } from "./slots.ts";
+import type { Slots } from "./slots.ts";
 
 /** Limits bids for slots that other processes hold: each costs the nodes a few requests per second. */
 export const FOREIGN_SLOTS_MAX = 16;
@@ -43,6 +43,8 @@ export class WaitingCalls {
   readonly #context: WaitingCallsContext;
   readonly #waiters = new Set<Waiter>();
   readonly #bids = new Map<number, AbortController>();
+  /** The slots of the bids that began while this process didn't hold them. */
+  readonly #foreign = new Set<number>();
   /** Whether the bids were made for leases that a thread renews, which no attempt can change. */
   #areInThread = false;
   /** Includes cancelled bids until they settle. */
@@ -92,29 +94,34 @@ export class WaitingCalls {
     return { kind: "given-up", error: closing.aborted ? new LockerClosedError() : call.signal?.reason };
   }
 
-  #updateBids(): void {
+  /** Runs several times for each call, so it looks only at what has changed. `ended`: the slot whose bid has just ended. */
+  #updateBids(ended?: number): void {
     const [first] = this.#waiters;
     if (first?.call.inThread !== this.#areInThread) this.#cancelBids();
     if (first === undefined || this.#isPaused) return;
     this.#areInThread = first.call.inThread;
-    for (const slot of this.#slotsToBidOn()) if (!this.#bids.has(slot)) this.#startBid(slot, first);
+    const { slots } = this.#context;
+    // Slots held locally cost nothing to wait for.
+    const own = slots.takeNewlyHeld(this.#bids.size === 0);
+    if (ended !== undefined && slots.isHeld(ended)) own.push(ended);
+    for (const slot of own) this.#startBid(slot, first);
+    this.#bidOnSample(first);
   }
 
   #startBid(slot: number, first: Waiter): void {
+    if (this.#bids.has(slot)) return;
+    if (!this.#context.slots.isHeld(slot)) this.#foreign.add(slot);
     // A bid may serve any waiter, so it must not inherit one call's async context.
     void this.#unsettledBids.during(outside(() => this.#bidFor(slot, first)));
   }
 
-  /** Slots held locally, which cost nothing to wait for, plus a sample of the others. */
-  #slotsToBidOn(): readonly number[] {
+  #bidOnSample(first: Waiter): void {
     const { slots, entropy } = this.#context;
-    const { all } = slots;
-    if (slots.permits <= FOREIGN_SLOTS_MAX) return all;
-    const own = all.filter((slot) => slots.isHeld(slot));
-    const foreign = all.filter((slot) => !slots.isHeld(slot));
-    const missing = FOREIGN_SLOTS_MAX - foreign.filter((slot) => this.#bids.has(slot)).length;
-    const others = rotated(foreign, entropy.random()).filter((slot) => !this.#bids.has(slot));
-    return [...own, ...others.slice(0, Math.max(0, missing))];
+    const { permits } = slots;
+    const isEnough = () => this.#foreign.size >= FOREIGN_SLOTS_MAX || this.#bids.size >= permits;
+    if (isEnough()) return;
+    const from = permits <= FOREIGN_SLOTS_MAX ? 0 : Math.floor(entropy.random() * permits);
+    for (let step = 0; step < permits && !isEnough(); step++) this.#startBid((from + step) % permits, first);
   }
 
   async #bidFor(slot: number, first: Waiter): Promise<void> {
@@ -150,12 +157,12 @@ export class WaitingCalls {
     const wait = { began: clock.coarseNow(), waitMs: Infinity, isBounded: true, retry: undefined };
     const outcome = await acquire({ ...first.call, ...wait, signal, agent }, slot);
     endAttempt();
-    if (this.#bids.get(slot) === bid) this.#bids.delete(slot);
+    if (this.#bids.get(slot) === bid) for (const each of [this.#bids, this.#foreign]) each.delete(slot);
     const isQueueFull = "error" in outcome && outcome.error instanceof QueueFullError;
     // The locker's queue is full, but the bids already in it are enough.
     if (isQueueFull && !signal.aborted && this.#bids.size > 0) return;
     if (outcome instanceof Lease || !signal.aborted) this.#serve(outcome, meant);
-    this.#updateBids();
+    this.#updateBids(slot);
   }
 
   #oldest(isWanted: (waiter: Waiter) => boolean = () => true): Waiter | undefined {
@@ -180,8 +187,7 @@ export class WaitingCalls {
       const [first] = this.#waiters;
       if (first === undefined) break;
       if (this.#isPaused) continue;
-      for (const slot of free.slice(0, this.#waiters.size))
-        if (!this.#bids.has(slot)) this.#startBid(slot, first);
+      for (const slot of free.slice(0, this.#waiters.size)) this.#startBid(slot, first);
     }
     this.#isScanning = false;
   }
@@ -189,6 +195,7 @@ export class WaitingCalls {
   #cancelBids(): void {
     for (const bid of this.#bids.values()) bid.abort(NOT_WANTED);
     this.#bids.clear();
+    this.#foreign.clear();
   }
 
   /** Passes a lease or a final failure on. Releases a lease that no call can use. */

@@ -1,0 +1,16 @@
+import { expect, test, vi } from "vitest";
+
+import { createLocker } from "../../../../src/index.ts";
+import { Slots } from "../../../../src/locker/semaphore/slots.ts";
+
+test("a call that waits for a permit looks at a few slots, however many there are", async () => {
+  await using locker = createLocker({ mode: "memory", waitMs: Infinity });
+  const pool = locker.semaphore("crowded", { permits: 300 });
+  const held = await Promise.all(Array.from({ length: 300 }, () => pool.acquire()));
+  const first = pool.using(() => {});
+  const looks = vi.spyOn(Slots.prototype, "isHeld");
+  const calls = Array.from({ length: 900 }, () => pool.using(() => {}));
+  await Promise.all([...held.map((permit) => permit.release()), first, ...calls]);
+  expect(looks.mock.calls.length / calls.length).toBeLessThan(10);
+  looks.mockRestore();
+});
