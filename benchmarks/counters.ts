@@ -25,5 +25,8 @@ export async function serverCpuUs(cluster: Cluster): Promise<number> {
   return 1e6 * (await total(cluster, "cpu", ["used_cpu_user", "used_cpu_sys"]));
 }
 
+/** With those inside scripts. */
+export const commandsOf = (cluster: Cluster) => total(cluster, "stats", ["total_commands_processed"]);
+
 /** Counts socket reads, because the command count includes every call inside a script. */
 export const requestsTo = (cluster: Cluster) => total(cluster, "stats", ["total_reads_processed"]);

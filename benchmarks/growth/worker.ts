@@ -1,20 +1,16 @@
 #!/usr/bin/env node
 /** A process that holds many locks or makes many concurrent calls. */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
-
 import type { Held } from "../../lab/chaos/compare/bindings.ts";
 import { monotonicMs } from "../../lab/chaos/machine/monotonic.ts";
 import { sleep } from "../../lab/chaos/machine/wait-for.ts";
 import { cpuPercent, cpuUs } from "../counters.ts";
 import { openInstances, serve } from "../workers.ts";
+import { memory } from "./memory.ts";
 
 export type Served = Awaited<ReturnType<typeof callAll>>;
 
 const libraries = await openInstances({ queueLengthMax: 1_000_000 });
 const first = libraries[0]!;
-setFlagsFromString("--expose-gc");
-const collect = runInNewContext("gc") as () => void;
 
 const TTL_MS = 10_000;
 const AT_ONCE = 100;
@@ -84,10 +80,4 @@ async function callAll(keys: string, calls: number, patienceMs: number) {
 /** A trailing `*` gives each call its own key. */
 function keyOf(keys: string, index: number): string {
   return keys.endsWith("*") ? `${keys}${index}` : keys;
-}
-
-function memory(): number {
-  collect();
-  const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external;
 }
