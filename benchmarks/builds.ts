@@ -1,6 +1,7 @@
 /** Builds of holdfast, as users load them. A build is a folder with dist/ and its dependencies: a built clone or an installed package. */
 import { execFileSync } from "node:child_process";
-import { resolve } from "node:path";
+import { createRequire } from "node:module";
+import { posix, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
 import type * as Holdfast from "../src/index.ts";
@@ -41,6 +42,13 @@ export async function withBuild<T>(build: string, work: () => T | Promise<T>): P
 export async function holdfastInWorker(): Promise<Pick<typeof Holdfast, "createLocker">> {
   const build = process.env[VARIABLE];
   return build === undefined ? { createLocker } : ((await import(entryOf(build))) as typeof Holdfast);
+}
+
+/** An entry point of the build that `withBuild` chose, such as "." or "redlock". */
+export function entryInWorker<Module>(entry: string): Promise<Module> {
+  const manifest = resolve(process.env[VARIABLE] ?? ROOT, "package.json");
+  const file = createRequire(manifest).resolve(posix.join("holdfast", entry));
+  return import(pathToFileURL(file).href) as Promise<Module>;
 }
 
 /** In a worker: `openLibrary`, with `holdfastInWorker`. */

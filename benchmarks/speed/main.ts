@@ -10,6 +10,7 @@ import { columns, environmentWith, save } from "../output.ts";
 import { firstLocks } from "../round-trips/first-lock.ts";
 import { whileIdle } from "../round-trips/idle.ts";
 import { chosen, flagsOf, usage, wholeNumbers } from "../usage.ts";
+import { waysTable } from "../ways/measure.ts";
 import { compareCosts, compareThroughput, comparisonTable } from "./beside.ts";
 import { speedClaims, withLine, withTable } from "./manual.ts";
 import { DATA_CENTERS, REGIONS, type ServiceCosts, serviceCosts } from "./service.ts";
@@ -33,6 +34,9 @@ const HELP = `npm run bench -- [--write | --only throughput,service,round-trips]
 npm run bench -- --regions [--write]
     \`using\` on three distant servers, in about a minute
 
+npm run bench -- --ways [--write]
+    every call, adapter and plugin beside its nearest peer, in five minutes
+
 npm run bench -- --beside FOLDER [--nodes 1,3,5]
     compares this build with the one in FOLDER, a built clone or an installed
     package, in a quarter of an hour; with --nodes, only their throughput
@@ -52,6 +56,7 @@ ${Object.entries(SUITES)
 const values = flagsOf(HELP, {
   only: { type: "string" },
   regions: { type: "boolean", default: false },
+  ways: { type: "boolean", default: false },
   beside: { type: "string" },
   suite: { type: "string" },
   nodes: { type: "string" },
@@ -61,8 +66,8 @@ const values = flagsOf(HELP, {
 });
 if ((values.suite ?? values.beside) === undefined && values.nodes !== undefined)
   usage("--nodes needs --suite or --beside");
-if ([values.only, values.regions, values.beside, values.suite].filter(Boolean).length > 1)
-  usage("give only one of --only, --regions, --beside and --suite");
+if ([values.only, values.regions, values.ways, values.beside, values.suite].filter(Boolean).length > 1)
+  usage("give only one of --only, --regions, --ways, --beside and --suite");
 if (values.write && (values.quick || (values.only ?? values.suite ?? values.beside) !== undefined))
   usage("--write can't be combined with --quick, --only, --suite or --beside");
 
@@ -79,6 +84,7 @@ process.exit();
 function measure(): Promise<object> {
   if (values.beside !== undefined) return compareWith(values.beside);
   if (values.regions) return compareRegions();
+  if (values.ways) return withBuild(build, compareWays);
   return withBuild(build, values.suite === undefined ? compareLibraries : runSuites);
 }
 
@@ -138,6 +144,12 @@ async function compareRegions(): Promise<object> {
   const table = show("`using`, on three servers", regionsTable(services));
   if (values.write) edit("benchmarks/results.md", (text) => withTable(text, "What a lock costs", table));
   return { services };
+}
+
+async function compareWays(): Promise<object> {
+  const table = show("holdfast's rate divided by its peer's", await waysTable(build, scale));
+  if (values.write) edit("benchmarks/results.md", (text) => withTable(text, "Each way in", table));
+  return { ways: table };
 }
 
 async function compareWith(folder: string): Promise<object> {
