@@ -260,11 +260,11 @@ export class RedisNode implements LockNode {
       const standing = this.standingForLock();
       if (standing.withholds !== undefined) return this.#withhold(standing, request, reply);
       this.#renewal.noteRequest();
+      if (request.op === "acquire") this.#spent.note(request);
     }
     // A release needs no admission: it only removes what its sender wrote.
     else if (!this.#connection.isReady) return this.#replyUnsent(reply, this.scripts.notConnected());
     this.#connection.server?.queue.put(this.scripts, this.guard.encode(request), reply);
-    if (request.op === "acquire") this.#spent.note(request);
   }
 
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
