@@ -11,20 +11,19 @@ import { Beats } from "../lease/beats.ts";
 import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { Restoration } from "../lease/restoration.ts";
-import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
+import type { LeaseServices, LeaseTerms } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import { deadlineOf, despitePauses } from "../node/patience.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptLimit } from "../quorum/attempt-limit.ts";
 import type { AttemptOptions, AttemptRequest, DetachedLock, LockProtocol } from "../quorum/contract.ts";
-import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
+import type { Grant } from "../quorum/held-lock.ts";
 import { reportsOfTally } from "../quorum/report.ts";
 import { type CallEvent, type CallState, NEW_CALL } from "./call-step.ts";
 import { type AcquireCall, isSingleTry } from "./call.ts";
 import type { AcquireFailure } from "./failures.ts";
-import { HandOver } from "./hand-over.ts";
-import { KeptLocks } from "./kept-locks.ts";
+import { HeldLeases } from "./held-leases.ts";
 import { LocalQueue } from "./local-queue.ts";
 import { AttemptPace } from "./pace.ts";
 import { ReleaseNotices } from "./release-notices.ts";
@@ -69,7 +68,8 @@ export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition
   readonly notices: ReleaseNotices | undefined;
   /** Calls and releases that `close` waits for. */
   readonly open: OpenCalls;
-  finish(acquisition: Acquisition, outcome: Grant | AcquireFailure): AcquireResult;
+  readonly acquirer: Acquirer;
+  readonly held: HeldLeases;
 }
 
 /** Longer keeps idle connections for notices open; shorter reconnects more often. */
@@ -85,7 +85,7 @@ export class Acquisition extends Ticket implements LeaseTerms, AttemptOptions {
   /** Set by a hand-over, before the call wakes. */
   grant: Grant | undefined;
   lease: Lease | undefined;
-  /** In the acquirer's list of leases, or -1. */
+  /** In the list of held leases, or -1. */
   index = -1;
   /** Since when this process has held the lock without a break, through how many hand-overs (X3). */
   heldSince: Instant = -Infinity;
@@ -116,13 +116,8 @@ export class Acquisition extends Ticket implements LeaseTerms, AttemptOptions {
 
 export class Acquirer {
   readonly notices: ReleaseNotices | undefined;
+  readonly held: HeldLeases = new HeldLeases();
   readonly #parts: AcquireParts;
-  readonly #handOver: HandOver;
-  /** Made for the first lock that may outlive its lease. */
-  #kept: KeptLocks | undefined;
-  #isClosed = false;
-  /** Not a Set: its discarded tables keep leases alive, which cost a third of the client's time at 200 locks. */
-  readonly #held: Acquisition[] = [];
 
   constructor(context: AcquirerContext) {
     const { settings, clock } = context;
@@ -141,11 +136,9 @@ export class Acquirer {
       restoration: new Restoration(context.background),
       checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
       despitePauses: (question) => despitePauses(context, context.fleet, question),
-      finish: this.#finish.bind(this),
-      releaseLock: this.#releaseLock.bind(this),
-      unlist: this.#unlist.bind(this),
+      acquirer: this,
+      held: this.held,
     };
-    this.#handOver = new HandOver(this.#parts);
   }
 
   /** Never rejects. */
@@ -162,10 +155,10 @@ export class Acquirer {
     const attempt = protocol.attempt(call, signal && acquisition);
     const outcome = signal === undefined ? attempt : outcomeWithin(clock, Infinity, attempt, signal);
     return outcome.then((first) => {
-      if (first === undefined) return this.#finish(acquisition, { kind: "given-up", error: signal?.reason });
+      if (first === undefined) return this.finish(acquisition, { kind: "given-up", error: signal?.reason });
       if (first.kind === "denied")
         return new Promise((resolve) => new RunningCall(acquisition, resolve).onOutcome(first));
-      return this.#finish(acquisition, first);
+      return this.finish(acquisition, first);
     });
   }
 
@@ -174,21 +167,9 @@ export class Acquirer {
     return this.#parts.open.during(this.#adopt(new Acquisition(call, this.#parts), lock));
   }
 
-  /** Every lease that is neither lost nor released. */
-  leases(): readonly Lease[] {
-    return this.#held.flatMap(({ lease }) => lease ?? []);
-  }
-
-  /** Call when a server has returned, and may lack any lock (K4). */
-  restoreAll(): void {
-    for (const control of this.leases().map(controlOf))
-      if (!control.terms.call.inThread) this.#parts.restoration.add(control.extender);
-  }
-
   /** Whether a call is in progress, a lease is held, or a kept lock still needs extensions. */
   get isBusy(): boolean {
-    if (this.#parts.open.count > 0 || (this.#kept?.extending.count ?? 0) > 0) return true;
-    return this.#held.some(({ lease }) => lease !== undefined && controlOf(lease).isLive);
+    return this.#parts.open.count > 0 || this.held.isBusy;
   }
 
   ownsLease(lease: Lease): boolean {
@@ -199,12 +180,12 @@ export class Acquirer {
   async close(timeout: AbortSignal): Promise<void> {
     const { clock, open, releaseLimit } = this.#parts;
     const waitFor = (work: Promise<unknown>) => within(clock, Infinity, work, [timeout]);
-    await waitFor(Promise.all(this.leases().map((lease) => controlOf(lease).close())));
+    await waitFor(Promise.all(this.held.leases().map((lease) => controlOf(lease).close())));
     void sleep(clock, Infinity, [timeout]).then(() => releaseLimit.admitAll());
     await open.allEnded();
-    if (this.#kept !== undefined) await waitFor(this.#kept.extending.allEnded());
-    this.#isClosed = true;
-    this.#kept?.close();
+    const { kept } = this.held;
+    if (kept !== undefined) await waitFor(kept.extending.allEnded());
+    this.held.close();
     this.notices?.close();
   }
 
@@ -226,9 +207,9 @@ export class Acquirer {
     const deadline = () => deadlineOf(acquisition.call, fleet, this.#parts);
     return queue.turn(acquisition, { deadline, signal, closing }).then(
       (turn) => {
-        if (acquisition.grant !== undefined) return this.#finish(acquisition, acquisition.grant);
+        if (acquisition.grant !== undefined) return this.finish(acquisition, acquisition.grant);
         if (turn === "late")
-          return this.#finish(acquisition, {
+          return this.finish(acquisition, {
             kind: "queued",
             before: queue.before(acquisition),
             attempts: 0,
@@ -237,7 +218,7 @@ export class Acquirer {
         if (denial !== undefined) return this.#start(acquisition, { type: "inherited", denial });
         return this.#start(acquisition, { type: "began", holdBackMs: pace.holdBackMs(nodeKeys) });
       },
-      (error: unknown) => this.#finish(acquisition, { kind: "given-up", error }),
+      (error: unknown) => this.finish(acquisition, { kind: "given-up", error }),
     );
   }
 
@@ -248,7 +229,7 @@ export class Acquirer {
   }
 
   /** Every call ends here, once. */
-  #finish(acquisition: Acquisition, outcome: Grant | AcquireFailure): AcquireResult {
+  finish(acquisition: Acquisition, outcome: Grant | AcquireFailure): AcquireResult {
     const { closing, open } = this.#parts;
     if (outcome.kind !== "granted") return this.#fail(acquisition, outcome);
     if (closing.aborted || acquisition.call.signal?.aborted === true)
@@ -283,7 +264,7 @@ export class Acquirer {
       ? thread.keep(grant, acquisition)
       : new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
-    acquisition.index = this.#held.push(acquisition) - 1;
+    this.held.add(acquisition);
     if (acquisition.isAlone) acquisition.hasLock = true;
     else queue.noteLocked(acquisition);
     if (now < pace.delaysUntil) pace.noteGrant(acquisition.nodeKeys);
@@ -306,31 +287,6 @@ export class Acquirer {
     Object.defineProperty(event, CONTROL, { value: control });
     if (agent === undefined) events.emit(() => event);
     else agent.inCallerContext(() => events.emit(() => event));
-  }
-
-  #releaseLock(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> {
-    const { clock, open } = this.#parts;
-    const { lock } = control;
-    const { call, doneUntil } = acquisition;
-    if (this.#isClosed) return Promise.resolve(lock.report(clock.now(), false)); // No connection is left.
-    if (call.holdAtLeastMs > 0 || call.lockDelayMs > 0 || doneUntil !== undefined) {
-      this.#kept ??= new KeptLocks(this.#parts, this.#handOver);
-      const kept = this.#kept.keep(acquisition, control, work);
-      if (kept !== undefined) return kept;
-    }
-    const round = control.lastRound();
-    if (round === undefined) return this.#handOver.releaseOrHandOver(acquisition, lock);
-    return open.during(round.then(() => this.#handOver.releaseOrHandOver(acquisition, lock)));
-  }
-
-  /** Moves the last lease into the gap. */
-  #unlist(acquisition: Acquisition): void {
-    const last = acquisition.index < 0 ? undefined : this.#held.pop();
-    if (last !== undefined && last !== acquisition) {
-      last.index = acquisition.index;
-      this.#held[last.index] = last;
-    }
-    acquisition.index = -1;
   }
 
   async #adopt(acquisition: Acquisition, detached: DetachedLock): Promise<Lease> {

@@ -1,7 +1,7 @@
 /** After a lease: releases its lock, or hands it to the next call of this locker for the same keys (X1–X3). */
 import type { Instant } from "../clock/clock.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/contract.ts";
-import type { AcquireParts, Acquisition } from "./acquirer.ts";
+import type { Acquisition } from "./acquirer.ts";
 import { UnconfirmedReleases } from "./unconfirmed-releases.ts";
 
 /** Larger limits save round trips, and keep other processes waiting longer (X3). */
@@ -11,17 +11,12 @@ export const HELD_MS_MAX = 100;
 const UNANSWERED_MAX = 1_024;
 
 export class HandOver {
-  readonly #parts: AcquireParts;
   #unconfirmed: UnconfirmedReleases | undefined;
   #unansweredInARow = 0;
 
-  constructor(parts: AcquireParts) {
-    this.#parts = parts;
-  }
-
   /** Never rejects. The call leaves the local queue when the nodes have replied, unless its caller does not wait for that. */
   releaseOrHandOver(acquisition: Acquisition, lock: HeldLock): Promise<ReleaseReport> {
-    const { clock, open, releaseLimit } = this.#parts;
+    const { clock, open, releaseLimit } = acquisition.home;
     const beganAt = clock.coarseNow();
     open.begin();
     if (releaseLimit.hasRoom) {
@@ -42,11 +37,11 @@ export class HandOver {
     askedAt: Instant,
     endsAt?: Instant,
   ): Promise<ReleaseReport> {
-    const { clock, queue, pace, open, releaseLimit } = this.#parts;
+    const { clock, queue, pace, open, releaseLimit } = from.home;
     const next = from.isAlone ? undefined : this.#successorOf(from, askedAt);
     const given = next === undefined ? lock.release(beganAt, endsAt) : this.#handOver(from, lock, next);
     if (from.onReleaseWritten) {
-      this.#unconfirmed ??= new UnconfirmedReleases(this.#parts);
+      this.#unconfirmed ??= new UnconfirmedReleases(from.home);
       this.#unconfirmed.follow(from, lock, given, from.onReleaseWritten);
     }
     return given.then((report) => {
@@ -62,13 +57,13 @@ export class HandOver {
   }
 
   #successorOf(from: Acquisition, now: Instant): Acquisition | undefined {
-    const { closing, queue } = this.#parts;
+    const { closing, queue } = from.home;
     const mustRelease = from.handOvers >= HAND_OVERS_MAX || now - from.heldSince > HELD_MS_MAX;
     return mustRelease || closing.aborted ? undefined : queue.after(from);
   }
 
   async #handOver(from: Acquisition, lock: HeldLock, next: Acquisition): Promise<ReleaseReport> {
-    const { pace, protocol, queue } = this.#parts;
+    const { pace, protocol, queue } = from.home;
     const { outcome, report } = await protocol.handOver(lock, next.nextRequest());
     if (outcome.kind === "denied") {
       pace.noteFailure(lock.nodeKeys, outcome);

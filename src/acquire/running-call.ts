@@ -251,6 +251,6 @@ export class RunningCall implements AttemptOptions {
   #end(outcome: Grant | AcquireFailure): void {
     this.hasEnded = true;
     this.#subscription?.close({ isGranted: outcome.kind === "granted" });
-    this.#resolve(this.#parts.finish(this.#acquisition, outcome));
+    this.#resolve(this.#parts.acquirer.finish(this.#acquisition, outcome));
   }
 }

@@ -239,7 +239,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   /** Never rejects. */
   protected releaseLock(work: Work): Promise<ReleaseReport> {
-    return this.terms.home.releaseLock(this.terms, this, work);
+    return this.terms.home.held.release(this.terms, this, work);
   }
 
   protected onWatched(): void {
@@ -266,7 +266,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
 
   protected onAborted(): void {
     this.terms.home.queue.leave(this.terms);
-    this.terms.home.unlist(this.terms);
+    this.terms.home.held.remove(this.terms);
     this.#handle?.end();
   }
 
@@ -286,7 +286,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
     this.end();
     this.#extender?.end();
-    terms.home.unlist(terms);
+    terms.home.held.remove(terms);
     const reply = this.releaseLock(work);
     const given = hasExpired || this.lock.isExposed ? reply.then(asExpired) : reply;
     this.#onRelease?.(given);

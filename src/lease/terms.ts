@@ -47,10 +47,12 @@ export interface LeaseServices<Call> {
   readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
   checkTtl(ttlMs: number): void;
   despitePauses<T>(question: Question<T>): Promise<T>;
-  /** Never rejects. */
-  releaseLock(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
-  /** Removes the lease from `locker.leases()`; idempotent. */
-  unlist(call: Call): void;
+  readonly held: {
+    /** Never rejects. */
+    release(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
+    /** From `locker.leases()`; idempotent. */
+    remove(call: Call): void;
+  };
 }
 
 /**

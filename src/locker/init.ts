@@ -119,7 +119,7 @@ async function readAll(servers: readonly Server[], clock: Clock): Promise<Use & 
 
 /** The longest ttl of the shard's valid leases; 0 without one. */
 export function heldTtlMs({ acquirer }: Shard, terms: NoteRules): number {
-  const held = acquirer.leases().filter((lease) => controlOf(lease).isLive);
+  const held = acquirer.held.leases().filter((lease) => controlOf(lease).isLive);
   return held.reduce((ms, lease) => Math.max(ms, notedTtlMs(controlOf(lease).lock.ttlMs, terms)), 0);
 }
 

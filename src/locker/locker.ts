@@ -436,7 +436,7 @@ export class Locker implements AsyncDisposable {
   leases(): readonly Lease[] {
     // A paused process may still list a lease that has expired, so each one reads the clock (K8).
     return this.#shards.all
-      .flatMap(({ acquirer }) => acquirer.leases())
+      .flatMap(({ acquirer }) => acquirer.held.leases())
       .filter((lease) => controlOf(lease).isLive)
       .map((lease) => controlOf(lease).callersLease);
   }

@@ -40,7 +40,7 @@ export class Shard {
     this.acquirer = new Acquirer({ ...context, ...this.backend });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
     this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
-    this.fleet.onNodeReturn = () => this.acquirer.restoreAll();
+    this.fleet.onNodeReturn = () => this.acquirer.held.restoreAll();
   }
 
   /** Otherwise a call that cannot retry must await `opened`, which also ends a quiet time (G13). */

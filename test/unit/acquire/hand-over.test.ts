@@ -27,7 +27,7 @@ const HAND_OVERS_MAX = 32;
 const RELEASED: ReleaseReport = { outcome: "released", uncertain: [] };
 const HANDED: ReleaseReport = { outcome: "released", uncertain: ["n2"] };
 
-function callFor(keys: readonly string[], began: number): Acquisition {
+function callFor(keys: readonly string[], home: AcquireParts): Acquisition {
   const call = {
     asked: new LockKeys(keys, {}, { keyPrefix: "" }),
     keys,
@@ -49,9 +49,9 @@ function callFor(keys: readonly string[], began: number): Acquisition {
     once: false,
     signal: undefined,
     retry: undefined,
-    began,
+    began: home.clock.now(),
   };
-  return new Acquisition(call, {} as AcquireParts);
+  return new Acquisition(call, home);
 }
 
 /** Records its calls. */
@@ -123,13 +123,14 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
   const protocol = { handOver: (_, request) => lock.handOver(request) } as LockProtocol;
   const parts = { queue, pace, open: new Open(), clock, protocol, closing: closing.signal };
   const { releaseLimit } = createShares(clock);
-  const handOver = new HandOver({ ...parts, releaseLimit } as unknown as AcquireParts);
-  const holder = callFor(first, clock.now());
+  const home = { ...parts, releaseLimit } as unknown as AcquireParts;
+  const handOver = new HandOver();
+  const holder = callFor(first, home);
   queue.join(holder);
   queue.noteLocked(holder);
   holder.heldSince = clock.now();
   const lock = new TestLock(first);
-  const waiters = others.map((keys) => callFor(keys, clock.now()));
+  const waiters = others.map((keys) => callFor(keys, home));
   for (const waiter of waiters) queue.join(waiter);
   const turns: (Turn | undefined)[] = waiters.map(() => undefined);
   const giveUps = waiters.map(() => new AbortController());
@@ -147,6 +148,7 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
     closing,
     queue,
     pace,
+    home,
     handOver,
     releaseLimit,
     holder,
@@ -286,12 +288,12 @@ describe("many releases at once (K5)", () => {
   const SILENT: ReleaseReport = { outcome: "uncertain", uncertain: ["node"] };
 
   async function giveBack(locks: number) {
-    const { clock, queue, handOver, releaseLimit } = setUp(["k"]);
+    const { home, clock, queue, handOver, releaseLimit } = setUp(["k"]);
     const asked: { readonly answer: (report: ReleaseReport) => void; readonly endsAt: number | undefined }[] =
       [];
     const reports: ReleaseReport[] = [];
     for (let each = 0; each < locks; each++) {
-      const holder = callFor([`k${each}`], clock.now());
+      const holder = callFor([`k${each}`], home);
       const lock = new TestLock(holder.nodeKeys);
       lock.release = (_beganAt?: number, endsAt?: number) =>
         new Promise((answer) => asked.push({ answer, endsAt }));

@@ -126,12 +126,14 @@ function leasedAt(
     quorum: 1,
     despitePauses: <T>({ ask }: Question<T>) => ask(),
     checkTtl: () => {},
-    releaseLock: async (_: unknown, control: LeaseControl) => {
-      await control.lastRound();
-      return lock.release();
+    held: {
+      release: async (_: unknown, control: LeaseControl) => {
+        await control.lastRound();
+        return lock.release();
+      },
+      remove: () => {},
     },
     queue: { leave: () => {}, share: () => {}, waitingFor: () => 0 },
-    unlist: () => {},
   };
   return { clock, lock, lease: new LeaseControl({ lock } as unknown as Grant, { call, home }).lease };
 }
