@@ -58,8 +58,8 @@ export async function adopt(
   const request = extendRequest(lock, ttlMs, t0);
   const requestFor = (index: number) => (heldBefore[index] ? request : undefined);
   const tally = new Tally(context, t0, request.tauUs, requestFor, lock.presence.countsFromUs());
-  const patienceMs = reliableMs(ttlMs, rules);
-  await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, patienceMs), patienceMs });
+  const longestMs = reliableMs(ttlMs, rules);
+  await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, longestMs), longestMs });
   lock.follow(tally, ttlMs);
 
   const validUntil = t0 + reliableMs(ttlMs, rules);

@@ -7,7 +7,7 @@ import type { Poll } from "./context.ts";
 import { valuesOn } from "./denial.ts";
 import { isHeldVote } from "./report.ts";
 import type { Round } from "./round.ts";
-import type { NodePatience } from "./silence.ts";
+import type { Stragglers } from "./silence.ts";
 import type { Tally } from "./tally.ts";
 
 export class Contest {
@@ -15,18 +15,18 @@ export class Contest {
   readonly #round: Round;
   readonly #tally: Tally;
   readonly #poll: Poll;
-  readonly #patience: NodePatience;
+  readonly #stragglers: Stragglers;
   /** When all nodes were asked, which a tiebreak delays. */
   #askedAt: Instant;
   #contested = 0;
   #quorumTookMs: number | undefined;
 
-  constructor(clock: Clock, round: Round, tally: Tally, poll: Poll, patience: NodePatience) {
+  constructor(clock: Clock, round: Round, tally: Tally, poll: Poll, stragglers: Stragglers) {
     this.#clock = clock;
     this.#round = round;
     this.#tally = tally;
     this.#poll = poll;
-    this.#patience = patience;
+    this.#stragglers = stragglers;
     this.#askedAt = tally.t0;
   }
 
@@ -45,10 +45,10 @@ export class Contest {
       return tally.askAll(onVote);
     }
     if (tally.isClosed || tally.asked[index] === true) return;
-    const patienceMs = Math.min(this.#patience.patienceMs(index), this.#poll.timeoutMs);
-    const timer = deadline(clock, clock.coarseNow() + patienceMs, () => {
+    const graceMs = Math.min(this.#stragglers.graceMs(index), this.#poll.timeoutMs);
+    const timer = deadline(clock, clock.coarseNow() + graceMs, () => {
       if (tally.isClosed || tally.votes[index] !== undefined) return;
-      this.#patience.late.add(index);
+      this.#stragglers.late.add(index);
       this.breakTie(others, onVote);
     });
     tally.breakTie(index, (vote) => {
@@ -68,14 +68,14 @@ export class Contest {
 
   /** Once the silent nodes are not needed, an attempt gives them only a few round trips (C3). */
   #shortenWait(isOver: boolean): void {
-    const [tally, patience] = [this.#tally, this.#patience];
+    const [tally, stragglers] = [this.#tally, this.#stragglers];
     if (!canDecideWithoutTheSilent(tally.grants(), this.#contested, quorumOf(tally.votes.length))) return;
     const tookMs = (this.#quorumTookMs ??= this.#clock.coarseNow() - this.#askedAt);
-    patience.quorumTookMs = tookMs;
+    stragglers.quorumTookMs = tookMs;
     if (isOver || this.#poll.isAttempt !== true) return;
-    const waitMs = Math.max(0, ...tally.silentNodes().map((index) => patience.patienceMs(index, tookMs)));
+    const waitMs = Math.max(0, ...tally.silentNodes().map((index) => stragglers.graceMs(index, tookMs)));
     const giveUp = (): void => {
-      for (const index of tally.silentNodes()) patience.late.add(index);
+      for (const index of tally.silentNodes()) stragglers.late.add(index);
       this.#round.end();
     };
     if (waitMs === 0) giveUp();

@@ -14,7 +14,7 @@ export interface Poll {
   /** The longest silence of a node. */
   readonly timeoutMs: number;
   /** The longest wait for a busy node, which replies to other requests meanwhile. Default `timeoutMs`. */
-  readonly patienceMs?: number;
+  readonly longestMs?: number;
   /** An attempt gives up on slow nodes early, because it can be repeated (C3). An extension does not. */
   readonly isAttempt?: boolean;
   /** One node must grant before the others are asked (C7). */

@@ -150,7 +150,7 @@ export function extensionPoll(
 ): Poll {
   return {
     timeoutMs: Math.min(nodeTimeoutMs, remainingMs / 2),
-    patienceMs: Math.min(remainingMs, horizonMs),
+    longestMs: Math.min(remainingMs, horizonMs),
   };
 }
 

@@ -132,7 +132,7 @@ class Plan implements AttemptPlan<Denial> {
   readonly isAttempt = true;
   readonly breaksTie: boolean;
   readonly timeoutMs: number;
-  readonly patienceMs: number;
+  readonly longestMs: number;
   readonly waiter: Waiter | undefined;
   readonly queueing: Queueing | undefined;
   readonly #context: ProtocolContext;
@@ -142,9 +142,9 @@ class Plan implements AttemptPlan<Denial> {
     const { nodeTimeoutMs } = context.rules;
     const validMs = reliableMs(call.ttlMs, context.rules);
     this.breaksTie = options?.breaksTie === true;
-    this.patienceMs = validMs - call.minValidityMs;
+    this.longestMs = validMs - call.minValidityMs;
     const longerMs = options?.timeoutsInARow ? attemptTimeoutMs(nodeTimeoutMs, options.timeoutsInARow) : 0;
-    this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.patienceMs));
+    this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.longestMs));
     const place = options?.queuePlace?.();
     this.queueing = place && new Queueing(context, call, place);
     this.waiter = this.queueing?.waiter;

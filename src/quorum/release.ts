@@ -32,7 +32,7 @@ export class Release implements Count<ReleaseReport> {
     this.#spare = this.missing + (nodes.length - silent.length) - quorum;
     this.#round = new Round(clock, this);
     if (silent.length === 0) this.#round.end();
-    this.report = this.#round.wait(nodes, { timeoutMs, patienceMs: Infinity });
+    this.report = this.#round.wait(nodes, { timeoutMs, longestMs: Infinity });
   }
 
   silentNodes(): number[] {

@@ -14,8 +14,8 @@ const JITTER_MS = 1;
  * (redis/session/health.ts), so a busy node is late, not dead.
  */
 export function silenceEnds(heardAt: Instant | undefined = -Infinity, poll: Poll, beganAt: Instant): Instant {
-  const { timeoutMs, patienceMs = timeoutMs } = poll;
-  return Math.min(Math.max(beganAt, heardAt) + timeoutMs, beganAt + Math.max(patienceMs, timeoutMs));
+  const { timeoutMs, longestMs = timeoutMs } = poll;
+  return Math.min(Math.max(beganAt, heardAt) + timeoutMs, beganAt + Math.max(longestMs, timeoutMs));
 }
 
 /** Doubles with each attempt that got no reply at all: more requests would only slow a busy server down. */
@@ -26,7 +26,7 @@ export function attemptTimeoutMs(nodeTimeoutMs: number, timeoutsInARow: number):
 export type RoundTrips = { roundTripMs(index: number): number | undefined };
 
 /** The wait for a node in a contested round. A node that missed it is not waited for until it replies again. */
-export class NodePatience {
+export class Stragglers {
   readonly late: Set<number> = new Set();
   /** How long a quorum took in the last contested round. */
   quorumTookMs: number = Infinity;
@@ -37,7 +37,7 @@ export class NodePatience {
   }
 
   /** Counts from the request. The node's usual round trip is included, so a distant node is waited for. */
-  patienceMs(index: number, tookMs: number = this.quorumTookMs): number {
+  graceMs(index: number, tookMs: number = this.quorumTookMs): number {
     if (this.late.has(index)) return 0;
     return ROUND_TRIPS * Math.max(tookMs, this.#roundTrips.roundTripMs(index) ?? 0) + JITTER_MS;
   }

@@ -69,8 +69,8 @@ export class Sentinels implements Authority {
   constructor(access: SentinelAccess, times: DialTimes, clock: Clock, onNewPrimary: () => void) {
     this.#access = access;
     // A dial of the primary waits one connect timeout for a reply, so a dropped connection must show well before that.
-    const patienceMs = Math.min(times.silenceMs, 2 * times.connectTimeoutMs) / 8;
-    this.#times = { ...times, stall: { idleMs: 0, patienceMs } };
+    const silentMs = Math.min(times.silenceMs, 2 * times.connectTimeoutMs) / 8;
+    this.#times = { ...times, stall: { idleMs: 0, silentMs } };
     this.#clock = clock;
     this.#onNewPrimary = onNewPrimary;
   }

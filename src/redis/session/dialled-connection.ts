@@ -211,11 +211,7 @@ export class DialledConnection {
   }
 
   async #dial(checks?: Dial): Promise<void> {
-    const {
-      connectTimeoutMs,
-      silenceMs,
-      stall = { idleMs: IDLE_MS, patienceMs: silenceMs / 8 },
-    } = this.#times;
+    const { connectTimeoutMs, silenceMs, stall = { idleMs: IDLE_MS, silentMs: silenceMs / 8 } } = this.#times;
     const fail = (trouble: Trouble): void =>
       dial === this.#next ? this.#dialFailed(dial, trouble) : this.#failed(dial, trouble);
     const ended = (reason: unknown): void => fail(troubleOf(reason));

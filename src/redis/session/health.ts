@@ -9,10 +9,10 @@ import { deadline } from "../../clock/running-time.ts";
 /** Spans two check-ups, so a server without locks is measured in each period. */
 const PERIOD_MS = 10_000;
 
-/** When a session may have been dropped without a reset: its first request after `idleMs` has no reply for `patienceMs` and two round trips. */
+/** When a session may have been dropped without a reset: its first request after `idleMs` has no reply for `silentMs` and two round trips. */
 export interface StallWatch {
   readonly idleMs: number;
-  readonly patienceMs: number;
+  readonly silentMs: number;
   stalled(): void;
 }
 
@@ -131,14 +131,10 @@ export class Health {
   }
 
   #watchForStall(watch: StallWatch): void {
-    this.#stall = deadline(
-      this.#clock,
-      this.#heardAt + watch.patienceMs + 2 * (this.roundTripMs ?? 0),
-      () => {
-        this.isStalled = true;
-        watch.stalled();
-      },
-    );
+    this.#stall = deadline(this.#clock, this.#heardAt + watch.silentMs + 2 * (this.roundTripMs ?? 0), () => {
+      this.isStalled = true;
+      watch.stalled();
+    });
   }
 
   #endStall(): void {

@@ -253,7 +253,7 @@ describe("conditions of an extension (E2, K3, K4)", () => {
   test("an extension in the last millisecond of validity is still sent, with half of it as the timeout", async () => {
     const { nodes, lock } = await heldFor(VALID_MS - 1);
     expect(await nodes.round(lock.extend(TTL_MS), "g g g")).toMatchObject({ kind: "renewed" });
-    expect(nodes.polls.at(-1)).toEqual({ timeoutMs: 0.5, patienceMs: 1 });
+    expect(nodes.polls.at(-1)).toEqual({ timeoutMs: 0.5, longestMs: 1 });
   });
 
   test("an extension at the end of the validity fails as expired", async () => {

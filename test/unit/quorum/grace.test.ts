@@ -44,7 +44,7 @@ describe("K13", () => {
   test("a round waits for a busy node no longer than a horizon", async () => {
     const { nodes, confirm } = await held();
     await confirm("g g g");
-    expect(nodes.polls.at(-1)).toMatchObject({ patienceMs: TTL_MS });
+    expect(nodes.polls.at(-1)).toMatchObject({ longestMs: TTL_MS });
   });
 });
 

@@ -53,8 +53,8 @@ test("G2: a second name of the tiebreak server is excluded only once, even if al
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
-  quorum.patience.quorumTookMs = 1;
-  quorum.patience.late.add(1).add(2); // Only the first node is asked for the tiebreak.
+  quorum.stragglers.quorumTookMs = 1;
+  quorum.stragglers.late.add(1).add(2); // Only the first node is asked for the tiebreak.
   let ballot: { readonly won: boolean } | undefined;
   void pollOf(quorum, { breaksTie: true }).then((tally) => (ballot = tally));
   leads[1] = "a";
@@ -138,7 +138,7 @@ test("G2: a second tiebreak doesn't ask the same server under another name", asy
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
-  quorum.patience.quorumTookMs = 1;
+  quorum.stragglers.quorumTookMs = 1;
   const polled = pollOf(quorum, { breaksTie: true });
   leads[1] = "a";
   await clock.advance(6); // The first tiebreak is late.
@@ -155,7 +155,7 @@ test.each([
   const { list } = nodes("a");
   const clock = new VirtualClock();
   Object.defineProperty(list[0], "heardAt", { get: () => (isReplying ? clock.now() : 0) });
-  const polled = pollOf(new Quorum(list, clock, UNKNOWN), { patienceMs: 1_000 });
+  const polled = pollOf(new Quorum(list, clock, UNKNOWN), { longestMs: 1_000 });
   await clock.advance(1_100);
   expect((await polled).timeout?.detail).toContain(detail);
 });

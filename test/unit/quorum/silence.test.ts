@@ -1,10 +1,10 @@
 /** The wait for a slow node (C3, C7): three round trips plus 1 ms. */
 import { describe, expect, test } from "vitest";
 
-import { NodePatience } from "../../../src/quorum/silence.ts";
+import { Stragglers } from "../../../src/quorum/silence.ts";
 
-function patienceWith(...usualMs: (number | undefined)[]): NodePatience {
-  return new NodePatience({ roundTripMs: (index) => usualMs[index] });
+function stragglersWith(...usualMs: (number | undefined)[]): Stragglers {
+  return new Stragglers({ roundTripMs: (index) => usualMs[index] });
 }
 
 describe("how long to wait for a slow node", () => {
@@ -17,31 +17,31 @@ describe("how long to wait for a slow node", () => {
   ])(
     "if a node usually takes %s ms and the quorum took %d ms, waits %d ms for it: %s",
     (usualMs, tookMs, expected) => {
-      const asked = patienceWith(usualMs);
-      expect(asked.patienceMs(0, tookMs)).toBe(expected);
-      const remembered = patienceWith(usualMs);
+      const asked = stragglersWith(usualMs);
+      expect(asked.graceMs(0, tookMs)).toBe(expected);
+      const remembered = stragglersWith(usualMs);
       remembered.quorumTookMs = tookMs;
-      expect(remembered.patienceMs(0)).toBe(expected);
+      expect(remembered.graceMs(0)).toBe(expected);
     },
   );
 
   test("never gives up early on a slow node before the first contested round", () => {
-    expect(patienceWith(2).patienceMs(0)).toBe(Infinity);
+    expect(stragglersWith(2).graceMs(0)).toBe(Infinity);
   });
 
   test("the wait for a slow node defaults to the last round's timing", () => {
-    const patience = patienceWith(1);
-    patience.quorumTookMs = 100;
-    patience.quorumTookMs = 4;
-    expect([patience.patienceMs(0), patience.patienceMs(0, 6)]).toEqual([13, 19]);
+    const stragglers = stragglersWith(1);
+    stragglers.quorumTookMs = 100;
+    stragglers.quorumTookMs = 4;
+    expect([stragglers.graceMs(0), stragglers.graceMs(0, 6)]).toEqual([13, 19]);
   });
 
   test("the wait for a slow node uses its current round-trip time", () => {
     let usualMs = 10;
-    const patience = new NodePatience({ roundTripMs: () => usualMs });
-    const before = patience.patienceMs(0, 1);
+    const stragglers = new Stragglers({ roundTripMs: () => usualMs });
+    const before = stragglers.graceMs(0, 1);
     usualMs = 20;
-    expect([before, patience.patienceMs(0, 1)]).toEqual([31, 61]);
+    expect([before, stragglers.graceMs(0, 1)]).toEqual([31, 61]);
   });
 });
 
@@ -55,18 +55,18 @@ test.each<[string, boolean, string]>([
   ["mhm", true, "it hangs again"],
   ["h", false, "it answers"],
 ])("after the replies and misses %j, a node counts as late: %s (%s)", (story, isLate) => {
-  const patience = patienceWith(2, 2);
+  const stragglers = stragglersWith(2, 2);
   for (const event of story) {
-    if (event === "m") patience.late.add(0);
-    else patience.late.delete(0);
+    if (event === "m") stragglers.late.add(0);
+    else stragglers.late.delete(0);
   }
-  expect([patience.late.has(0), patience.late.has(1)]).toEqual([isLate, false]);
+  expect([stragglers.late.has(0), stragglers.late.has(1)]).toEqual([isLate, false]);
   // A hung node is not waited for twice; the wait for the others is unchanged.
-  expect([patience.patienceMs(0, 4), patience.patienceMs(1, 4)]).toEqual([isLate ? 0 : 13, 13]);
+  expect([stragglers.graceMs(0, 4), stragglers.graceMs(1, 4)]).toEqual([isLate ? 0 : 13, 13]);
 });
 
 test("waits three round trips plus 1 ms for a node, using the slower of its own and the quorum's", () => {
-  expect(patienceWith(0).patienceMs(0, 0.4)).toBeCloseTo(2.2);
-  expect(patienceWith(40).patienceMs(0, 3)).toBe(121);
-  expect(patienceWith(2).patienceMs(0, 50)).toBe(151);
+  expect(stragglersWith(0).graceMs(0, 0.4)).toBeCloseTo(2.2);
+  expect(stragglersWith(40).graceMs(0, 3)).toBe(121);
+  expect(stragglersWith(2).graceMs(0, 50)).toBe(151);
 });
