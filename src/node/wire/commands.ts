@@ -15,18 +15,18 @@ export function evalshaOf(sha: string, call: Wire): string {
 
 /** The inverse of `wireOf`, for clients that do their own encoding. */
 export function argumentsOf({ text }: Wire): string[] {
-  const bytes = Buffer.from(text);
+  // Lengths are in bytes, so any other text is first spelled with one character for each byte.
+  const isAscii = Buffer.byteLength(text) === text.length;
+  const bytes = isAscii ? text : Buffer.from(text).toString("latin1");
   const args: string[] = [];
   for (let at = 0; at < bytes.length;) {
-    const end = bytes.indexOf(CARRIAGE_RETURN, at);
-    const length = Number(bytes.toString("latin1", at + 1, end));
-    args.push(bytes.toString("utf8", end + 2, end + 2 + length));
-    at = end + 2 + length + 2;
+    const from = bytes.indexOf("\n", at) + 1;
+    const to = from + Number(bytes.slice(at + 1, from));
+    args.push(bytes.slice(from, to));
+    at = to + 2;
   }
-  return args;
+  return isAscii ? args : args.map((arg) => Buffer.from(arg, "latin1").toString());
 }
-
-const CARRIAGE_RETURN = 0x0d;
 
 /** A call blocks its server for a few µs per lock; larger calls would delay other clients. */
 export const LOCKS_PER_CALL_MAX = 64;
