@@ -5,7 +5,7 @@ import { format } from "prettier";
 import { expect, test } from "vitest";
 
 import { type Case } from "../../../benchmarks/growth/measure.ts";
-import { growthTable } from "../../../benchmarks/growth/table.ts";
+import { growthTable, numbersTable, sizesTable } from "../../../benchmarks/growth/table.ts";
 import { type Name, PEERS, PIPELINED } from "../../../benchmarks/speed/contestants.ts";
 import { speedClaims, withLine, withTable } from "../../../benchmarks/speed/manual.ts";
 import { DATA_CENTERS, type ServiceCosts } from "../../../benchmarks/speed/service.ts";
@@ -127,6 +127,23 @@ test("the growth table fits two libraries in 80 columns", () => {
   const table = growthTable(cases, ["holdfast", "redis-semaphore"], found);
   expect(table).toMatch(/\n +100 000 +100 +0\.12 100 000 +100 +0\.12 100 000$/);
   expect(widest(table)).toBeLessThanOrEqual(80);
+});
+
+test("the growth tables have a place on their page, with the peer's figures in parentheses", () => {
+  const found = ["holdfast", "peer"].map((library) => ({
+    title: "held",
+    library,
+    number: 1_000,
+    figures: [1_234, 2],
+  }));
+  const cases = [{ title: "held", figures: ["CPU %", "s", "failed"] }] as unknown as Case[];
+  const page = withLine(readFileSync("benchmarks/costs.md", "utf8"), "**Measured** anew.");
+  expect(withTable(page, "Sizes", sizesTable(found))).toMatch(
+    /\| held \| 1,000 \| 1,234 \(1,234\) \| 2 \(2\) .* peer \|/,
+  );
+  expect(withTable(page, "Many locks and calls", numbersTable(cases, found))).toContain(
+    "| CPU %: 1,234 (1,234) |",
+  );
 });
 
 function widest(text: string): number {
