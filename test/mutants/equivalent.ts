@@ -36,6 +36,10 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "NodeGuard.noteReading": [
     [1, "Departures count only with more replicas than `waitReplicas`, which is at least 1"],
   ],
+  "SlotGuard.#turns": [[2, "Only the order of the turns counts"]],
+  "SlotGuard.#judgedTurn": [[1, "The first turn is 1"]],
+  "SlotGuard.#covers": [[2, "No instant is before the end of a mandate without a date, which is NaN"]],
+  "SlotGuard.#firstHand": [[2, "Without a marker, ADMIT begins a new incarnation anyway"]],
   "NodeGuard.admitCall": [[4, "Any constant leaves this field out of the name"]],
   "NodeGuard.mayVote": [
     [2, "The clock gives the same answer, and other statuses have no voting period"],

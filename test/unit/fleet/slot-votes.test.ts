@@ -59,7 +59,7 @@ function slotOn(more: Partial<SafetyTerms> = {}) {
     mayVote: () => true,
     headFor: vi.fn<() => object>(() => wireOf(["known"])),
     encode: (request: Request) => encodeRequest(request, times.ttlMs),
-    noteReply: () => {},
+    noteReply: vi.fn<() => void>(),
     checksOfSlot: vi.fn<SlotServer["guard"]["checksOfSlot"]>(() => (votes, _, answer) => answer(votes)),
     mandate: { extraQuarantineMs: () => 2_000 },
     host: { reread: vi.fn<() => Promise<void>>() },
@@ -68,9 +68,10 @@ function slotOn(more: Partial<SafetyTerms> = {}) {
   const fake = {
     guard,
     session: 1,
+    listsRecords: false,
     keyPrefix: "",
     options: "same",
-    nodeTime: { estimateUs: () => NOW_US, observe: () => {} },
+    nodeTime: { estimateUs: () => NOW_US, observe: vi.fn<() => void>() },
     mandateFor: (): Confirmation => ({ epoch: 0, askedAt: start }),
     confirm: async (): Promise<Confirmation> => DENIED,
     confirmAdmission: vi.fn<() => Promise<Confirmation>>(async () => ({ epoch: 0 })),
@@ -207,4 +208,115 @@ test("D5: an extension goes key by key under the same conditions, and ends the i
   expect(await extend()).toMatchObject({ kind: "faulted", reason: "not-admitted" });
   guard.server.replicationId = "later";
   expect(await extend()).toBe(MOVING);
+});
+
+test("the guard refuses terms that its configuration doesn't vouch for", () => {
+  const assertTerms = () => {
+    throw new Error("other terms");
+  };
+  expect(() => slotOn({ configuration: { assertTerms } } as unknown as SafetyTerms)).toThrow("other terms");
+});
+
+test("P1: an extension needs its mandate only until its request", () => {
+  const { slot, primary, guard, clock, show } = slotOn();
+  show(OLD);
+  const votes: Vote[] = [];
+  const call = slot.vote(primary, [guard.encode(extension(Infinity))], (all) => votes.push(...all));
+  clock.skip(5_000);
+  call.decode(NOW_US);
+  expect(votes).toMatchObject([{ kind: "granted" }]);
+});
+
+test("a call lets the script skip INFO only where it must, and lists its records if the primary does", () => {
+  const { slot, primary, fake, guard } = slotOn();
+  const words = () => slot.vote(primary, [guard.encode(ACQUIRE)], () => {}).wire.text.split("\r\n");
+  const provenUntilUs = () => words()[words().indexOf(String(NOW_US)) + 2];
+  const [unlisted, checked] = [words(), provenUntilUs()];
+  guard.skipsInfo = fake.listsRecords = true;
+  expect([checked, provenUntilUs()]).toEqual(["0", String(Number.MAX_SAFE_INTEGER)]);
+  expect(words().length - unlisted.length).toBe(2);
+});
+
+test("a reply gives the primary its time, and an odd one gives nothing", () => {
+  const { slot, primary, fake, guard, start } = slotOn();
+  const call = slot.vote(primary, [guard.encode(RELEASE)], () => {});
+  const onVotes = vi.fn<() => void>();
+  expect([call.decode("odd", onVotes), call.decode(NOW_US, onVotes)]).toEqual([false, true]);
+  expect(onVotes).toHaveBeenCalledOnce();
+  expect(guard.noteReply.mock.calls).toEqual([[start, start, false]]);
+  expect(fake.nodeTime.observe.mock.calls).toEqual([[undefined, NOW_US, start, start]]);
+});
+
+test("G19: without INFO in scripts, the marker of an earlier term is unknown", () => {
+  const { guard, show } = slotOn();
+  const earlier = { ...OLD, replicationId: "earlier" };
+  expect(show(earlier)?.isDue).toBe(true);
+  guard.skipsInfo = true;
+  expect([show(earlier), show(OLD)?.isDue]).toEqual([undefined, false]);
+});
+
+test("G3, G15: a quarantine covers the ttl of the marker's client, and that of an earlier incarnation", () => {
+  const options = "restartGuard=strict quarantineTtlMs=30000 nodes=1";
+  const usualMs = slotOn().show(YOUNG)?.quarantineMs;
+  const { show } = slotOn();
+  show({ ...OLD, ttlMs: 30_000 });
+  show(YOUNG);
+  const longer = [show(YOUNG), slotOn().show({ ...YOUNG, options })].map((known) => known?.quarantineMs ?? 0);
+  expect([usualMs, ...longer].map((ms = 0) => Math.floor(ms / 1_000))).toEqual([12, 32, 32]);
+});
+
+test("N2: a quarantine must also have ended by the node's clock", async () => {
+  const { fake, clock, lock, show } = slotOn();
+  const marker = { ...YOUNG, sinceUs: NOW_US - 1_000 * (slotOn().show(YOUNG)?.quarantineMs ?? 0) };
+  fake.mandateFor = () => ({ epoch: 0, askedAt: clock.now() });
+  const younger = { ...marker, sinceUs: marker.sinceUs + 1 };
+  show(younger);
+  clock.skip(10);
+  expect([(await lock(younger))?.kind, (await lock(marker))?.kind]).toEqual(["faulted", "granted"]);
+});
+
+test("G6: an incarnation that began while this client still used another server is unknown", async () => {
+  const { guard, lock, show } = slotOn();
+  await lock();
+  guard.server.runId = "next";
+  expect(show({ ...OLD, incarnation: "next:term:1" })).toBeUndefined();
+});
+
+test.each<[Partial<Marker>, string, boolean]>([
+  [{ ttlMs: 10_001 }, "", true],
+  [{ ttlMs: 10_000 }, "", false],
+  [{ ttlMs: 10_001, turnUs: 2 * NOW_US }, "", false],
+  [{ history: "" }, "0", true],
+  [{ history: "" }, "", false],
+  [{}, "0", false],
+])(
+  "N3, G1: a marker with %j, where the home slot's history is %j, is due for ADMIT: %s",
+  (more, history, isDue) => {
+    const { guard, show } = slotOn();
+    Object.assign(guard.server, { marker: { history } });
+    expect(show({ ...OLD, ...more })?.isDue).toBe(isDue);
+  },
+);
+
+test("a known marker's head is encoded once, and a foreign marker causes no new INFO", async () => {
+  const { slot, primary, fake, guard, reading, show } = slotOn();
+  show(OLD);
+  for (const request of [ACQUIRE, ACQUIRE]) slot.vote(primary, [guard.encode(request)], () => {});
+  expect(guard.headFor).toHaveBeenCalledOnce();
+  fake.readMarker = async () => reading({ ...OLD, incarnation: "other:x:1", replicationId: "x" });
+  await slot.examine(primary);
+  expect(guard.host.reread).not.toHaveBeenCalled();
+});
+
+test("G15: a marker with this client's own options adds as little as one that records no ttl", () => {
+  const lengthWith = (options: string) =>
+    slotOn({ quarantineTtlMs: 0 }).show({ ...YOUNG, options })?.quarantineMs;
+  expect(lengthWith("same")).toBe(lengthWith("restartGuard=trust"));
+});
+
+test("G6, G8: the watch learns that the quarantine is over, and that a mandate names only the address", async () => {
+  const { slot, start, lock } = slotOn();
+  const confirmed = vi.spyOn(slot.watch, "confirmed");
+  await lock();
+  expect([slot.watch.hasLeftQuarantine, confirmed.mock.calls]).toEqual([true, [[start, true]]]);
 });
