@@ -94,8 +94,8 @@ export class Semaphore {
   readonly #parts: LockerParts;
   readonly #shard: Shard;
   readonly #slots: Slots;
-  readonly #waiting: WaitingCalls;
-  readonly #collector: Collector;
+  /** Made for the first call that has to wait, or wants several permits. */
+  #waiters: Waiters | undefined;
 
   static {
     checkCalls(this.prototype, SEMAPHORE_FORMS);
@@ -108,25 +108,6 @@ export class Semaphore {
     this.#parts = parts;
     this.#shard = parts.shards.of(this.#nodeKeys(this.#slotKeys())); // Throws if the slots span shards.
     this.#slots = new Slots(permits, parts.entropy.random());
-    // In a cluster, the slots may be on another master than the semaphore's own key.
-    const nodeKeys = this.#nodeKeys([slotKey(this.key, 0)]);
-    const deadlineOf = (call: AcquireCall) => parts.shards.deadlineOf({ ...call, nodeKeys });
-    this.#waiting = new WaitingCalls({
-      ...parts,
-      deadlineOf,
-      slots: this.#slots,
-      acquire: (call, slot) => this.#acquireSlot(call, slot),
-      freeSlots: () => this.#freeSlots(),
-    });
-    this.#collector = new Collector({
-      ...parts,
-      deadlineOf,
-      key,
-      slots: this.#slots,
-      waiting: this.#waiting,
-      acquire: (call, keys) => this.#acquire(call, keys),
-      freeSlots: () => this.#freeSlots(),
-    });
   }
 
   /**
@@ -193,6 +174,22 @@ export class Semaphore {
     return { key, permits, held: count("held"), free: count("free"), unknown: count("unknown"), slots };
   }
 
+  #startWaiters(): Waiters {
+    const [parts, slots] = [this.#parts, this.#slots];
+    // In a cluster, the slots may be on another master than the semaphore's own key.
+    const nodeKeys = this.#nodeKeys([slotKey(this.key, 0)]);
+    const deadlineOf = (call: AcquireCall) => parts.shards.deadlineOf({ ...call, nodeKeys });
+    const shared = { ...parts, deadlineOf, slots, freeSlots: () => this.#freeSlots() };
+    const waiting = new WaitingCalls({ ...shared, acquire: (call, slot) => this.#acquireSlot(call, slot) });
+    const collector = new Collector({
+      ...shared,
+      key: this.key,
+      waiting,
+      acquire: (call, keys) => this.#acquire(call, keys),
+    });
+    return { waiting, collector };
+  }
+
   #workUnder<T>(lease: Permit, options: PermitOptions, body: Body<T, Permit>): Promise<T> {
     return workUnder(lease, this.#nodeKeys(lease.keys), body, endingOf(options, this.#parts.settings));
   }
@@ -222,16 +219,19 @@ export class Semaphore {
   }
 
   #take(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
-    if (count === "all") return this.#collector.takeAll(call);
-    return count === 1 ? this.#takeOne(call) : this.#collector.take(call, count);
+    if (count === 1) return this.#takeOne(call);
+    const { collector } = (this.#waiters ??= this.#startWaiters());
+    return count === "all" ? collector.takeAll(call) : collector.take(call, count);
   }
 
   async #takeOne(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const mayWait = !isSingleTry(call);
-    const mustWait = mayWait && (!this.#waiting.isEmpty || this.#slots.next() === undefined);
+    const mustWait =
+      mayWait && (this.#waiters?.waiting.isEmpty === false || this.#slots.next() === undefined);
     const first = mustWait ? undefined : await this.#tryFreeSlots(call, mayWait);
     if (first !== undefined && (first instanceof Lease || !mayWait || isFinal(first))) return first;
-    return (await this.#waiting.wait(call)) ?? this.#tryFreeSlots(call);
+    const { waiting } = (this.#waiters ??= this.#startWaiters());
+    return (await waiting.wait(call)) ?? this.#tryFreeSlots(call);
   }
 
   /** Tries the most likely slot, then every slot that appears free. A call that `mayWait` stops after `TRYING_MS`. */
@@ -313,4 +313,9 @@ function permitOf(lease: Lease, count: number | "all"): Permit {
   assert(count === "all" ? slots.size > 0 : slots.size === count, "a lease would hold too few slots");
   const { slot, slots: own } = lease as Permit;
   return Object.assign(controlOf(lease).handOut(), { slot, slots: own });
+}
+
+interface Waiters {
+  readonly waiting: WaitingCalls;
+  readonly collector: Collector;
 }
