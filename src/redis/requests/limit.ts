@@ -13,16 +13,17 @@ type Kind = "extension" | "release" | "attempt";
 
 /** Slow nodes answer this many operations in about 30 ms. */
 const MAX = 1_024;
-/** `share`: the places of one locker. 256 attempts keep five nearby nodes busy, and 1,024 take 1.3 times the CPU. `min`: the narrowest window. */
-const KINDS: Record<Kind, { readonly share: number; readonly min: number }> = {
-  extension: { share: 256, min: 16 },
-  release: { share: MAX, min: MAX },
-  attempt: { share: 256, min: 4 },
+/**
+ * `share`: the places of one locker. 256 attempts keep five nearby nodes busy, and 1,024 take 1.3 times the CPU. `least`: those that
+ * neither a narrowing nor more urgent work takes, whose queue may not drain for seconds.
+ */
+const KINDS: Record<Kind, { readonly share: number; readonly least: number }> = {
+  extension: { share: 256, least: 16 },
+  release: { share: MAX, least: 64 },
+  attempt: { share: 256, least: 4 },
 };
-/** Releases of one locker that never wait for extensions, whose queue may not drain for seconds (K5). They fit in one script call. */
-const RESERVED_RELEASES = 64;
-/** Distant and silent nodes need more attempts to stay busy: this many for each ms of the round trip. */
-const ATTEMPTS_PER_MS = 64;
+/** Distant and silent nodes need more operations to stay busy: this many for each ms of the round trip. */
+const PLACES_PER_MS = 64;
 /** If no operation ends for 1 s, the window is not the bottleneck, and is doubled. */
 const STALL_MS = 1_000;
 /** Requests on the socket. A quorum goes on without its slowest node, so the operations alone do not bound them. */
@@ -123,8 +124,8 @@ class Share {
   }
 
   get hasRoom(): boolean {
-    if (this.#kind === "release" && this.#underWay < RESERVED_RELEASES) return true;
     for (const { underWay, size } of this.#windows) if (underWay >= size) return false;
+    if (this.#underWay < KINDS[this.#kind].least) return true;
     // More urgent work waits, in this locker or at an overloaded server.
     for (const share of this.#moreUrgent) {
       if (share.#queue.size > 0) return false;
@@ -132,7 +133,7 @@ class Share {
         if (each.underWay >= each.size && each.waiting.size > 0) return false;
     }
     const load = this.#underWay * this.#parts();
-    return load < KINDS[this.#kind].share || load < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
+    return load < KINDS[this.#kind].share || load < Math.min(MAX, PLACES_PER_MS * this.#roundTripMs());
   }
 
   takeSlot(weight = 1): void {
@@ -176,7 +177,7 @@ class Share {
       const isSpared = this.#windows.length === late.length && late[index] === false;
       if (isSpared || !window.counts(this.#clock.coarseNow() - began)) continue;
       window.narrowedAt = window.clock.coarseNow();
-      window.size = Math.min(window.size, Math.max(KINDS[this.#kind].min, Math.floor(window.underWay / 2)));
+      window.size = Math.min(window.size, Math.max(KINDS[this.#kind].least, Math.floor(window.underWay / 2)));
     }
   }
 

@@ -36,6 +36,7 @@ test("extensions go first, then releases, then attempts", async () => {
   const { extensionLimit, releaseLimit, attemptLimit } = createShares(new VirtualClock());
   while (extensionLimit.hasRoom) extensionLimit.takeSlot();
   for (let each = 0; each < 64; each++) releaseLimit.takeSlot();
+  attemptLimit.takeSlot(4);
   expect([releaseLimit.hasRoom, attemptLimit.hasRoom]).toEqual([true, true]);
   const served: string[] = [];
   const extension = extensionLimit.waitForSlot().then(() => served.push("extension"));
@@ -47,16 +48,21 @@ test("extensions go first, then releases, then attempts", async () => {
   expect(served).toEqual(["extension", "release", "attempt"]);
 });
 
-test.each([false, true])("waiting extensions never starve releases (overloaded: %s)", async (isLate) => {
-  const { extensionLimit, releaseLimit } = createShares(new VirtualClock());
+test.each([
+  ["releaseLimit", 64, false],
+  ["releaseLimit", 64, true],
+  ["attemptLimit", 4, false],
+  ["attemptLimit", 4, true],
+] as const)("waiting extensions leave the %s %i slots (overloaded: %s)", async (kind, slots, isLate) => {
+  const { extensionLimit, [kind]: limit } = createShares(new VirtualClock());
   while (extensionLimit.hasRoom) extensionLimit.takeSlot();
   void extensionLimit.waitForSlot();
   if (isLate) extensionLimit.narrow(0);
   let room = 0;
-  for (; releaseLimit.hasRoom; room++) releaseLimit.takeSlot();
-  expect(room).toBe(64);
-  const next = releaseLimit.waitForSlot().then(() => "served");
-  releaseLimit.freeSlot(0);
+  for (; limit.hasRoom; room++) limit.takeSlot();
+  expect(room).toBe(slots);
+  const next = limit.waitForSlot().then(() => "served");
+  limit.freeSlot(0);
   expect(await next).toBe("served");
 });
 
@@ -67,6 +73,7 @@ test("another locker's extensions delay attempts only if the server is overloade
   for (const each of [holder, other]) each.attachTo([{ server }]);
   while (holder.extensionLimit.hasRoom) holder.extensionLimit.takeSlot();
   void holder.extensionLimit.waitForSlot();
+  other.attemptLimit.takeSlot(4);
   expect(other.attemptLimit.hasRoom).toBe(true);
   holder.extensionLimit.narrow(0);
   expect(other.attemptLimit.hasRoom).toBe(false);
