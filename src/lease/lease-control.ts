@@ -39,6 +39,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   #handle: Handle | undefined;
   #report: Promise<ReleaseReport> | undefined;
   #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
+  /** Called before its lock is released, and when it is lost or detached. A call that begins then is the next holder. */
+  onEnding: (() => void) | undefined;
   /** For `holdfast chaos`: called before any request that lets other clients in. Events come only after the replies. */
   onYield: ((step: "downgrade" | "release") => void) | undefined;
   /** For `holdfast chaos`: runs the body of `using` or `lead`, to see when it ends and what it leaves unfinished. */
@@ -268,6 +270,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.terms.home.queue.leave(this.terms);
     this.terms.home.held.remove(this.terms);
     this.#handle?.end();
+    this.onEnding?.();
   }
 
   /** An explicit release does not wait for nested `using` bodies, since one of them may be its caller. */
@@ -278,6 +281,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   #endAndRelease(work: Work): Promise<ReleaseReport> {
     const { terms, validUntil } = this;
     const { clock, events } = terms.home;
+    this.onEnding?.();
     this.onYield?.("release");
     const beganAt = events.isHeard ? clock.coarseNow() : undefined;
     // The lock reports by its own validity, which may be longer than that of the lease (K8).

@@ -17,7 +17,7 @@ import { MAX_HOLD_MS } from "../../src/locker/compute-once.ts";
 import { MAX_HOLD_MS_MIN, PERIODS_MAX } from "../../src/locker/periods/once-per.ts";
 import { EARLY, LEAST_HOLD, PERIODS_REMEMBERED } from "../../src/locker/periods/period-rule.ts";
 import { PERIODS_STORED } from "../../src/locker/periods/stored-schedule.ts";
-import { FOREIGN_SLOTS_MAX } from "../../src/locker/semaphore/waiting-calls.ts";
+import { SAMPLE_SIZE } from "../../src/locker/semaphore/waiting-calls.ts";
 import { KEYS_MAX } from "../../src/options/call-options.ts";
 import { NOTE_LENGTH_MAX } from "../../src/options/checks.ts";
 import { OPTIONS, resolveOptions } from "../../src/options/settings.ts";
@@ -193,7 +193,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
     `${DEFAULTS.single.waitMs / 1_000} s; ${DEFAULTS.quorum.waitMs / 1_000} s on a quorum`,
   ],
   "../spec/calls.md": () => [
-    `more than ${FOREIGN_SLOTS_MAX} permits`,
+    `more than ${SAMPLE_SIZE} permits`,
     `at least ${100 * LEAST_HOLD}% of the period`,
     `${PERIODS_REMEMBERED} late periods in a row`,
     `${PERIODS_STORED} periods without a run`,

@@ -276,6 +276,7 @@ export class Semaphore {
       if (!(outcome instanceof Lease)) return outcome;
       const slots = slotsOf(keys).filter((slot) => slot < this.permits);
       for (const slot of slots) this.#slots.noteLease(slot, outcome);
+      controlOf(outcome).onEnding = () => slots.forEach((slot) => this.#waiters?.waiting.bidOn(slot));
       return Object.assign(outcome, { slot: slots[0] ?? 0, slots });
     } catch (error) {
       return { kind: "given-up", error };

@@ -11,8 +11,6 @@ export class Slots {
   readonly permits: number;
   readonly requested: Set<number> = new Set();
   readonly #leases = new Map<number, Lease>();
-  /** The slots that have got a lease since `takeNewlyHeld`. */
-  readonly #newlyHeld = new Set<number>();
   #last: number;
 
   /** `chance` is uniform in [0, 1), so that processes start at different slots. */
@@ -61,15 +59,7 @@ export class Slots {
 
   noteLease(slot: number, lease: Lease): void {
     this.#leases.set(slot, lease);
-    this.#newlyHeld.add(slot);
     this.#last = slot;
-  }
-
-  /** The held slots whose lease is new since the last call, or with `all` every held one. */
-  takeNewlyHeld(all: boolean): number[] {
-    const slots = [...(all ? this.#leases.keys() : this.#newlyHeld)];
-    this.#newlyHeld.clear();
-    return slots.filter((slot) => this.isHeld(slot));
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Local calls waiting for a permit. While any call waits, the process queues for each slot with an ordinary acquire (a bid). Each attempt
- * of a bid locks on the terms of the oldest call that no other attempt is under way for.
+ * Local calls waiting for a permit. While any call waits, the process queues with an ordinary acquire (a bid) for a sample of the
+ * slots, and for each that it releases. Each attempt of a bid locks on the terms of the oldest call that no other attempt is under way for.
  */
 import { type AcquireCall, type Agent, LOCK_TERMS, type LockTerms } from "../../acquire/call.ts";
 import type { AcquireFailure } from "../../acquire/failures.ts";
@@ -13,8 +13,8 @@ import { controlOf, Lease } from "../../lease/lease.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Slots } from "./slots.ts";
 
-/** Limits bids for slots that other processes hold: each costs the nodes a few requests per second. */
-export const FOREIGN_SLOTS_MAX = 16;
+/** Each bid costs the nodes a few requests per second. */
+export const SAMPLE_SIZE = 16;
 /** The mean interval between scans of the remaining slots. */
 const SCAN_MS = 500;
 /** Without a reason, every abort would build an error with a stack trace. */
@@ -43,8 +43,6 @@ export class WaitingCalls {
   readonly #context: WaitingCallsContext;
   readonly #waiters = new Set<Waiter>();
   readonly #bids = new Map<number, AbortController>();
-  /** The slots of the bids that began while this process didn't hold them. */
-  readonly #foreign = new Set<number>();
   /** Whether the bids were made for leases that a thread renews, which no attempt can change. */
   #areInThread = false;
   /** Includes cancelled bids until they settle. */
@@ -94,34 +92,26 @@ export class WaitingCalls {
     return { kind: "given-up", error: closing.aborted ? new LockerClosedError() : call.signal?.reason };
   }
 
-  /** Runs several times for each call, so it looks only at what has changed. `ended`: the slot whose bid has just ended. */
-  #updateBids(ended?: number): void {
+  /** Call just before this process gives a slot up, so that it is handed over (X1). */
+  bidOn(slot: number): void {
     const [first] = this.#waiters;
-    if (first?.call.inThread !== this.#areInThread) this.#cancelBids();
-    if (first === undefined || this.#isPaused) return;
-    this.#areInThread = first.call.inThread;
-    const { slots } = this.#context;
-    // Slots held locally cost nothing to wait for.
-    const own = slots.takeNewlyHeld(this.#bids.size === 0);
-    if (ended !== undefined && slots.isHeld(ended)) own.push(ended);
-    for (const slot of own) this.#startBid(slot, first);
-    this.#bidOnSample(first);
-  }
-
-  #startBid(slot: number, first: Waiter): void {
-    if (this.#bids.has(slot)) return;
-    if (!this.#context.slots.isHeld(slot)) this.#foreign.add(slot);
+    if (first === undefined || this.#isPaused || this.#bids.has(slot)) return;
     // A bid may serve any waiter, so it must not inherit one call's async context.
     void this.#unsettledBids.during(outside(() => this.#bidFor(slot, first)));
   }
 
-  #bidOnSample(first: Waiter): void {
+  #updateBids(): void {
+    const [first] = this.#waiters;
+    if (first?.call.inThread !== this.#areInThread) this.#cancelBids();
+    if (first === undefined || this.#isPaused) return;
+    this.#areInThread = first.call.inThread;
     const { slots, entropy } = this.#context;
     const { permits } = slots;
-    const isEnough = () => this.#foreign.size >= FOREIGN_SLOTS_MAX || this.#bids.size >= permits;
-    if (isEnough()) return;
-    const from = permits <= FOREIGN_SLOTS_MAX ? 0 : Math.floor(entropy.random() * permits);
-    for (let step = 0; step < permits && !isEnough(); step++) this.#startBid((from + step) % permits, first);
+    const wanted = Math.min(permits, SAMPLE_SIZE);
+    if (this.#bids.size >= wanted) return;
+    const from = permits <= SAMPLE_SIZE ? 0 : Math.floor(entropy.random() * permits);
+    for (let step = 0; step < permits && this.#bids.size < wanted; step++)
+      this.bidOn((from + step) % permits);
   }
 
   async #bidFor(slot: number, first: Waiter): Promise<void> {
@@ -157,12 +147,12 @@ export class WaitingCalls {
     const wait = { began: clock.coarseNow(), waitMs: Infinity, isBounded: true, retry: undefined };
     const outcome = await acquire({ ...first.call, ...wait, signal, agent }, slot);
     endAttempt();
-    if (this.#bids.get(slot) === bid) for (const each of [this.#bids, this.#foreign]) each.delete(slot);
+    if (this.#bids.get(slot) === bid) this.#bids.delete(slot);
     const isQueueFull = "error" in outcome && outcome.error instanceof QueueFullError;
     // The locker's queue is full, but the bids already in it are enough.
     if (isQueueFull && !signal.aborted && this.#bids.size > 0) return;
     if (outcome instanceof Lease || !signal.aborted) this.#serve(outcome, meant);
-    this.#updateBids(slot);
+    this.#updateBids();
   }
 
   #oldest(isWanted: (waiter: Waiter) => boolean = () => true): Waiter | undefined {
@@ -179,15 +169,12 @@ export class WaitingCalls {
   /** Finds free slots that have no bid. */
   async #scan(): Promise<void> {
     const { slots, clock, closing, entropy, freeSlots } = this.#context;
-    if (this.#isScanning || slots.permits <= FOREIGN_SLOTS_MAX) return;
+    if (this.#isScanning || slots.permits <= SAMPLE_SIZE) return;
     this.#isScanning = true;
     while (!this.isEmpty && !closing.aborted) {
       await sleep(clock, SCAN_MS * (0.5 + entropy.random()), [closing]);
       const free = this.isEmpty ? [] : await freeSlots();
-      const [first] = this.#waiters;
-      if (first === undefined) break;
-      if (this.#isPaused) continue;
-      for (const slot of free.slice(0, this.#waiters.size)) this.#startBid(slot, first);
+      for (const slot of free.slice(0, this.#waiters.size)) this.bidOn(slot);
     }
     this.#isScanning = false;
   }
@@ -195,7 +182,6 @@ export class WaitingCalls {
   #cancelBids(): void {
     for (const bid of this.#bids.values()) bid.abort(NOT_WANTED);
     this.#bids.clear();
-    this.#foreign.clear();
   }
 
   /** Passes a lease or a final failure on. Releases a lease that no call can use. */

@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { createLocker } from "../../../../src/index.ts";
+import { Shards } from "../../../../src/locker/shards.ts";
 import { Slots } from "../../../../src/locker/semaphore/slots.ts";
 
 test("a call that waits for a permit looks at a few slots, however many there are", async () => {
@@ -13,4 +14,20 @@ test("a call that waits for a permit looks at a few slots, however many there ar
   await Promise.all([...held.map((permit) => permit.release()), first, ...calls]);
   expect(looks.mock.calls.length / calls.length).toBeLessThan(10);
   looks.mockRestore();
+});
+
+test("a lone waiter queues for a few slots, and gets whichever its process releases", async () => {
+  await using locker = createLocker({ mode: "memory", waitMs: Infinity });
+  const pool = locker.semaphore("full", { permits: 300 });
+  const held = await Promise.all(Array.from({ length: 300 }, () => pool.acquire()));
+  const acquires = vi.spyOn(Shards.prototype, "acquire");
+  for (const [index, permit] of held.entries()) {
+    const waiting = pool.acquire();
+    await permit.release();
+    held[index] = await waiting;
+    expect(held[index].slot).toBe(permit.slot);
+  }
+  expect(acquires.mock.calls.length / held.length).toBeLessThan(20);
+  acquires.mockRestore();
+  await Promise.all(held.map((permit) => permit.release()));
 });
