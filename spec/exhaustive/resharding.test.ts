@@ -4,6 +4,7 @@
  */
 import { expect, test } from "vitest";
 
+import * as openSlots from "../../src/cluster/open-slots.ts";
 import * as production from "../../src/fleet/guard/key-by-key.ts";
 import { edited } from "./weakened.ts";
 
@@ -180,4 +181,47 @@ test.each([0, 1, 2, 3])(
 
 test("a rival can if no client has", () => {
   expect(besideFrozenHolder(undefined)).toContain("call off");
+});
+
+const REPAIRS = ["acquire", "repair", "tick"] as const;
+
+/**
+ * The owner has called a move off, and the target still imports the slot and has an expired lock. A repair copies that over the owner's
+ * lock. A client polls the target at the start and with each tick. Returns the first eight events that give two holders.
+ */
+async function besideImport(
+  { OpenSlots }: typeof openSlots,
+  events: string[] = [],
+): Promise<string | undefined> {
+  if (events.length < 8) {
+    let found: string | undefined;
+    for (const event of REPAIRS)
+      found ??= await besideImport({ ...openSlots, OpenSlots }, [...events, event]);
+    return found;
+  }
+  let [now, votesFrom, lockEnd, validUntil, isImporting] = [0, 0, 0, 0, true];
+  const call = async (_: string, what: unknown) =>
+    what === "NODES" ? (isImporting ? "[7-<-owner]" : "") : 1;
+  const target = new OpenSlots({ call, session: 1 }, true, () => (votesFrom = now + Z));
+  for (const event of ["tick", ...events]) {
+    if (event === "tick") {
+      now++;
+      await target.find();
+      await new Promise<void>((settled) => process.nextTick(settled));
+    } else if (event === "repair" && isImporting) [lockEnd, isImporting] = [0, false];
+    else if (event === "acquire" && now >= Math.max(votesFrom, lockEnd)) {
+      if (now < validUntil) return events.join(", ");
+      lockEnd = validUntil = now + TTL;
+    }
+  }
+  return undefined;
+}
+
+test("D5: a repair that brings old keys back gives no second holder", async () => {
+  expect(await besideImport(openSlots)).toBeUndefined();
+});
+
+test("it does if clients look only at the owner", async () => {
+  const rule = await edited<typeof openSlots>("cluster/open-slots.ts", "count !== 0", "false");
+  expect(await besideImport(rule)).toContain("acquire, repair, acquire");
 });

@@ -21,14 +21,21 @@ export const OPEN_SLOT_ADVICE = "finish the resharding, or run `redis-cli --clus
 export class OpenSlots {
   readonly #server: Pick<Connection, "call" | "session">;
   readonly #mayWrite: boolean;
+  readonly #onImported: (slot: number) => void;
   /** The slots whose marker is about to be deleted. That happens after all requests whose refusals can arrive meanwhile. */
   readonly #ending = new Set<number>();
   /** The session that is refused CLUSTER NODES. */
   #blindSession: number | undefined;
 
-  constructor(server: Pick<Connection, "call" | "session">, mayWrite: boolean) {
+  /** `onImported`: gets each slot that this server imports and has keys of, whether or not its owner still migrates it. */
+  constructor(
+    server: Pick<Connection, "call" | "session">,
+    mayWrite: boolean,
+    onImported: (slot: number) => void,
+  ) {
     this.#server = server;
     this.#mayWrite = mayWrite;
+    this.#onImported = onImported;
   }
 
   /** A server that fails to reply shows none. */
@@ -36,14 +43,21 @@ export class OpenSlots {
     const { session } = this.#server;
     if (session === this.#blindSession) return [];
     try {
-      const slots = openSlotsIn(await this.#server.call("CLUSTER", "NODES"));
-      for (const slot of slots) this.note(slot);
-      return slots;
+      const answer = await this.#server.call("CLUSTER", "NODES");
+      for (const slot of slotsIn(answer, MIGRATING)) this.note(slot);
+      for (const slot of slotsIn(answer, IMPORTING)) void this.#checkImport(slot);
+      return openSlotsIn(answer);
     } catch (error) {
       const { cause } = troubleOf(error);
       if (isReply(cause) && cause !== "busy" && cause !== "loading") this.#blindSession = session;
       return [];
     }
+  }
+
+  /** A repair may copy those keys over the owner's, and leave its marker. Without the count, there may be some. */
+  async #checkImport(slot: number): Promise<void> {
+    const count = await this.#server.call("CLUSTER", "COUNTKEYSINSLOT", slot).catch(() => undefined);
+    if (count !== 0) this.#onImported(slot);
   }
 
   /** Call whenever the slot is found open. After a failure, the next finding tries again. */
@@ -63,9 +77,15 @@ export class OpenSlots {
   }
 }
 
-/** The slots that a server is migrating, by its reply to CLUSTER NODES. */
+const [MIGRATING, IMPORTING] = [/\[(\d+)->-/g, /\[(\d+)-<-/g];
+
+function slotsIn(answer: unknown, pattern: RegExp): number[] {
+  return Array.from(String(answer).matchAll(pattern), ([, slot]) => Number(slot));
+}
+
+/** The slots that a server is migrating or importing, by its reply to CLUSTER NODES. */
 export function openSlotsIn(answer: unknown): number[] {
-  return Array.from(String(answer).matchAll(/\[(\d+)->-/g), ([, slot]) => Number(slot));
+  return [...slotsIn(answer, MIGRATING), ...slotsIn(answer, IMPORTING)];
 }
 
 /**

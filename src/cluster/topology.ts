@@ -39,9 +39,13 @@ export class Member extends Link {
   wantedUntil: Instant = -Infinity;
   readonly openSlots: OpenSlots;
 
-  constructor({ servers, times, safety }: TopologyTerms, input: NodeInput) {
+  constructor(
+    { servers, times, safety }: TopologyTerms,
+    input: NodeInput,
+    onImported: (slot: number) => void,
+  ) {
     super(servers, input, times);
-    this.openSlots = new OpenSlots(this, safety.access === "writer");
+    this.openSlots = new OpenSlots(this, safety.access === "writer", onImported);
   }
 }
 
@@ -83,7 +87,7 @@ export class Topology {
   readonly #links = new Map<string, Member>();
   readonly #seedNames: string[] = [];
   readonly #users = new Set<SlotUser>();
-  /** The slots whose marker has left for another server, although their owner hasn't changed yet. */
+  /** The slots that have been found open since their owner last changed. None of them can stand for it (D4). */
   readonly #open = new Set<number>();
   /** By master, while all masters have the same map: its mandate for any of its slots. */
   #mandates: Map<Member, Confirmation> | undefined;
@@ -236,7 +240,7 @@ export class Topology {
   }
 
   #linkTo(input: NodeInput): Member {
-    const link = new Member(this.#terms, input);
+    const link: Member = new Member(this.#terms, input, (slot) => this.#onImported(slot, link));
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
@@ -296,6 +300,13 @@ export class Topology {
     for (const link of ready) this.#pollOne(link, withMap, isCalm);
     const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
     this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
+  }
+
+  #onImported(slot: number, importer: Member): void {
+    const owner = this.#owners[slot];
+    if (owner === undefined || owner === importer) return;
+    this.noteOpen(slot);
+    owner.openSlots.note(slot);
   }
 
   #pollOne(link: Member, withMap: boolean, isCalm: boolean): void {

@@ -51,6 +51,7 @@ async function open(key: string) {
   return {
     slot,
     callOff,
+    callOffAtSource: () => from.cli("CLUSTER", "SETSLOT", slot, "STABLE"),
     /** Resolves once the primary has no marker for the slot. */
     ended: () => {
       const keys = () => from.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
@@ -185,6 +186,22 @@ test("a lease is lost if its lock is gone without a move that anybody has seen",
   await callOff();
   await failure(lease.extend());
   expect(lease.isHeld()).toBe(false);
+});
+
+test("a slot stays open while the target has its keys, although the source has called the move off", async () => {
+  const locker = await client({ restartGuard: "trust" });
+  await locker.acquire("stray", { ttlMs: 100_000 });
+  const { slot, move, callOffAtSource, ended } = await open("stray");
+  await move(["lock", "record"]);
+  await callOffAtSource();
+  await using guarded = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  await waitFor(
+    async () => (await failure(guarded.ready({ timeoutMs: 1 }))).message.includes(`slot ${slot} is`),
+    {
+      what: "the slot is named",
+    },
+  );
+  await ended();
 });
 
 test("ready() and doctor name the slot, other slots lock, and so does that one once the move has ended", async () => {

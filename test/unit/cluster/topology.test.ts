@@ -20,6 +20,8 @@ class FakeCluster {
   readonly silent = new Set<string>();
   /** What a's own line of CLUSTER NODES ends with, or the error for that command. */
   moves: string | Error = "";
+  /** How many keys a server has in any slot. */
+  keys = 0;
   readonly deleted: string[] = [];
 
   constructor(...names: readonly string[]) {
@@ -32,6 +34,7 @@ class FakeCluster {
     const { epoch = 0, own = 0, owner = "" } = this.views.get(name) ?? {};
     if (question === "NODES" && name === "a" && this.moves instanceof Error) throw this.moves;
     if (question === "NODES") return `${name} myself,master ${name === "a" ? String(this.moves) : ""}\n`;
+    if (question === "COUNTKEYSINSLOT") return this.keys;
     if (question === "INFO")
       return `cluster_state:ok\ncluster_current_epoch:${epoch}\ncluster_my_epoch:${own}`;
     const others = ["b", "c"].map((host, index) => [index, index, [host, 1, host]]);
@@ -203,14 +206,15 @@ test("D1: a server that has lost the slot gets no mandate", async () => {
 });
 
 test.each([
-  ["writer", [`a ${ownKeysOf(tagOf(7)).marker}`]],
-  ["dry-run", []],
+  ["writer", 0, [`a ${ownKeysOf(tagOf(7)).marker}`]],
+  ["writer", 1, [`a ${ownKeysOf(tagOf(7)).marker}`, `c ${ownKeysOf(tagOf(1)).marker}`]],
+  ["dry-run", 1, []],
 ] as const)(
-  "D5: a poll deletes the marker of a slot that is leaving, if it may (%s)",
-  async (access, deleted) => {
+  "D5: a poll deletes the marker of a slot that is leaving, or whose keys another server imports (%s, %i keys)",
+  async (access, keys, deleted) => {
     const servers = new FakeCluster("a", "b", "c");
     await servers.client("strict", undefined, "a", access);
-    servers.moves = "[7->-b] [1-<-c]";
+    [servers.moves, servers.keys] = ["[7->-b] [1-<-c]", keys];
     await servers.clock.advance(MANDATE_MS / 4);
     expect(servers.deleted).toEqual(deleted);
   },
