@@ -152,7 +152,7 @@ export class Acquirer {
     if (holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
       return this.#start(acquisition, { type: "began", holdBackMs });
     // Most first attempts are granted. Without a `RunningCall`, 200 locks in flight take 7 % less CPU.
-    const attempt = protocol.attempt(call, signal && acquisition);
+    const attempt = protocol.attempt(call.agent ? acquisition.nextRequest() : call, signal && acquisition);
     const outcome = signal === undefined ? attempt : outcomeWithin(clock, Infinity, attempt, signal);
     return outcome.then((first) => {
       if (first === undefined) return this.finish(acquisition, { kind: "given-up", error: signal?.reason });

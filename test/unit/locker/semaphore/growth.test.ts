@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 
-import { createLocker } from "../../../../src/index.ts";
+import { createLocker, type Lease } from "../../../../src/index.ts";
+import { partsIn } from "../../../../src/locker/locker.ts";
 import { Shards } from "../../../../src/locker/shards.ts";
 import { Slots } from "../../../../src/locker/semaphore/slots.ts";
 
@@ -30,4 +31,17 @@ test("a lone waiter queues for a few slots, and gets whichever its process relea
   expect(acquires.mock.calls.length / held.length).toBeLessThan(20);
   acquires.mockRestore();
   await Promise.all(held.map((permit) => permit.release()));
+});
+
+test("a bid's first attempt has the terms of the call that is next, and not of the one that made the bid", async () => {
+  await using locker = createLocker({ mode: "memory" });
+  const { kinds, shards } = partsIn(locker);
+  const call = kinds.acquire("bid", { note: "first" });
+  const agent = {
+    nextTerms: () => ({ ...call, note: "next" }),
+    onDenied: () => {},
+    inCallerContext: () => {},
+  };
+  await using lease = (await shards.acquire({ ...call, agent })) as Lease;
+  expect(lease.holder).toMatch(/ next$/);
 });
