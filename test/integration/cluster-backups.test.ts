@@ -70,7 +70,9 @@ test("no lock is lost when a backup replica syncs from a master and the backlog 
   const master = first(cluster);
   await heldThroughout(cluster, async () => {
     await changesId(master, () => first(backup).cli("REPLICAOF", master.host, master.port));
-    await waitFor(() => replicates(master, "connected_slaves:1"), { what: "the backup is there" });
+    await waitFor(() => replicates(first(backup), "master_link_status:up"), {
+      what: "the backup has loaded",
+    });
     await changesId(master, () => first(backup).cli("REPLICAOF", "NO", "ONE"));
   });
 });

@@ -112,10 +112,9 @@ test("with croner and oncePer, the job runs once per period despite clock skew a
   const { runs, killed } = (await outputOf(program)) as Jobs;
   // A fence is the server's time in µs, independent of the machines' clocks.
   const fences = runs.map(([, , fence]) => Number(fence)).toSorted((one, other) => one - other);
-  // Two runs in one period would be at most 1 s apart. The machine with the slow clock starts its next period 5 s after the
-  // killed one.
-  for (const [index, fence] of fences.slice(1).entries())
-    expect(fence - (fences[index] ?? Infinity)).toBeGreaterThan(3_000_000);
+  // A late run may be close to the next. But the first run begins the first period, and none is shorter than 89% of its length (O2).
+  for (const [index, fence] of fences.entries())
+    expect(fence - (fences[0] ?? Infinity)).toBeGreaterThanOrEqual(index * 0.89 * 6_000_000);
   expect(runs.slice(3).filter(([machine]) => machine === killed)).toEqual([]);
 });
 
