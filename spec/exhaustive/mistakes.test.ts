@@ -9,7 +9,6 @@ import { Simulation } from "../../lab/sim/index.ts";
 import { Recorder } from "../../lab/sim/recorder.ts";
 import { planOf } from "../../lab/sim/swarm.ts";
 import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
-import { storeRecord } from "./client-record.ts";
 
 const KEY = "invoice";
 const LONG = { ttlMs: 30_000 };
@@ -38,7 +37,6 @@ async function afterLoss({ nodes, granted, restarted }: Loss, hasWitness = false
   const simulation = new Simulation({ seed: "mistakes", nodes });
   const { network, servers } = simulation;
   network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
-  servers.forEach(storeRecord);
   const mode = nodes === 1 ? "single" : "quorum";
   const start = (name: string, ttl: typeof LONG) =>
     simulation.start(name, { mode, restartGuard: "strict", ...ttl }).locker;

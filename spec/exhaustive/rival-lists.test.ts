@@ -7,7 +7,6 @@ import { expect, test } from "vitest";
 import { type Client, type SimLockerOptions, Simulation } from "../../lab/sim/index.ts";
 import type { Lease } from "../../src/index.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
-import { storeRecord } from "./client-record.ts";
 
 const KEY = "invoice";
 const TTL_MS = 10_000;
@@ -40,14 +39,13 @@ const [ONE, THREE] = [["n1"], ["n1", "n2", "n3"]];
 
 class World {
   readonly simulation: Simulation;
-  readonly records: readonly Map<string, string>[];
   readonly warnings: string[] = [];
   readonly #leases: Lease[] = [];
   /** The most leases on the key that were valid at once. */
   holders = 0;
 
-  static async start(seed = "rivals", delayMsMax = 1, hasRecord = true): Promise<World> {
-    const world = new World(seed, hasRecord);
+  static async start(seed = "rivals", delayMsMax = 1): Promise<World> {
+    const world = new World(seed);
     const { simulation } = world;
     simulation.network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
     const { locker } = simulation.start("operator");
@@ -58,9 +56,8 @@ class World {
     return world;
   }
 
-  private constructor(seed: string, hasRecord: boolean) {
+  private constructor(seed: string) {
     this.simulation = new Simulation({ seed, nodes: 5 });
-    this.records = hasRecord ? this.simulation.servers.map(storeRecord) : [];
     this.simulation.warn = (code, message) => void (code === "HOLDFAST_NODES" && this.warnings.push(message));
   }
 
@@ -100,13 +97,17 @@ class World {
   /** A client of 0.7.0 renews its entry whatever it finds, and keeps the `firstUs` that is stored. */
   renewAsReleased(list: List): void {
     const id = JSON.stringify([list, "", ""]);
-    for (const [index, server] of this.simulation.servers.entries()) {
+    for (const server of this.simulation.servers) {
       if (!list.includes(server.name)) continue;
       const lastUs = server.nowUs();
-      const firstUs = Number(/"firstUs":(\d+)/.exec(this.records[index]?.get(id) ?? "")?.[1] ?? lastUs);
+      const [record] = (server.execute("MGET", [LISTS_KEY]) as { value: (string | null)[] }).value;
+      const lines = record?.split("\n") ?? [];
+      const own = lines.find((line) => line.startsWith(`${id}\t`));
+      const firstUs = Number(/"firstUs":(\d+)/.exec(own ?? "")?.[1] ?? lastUs);
       const nodes = list.map((name) => ({ name, runId: this.simulation.server(name).facts.runId }));
       const entry = { nodes, prefix: "", shard: "", maxTtlMs: TTL_MS, firstUs, lastUs, confirmedUs: 0 };
-      this.records[index]?.set(id, `${id}\t${JSON.stringify(entry)}`);
+      const renewed = [`${id}\t${JSON.stringify(entry)}`, ...lines.filter((line) => line !== own)];
+      expect(server.execute("SET", [LISTS_KEY, renewed.join("\n")])).toHaveProperty("value");
     }
   }
 }
@@ -124,8 +125,9 @@ test("a newcomer is refused exactly if two majorities can miss each other, and t
 });
 
 test("control: without the record, both lists hold the key", async () => {
-  const world = await World.start("rivals", 1, false);
+  const world = await World.start();
   await world.hold(world.join("first", ONE), 0);
+  for (const server of world.simulation.servers) server.execute("DEL", [LISTS_KEY]);
   await world.hold(world.join("second", THREE), 0);
   expect(world.holders).toBe(2);
 });
