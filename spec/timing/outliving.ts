@@ -65,7 +65,7 @@ export const OUTLIVING: Model = {
     },
     "batchRequest(validUntil)": {
       in: "extendTogether(due)",
-      value: "new Tally(_, _, _, it)",
+      value: "_ === Infinity ? undefined : it",
       where: {
         "_.voters.nodes": "[]",
         "due.filter()": "[{ validUntil: anyOtherUntil }, { validUntil }]",

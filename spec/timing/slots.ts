@@ -96,7 +96,11 @@ export const SLOTS: Model = {
     /** The marker may store the forgotten TTL. Otherwise the client has what it noted of former incarnations (G3). */
     "judgedSlot(storedTtl, formerTtl)": { ...JUDGE, value: "{ quarantineMs: _, isDue: _ }" },
     knownSlot: "judgedSlot(hasStoredTtl && anyStoredTtl, anyFormerTtl)",
-    anySlotQuarantine: { in: "NodeGuard.anySlotHead", value: "this.headFor(_, it)", where: { "this.terms": GUARD["this.#terms"] } },
+    anySlotQuarantine: {
+      in: "NodeGuard.anySlotHead",
+      value: "this.headFor(_, it)",
+      where: { "this.terms": GUARD["this.#terms"] },
+    },
 
     /** Whether the votes keep their grants. */
     "slotKeepsGrant(counts, now)": {
