@@ -46,7 +46,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [1, "A cache"],
   ],
   "NodeGuard.extendInQuarantine": [[1, "A node's clock is later than the first ms of 1970"]],
-  "Admission.#accept": [[2, "The extra quarantine is 0, or at least 2,000 ms"]],
+  periodOf: [[2, "The extra quarantine is 0, or at least 2,000 ms"]],
   "IncarnationWatch.#turnUs": [
     [2, "It counts only once a marker is accepted, and meeting that marker overwrites it"],
   ],
