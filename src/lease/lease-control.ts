@@ -284,10 +284,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.onEnding?.();
     this.onYield?.("release");
     const beganAt = events.isHeard ? clock.coarseNow() : undefined;
-    // The lock reports by its own validity, which may be longer than that of the lease (K8).
-    const mayEndFirst =
-      terms.call.maxHoldMs < Infinity || terms.call.shortTtlMs !== undefined || !this.isOpen;
-    const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
+    const hasExpired = this.#hasExpiredBeforeLock(validUntil);
     this.end();
     this.#extender?.end();
     terms.home.held.remove(terms);
@@ -297,6 +294,13 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     if (beganAt !== undefined)
       void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
     return given;
+  }
+
+  /** The lock reports by its own validity, which may be longer than that of the lease (K8). */
+  #hasExpiredBeforeLock(validUntil: Instant): boolean {
+    const { maxHoldMs, shortTtlMs } = this.terms.call;
+    const mayEndFirst = maxHoldMs < Infinity || shortTtlMs !== undefined || !this.isOpen;
+    return mayEndFirst && validUntil > -Infinity && this.clock.now() >= validUntil;
   }
 
   #emitReleased(outcome: ReleaseReport["outcome"], beganAt: Instant, validUntil: Instant): void {
