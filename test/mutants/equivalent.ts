@@ -40,6 +40,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "SlotGuard.#judgedTurn": [[1, "The first turn is 1"]],
   "SlotGuard.#covers": [[2, "No instant is before the end of a mandate without a date, which is NaN"]],
   "SlotGuard.#firstHand": [[2, "Without a marker, ADMIT begins a new incarnation anyway"]],
+  "NodeGuard.anySlotHead": [[1, "The client's own ttl is longer than 1 ms"]],
   "NodeGuard.admitCall": [[4, "Any constant leaves this field out of the name"]],
   "NodeGuard.mayVote": [
     [2, "The clock gives the same answer, and other statuses have no voting period"],
@@ -53,7 +54,6 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "IncarnationWatch.#quarantineMs": [
     [2, "It counts only once a quarantine has ended, and beginning one overwrites it"],
   ],
-  readServerInfo: [[1, "The age is 0 or 250 ms"]],
   factsIn: [[2, "Only for the compiler: `parseInfo` always sets this field"]],
   isTooOld: [[1, "A radix of 0 is 10, too"]],
   stateObjection: [[1, "The function returns undefined anyway"]],

@@ -5,6 +5,7 @@ import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import { firstFloorOf } from "../../../src/node/marker-text.ts";
 import { NEUTRAL_ADMISSION } from "../../../src/node/format/admission.ts";
+import type { Vote } from "../../../src/node/lock-node.ts";
 import { STATUS } from "../../../src/node/wire/opcodes.ts";
 import { infoOf, safetyOf, ScriptedNode } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
@@ -122,4 +123,42 @@ test("E6: a server that the Sentinels have named again begins a term one lead af
 
 test("A2: the first floor is one lead after the admission, however far the floor has risen since", () => {
   expect(firstFloorOf({ ...MARKER, incarnation: `${A}:${B}:5000000`, floor: 9e9 }, 7)).toBe(5_007_000);
+});
+
+function checkInSlot(node: ScriptedNode, evictedKeys: number | undefined): Promise<readonly Vote[]> {
+  const acquire = node.encode({
+    op: "acquire",
+    keys: ["k"],
+    holder: "v",
+    proposal: 1,
+    tauUs: 0,
+    ttlMs: 1_000,
+  });
+  const marker = evictedKeys === undefined ? undefined : { ...MARKER, evictedKeys };
+  return new Promise((answer) =>
+    node.checksOfSlot([acquire], false)([{ kind: "granted", nowUs: 1 }], marker, answer),
+  );
+}
+
+test.each([
+  [3, "granted"],
+  [1, "faulted"],
+  [undefined, "faulted"],
+])("D4: with 3 evicted keys, a grant under a slot's marker that has %s is %s", async (evictedKeys, kind) => {
+  expect(await checkInSlot(nodeOf(EVICTS, {}, { evicted_keys: 3 }), evictedKeys)).toMatchObject([{ kind }]);
+});
+
+test("D4, G14: a slot's grant counts once a new INFO has confirmed its primary", async () => {
+  const node = nodeOf({}, {});
+  node.outdateReading();
+  node.onReread = () => node.noteReading(infoOf({ runId: A, replicationId: B, marker: MARKER }));
+  expect(await checkInSlot(node, 2)).toMatchObject([{ kind: "granted" }]);
+  expect(node.calls).toContain("reread");
+});
+
+test("D4: a call in an unknown slot names the present process, and the usual quarantine after a failover", () => {
+  const node = nodeOf({}, { quarantineTtlMs: 500 });
+  expect(node.anySlotHead).toEqual(node.headFor(A, 500 + 2_000));
+  node.read(infoOf({ runId: C }));
+  expect(node.anySlotHead).toEqual(node.headFor(C, 500 + 2_000));
 });

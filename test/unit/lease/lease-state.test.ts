@@ -145,6 +145,13 @@ describe("E6: a lease whose lock outlasts its validity", () => {
     lease.signal(AbortController);
     await expectLossAt(DUE_MS + 250);
   });
+
+  test("does so if the signal is first read after the lease's youth", async () => {
+    const { nodes, lease, expectLossAt } = await long({ cannotBeTold: true });
+    await nodes.clock.advance(DUE_MS / 2);
+    lease.signal(AbortController);
+    await expectLossAt(DUE_MS + 250);
+  });
 });
 
 test("a signal that is first read under a lease leaves one timer, and none after its end", async () => {
