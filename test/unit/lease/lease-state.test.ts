@@ -154,6 +154,16 @@ describe("E6: a lease whose lock outlasts its validity", () => {
   });
 });
 
+test("a lease's youth ends once, although its guard timer is set again", async () => {
+  const nodes = new ScriptedNodes();
+  const lease = (await nodes.acquire()).lease({ cannotBeTold: true });
+  const watched = vi.spyOn(lease as unknown as { onWatched(): void }, "onWatched");
+  await nodes.clock.advance(TTL_MS / 2);
+  expect(watched).toHaveBeenCalledOnce();
+  lease.signal(AbortController);
+  expect(watched).toHaveBeenCalledOnce();
+});
+
 test("a signal that is first read under a lease leaves one timer, and none after its end", async () => {
   const nodes = new ScriptedNodes();
   const [held, ended] = [await nodes.acquire(), await nodes.acquire()].map(({ lease }) =>
