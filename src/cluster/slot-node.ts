@@ -22,7 +22,6 @@ import type {
   Request,
   Vote,
 } from "../node/lock-node.ts";
-import { bearsMs } from "../node/patience.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import type { Answer } from "../node/wire/batch.ts";
 import { sized } from "../node/wire/wire.ts";
@@ -197,9 +196,8 @@ export class Slot implements LockNode, Part {
     if (outlook !== "votes" && outlook !== "quarantined") return outlook;
     const { kind } = this.#standingAt(primary);
     if (kind !== "out") return kind === "recovering" && this.#examining === undefined ? "votes" : kind;
-    const { pause } = this;
-    const bornMs = bearsMs(pause, this.#home.context.terms.outageMs ?? 0);
-    return this.#now < (pause.outSince ?? -Infinity) + bornMs ? "away" : "out";
+    const { outageMs = 0 } = this.#home.context.terms;
+    return this.#now < (this.pause.outSince ?? -Infinity) + outageMs ? "away" : "out";
   }
 
   get pause(): Pause {

@@ -20,8 +20,6 @@ const BRIEF_PATIENCE_MS = 10;
 export const CONNECT_TIMEOUT_MS = 1_000;
 /** Login, loading, INFO and admission may each take one connect timeout. */
 const CONTACT_STEPS = 4;
-/** A wrong address looks like a restart. More would delay its error, and less would fail more jobs that start during a restart. */
-const FIRST_CONTACT_MS = 4_000;
 /** A long ttl lengthens the default wait, but is no reason for a single try to bear a longer outage. */
 const OUTAGE_MS_MAX = 15_000;
 /** A call ignores a pause that begins later than this many waits after it, so that it settles even while a server keeps restarting. */
@@ -100,12 +98,7 @@ export function patienceEnd(
   if (outlook === "quarantined")
     return start < bound ? Math.min(bound, start + holderMs + settings.defaultWaitMs) : began;
   const since = Math.min(pause?.outSince ?? Infinity, Math.max(askedAt, start + holderMs));
-  return Math.min(bound, since + bearsMs(pause, outageMs, holderMs));
-}
-
-/** For how long the present outage is waited for. */
-export function bearsMs(pause: Pause | undefined, outageMs: number, holderMs: number = 0): number {
-  return pause?.endsAt === -Infinity ? Math.min(outageMs, Math.max(FIRST_CONTACT_MS, holderMs)) : outageMs;
+  return Math.min(bound, since + outageMs);
 }
 
 /** The end of a wait that makes no attempts of its own, such as one in the local queue: for the servers in an outage, and otherwise for holders. */

@@ -240,14 +240,22 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
     expect((await failureOf(locker.inspect("k"))).ms).toBeLessThan(20);
   });
 
-  test("a single try fails after 4 s if its locker has never reached the servers, and at once with a wrong password", async () => {
+  test("a new process bears an outage like any other, but fails at once with a wrong password", async () => {
     const { simulation, restart, failureOf } = await start(mode, nodes, STRICT);
     const tryIn = (name: string) =>
       failureOf(simulation.start(name, { mode, ...STRICT }).locker.tryAcquire("k"));
     for (const server of simulation.servers) server.password = "another";
     expect(await tryIn("b")).toEqual({ code: "QUORUM_UNREACHABLE", ms: expect.closeTo(0, -2) });
     restart(60_000);
-    expect(await tryIn("c")).toEqual({ code: "QUORUM_UNREACHABLE", ms: expect.closeTo(4_000, -2) });
+    const ms = expect.closeTo(mode === "quorum" ? WAIT_MS : 10_000, -2);
+    expect(await tryIn("c")).toEqual({ code: "QUORUM_UNREACHABLE", ms });
+  });
+
+  test("a new process's single try outlasts a restart of 8 s", async () => {
+    const { simulation, restart } = await start(mode, nodes, STRICT);
+    restart(8_000);
+    const { locker } = simulation.start("b", { mode, ...STRICT });
+    expect(await simulation.run(locker.tryAcquire("k"))).toBeDefined();
   });
 
   test("a process that was frozen in an outage doesn't take it for an old one", async () => {
