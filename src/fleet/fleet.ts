@@ -8,7 +8,6 @@ import type { SafetyTerms } from "../node/configuration.ts";
 import type { Fleet, FleetNodeState, Outlook, Pause } from "../node/fleet.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
 import { quorumOf } from "../node/majority.ts";
-import { bearsMs } from "../node/patience.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
 import type { Servers } from "../redis/servers.ts";
 import { Activity } from "./schedule/activity.ts";
@@ -97,6 +96,9 @@ export class RedisFleet implements Fleet {
         this.#revokePermits();
         this.#schedule.plan();
       },
+      permitted: ({ index }) => {
+        if (this.#reported[index]?.state === "quarantined") changed();
+      },
       activity: this.activity,
     };
     const nodeTerms = {
@@ -168,7 +170,7 @@ export class RedisFleet implements Fleet {
     // A first connection has had its time by now.
     if (this.#openedAt !== undefined && this.#awaitsRecovery()) return "recovering";
     const { pause } = this;
-    const outageMs = bearsMs(pause, this.#terms.outageMs ?? 0);
+    const { outageMs = 0 } = this.#terms;
     if (pause.outSince !== undefined)
       return this.#clock.coarseNow() < pause.outSince + outageMs && !this.#needsOperator() ? "away" : "out";
     const granting = this.nodes.filter((node) => isGranting(node.standing()));

@@ -47,6 +47,8 @@ export interface RedisNodeEvents {
   readonly changed: () => void;
   /** The node's background work (`stepFacts`) may have changed, although its standing has not. */
   readonly needsChanged: () => void;
+  /** The node gets a permit. Its quarantine may have ended just now, and no lock may precede the report of that (T2). */
+  permitted(guard: NodeGuard): void;
   /** Is told of each request. */
   readonly activity: Pick<Activity, "use">;
 }
@@ -199,6 +201,7 @@ export class RedisNode implements LockNode {
   standingForLock(): Standing {
     if (this.isPermitted) return VOTES;
     const standing = this.standing();
+    if (standing.withholds === undefined) this.#events.permitted(this.guard);
     // After a refusal, the last mandate ends without an event.
     this.hasPermit = standing.withholds === undefined && !this.guard.isMandateRefused;
     return standing;
@@ -208,6 +211,7 @@ export class RedisNode implements LockNode {
     const { isReady, server } = this.#connection;
     return {
       mandate: this.#renewal.need,
+      isAdmissionDenied: this.guard.status.kind === "unadmitted" && this.guard.mandate.fault !== undefined,
       replicaChecks: server?.replicas.checks,
       distance: isReady && this.guard.status.server ? this.#distance : undefined,
       owesReleases: isReady && this.#pendingReleases.size > 0,

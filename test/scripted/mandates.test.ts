@@ -65,6 +65,21 @@ test("L1: an idle locker asks again for a mandate that was refused before it adm
   expect(await lock(locker)).toBe("locked");
 });
 
+test.each([11_000, 12_000, 13_000, 14_000, 15_000])(
+  "L5: a process that has had no mandate for its first %d ms locks within 4 s of the Sentinels' return",
+  async (outageMs) => {
+    const { simulation, set, start } = replicaSet();
+    await simulation.run(start("operator").locker.init());
+    const stopped = set.sentinels.slice(1);
+    for (const sentinel of stopped) sentinel.kill();
+    const { locker } = start("alice");
+    await simulation.pass(outageMs);
+    for (const sentinel of stopped) sentinel.start("everything");
+    await simulation.pass(4_000);
+    expect(locker.nodes()).toMatchObject([{ state: "admitted" }]);
+  },
+);
+
 test("L6: a process that reaches only a Sentinel that has just started begins no quarantine for later processes", async () => {
   const { simulation, sentinels, primary, start, lock } = afterFailover();
   start("alice");

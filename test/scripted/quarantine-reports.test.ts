@@ -1,6 +1,7 @@
-/** T1: what the error of a call says of a quarantine that it last heard of long before it gave up. */
+/** T1, T2: what errors and events say of a quarantine that has ended. */
 import { expect, test } from "vitest";
 
+import type { HoldfastEvent } from "../../src/index.ts";
 import { client, reasonOf, world } from "../unit/support/sim-world.ts";
 
 test("T1: a call whose deadline cuts its last attempt short says that the quarantine before it is past", async () => {
@@ -22,4 +23,19 @@ test("T1: a call whose deadline cuts its last attempt short says that the quaran
   expect(here.votes.get("acquire granted")).toBe(1);
   const detail = expect.stringMatching(/^was in quarantine at the last attempt, \d+ ms ago$/);
   expect(error).toMatchObject({ code: "QUORUM_UNREACHABLE", nodes: [{ reason: "quarantined", detail }] });
+});
+
+test("T2: a quarantine's end is reported before the first lock, although its timer has yet to run", async () => {
+  const seen: string[] = [];
+  const observer = (event: HoldfastEvent) => void (event.type === "node" && seen.push(event.state));
+  const here = await world("alice", { mode: "single", restartGuard: "strict", observer }, 1);
+  const { locker } = client(here, 0);
+  const { simulation } = here;
+  simulation.server("n1").resetConnections();
+  simulation.server("n1").start("nothing");
+  await simulation.pass(500);
+  while (locker.nodes()[0]!.quarantine!.remainingMs > 2) await simulation.pass(1);
+  while (locker.nodes()[0]!.state === "quarantined") await simulation.pass(0.01);
+  expect(seen.at(-1)).toBe("quarantined");
+  expect(await simulation.run(locker.using("k", () => seen.at(-1)))).toBe("admitted");
 });

@@ -43,6 +43,8 @@ export interface FleetFacts {
 
 export interface StepFacts {
   readonly quarantineLeftMs: number | undefined;
+  /** It is unadmitted, and was refused a mandate. */
+  readonly isAdmissionDenied: boolean;
   readonly mandate: MandateNeed;
   /** Set while too few replicas acknowledge writes. */
   readonly replicaChecks: ReplicaChecks | undefined;
@@ -58,6 +60,8 @@ export const CHECK_UP_MS = 5_000;
 const CLOCKS_MS_MIN = 250;
 /** At least three round trips apart: a busy process would only be late again. */
 const CLOCKS_ROUND_TRIPS = 3;
+/** An admission is tried only after a reading. One that lacks only its mandate must follow a repair within the reconnect time (L5). */
+const ADMISSION_MS = 2_000;
 /** Another client may end a quarantine with `init` (G4). */
 const QUARANTINE_MS = 1_000;
 const DISTANCE_MS_MIN = 50;
@@ -76,7 +80,7 @@ export function nextSteps(node: StepFacts, fleet: FleetFacts, now: Instant): Ste
   const isQuarantined = fleet.admits && quarantineLeftMs !== undefined;
   return {
     "check-up": fleet.isQuiet ? now + QUIET_CHECK_MS : fleet.nextBeat(checkUpMs(fleet)),
-    clocks: clocksAt(fleet, now),
+    clocks: clocksAt(node, fleet, now),
     // Also at its end, which only a reading makes final (G3) and reports.
     quarantine: isQuarantined ? now + Math.min(QUARANTINE_MS, quarantineLeftMs) : undefined,
     distance: distanceAt(node, now),
@@ -100,10 +104,10 @@ function checkUpMs({ staleAfterMs }: FleetFacts): number {
   return staleAfterMs > 0 ? Math.min(CHECK_UP_MS, staleAfterMs / 3) : CHECK_UP_MS;
 }
 
-function clocksAt(fleet: FleetFacts, now: Instant): Instant | undefined {
+function clocksAt({ isAdmissionDenied }: StepFacts, fleet: FleetFacts, now: Instant): Instant | undefined {
   if (!fleet.admits || !fleet.states.some(({ state }) => isWaiting(state))) return undefined;
   const pauseMs = Math.max(
-    CLOCKS_MS_MIN * 2 ** fleet.clockChecks,
+    Math.min(CLOCKS_MS_MIN * 2 ** fleet.clockChecks, isAdmissionDenied ? ADMISSION_MS : Infinity),
     CLOCKS_ROUND_TRIPS * fleet.fastestReadingMs,
   );
   // A check-up reads the clocks too.

@@ -19,6 +19,7 @@ const IDLE: StepFacts = {
   mandate: "none",
   replicaChecks: undefined,
   owesReleases: false,
+  isAdmissionDenied: false,
 };
 const having = (state: FleetNodeState["state"]) => ({ states: [{ node: "n1", state, detail: "" }] });
 const FLEET: FleetFacts = {
@@ -39,6 +40,7 @@ test.each<[Partial<StepFacts>, Partial<FleetFacts>, Partial<Steps>]>([
   [{}, having("unadmitted"), { clocks: NOW + 250 }],
   [{}, { ...having("unadmitted"), clockChecks: 2 }, { clocks: NOW + 1_000 }],
   [{}, { ...having("unadmitted"), clockChecks: 5 }, {}],
+  [{ isAdmissionDenied: true }, { ...having("unadmitted"), clockChecks: 5 }, { clocks: NOW + 2_000 }],
   [{}, { ...having("unadmitted"), fastestReadingMs: 200 }, { clocks: NOW + 600 }],
   [{ quarantineLeftMs: 9_000 }, having("quarantined"), { clocks: NOW + 250, quarantine: NOW + 1_000 }],
   [{ quarantineLeftMs: 30 }, having("quarantined"), { clocks: NOW + 250, quarantine: NOW + 30 }],

@@ -64,6 +64,7 @@ function nodeOver(
     {
       read: (_guard, found) => read(found),
       changed: () => {},
+      permitted: () => {},
       needsChanged: () => {},
       activity: { use: () => {} },
     },
