@@ -46,8 +46,8 @@ const LONG_STEPS = 20_000_000;
 const ENDLESS_TESTS_MAX = 2;
 /** The folder whose virtual clock the simulator runs on. */
 const NOT_THE_LOCK = /^src\/clock\//;
-/** The queue's Lua: a slip there changes who gets a key next, or when. */
-const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake)\.lua$/;
+/** The queue's Lua and its constants: a slip there changes who gets a key next, or when. */
+const ONLY_FAIRNESS = /\/(?:(?:queue|open-time|claim|wake)\.lua|format\/queue\.ts)$/;
 
 const isWholeRun = flags.only.includes("");
 const kernelSources = kernelFiles().map((file) => `src/${file}`);
@@ -62,8 +62,9 @@ if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${fla
 
 /** A mutant that changes nothing always survives. So a function is guarded if no more survive than equivalent.ts explains. */
 async function kernel(): Promise<void> {
-  const inTypeScript = kernelSources.filter((file) => file.endsWith(".ts"));
-  const inLua = kernelSources.filter((file) => file.endsWith(".lua") && !ONLY_FAIRNESS.test(file));
+  const sources = kernelSources.filter((file) => !ONLY_FAIRNESS.test(file));
+  const inTypeScript = sources.filter((file) => file.endsWith(".ts"));
+  const inLua = sources.filter((file) => file.endsWith(".lua"));
   const owners = [
     ...(await guard("TypeScript", inTypeScript, ["test/unit", "test/scripted"])),
     // A switch in the Lua would add steps to every simulation, and a mutant that changes nothing would have to pass them all.

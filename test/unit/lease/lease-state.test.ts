@@ -120,11 +120,11 @@ describe("E6: a lease whose lock outlasts its validity", () => {
     await expectLossAt(DUE_MS);
   });
 
-  test("begins anew with each confirmation", async () => {
+  test.each([10, DUE_MS - 10])("begins anew with a confirmation after %d ms", async (ms) => {
     const { nodes, confirm, expectLossAt } = await long();
-    await nodes.clock.advance(10);
+    await nodes.clock.advance(ms);
     await confirm("g g g");
-    await expectLossAt(10 + DUE_MS + 250);
+    await expectLossAt(ms + DUE_MS + 250);
   });
 
   test("stays in doubt after the warning of its end, but not after its release", async () => {

@@ -2,7 +2,13 @@
 import { describe, expect, test } from "vitest";
 
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { knownNode, markerText, otherVersionOf, parseMarker } from "../../../src/node/marker-text.ts";
+import {
+  firstFloorOf,
+  knownNode,
+  markerText,
+  otherVersionOf,
+  parseMarker,
+} from "../../../src/node/marker-text.ts";
 
 const MARKER: Marker = {
   incarnation: "run:repl:5",
@@ -72,4 +78,10 @@ test("a non-string reply is never parsed as a marker", () => {
   expect(parseMarker([text])).toBeUndefined();
   expect(otherVersionOf(`2${text.slice(1)}`)).toBe("2");
   expect(otherVersionOf([`2${text.slice(1)}`])).toBeUndefined();
+});
+
+test("A2: the first floor is leadMs after the time in the incarnation's name, unless the floor is lower", () => {
+  const incarnation = "run:repl:123456789012";
+  expect(firstFloorOf({ ...MARKER, incarnation, floor: 9e15 }, 3)).toBe(123_456_792_012);
+  expect(firstFloorOf({ ...MARKER, incarnation, floor: 9 }, 3)).toBe(9);
 });

@@ -64,6 +64,26 @@ test("G1: an unchanged replication id confirms the incarnation, even without a h
   expect(isSameIncarnation(OLD, { ...SERVER, history: "", wasReplica: true })).toBe(true);
 });
 
+test.each([
+  [{}, {}, true],
+  [{ wasReplica: true }, {}, false],
+  [{ history: "1" }, {}, false],
+  [{ history: "" }, { history: "" }, false],
+])("G1: with a new replication id, %j and a marker with %j continue: %s", (server, marker, continues) => {
+  expect(isSameIncarnation({ ...OLD, ...marker }, serverOf("run:new", server))).toBe(continues);
+});
+
+test("A2: the first floor is leadMs ahead of the clock", () => {
+  const reply = admit(undefined, SERVER, admissionOf("run:id"), { ...TERMS, leadMs: 3 }, 5);
+  expect(reply).toMatchObject({ marker: { floor: 3_005 } });
+});
+
+test("N3: a turn makes the recorded ttl the earlier one, for as long as it lasts", () => {
+  expect(admit({ ...OLD, ttlMs: 7 }, SERVER, admissionOf("run:id"), TERMS, 5)).toMatchObject({
+    marker: { ttlMs: 0, earlierTtlMs: 7, turnUs: 7_005 },
+  });
+});
+
 test("G7: an incarnation continues for staleAfterMs after its last contact", () => {
   expect(again({ staleAfterMs: 1 }, 1_000)).toMatchObject({ marker: { sinceUs: 0, contactUs: 1_000 } });
   expect(again({ staleAfterMs: 1 }, 1_001)).toMatchObject({ marker: { sinceUs: 1_001 } });

@@ -1,6 +1,7 @@
 /** The list of records, as VOTE, SPENT and FORGET keep it (N11). */
 import { describe, expect, test } from "vitest";
 
+import { FORGOTTEN_LEAD_US } from "../../../../src/node/format/terms.ts";
 import { LIST_SUFFIX, MARKER_KEY } from "../../../../src/node/key-names.ts";
 import { LIST_TALLY } from "../../../../src/node/lua/constants.ts";
 import { SPENT_SCRIPT } from "../../../../src/node/scripts.ts";
@@ -123,6 +124,16 @@ describe("FORGET", () => {
     node.state.listsRecords = false;
     node.acquire("v");
     expect([forget(["k"], { entries: [] }), list()]).toEqual([0, {}]);
+  });
+
+  test.each([
+    [FORGOTTEN_LEAD_US - 1, 0],
+    [FORGOTTEN_LEAD_US, 1],
+  ])("with a floor %d µs beyond a lock's end, forgets %d keys", (leadUs, count) => {
+    const { node, forget } = setUp();
+    node.acquire("crashed");
+    node.pass(50_000);
+    expect(forget(["k"], { floor: START_US + 1_000_000 + leadUs })).toBe(count);
   });
 
   test("drops the entry of a key that has no record", () => {

@@ -1,7 +1,7 @@
 /** What the sorted set of a key's readers holds, and what a full server does to it (J2 to J6). */
 import { expect, test } from "vitest";
 
-import { RELEASED_MAX } from "../../../../src/node/format/readers.ts";
+import { RELEASED_KEPT_US, RELEASED_MAX } from "../../../../src/node/format/readers.ts";
 import { START_US, SteppedNode } from "../../support/stepped-node.ts";
 
 const SET = "{k}:shared-by";
@@ -121,6 +121,15 @@ test.each([
   node.release("last", { ...SHARED, proposal: START_US + count - 1 });
   const members = membersOf(node);
   expect([Object.keys(members).length - 2, members[""]]).toEqual([left, -bound]);
+});
+
+test("J4: an old bound is raised when a reader leaves", () => {
+  const node = new SteppedNode();
+  node.read("stays", { ttlMs: 90_000 });
+  node.pass(60_000);
+  node.read("v");
+  node.release("v", SHARED);
+  expect(membersOf(node)[""]).toBe(RELEASED_KEPT_US - node.nowUs);
 });
 
 test("N5: a writer that asks again as a reader is no duplicate", () => {
