@@ -1,11 +1,17 @@
 /**
  * D5: can a rival get a key whose slot is being moved? Runs the production steps for every placement of the slot's keys, with every three
- * events at any moments of a round, and with every five beside a frozen holder. The scripts are modeled.
+ * events at any moments of a round, and with every five beside a frozen holder. The scripts are modeled, except in the
+ * search for a lost floor.
  */
 import { expect, test } from "vitest";
 
 import * as openSlots from "../../src/cluster/open-slots.ts";
 import * as production from "../../src/fleet/guard/key-by-key.ts";
+import { MARKER_KEY } from "../../src/node/key-names.ts";
+import { END_INCARNATION_SCRIPT } from "../../src/node/scripts.ts";
+import { wireOf } from "../../src/node/wire/wire.ts";
+import { admissionOf, serverOf } from "../../test/unit/support/admission.ts";
+import { LuaNode } from "../../test/unit/support/lua-node.ts";
 import { edited } from "./weakened.ts";
 
 const KEYS = ["marker", "{k}:fence", "k"] as const;
@@ -46,18 +52,20 @@ class World {
     this.#tryRival();
   }
 
-  /** Whether the source lacks the marker afterwards, and has said so. */
-  deleteMarker(): boolean {
+  /** Whether the source has no incarnation afterwards, and has said so. */
+  endIncarnation(): boolean {
     if (this.owner !== "source") return false;
-    if (this.at.marker === "source") delete this.at.marker;
+    if (this.at.marker === "source") this.#admittedBy = "nobody";
     return true;
   }
 
   /** A strict rival waits out the quarantine of a new incarnation. One without a guard is stopped only by the lock, if that survives. */
   #tryRival(): void {
-    if (this.isMoving) return;
+    // ADMIT names only the marker, so it passes in an open slot if that is there.
+    if (this.isMoving && this.at.marker !== this.owner) return;
     if (this.at.marker !== this.owner || this.#admittedBy !== this.owner)
       [this.at.marker, this.#admittedBy, this.#votesFrom] = [this.owner, this.owner, this.now + Z];
+    if (this.isMoving) return;
     const isIntact = this.at.k === this.owner && this.at["{k}:fence"] === this.owner;
     const isFree = this.at.k !== this.owner || Object.values(this.ends).some((end) => end <= this.now);
     if (isFree && (isIntact || this.now >= this.#votesFrom)) this.rivalAt = Math.min(this.rivalAt, this.now);
@@ -107,7 +115,7 @@ async function play(
   };
   const request = { op: "extend", keys: ["k"], holder: "v", tauUs: 0, ttlMs: TTL } as const;
   const server: production.MovingSlot = {
-    endIncarnation: async () => (pass(), world.deleteMarker()),
+    endIncarnation: async () => (pass(), world.endIncarnation()),
     async atOwner(step) {
       pass();
       const reply = remembersTarget && moved.includes(step[0] as Key) ? "ASK" : world.run("source", step);
@@ -144,7 +152,7 @@ test("D5: an extension can count wherever the keys are, and no rival gets the ke
 test.each([
   ["the record", '[fenceKey(key), "extend record", value, ttlMs, ttlMs + fenceTtlMs],', ""],
   ["the lock", '[key, "extend lock", value, ttlMs, ttlMs + lingerMs],', ""],
-  ["deleting the marker", "ends !== undefined &&", "false &&"],
+  ["ending the incarnation", "ends !== undefined &&", "false &&"],
   ["a look at each reply", "!== 1) return false;", "=== -1) return false;"],
 ])("a rival can if the round does without %s", async (_, text, replacement) => {
   const rule = await edited<typeof production>("fleet/guard/key-by-key.ts", text, replacement);
@@ -166,7 +174,7 @@ function besideFrozenHolder(seenAt: number | undefined, events: readonly Event[]
   for (const [index, event] of events.entries()) {
     // A finding comes too late if an earlier move, which nobody saw, has let the rival in.
     if (index === seenAt && (!world.isMoving || world.rivalAt < Infinity)) return undefined;
-    if (index === seenAt) world.deleteMarker();
+    if (index === seenAt) world.endIncarnation();
     world.happen(event);
   }
   return world.rivalAt < VALID_UNTIL ? events.join(", ") : undefined;
@@ -224,4 +232,46 @@ test("D5: a repair that brings old keys back gives no second holder", async () =
 test("it does if clients look only at the owner", async () => {
   const rule = await edited<typeof openSlots>("cluster/open-slots.ts", "count !== 0", "false");
   expect(await besideImport(rule)).toContain("acquire, repair, acquire");
+});
+
+const MOVES = ["find open", "admit", "move marker", "finish", "call off"] as const;
+
+/** The first five events after which the slot's owner votes with a lower floor than at the start. The target's clock is behind. */
+function lostFloor(ending: string, events: readonly (typeof MOVES)[number][] = []): string | undefined {
+  if (events.length < 5)
+    return MOVES.reduce<string | undefined>(
+      (found, event) => found ?? lostFloor(ending, [...events, event]),
+      undefined,
+    );
+  const [source, target] = [1_000, 1].map((nowUs, index) => {
+    const ids = `${"ab"[index]?.repeat(40)}:${"c".repeat(40)}`;
+    const node = new LuaNode(serverOf(ids));
+    return { node, admit: () => node.admit(admissionOf(ids), { clockWindowMs: 0, leadMs: 0 }, nowUs) };
+  }) as [Server, Server];
+  const moveMarker = () => {
+    const entry = source.node.data.entries.get(MARKER_KEY);
+    if (entry !== undefined) target.node.data.entries.set(MARKER_KEY, entry);
+    source.node.data.entries.delete(MARKER_KEY);
+  };
+  source.admit();
+  let [owner, isMoving] = [source, true];
+  for (const event of events) {
+    if (event === "admit" && (!isMoving || owner.node.marker !== undefined)) owner.admit();
+    if (event === "find open") owner.node.run(ending, wireOf([1, MARKER_KEY]), 0);
+    if (isMoving && (event === "move marker" || event === "finish")) moveMarker();
+    if (isMoving && event === "finish") owner = target;
+    isMoving &&= event !== "finish" && event !== "call off";
+  }
+  owner.admit();
+  return owner.node.marker?.floor === 1_000 ? undefined : events.join(", ");
+}
+
+type Server = Readonly<{ node: LuaNode; admit: () => unknown }>;
+
+test("D5, S2: no order of findings, admissions and moves loses the floor", () => {
+  expect(lostFloor(END_INCARNATION_SCRIPT)).toBeUndefined();
+});
+
+test("one does if a finding deletes the marker", () => {
+  expect(lostFloor("redis.call('DEL', KEYS[1])")).toContain("finish");
 });

@@ -1,10 +1,11 @@
 /**
  * Finds the hash slots that are being moved, and ends their incarnations, since a move may be undone without its keys (D5).
- * Trusted: the kernel relies on this file to report an incarnation as ended only if the primary lacks the marker (spec/audit.md).
+ * Trusted: the kernel relies on this file to report an incarnation as ended only if the primary has ended it, or lacks the marker (spec/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep } from "../clock/latch.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
+import { END_INCARNATION_SCRIPT } from "../node/scripts.ts";
 import type { Connection } from "../redis/connection.ts";
 import { isReply, troubleOf } from "../redis/trouble.ts";
 import { tagOf } from "./slots.ts";
@@ -22,7 +23,7 @@ export class OpenSlots {
   readonly #server: Pick<Connection, "call" | "session">;
   readonly #mayWrite: boolean;
   readonly #onImported: (slot: number) => void;
-  /** The slots whose marker is about to be deleted. That happens after all requests whose refusals can arrive meanwhile. */
+  /** The slots whose incarnation is about to be ended. That happens after all requests whose refusals can arrive meanwhile. */
   readonly #ending = new Set<number>();
   /** The session that is refused CLUSTER NODES. */
   #blindSession: number | undefined;
@@ -44,9 +45,10 @@ export class OpenSlots {
     if (session === this.#blindSession) return [];
     try {
       const answer = await this.#server.call("CLUSTER", "NODES");
-      for (const slot of slotsIn(answer, MIGRATING)) this.note(slot);
-      for (const slot of slotsIn(answer, IMPORTING)) void this.#checkImport(slot);
-      return openSlotsIn(answer);
+      const [migrating, importing] = [slotsIn(answer, MIGRATING), slotsIn(answer, IMPORTING)];
+      for (const slot of migrating) this.note(slot);
+      for (const slot of importing) void this.#checkImport(slot);
+      return [...migrating, ...importing];
     } catch (error) {
       const { cause } = troubleOf(error);
       if (isReply(cause) && cause !== "busy" && cause !== "loading") this.#blindSession = session;
@@ -67,10 +69,10 @@ export class OpenSlots {
     void this.endIncarnation(slot).then(() => this.#ending.delete(slot));
   }
 
-  /** Whether the server lacks the slot's marker now. It says so with an ASK, and can't create one until the move has ended. */
+  /** Whether the server has no incarnation of the slot now. An ASK says that the marker has left. */
   async endIncarnation(slot: number): Promise<boolean> {
     if (!this.#mayWrite) return false;
-    return this.#server.call("DEL", ownKeysOf(tagOf(slot)).marker).then(
+    return this.#server.call("EVAL", END_INCARNATION_SCRIPT, 1, ownKeysOf(tagOf(slot)).marker).then(
       () => true,
       (error: unknown) => troubleOf(error).cause === "migrating",
     );

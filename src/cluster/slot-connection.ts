@@ -145,7 +145,7 @@ export class SlotConnection implements Connection, SlotUser {
     try {
       return await this.#ask((link) => link.read(reading, maxAgeMs));
     } catch (error) {
-      // Only the primary's own readings come here. Its marker has left, so another slot must stand for it.
+      // Only the primary's own readings come here. Its slot is being moved, so another must stand for it.
       if (error instanceof SlotRefusal && error.refusal === "migrating") this.#topology.noteOpen(this.slot);
       throw error;
     }

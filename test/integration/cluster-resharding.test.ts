@@ -6,6 +6,8 @@ import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/re
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
+import { NOBODYS_ID } from "../../src/node/lua/constants.ts";
+import { markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
@@ -52,10 +54,17 @@ async function open(key: string) {
     slot,
     callOff,
     callOffAtSource: () => from.cli("CLUSTER", "SETSLOT", slot, "STABLE"),
-    /** Resolves once the primary has no marker for the slot. */
-    ended: () => {
-      const keys = () => from.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
-      return waitFor(async () => !(await keys()).includes(names.marker), { what: "the marker is gone" });
+    /** Resolves once the slot's marker names no server. */
+    ended: () =>
+      waitFor(async () => String(await from.cli("GET", names.marker)).includes(NOBODYS_ID), {
+        what: "the incarnation has ended",
+      }),
+    finish: async () => {
+      const keys = await from.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
+      await from.cli("MIGRATE", to.host, to.port, "", 0, 60_000, "KEYS", ...keys);
+      const id = String(await to.cli("CLUSTER", "MYID"));
+      for (const node of [to, from]) await node.cli("CLUSTER", "SETSLOT", slot, "NODE", id);
+      return to;
     },
     loseMoved: () =>
       to.connected(async (redis) => {
@@ -90,6 +99,16 @@ test.each([[[]], [["lock"]], [["record"]], [["marker"]], [["lock", "record", "ma
     expect(await ask("GET", "lock")).toBeNull();
   },
 );
+
+test("so it is with a waiter, although the primary then has every key that an extension uses", async () => {
+  const lease = await (await client()).acquire("awaited", { ttlMs: 100_000 });
+  void (await client()).acquire("awaited", { waitMs: Infinity }).catch(() => {});
+  const owner = await cluster.ownerOf(slotOf("awaited"));
+  await waitFor(async () => (await owner?.cli("EXISTS", "{awaited}:line")) === 1, { what: "it has queued" });
+  await (await open("awaited")).ended();
+  await lease.extend(200_000);
+  expect(lease.remainingMs()).toBeGreaterThan(100_000);
+});
 
 test("so is a reader's, and the other readers stay", async () => {
   const locker = await client();
@@ -150,6 +169,14 @@ test("a connected holder ends the slot's incarnation without an extension, and g
   await expectQuarantine("connected");
   await lease.extend();
   expect(await (await cluster.ownerOf(slotOf("connected")))?.cli("GET", "connected")).toBe(lease.holder);
+});
+
+test("so it does on a full server", async () => {
+  await client();
+  const owner = await cluster.ownerOf(slotOf("full"));
+  await owner?.cli("CONFIG", "SET", "maxmemory", "1");
+  cleanUp(async () => void (await owner?.cli("CONFIG", "SET", "maxmemory", "0")));
+  await (await open("full")).ended();
 });
 
 test("a client that uses other slots does so for a frozen holder", async () => {
@@ -218,6 +245,24 @@ test("ready() and doctor name the slot, other slots lock, and so does that one o
   ]);
   await callOff();
   expect(await waiting).toEqual([undefined, "done"]);
+});
+
+test("S2: a slot's floor reaches a target whose clock is behind it", async () => {
+  const locker = await client();
+  const { marker: key } = ownKeysOf(tagOf(slotOf("floor")));
+  const owner = await cluster.ownerOf(slotOf("floor"));
+  const old = parseMarker(await owner?.cli("GET", key))!;
+  const floor = old.floor + 3_600_000_000;
+  await owner?.cli("SET", key, markerText({ ...old, floor }));
+  const { ended, finish } = await open("floor");
+  await ended();
+  const target = await finish();
+  const admitted = async () => {
+    await locker.tryAcquire("floor", { waitMs: 1 }).catch(() => {});
+    return !String(await target.cli("GET", key)).includes(NOBODYS_ID);
+  };
+  await waitFor(admitted, { what: "the target has begun an incarnation" });
+  expect(parseMarker(await target.cli("GET", key))?.floor).toBe(floor);
 });
 
 test("a primary goes on locking while the slot that stands for it is half moved (D4)", async () => {

@@ -11,7 +11,7 @@ export type Step = readonly [key: string, step: string, holder: string, ...numbe
 
 /** Trusted to return the reply of the server that it names. */
 export interface MovingSlot {
-  /** Resolves to true once the slot's primary is known to lack the marker. */
+  /** Resolves to true once the slot's primary is known to have no incarnation of it. */
   endIncarnation(slot: number): Promise<boolean>;
   /** Resolves to the reply of the slot's primary, or to a way to ask the server to which its ASK points. */
   atOwner(step: Step): Promise<{ readonly reply: unknown } | { readonly atTarget: () => Promise<unknown> }>;

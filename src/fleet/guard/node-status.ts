@@ -6,7 +6,7 @@ import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { Replication } from "../../redis/mandate/history.ts";
 import { LISTS_KEY } from "../../redis/mandate/record.ts";
-import { MARKER_KEY } from "../../node/key-names.ts";
+import { absentKeysBeside, MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker, QuarantineCause } from "../../node/lock-node.ts";
 import { otherVersionOf, parseMarker, textOf } from "../../node/marker-text.ts";
 
@@ -79,7 +79,7 @@ export async function readMarker(read: Read, clock: Clock, markerKey: string): P
 
 /** The record comes with the marker, so that no vote precedes it. A hash slot has none, and an ACL may allow only the marker. */
 function readTexts(read: Read, markerKey: string): Promise<unknown> {
-  const alone = () => read("MGET", markerKey);
+  const alone = () => read("MGET", markerKey, ...absentKeysBeside(markerKey));
   return markerKey === MARKER_KEY ? read("MGET", markerKey, LISTS_KEY).catch(alone) : alone();
 }
 

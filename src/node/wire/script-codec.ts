@@ -10,6 +10,7 @@ import {
   fenceKey,
   QUEUE_SUFFIX,
   LIST_SUFFIX,
+  absentKeysBeside,
   MARKER_KEY,
   OWN_KEYS,
   type OwnKeys,
@@ -187,7 +188,8 @@ export interface CallKeys extends Wire {
 
 /** `listsRecords`: whether the node may forget the call's records before their expiry (N11). */
 export function callKeysOf({ marker, waiting }: OwnKeys, listsRecords = false): CallKeys {
-  const [first, last] = [wireOf([marker, waiting]), wireOf(listsRecords ? [marker + LIST_SUFFIX] : [])];
+  const first = wireOf([marker, waiting]);
+  const last = wireOf([...(listsRecords ? [marker + LIST_SUFFIX] : []), ...absentKeysBeside(marker)]);
   return { count: first.count + last.count, text: first.text, last: last.text };
 }
 

@@ -5,6 +5,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SLOT_COUNT, tagOf } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";
+import { END_INCARNATION_SCRIPT } from "../../../src/node/scripts.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
@@ -22,7 +23,7 @@ class FakeCluster {
   moves: string | Error = "";
   /** How many keys a server has in any slot. */
   keys = 0;
-  readonly deleted: string[] = [];
+  readonly ended: string[] = [];
 
   constructor(...names: readonly string[]) {
     names.forEach((name, index) => this.views.set(name, { epoch: 3, own: index + 1, owner: "a" }));
@@ -53,7 +54,7 @@ class FakeCluster {
             this.silent.has(host)
               ? ended.then(() => Promise.reject(new Error("ended")))
               : new Promise((resolve) => {
-                  if (args[0] === "DEL") this.deleted.push(`${host} ${args[1]}`);
+                  if (args[1] === END_INCARNATION_SCRIPT) this.ended.push(`${host} ${args[3]}`);
                   resolve(args[0] === "CLUSTER" ? this.answer(host, args) : "");
                 }),
           subscribe: () => Promise.resolve(),
@@ -210,13 +211,13 @@ test.each([
   ["writer", 1, [`a ${ownKeysOf(tagOf(7)).marker}`, `c ${ownKeysOf(tagOf(1)).marker}`]],
   ["dry-run", 1, []],
 ] as const)(
-  "D5: a poll deletes the marker of a slot that is leaving, or whose keys another server imports (%s, %i keys)",
-  async (access, keys, deleted) => {
+  "D5: a poll ends the incarnation of a slot that is leaving, or whose keys another server imports (%s, %i keys)",
+  async (access, keys, ended) => {
     const servers = new FakeCluster("a", "b", "c");
     await servers.client("strict", undefined, "a", access);
     [servers.moves, servers.keys] = ["[7->-b] [1-<-c]", keys];
     await servers.clock.advance(MANDATE_MS / 4);
-    expect(servers.deleted).toEqual(deleted);
+    expect(servers.ended).toEqual(ended);
   },
 );
 

@@ -315,13 +315,14 @@ describe("what a node learns from a status or reply", () => {
   test("requests for a cluster slot use that slot's marker key", () => {
     const ownKeys = { marker: "marker{1}", waiting: "waiting{1}" };
     expect(nodeOf({}, { ownKeys }).node.send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
-    const lastKey = (forgetAfterMs: number) => nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.at(-1);
-    expect(lastKey(1_000)).toBe("marker{1}:{records}");
-    expect(lastKey(Infinity)).not.toContain("records");
+    const lastKeys = (forgetAfterMs: number) =>
+      nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.slice(-2);
+    expect(lastKeys(1_000)).toEqual(["marker{1}:{records}", "marker{1}:{absent}"]);
+    expect(lastKeys(Infinity)).toEqual([expect.not.stringContaining("records"), "marker{1}:{absent}"]);
     const { node } = nodeOf({}, { ownKeys, forgetAfterMs: 1_000 });
     node.sessionWithoutList = node.transport.session;
     expect(node.send().keys[0]).toBe("marker{1}");
-    expect(node.send().keys.at(-1)).not.toContain("records");
+    expect(node.send().keys).not.toContain("marker{1}:{records}");
   });
 
   test("G1: infoInScripts: false applies from the first call", () => {

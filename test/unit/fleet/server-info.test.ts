@@ -145,7 +145,7 @@ describe("reading a server", () => {
   test.each(["standalone", "cluster"] as const)("accepts no earlier INFO: %s", async (mode) => {
     const reader = readerOf(IDS);
     await readServerInfo(reader, clock, "marker", mode);
-    expect(reader.asked).toEqual(["INFO 0", "TIME 0", "marker 0"]);
+    expect(reader.asked).toEqual(["INFO 0", "TIME 0", "marker marker:{absent} 0"]);
   });
 
   test("a refused command is an error, unless the server's mode explains it", async () => {

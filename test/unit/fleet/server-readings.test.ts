@@ -8,11 +8,12 @@ import type { Query } from "../../../src/redis/reader.ts";
 import { infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
+const MGET = "MGET marker marker:{absent}";
 const MARKER = markerOf("run:id", 0);
 const KNOWN = infoOf({ marker: MARKER });
 const [FULL, SHORT] = [
-  ["INFO", "TIME", "MGET marker"],
-  ["TIME", "MGET marker"],
+  ["INFO", "TIME", MGET],
+  ["TIME", MGET],
 ];
 
 /** A server that replies when the test calls `reply`. */

@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
+import { absentKeysBeside, fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
 import { lockOfFence, queueKey } from "../../../src/node/key-scan.ts";
-import { isReserved } from "../../../src/node/reserved-names.ts";
+import { isReserved, ownKeysOf } from "../../../src/node/reserved-names.ts";
 import { extent } from "../../harness/extent.ts";
 
 /** The part of a key that Redis Cluster hashes. */
@@ -79,3 +79,9 @@ test.each(["holdfast:nodes", "holdfast:orders", "fence", "{x}", "line:x", "holdf
     expect(isReserved(key)).toBe(false);
   },
 );
+
+test("D5: only a hash slot has an absent key, which is in that slot and which no lock may have", () => {
+  const keys = absentKeysBeside(ownKeysOf("7").marker);
+  expect([keys.map(hashed), keys.map(isReserved)]).toEqual([["7"], [true]]);
+  expect(absentKeysBeside(MARKER_KEY)).toEqual([]);
+});
