@@ -143,6 +143,14 @@ describe("votes after the verdict", () => {
     expect([tally.timeout, await isComplete()]).toEqual([TIMEOUT, true]);
   });
 
+  test("a new tally has an entry for each node, which `map` and `every` don't skip", () => {
+    const { asked, votes } = new Tally(new ScriptedNodes().context, 0, 0);
+    expect([asked, votes]).toStrictEqual([
+      [false, false, false],
+      [undefined, undefined, undefined],
+    ]);
+  });
+
   test("a closed tally asks no more nodes", () => {
     const nodes = new ScriptedNodes();
     const tally = new Tally(nodes.context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });

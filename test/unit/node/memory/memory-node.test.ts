@@ -28,6 +28,10 @@ test("grants without a quarantine or a clock window, and reports its time", asyn
   expect(snapshot).toMatchObject({ keys: [{ holder: "a", remainingMs: 1_000 }] });
 });
 
+test("S2: refuses a fence from before its start", async () => {
+  expect(await setUp().acquire("a", { proposal: START_US - 1 })).toMatchObject({ reason: "stale" });
+});
+
 test.each([true, false])("a release notifies a waiter only while it listens: %s", async (isListening) => {
   const { memory, acquire, release } = setUp();
   const heard: string[] = [];
