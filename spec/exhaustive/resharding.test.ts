@@ -210,7 +210,10 @@ async function besideImport(
   let [now, votesFrom, lockEnd, validUntil, isImporting] = [0, 0, 0, 0, true];
   const call = async (_: string, what: unknown) =>
     what === "NODES" ? (isImporting ? "[7-<-owner]" : "") : 1;
-  const target = new OpenSlots({ call, session: 1 }, true, () => (votesFrom = now + Z));
+  const target = new OpenSlots({ call, session: 1 }, true, {
+    onImported: () => (votesFrom = now + Z),
+    targetAt: () => ({ call }),
+  });
   for (const event of ["tick", ...events]) {
     if (event === "tick") {
       now++;
@@ -232,6 +235,74 @@ test("D5: a repair that brings old keys back gives no second holder", async () =
 test("it does if clients look only at the owner", async () => {
   const rule = await edited<typeof openSlots>("cluster/open-slots.ts", "count !== 0", "false");
   expect(await besideImport(rule)).toContain("acquire, repair, acquire");
+});
+
+const RETURNS = ["move marker", "move lock", "poll", "replicate", "fail over", "repair"] as const;
+
+/**
+ * The holder is frozen. The target's replica may lag, and a repair moves whatever the target has back to the source. Returns the first
+ * eight events after which a rival gets the key without a quarantine, although a witness has polled while the slot was open. The rival is
+ * that witness, or a newcomer. A newcomer needs the witness to have polled since the repair, or its change to have reached the replica.
+ */
+async function besideReturn(
+  rule: typeof openSlots,
+  events: (typeof RETURNS)[number][] = [],
+): Promise<string | undefined> {
+  if (events.length < 8) {
+    let found: string | undefined;
+    const isPossible = (event: (typeof RETURNS)[number]) =>
+      event === "poll" || !(events.includes("repair") || events.includes(event));
+    for (const event of RETURNS.filter(isPossible)) found ??= await besideReturn(rule, [...events, event]);
+    return found;
+  }
+  type Data = { marker?: "valid" | "ended"; lock?: true };
+  let [source, target, replica]: [Data, Data, Data] = [{ marker: "valid", lock: true }, {}, {}];
+  let [isOpen, isTargetDead, wasSeen, isCovered] = [true, false, false, false];
+  const end = (data: Data) => void (data.marker &&= "ended");
+  const call = async (command: string) => {
+    if (command === "CLUSTER") return isOpen ? "[7->-target]" : "";
+    if (isOpen && source.marker === undefined) throw new Error("ASK 7 target:1");
+    return end(source);
+  };
+  const atTarget = async (command: string) => (command === "EVAL" && !isTargetDead ? end(target) : undefined);
+  const witness = new rule.OpenSlots({ call, session: 1 }, true, {
+    onImported: () => {},
+    targetAt: () => ({ call: atTarget }),
+  });
+  let hasPolledAtTarget = false;
+  for (const event of events) {
+    if (event === "poll") {
+      await witness.find();
+      await new Promise<void>((settled) => process.nextTick(settled));
+      isCovered ||= wasSeen && !isOpen;
+      wasSeen ||= isOpen;
+      hasPolledAtTarget ||= isOpen && !isTargetDead && target.marker !== undefined;
+    } else if (event === "repair") [source, target, isOpen] = [{ ...source, ...target }, {}, false];
+    else if (!isOpen || isTargetDead) continue;
+    else if (event === "fail over") [target, isTargetDead] = [replica, true];
+    else if (event === "replicate") [replica, isCovered] = [{ ...target }, hasPolledAtTarget];
+    else {
+      const key = event === "move lock" ? "lock" : "marker";
+      const { [key]: value, ...rest } = source;
+      if (value !== undefined) [source, target] = [rest, { ...target, [key]: value }];
+    }
+    const isGranted = !isOpen && source.marker === "valid" && source.lock === undefined;
+    if (isGranted && wasSeen && (isCovered || !witness.owesEnd(7))) return events.join(", ");
+  }
+  return undefined;
+}
+
+test("D5: a repair that brings the marker back without the lock gives no second holder", async () => {
+  expect(await besideReturn(openSlots)).toBeUndefined();
+});
+
+test.each([
+  ["forget the slot", "else this.#owed.add(slot);", ""],
+  ["leave the target's marker alone", "endAt(target, slot)", "0"],
+  ["don't try again", "for (const slot of this.#owed) this.note(slot);", ""],
+])("it does if clients %s", async (_, text, replacement) => {
+  const rule = await edited<typeof openSlots>("cluster/open-slots.ts", text, replacement);
+  expect(await besideReturn(rule)).toContain("repair");
 });
 
 const MOVES = ["find open", "admit", "move marker", "finish", "call off"] as const;

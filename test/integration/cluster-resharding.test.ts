@@ -66,6 +66,16 @@ async function open(key: string) {
       for (const node of [to, from]) await node.cli("CLUSTER", "SETSLOT", slot, "NODE", id);
       return to;
     },
+    /** The result closes the slot, and puts the key back on the primary as it is now. */
+    dump: async (part: Part) => {
+      const value = String(await from.cli("GET", names[part]));
+      return async () => {
+        await from.connected((redis) =>
+          redis.pipeline().cluster("SETSLOT", slot, "STABLE").set(names[part], value).exec(),
+        );
+        await callOff();
+      };
+    },
     loseMoved: () =>
       to.connected(async (redis) => {
         for (const part of moved) await redis.pipeline().asking().del(names[part]).exec();
@@ -171,7 +181,24 @@ test("a connected holder ends the slot's incarnation without an extension, and g
   expect(await (await cluster.ownerOf(slotOf("connected")))?.cli("GET", "connected")).toBe(lease.holder);
 });
 
-test("so it does on a full server", async () => {
+test("no rival gets the key if a repair brings back only the marker, as it was", async () => {
+  await (await frozen()).acquire("revived", { ttlMs: 100_000, autoExtend: false });
+  const { move, dump, ask, loseMoved } = await open("revived");
+  const repair = await dump("marker");
+  await move(["marker", "lock", "record"]);
+  const rival = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  cleanUp(() => rival.close({ withinMs: 0 }));
+  await rival.using("a", () => {});
+  await waitFor(async () => String(await ask("GET", "marker")).includes(NOBODYS_ID), {
+    what: "the target's marker has ended",
+  });
+  await loseMoved();
+  await repair();
+  expect(await failure(rival.acquire("revived", { waitMs: 2_000 }))).toBeInstanceOf(QuorumUnreachableError);
+  await expectQuarantine("revived");
+});
+
+test("a client ends the incarnation on a full server too", async () => {
   await client();
   const owner = await cluster.ownerOf(slotOf("full"));
   await owner?.cli("CONFIG", "SET", "maxmemory", "1");

@@ -51,6 +51,8 @@ export interface SlotServer extends MovingSlot {
   mandateFor(slot: number): Confirmation;
   confirm(slot: number): Promise<Confirmation>;
   confirmAdmission(slot: number, incarnation: string): Promise<Confirmation>;
+  /** Whether this client has found the slot open, and the primary has not ended its incarnation since (D5). */
+  owesEnd(slot: number): boolean;
   readMarker(key: string): Promise<MarkerReading>;
   admit(call: Wire): Promise<AdmitReply | Faulted>;
 }
@@ -283,7 +285,8 @@ export class SlotGuard {
       // The script returns the marker unless it is the one that the call had.
       const isAsSent = found.marker === undefined && passedIncarnationCheck(requests, votes);
       const marker = isAsSent ? sent?.marker : parseMarker(found.marker);
-      const known = judge?.({ marker, nodeUs: nowUs, askedAt });
+      const judged = judge?.({ marker, nodeUs: nowUs, askedAt });
+      const known = this.watch.needsMandate && primary.owesEnd(this.slot) ? undefined : judged;
       const isCounted = known !== undefined && counts(known, nowUs, at);
       check(votes, marker, (checked) => {
         // The primary's checks may have taken a new reading.

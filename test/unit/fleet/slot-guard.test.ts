@@ -49,7 +49,13 @@ function primaryAfterFailover(): SlotServer {
     checksOfSlot: () => () => {},
   };
   const nodeTime = { estimateUs: () => SINCE_US, observe: () => {} };
-  return { guard, nodeTime, session: 1, options: MARKER.options } as unknown as SlotServer;
+  return {
+    guard,
+    nodeTime,
+    session: 1,
+    options: MARKER.options,
+    owesEnd: () => false,
+  } as unknown as SlotServer;
 }
 
 test("a suspend before a reply doesn't bring forward the end of a slot's quarantine, or of the former primary's mandate (D4, E4, K6)", () => {
