@@ -33,7 +33,7 @@ function listenersOf(emitter: EventEmitter): number {
   return sum(emitter.eventNames().map((name) => emitter.listenerCount(name)));
 }
 
-/** Compares the last quarter with the second, to exclude the warm-up. Medians ignore samples that hit a node's restart. */
+/** Compares the last quarter with the second, to exclude the warm-up. */
 export function judgeGrowth(minutes: readonly Gauges[]): void {
   const quarter = Math.floor(minutes.length / 4);
   for (const [name, gauge, slack] of [

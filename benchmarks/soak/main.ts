@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
  * `npm run soak`: looks for leaks while many clients lock changing keys and nodes restart empty in turn. Samples heap, sockets,
- * timers and listeners every five seconds, after a full collection, and keeps each minute's maximum.
+ * timers and listeners every five seconds, after a full collection, and keeps each minute's median. A sample that hits a
+ * restart also counts every locker's new connection, so a maximum would depend on chance.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +10,7 @@ import { once } from "node:events";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { builtScript } from "../../lab/chaos/machine/processes.ts";
 import { sleep } from "../../lab/chaos/machine/wait-for.ts";
-import { save, tableOf } from "../output.ts";
+import { median, save, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
 import { GAUGES, judgeGrowth, judgeReturn, readGauges } from "./gauges.ts";
 
@@ -50,7 +51,7 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   const restarting = restart(servers, end, 1_000 * restartSeconds);
   const samples: Sample[] = [];
   for (let minute = 1; minute <= Math.ceil(minutes); minute++) {
-    const sample = await mostUntil(Math.min(end, end - 60_000 * (minutes - minute)), minute);
+    const sample = await medianUntil(Math.min(end, end - 60_000 * (minutes - minute)), minute);
     samples.push(sample);
     console.log(Object.values(rowOf(sample)).join("\t"));
   }
@@ -111,15 +112,14 @@ async function restart(servers: ChildProcess, end: number, everyMs: number): Pro
   }
 }
 
-async function mostUntil(end: number, minute: number): Promise<Sample> {
-  let most = sampleOf(minute);
+async function medianUntil(end: number, minute: number): Promise<Sample> {
+  const samples = [sampleOf(minute)];
   for (let leftMs = end - performance.now(); leftMs > 0; leftMs = end - performance.now()) {
     await sleep(Math.min(leftMs, SAMPLE_MS));
-    const next = sampleOf(minute);
-    for (const gauge of GAUGES) next[gauge] = Math.max(most[gauge], next[gauge]);
-    most = next;
+    samples.push(sampleOf(minute));
   }
-  return most;
+  const medians = GAUGES.map((gauge) => [gauge, median(samples.map((sample) => sample[gauge]))]);
+  return { minute, ...Object.fromEntries(medians), ...counts } as Sample;
 }
 
 function sampleOf(minute: number) {

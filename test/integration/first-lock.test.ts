@@ -52,6 +52,9 @@ async function oneRoundTripTo(node: ServerNode): Promise<{ readonly url: string;
   const proxy = createServer((client) => {
     const server = connect(node.port, node.host);
     let held = "";
+    // The connection that only checks the address (G18) reads no marker. Its batch ends with the run id.
+    let awaited = incarnation.split(":")[0] ?? "";
+    client.on("data", (bytes) => void (bytes.includes("holdfast:node") && (awaited = incarnation)));
     let state: "first" | "later" | "open" = "first";
     const deliver = (next: typeof state): void => {
       client.write(held, "latin1");
@@ -60,7 +63,7 @@ async function oneRoundTripTo(node: ServerNode): Promise<{ readonly url: string;
     server.on("data", (bytes) => {
       held += bytes.toString("latin1");
       if (state === "open") deliver("open");
-      else if (state === "first" && held.includes(incarnation) && held.endsWith("\r\n")) deliver("later");
+      else if (state === "first" && held.includes(awaited) && held.endsWith("\r\n")) deliver("later");
     });
     opens.push(() => deliver("open"));
     client.pipe(server);
