@@ -185,8 +185,12 @@ export class Deployment implements AsyncDisposable {
   }
 
   /** Restarts the servers under the next machine at work, which stays there long enough for a second holder to show. */
-  restartUnderHolder(): Promise<Machine> {
-    return this.duringWork(() => this.restartServers().then(() => sleep(2_000)));
+  restartUnderHolder(first?: () => Promise<unknown>): Promise<Machine> {
+    return this.duringWork(async () => {
+      await first?.();
+      await this.restartServers();
+      await sleep(2_000);
+    });
   }
 
   /** All of them, without their data. */

@@ -14,6 +14,7 @@ export async function callThroughFaults(
   site: Deployment,
   call: (machine: Machine, number: number) => Promise<unknown>,
   atOnce = 2,
+  beforeRestart?: () => Promise<unknown>,
 ): Promise<Calls> {
   const calls: Calls = { results: new Map(), errors: [] };
   let [numbers, isOver] = [0, false];
@@ -37,7 +38,7 @@ export async function callThroughFaults(
     await workGoesOn();
     await site.killHolder();
     await workGoesOn();
-    await site.restartUnderHolder();
+    await site.restartUnderHolder(beforeRestart);
     await workGoesOn();
   } finally {
     isOver = true;

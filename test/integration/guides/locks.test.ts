@@ -1,6 +1,7 @@
 /** The short programs of the guides keep their promises through a killed holder and a restart. */
 import { test } from "vitest";
 
+import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../../lab/chaos/servers/cluster.ts";
 import { deployGuide, type Deployment, type Machine } from "../../harness/guide.ts";
 import { besidesTimeouts, callThroughFaults, isAscending, notDoneOnce, overlapsIn } from "./calls.ts";
@@ -205,7 +206,14 @@ test.concurrent("synchronous-work: exports never overlap, and their fences grow"
     stubs: { upload },
     setup,
   });
-  const calls = await callThroughFaults(site, (machine) => machine.run('exportMonths(["May", "June"])'));
+  // A lease outlives a restart only once the thread has adopted it (H2), and only that thread extends it.
+  const untilExtended = async () => {
+    const record = () => site.servers.nodes[0]?.cli("GET", "{export}:fence");
+    const first = await record();
+    await waitFor(async () => (await record()) !== first, { what: "the thread has extended the lock" });
+  };
+  const exportMonths = (machine: Machine) => machine.run('exportMonths(["May", "June"])');
+  const calls = await callThroughFaults(site, exportMonths, 2, untilExtended);
   expect([besidesTimeouts(calls), overlapsIn(site), isAscending(fences)]).toEqual([[], [], true]);
 });
 
