@@ -72,7 +72,11 @@ describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahea
       for (const direction of [1, -1, 1, -1]) {
         for (const index of wrong) cluster.nodes[index]?.clock?.step(direction * MINUTE_MS);
         await touch(cluster);
-        expect((await theirs.attempt(KEY)).outcome).not.toBe("acquired");
+        // Clocks that disagree can leave a single try undecided for 10 s, and the lease's extension must not meet the jump.
+        await expect(theirs.acquire(KEY, { waitMs: 1_000 })).rejects.toHaveProperty(
+          "code",
+          expect.stringMatching(/^(ACQUIRE_TIMEOUT|QUORUM_UNREACHABLE)$/),
+        );
       }
       expect(lease.remainingMs()).toBeGreaterThan(0);
       expect(await lease.verify()).toBe("held");

@@ -154,11 +154,13 @@ describe("E6: a lease whose lock outlasts its validity", () => {
   });
 });
 
-test("a lease's youth ends once, although its guard timer is set again", async () => {
+test("a lease's youth ends after an eighth of its validity, and once, although its guard timer is set again", async () => {
   const nodes = new ScriptedNodes();
   const lease = (await nodes.acquire()).lease({ cannotBeTold: true });
   const watched = vi.spyOn(lease as unknown as { onWatched(): void }, "onWatched");
-  await nodes.clock.advance(TTL_MS / 2);
+  await nodes.clock.advance(VALID_MS / 8 - 1);
+  expect(watched).not.toHaveBeenCalled();
+  await nodes.clock.advance(1);
   expect(watched).toHaveBeenCalledOnce();
   lease.signal(AbortController);
   expect(watched).toHaveBeenCalledOnce();
