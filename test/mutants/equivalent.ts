@@ -13,7 +13,6 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [3, "It only frees memory earlier"],
   ],
   "VotedLock.#longestTtlMs": [[1, "Every ttl is at least 1 ms"]],
-  "LockPresence.noteTopUp": [[1, "Every proposal is at least 1"]],
   "ElapsedClock.#hasWallMovedSinceBoot": [[1, "The first reading of the wall clock sets it"]],
   "ElapsedClock.now": [[1, "A jump is 0, or larger than the noise of 2 ms"]],
   "ElapsedClock.#bootJump": [[1, "A jump of up to 12 ms has returned before"]],
