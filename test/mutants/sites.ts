@@ -57,13 +57,14 @@ export const weakenings: Changes = ({ type }, _text, { parent, field, isConditio
   if (type === "SpreadElement") return [];
   const { operator, callee } = parent as { operator?: string; callee?: { property?: { name: string } } };
   if (isCondition || operator === "&&" || operator === "||") return [true, false].map(replacedBy);
+  if (operator === "??" && field === "left") return [replacedBy(undefined)];
   if (operator === "+" || operator === "-") return [replacedBy(0), DOUBLED];
   if (field === "arguments" && /^(max|min)$/.test(callee?.property?.name ?? ""))
     return [replacedBy(callee?.property?.name === "max" ? -Infinity : Infinity)];
   return parent.type === "ReturnStatement" ? [true, 0].map(replacedBy) : [];
 };
 
-function replacedBy(other: number | boolean): Change {
+function replacedBy(other: number | boolean | undefined): Change {
   return [`to ${other}`, (on) => [`(${on} ? ${other} : `, ")"]];
 }
 

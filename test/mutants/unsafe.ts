@@ -66,7 +66,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
   "admission.lua:is_current_marker": ["a promotion counts as no data loss", "promotion"],
   "admit.lua:is_continuing": ["an eviction, or a server that stood in, counts as no data loss", "promotion"],
-  "NodeGuard.#provenUntilUs": ["a client relies on an old reading of the incarnation", "promotion"],
+  "NodeGuard.#call": ["a client relies on an old reading of the incarnation", "promotion"],
   verdictOn: ["a client trusts an incarnation that another server stood in for", "databases are swapped"],
   votesUntil: [
     "an incarnation votes that no client contacted in time",
