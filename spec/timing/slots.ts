@@ -109,6 +109,8 @@ export const SLOTS: Model = {
       where: {
         ...REPLY.where,
         counts: "counts",
+        "this.watch.needsMandate": "true",
+        "_.owesEnd()": "isEndOwed",
         "this.expectMarker()": "() => ({ ...knownSlot, marker: { ...knownSlot.marker, incarnation: 1 } })",
         "this.knownAt()": "{ marker: { incarnation: laterIncarnation } }",
       },
