@@ -120,8 +120,11 @@ testStories({
     rival.process.stop(1_600);
     holder.redirect("n2", "n3");
     await stage.pass(1_599);
-    // The attempt goes out before the rival's overdue check has a reply.
-    const bid = new Promise((resolve) => rival.process.deliver(() => resolve(stage.bid(rival))));
+    // The attempt goes out before the rival's overdue check has a reply. It must not outwait the quarantine: no rule covers a name that
+    // leads to two servers for good.
+    const bid = new Promise((resolve) =>
+      rival.process.deliver(() => resolve(stage.bid(rival, { waitMs: 500 }))),
+    );
     const held = stage.bid(holder);
     await stage.run(Promise.all([bid, held]));
   },
