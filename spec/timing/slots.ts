@@ -138,7 +138,7 @@ export const SLOTS: Model = {
   claims: [
     {
       title:
-        "D4, N2: a slot's grant counts only after its quarantine, by the node's clock and by the client's",
+        "D4, D5, N2: a slot's grant counts only after its quarantine, by the node's clock and by the client's, and if no end is owed",
       given: {
         ...FIRST_READING,
         "the incarnation isn't declared": "!isDeclared",
@@ -147,7 +147,7 @@ export const SLOTS: Model = {
         "the coarse clock isn't ahead": "coarseClock <= repliedClock",
       },
       proves: `now >= since + knownSlot.quarantineMs &&
-        repliedClock >= readClock + (since + knownSlot.quarantineMs - readNow) && laterIncarnation == 1`,
+        repliedClock >= readClock + (since + knownSlot.quarantineMs - readNow) && laterIncarnation == 1 && !isEndOwed`,
     },
     {
       title: "D4, G3, P4: that quarantine is as long as a lone node's, with the former primary's mandate",

@@ -285,13 +285,13 @@ export class SlotGuard {
       // The script returns the marker unless it is the one that the call had.
       const isAsSent = found.marker === undefined && passedIncarnationCheck(requests, votes);
       const marker = isAsSent ? sent?.marker : parseMarker(found.marker);
-      const judged = judge?.({ marker, nodeUs: nowUs, askedAt });
-      const known = this.watch.needsMandate && primary.owesEnd(this.slot) ? undefined : judged;
-      const isCounted = known !== undefined && counts(known, nowUs, at);
+      const known = judge?.({ marker, nodeUs: nowUs, askedAt });
+      const isAdmitted = known !== undefined && !(this.watch.needsMandate && primary.owesEnd(this.slot));
+      const isCounted = isAdmitted && counts(known, nowUs, at);
       check(votes, marker, (checked) => {
         // The primary's checks may have taken a new reading.
         const isSame = isCounted && this.knownAt(primary)?.marker.incarnation === known.marker.incarnation;
-        const fault = known === undefined || isCounted ? UNCONFIRMED : IN_QUARANTINE;
+        const fault = !isAdmitted || isCounted ? UNCONFIRMED : IN_QUARANTINE;
         answer(isSame ? checked : withoutLocks(requests, checked, fault));
       });
       return true;
