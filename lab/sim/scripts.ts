@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 
 import { scoreOf } from "../../src/node/format/claims.ts";
 import type { ScriptTerms } from "../../src/node/format/terms.ts";
+import { sealsOf } from "../../src/node/key-names.ts";
 import type { ReleaseRequest, Request } from "../../src/node/lock-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { BID_FIELDS, CALL_HEAD, CALL_REST, LETTER } from "../../src/node/wire/opcodes.ts";
@@ -73,7 +74,8 @@ function partsOf(words: Words, allOpcodes: string, head: Head): Part[] {
     const sets = take("set", keys.length * (shared.length > 0 ? 2 : Number(hasQueues)));
     const request = requestOf(letter, { keys, shared: shared.length > 0 ? shared : undefined }, fields, head);
     const alone = () => {
-      const declared = [...words.slice(1, 3), ...names, ...sets];
+      const [, marker = ""] = words;
+      const declared = [...words.slice(1, 3), ...names, ...sets, ...sealsOf(marker)];
       return [
         `${declared.length}`,
         ...declared,

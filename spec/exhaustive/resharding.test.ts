@@ -1,20 +1,17 @@
 /**
  * D5: can a rival get a key whose slot is being moved? Runs the production steps for every placement of the slot's keys, with every three
- * events at any moments of a round, and with every five beside a frozen holder. The scripts are modeled, except in the
- * search for a lost floor.
+ * events at any moments of a round, and with every five beside a frozen holder. The scripts are modeled there, and the seal stands for the
+ * marker too. The searches for a bad repair and for a lost floor run the real scripts.
  */
 import { expect, test } from "vitest";
 
 import * as openSlots from "../../src/cluster/open-slots.ts";
 import * as production from "../../src/fleet/guard/key-by-key.ts";
-import { MARKER_KEY } from "../../src/node/key-names.ts";
-import { END_INCARNATION_SCRIPT } from "../../src/node/scripts.ts";
-import { wireOf } from "../../src/node/wire/wire.ts";
-import { admissionOf, serverOf } from "../../test/unit/support/admission.ts";
-import { LuaNode } from "../../test/unit/support/lua-node.ts";
+import { fenceKey } from "../../src/node/key-names.ts";
+import { MARKER, SEAL, SlotNode } from "../../test/unit/support/slot-node.ts";
 import { edited } from "./weakened.ts";
 
-const KEYS = ["marker", "{k}:fence", "k"] as const;
+const KEYS = ["seal", "{k}:fence", "k"] as const;
 const EVENTS = [...KEYS, "finish", "call off", "open", "restart target", "tick"] as const;
 type Key = (typeof KEYS)[number];
 type Event = (typeof EVENTS)[number];
@@ -32,7 +29,7 @@ class World {
   readonly at: Partial<Record<Key, "source" | "target">>;
   /** The record's end, and the Redis expiry of a lock that doesn't linger. */
   readonly ends: Record<string, number> = { "{k}:fence": VALID_UNTIL, k: VALID_UNTIL };
-  /** Of the incarnation whose marker the owner has. */
+  /** Of the incarnation whose seal the owner has. */
   #votesFrom = 0;
   #admittedBy = "source";
 
@@ -55,16 +52,16 @@ class World {
   /** Whether the source has no incarnation afterwards, and has said so. */
   endIncarnation(): boolean {
     if (this.owner !== "source") return false;
-    if (this.at.marker === "source") this.#admittedBy = "nobody";
+    if (this.at.seal === "source") delete this.at.seal;
     return true;
   }
 
   /** A strict rival waits out the quarantine of a new incarnation. One without a guard is stopped only by the lock, if that survives. */
   #tryRival(): void {
-    // ADMIT names only the marker, so it passes in an open slot if that is there.
-    if (this.isMoving && this.at.marker !== this.owner) return;
-    if (this.at.marker !== this.owner || this.#admittedBy !== this.owner)
-      [this.at.marker, this.#admittedBy, this.#votesFrom] = [this.owner, this.owner, this.now + Z];
+    // ADMIT passes in an open slot if its keys are there.
+    if (this.isMoving && this.at.seal !== this.owner) return;
+    if (this.at.seal !== this.owner || this.#admittedBy !== this.owner)
+      [this.at.seal, this.#admittedBy, this.#votesFrom] = [this.owner, this.owner, this.now + Z];
     if (this.isMoving) return;
     const isIntact = this.at.k === this.owner && this.at["{k}:fence"] === this.owner;
     const isFree = this.at.k !== this.owner || Object.values(this.ends).some((end) => end <= this.now);
@@ -210,10 +207,7 @@ async function besideImport(
   let [now, votesFrom, lockEnd, validUntil, isImporting] = [0, 0, 0, 0, true];
   const call = async (_: string, what: unknown) =>
     what === "NODES" ? (isImporting ? "[7-<-owner]" : "") : 1;
-  const target = new OpenSlots({ call, session: 1 }, true, {
-    onImported: () => (votesFrom = now + Z),
-    targetAt: () => ({ call }),
-  });
+  const target = new OpenSlots({ call, session: 1 }, true, () => (votesFrom = now + Z));
   for (const event of ["tick", ...events]) {
     if (event === "tick") {
       now++;
@@ -237,112 +231,90 @@ test("it does if clients look only at the owner", async () => {
   expect(await besideImport(rule)).toContain("acquire, repair, acquire");
 });
 
-const RETURNS = ["move marker", "move lock", "poll", "replicate", "fail over", "repair"] as const;
+const PARTS = [MARKER, SEAL, "k", fenceKey("k")];
 
-/**
- * The holder is frozen. The target's replica may lag, and a repair moves whatever the target has back to the source. Returns the first
- * eight events after which a rival gets the key without a quarantine, although a witness has polled while the slot was open. The rival is
- * that witness, or a newcomer. A newcomer needs the witness to have polled since the repair, or its change to have reached the replica.
- */
-async function besideReturn(
-  rule: typeof openSlots,
-  events: (typeof RETURNS)[number][] = [],
-): Promise<string | undefined> {
-  if (events.length < 8) {
-    let found: string | undefined;
-    const isPossible = (event: (typeof RETURNS)[number]) =>
-      event === "poll" || !(events.includes("repair") || events.includes(event));
-    for (const event of RETURNS.filter(isPossible)) found ??= await besideReturn(rule, [...events, event]);
-    return found;
-  }
-  type Data = { marker?: "valid" | "ended"; lock?: true };
-  let [source, target, replica]: [Data, Data, Data] = [{ marker: "valid", lock: true }, {}, {}];
-  let [isOpen, isTargetDead, wasSeen, isCovered] = [true, false, false, false];
-  const end = (data: Data) => void (data.marker &&= "ended");
-  const call = async (command: string) => {
-    if (command === "CLUSTER") return isOpen ? "[7->-target]" : "";
-    if (isOpen && source.marker === undefined) throw new Error("ASK 7 target:1");
-    return end(source);
-  };
-  const atTarget = async (command: string) => (command === "EVAL" && !isTargetDead ? end(target) : undefined);
-  const witness = new rule.OpenSlots({ call, session: 1 }, true, {
-    onImported: () => {},
-    targetAt: () => ({ call: atTarget }),
-  });
-  let hasPolledAtTarget = false;
-  for (const event of events) {
-    if (event === "poll") {
-      await witness.find();
-      await new Promise<void>((settled) => process.nextTick(settled));
-      isCovered ||= wasSeen && !isOpen;
-      wasSeen ||= isOpen;
-      hasPolledAtTarget ||= isOpen && !isTargetDead && target.marker !== undefined;
-    } else if (event === "repair") [source, target, isOpen] = [{ ...source, ...target }, {}, false];
-    else if (!isOpen || isTargetDead) continue;
-    else if (event === "fail over") [target, isTargetDead] = [replica, true];
-    else if (event === "replicate") [replica, isCovered] = [{ ...target }, hasPolledAtTarget];
-    else {
-      const key = event === "move lock" ? "lock" : "marker";
-      const { [key]: value, ...rest } = source;
-      if (value !== undefined) [source, target] = [rest, { ...target, [key]: value }];
-    }
-    const isGranted = !isOpen && source.marker === "valid" && source.lock === undefined;
-    if (isGranted && wasSeen && (isCovered || !witness.owesEnd(7))) return events.join(", ");
-  }
-  return undefined;
+function* subsetsOf(names: readonly string[]): Generator<string[]> {
+  for (let bits = 0; bits < 2 ** names.length; bits++) yield names.filter((_, at) => (bits >> at) & 1);
 }
 
-test("D5: a repair that brings the marker back without the lock gives no second holder", async () => {
-  expect(await besideReturn(openSlots)).toBeUndefined();
+/**
+ * The holder is frozen. A move takes some keys, a witness may poll, the move takes more, and a repair brings any of them back: the target
+ * may have lost the rest, and every write of its own. Returns the cases in which a newcomer then gets the key in the old incarnation.
+ */
+async function badRepairs(
+  polls: boolean,
+  weaken: (source: SlotNode) => void = () => {},
+): Promise<string[][]> {
+  const found: string[][] = [];
+  for (const moved of subsetsOf(PARTS))
+    for (const early of subsetsOf(moved))
+      for (const returned of subsetsOf(moved)) {
+        const [source, target] = [new SlotNode("a"), new SlotNode("b")];
+        source.admitSlot(0);
+        expect(source.lock("holder", 1_000)).toBe("granted");
+        weaken(source);
+        target.data.take(source.data, (name) => early.includes(name));
+        if (polls) await pollOpenSlot(source);
+        target.data.take(source.data, (name) => moved.includes(name));
+        source.data.take(target.data, (name) => returned.includes(name));
+        if (source.lock("newcomer", 2_000) === "granted") found.push(moved);
+      }
+  return found;
+}
+
+async function pollOpenSlot(source: SlotNode): Promise<void> {
+  const call = async (...words: (string | number)[]) => {
+    if (words[0] === "CLUSTER") return `[${SlotNode.SLOT}->-target]`;
+    if (!source.data.entries.has(String(words[1]))) throw new Error(`ASK ${SlotNode.SLOT} target:1`);
+    return source.commands(0).run(words.map(String));
+  };
+  await new openSlots.OpenSlots({ call, session: 1 }, true, () => {}).find();
+}
+
+test("D5: no repair lets a newcomer in, once any client has found the slot open", async () => {
+  expect(await badRepairs(true)).toEqual([]);
 });
 
-test.each([
-  ["forget the slot", "else this.#owed.add(slot);", ""],
-  ["leave the target's marker alone", "endAt(target, slot)", "0"],
-  ["don't try again", "for (const slot of this.#owed) this.note(slot);", ""],
-])("it does if clients %s", async (_, text, replacement) => {
-  const rule = await edited<typeof openSlots>("cluster/open-slots.ts", text, replacement);
-  expect(await besideReturn(rule)).toContain("repair");
+test("one does if a seal doesn't show that it has traveled", async () => {
+  const blind = (source: SlotNode) =>
+    (source.intercept = ([name]) => (name === "OBJECT" ? { err: "NOPERM" } : undefined));
+  expect(await badRepairs(true, blind)).toContainEqual(PARTS);
 });
 
-const MOVES = ["find open", "admit", "move marker", "finish", "call off"] as const;
+test("one does if no client has, but only if the seal never left", async () => {
+  const found = await badRepairs(false);
+  expect(found).toContainEqual(["k"]);
+  expect(found.flat()).not.toContain(SEAL);
+});
+
+const MOVES = ["find open", "admit", MARKER, SEAL, "finish", "call off"] as const;
 
 /** The first five events after which the slot's owner votes with a lower floor than at the start. The target's clock is behind. */
-function lostFloor(ending: string, events: readonly (typeof MOVES)[number][] = []): string | undefined {
+function lostFloor(deleted: string, events: readonly string[] = []): string | undefined {
   if (events.length < 5)
     return MOVES.reduce<string | undefined>(
-      (found, event) => found ?? lostFloor(ending, [...events, event]),
+      (found, event) => found ?? lostFloor(deleted, [...events, event]),
       undefined,
     );
-  const [source, target] = [1_000, 1].map((nowUs, index) => {
-    const ids = `${"ab"[index]?.repeat(40)}:${"c".repeat(40)}`;
-    const node = new LuaNode(serverOf(ids));
-    return { node, admit: () => node.admit(admissionOf(ids), { clockWindowMs: 0, leadMs: 0 }, nowUs) };
-  }) as [Server, Server];
-  const moveMarker = () => {
-    const entry = source.node.data.entries.get(MARKER_KEY);
-    if (entry !== undefined) target.node.data.entries.set(MARKER_KEY, entry);
-    source.node.data.entries.delete(MARKER_KEY);
-  };
-  source.admit();
+  const [source, target] = [new SlotNode("a"), new SlotNode("b")];
   let [owner, isMoving] = [source, true];
+  const admit = () => owner.admitSlot(owner === source ? 1_000 : 1);
+  admit();
   for (const event of events) {
-    if (event === "admit" && (!isMoving || owner.node.marker !== undefined)) owner.admit();
-    if (event === "find open") owner.node.run(ending, wireOf([1, MARKER_KEY]), 0);
-    if (isMoving && (event === "move marker" || event === "finish")) moveMarker();
+    if (event === "admit" && (!isMoving || [MARKER, SEAL].every((name) => source.data.entries.has(name))))
+      admit();
+    if (event === "find open") owner.data.entries.delete(deleted);
+    if (isMoving) target.data.take(source.data, (name) => event === name || event === "finish");
     if (isMoving && event === "finish") owner = target;
     isMoving &&= event !== "finish" && event !== "call off";
   }
-  owner.admit();
-  return owner.node.marker?.floor === 1_000 ? undefined : events.join(", ");
+  return admit()?.floor === 1_000 ? undefined : events.join(", ");
 }
 
-type Server = Readonly<{ node: LuaNode; admit: () => unknown }>;
-
 test("D5, S2: no order of findings, admissions and moves loses the floor", () => {
-  expect(lostFloor(END_INCARNATION_SCRIPT)).toBeUndefined();
+  expect(lostFloor(SEAL)).toBeUndefined();
 });
 
 test("one does if a finding deletes the marker", () => {
-  expect(lostFloor("redis.call('DEL', KEYS[1])")).toContain("finish");
+  expect(lostFloor(MARKER)).toContain("finish");
 });

@@ -109,8 +109,6 @@ export const SLOTS: Model = {
       where: {
         ...REPLY.where,
         counts: "counts",
-        "this.watch.needsMandate": "true",
-        "_.owesEnd()": "isEndOwed",
         "this.expectMarker()": "() => ({ ...knownSlot, marker: { ...knownSlot.marker, incarnation: 1 } })",
         "this.knownAt()": "{ marker: { incarnation: laterIncarnation } }",
       },
@@ -138,7 +136,7 @@ export const SLOTS: Model = {
   claims: [
     {
       title:
-        "D4, D5, N2: a slot's grant counts only after its quarantine, by the node's clock and by the client's, and if no end is owed",
+        "D4, N2: a slot's grant counts only after its quarantine, by the node's clock and by the client's",
       given: {
         ...FIRST_READING,
         "the incarnation isn't declared": "!isDeclared",
@@ -147,7 +145,7 @@ export const SLOTS: Model = {
         "the coarse clock isn't ahead": "coarseClock <= repliedClock",
       },
       proves: `now >= since + knownSlot.quarantineMs &&
-        repliedClock >= readClock + (since + knownSlot.quarantineMs - readNow) && laterIncarnation == 1 && !isEndOwed`,
+        repliedClock >= readClock + (since + knownSlot.quarantineMs - readNow) && laterIncarnation == 1`,
     },
     {
       title: "D4, G3, P4: that quarantine is as long as a lone node's, with the former primary's mandate",

@@ -1,13 +1,11 @@
 /**
- * Finds the hash slots that are being moved, and ends their incarnations, since a move may be undone without its keys (D5).
- * Trusted: the kernel relies on this file to report an incarnation as ended only if the primary has ended it or lacks the marker, and as
- * owed until the primary has ended it (spec/audit.md).
+ * Finds the hash slots that are being moved, and deletes their seals, since a move may be undone without its keys (D5).
+ * Trusted: the kernel relies on this file to report an incarnation as ended only if the primary lacks the slot's seal (spec/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep } from "../clock/latch.ts";
+import { sealsOf } from "../node/key-names.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
-import { END_INCARNATION_SCRIPT } from "../node/scripts.ts";
-import type { Address } from "../redis/address/address-map.ts";
 import type { Connection } from "../redis/connection.ts";
 import { askedAddressOf, isReply, troubleOf } from "../redis/trouble.ts";
 import { tagOf } from "./slots.ts";
@@ -20,40 +18,29 @@ const NAMED_MAX = 5;
 
 export const OPEN_SLOT_ADVICE = "finish the resharding, or run `redis-cli --cluster fix`";
 
-/** The rest of a server's cluster. */
-export interface Peers {
-  /** Gets each slot that the server imports and has keys of, whether or not its owner still migrates it. */
-  onImported(slot: number): void;
-  /** The server to which an ASK points. */
-  targetAt(address: Address): Pick<Connection, "call">;
-}
-
 /** The open slots of one server. */
 export class OpenSlots {
   readonly #server: Pick<Connection, "call" | "session">;
   readonly #mayWrite: boolean;
-  readonly #peers: Peers;
+  readonly #onImported: (slot: number) => void;
   /** The slots whose incarnation is about to be ended. That happens after all requests whose refusals can arrive meanwhile. */
   readonly #ending = new Set<number>();
-  /** The slots whose incarnation this server has yet to end, since it lacked the marker or didn't reply. */
-  readonly #owed = new Set<number>();
   /** The session that is refused CLUSTER NODES. */
   #blindSession: number | undefined;
 
-  constructor(server: Pick<Connection, "call" | "session">, mayWrite: boolean, peers: Peers) {
+  /** `onImported` gets each slot that the server imports and has keys of, whether or not its owner still migrates it. */
+  constructor(
+    server: Pick<Connection, "call" | "session">,
+    mayWrite: boolean,
+    onImported: (slot: number) => void,
+  ) {
     this.#server = server;
     this.#mayWrite = mayWrite;
-    this.#peers = peers;
-  }
-
-  /** Whether a repair may have brought the slot's marker back as it was. */
-  owesEnd(slot: number): boolean {
-    return this.#owed.has(slot);
+    this.#onImported = onImported;
   }
 
   /** A server that fails to reply shows none. */
   async find(): Promise<number[]> {
-    for (const slot of this.#owed) this.note(slot);
     const { session } = this.#server;
     if (session === this.#blindSession) return [];
     try {
@@ -72,7 +59,7 @@ export class OpenSlots {
   /** A repair may copy those keys over the owner's, and leave its marker. Without the count, there may be some. */
   async #checkImport(slot: number): Promise<void> {
     const count = await this.#server.call("CLUSTER", "COUNTKEYSINSLOT", slot).catch(() => undefined);
-    if (count !== 0) this.#peers.onImported(slot);
+    if (count !== 0) this.#onImported(slot);
   }
 
   /** Call whenever the slot is found open. */
@@ -82,31 +69,14 @@ export class OpenSlots {
     void this.endIncarnation(slot).then(() => this.#ending.delete(slot));
   }
 
-  /** Whether the server has no incarnation of the slot now. An ASK says that the marker has left. */
+  /** Whether the server has no incarnation of the slot now. An ASK says that the seal has left, or was deleted before. */
   async endIncarnation(slot: number): Promise<boolean> {
     if (!this.#mayWrite) return false;
-    try {
-      await endAt(this.#server, slot);
-      this.#owed.delete(slot);
-      return true;
-    } catch (error) {
-      if (troubleOf(error).cause === "moved") this.#owed.delete(slot);
-      else this.#owed.add(slot);
-      const address = askedAddressOf(error);
-      // The next poll tries again, and a lease needn't wait for a target that has none of its keys.
-      if (address !== undefined) this.#endAtTarget(address, slot).catch(() => {});
-      return address !== undefined;
-    }
+    return this.#server.call("DEL", ...sealsOf(ownKeysOf(tagOf(slot)).marker)).then(
+      () => true,
+      (error: unknown) => askedAddressOf(error) !== undefined,
+    );
   }
-
-  async #endAtTarget(address: Address, slot: number): Promise<void> {
-    const target = this.#peers.targetAt(address);
-    await Promise.all([target.call("ASKING"), endAt(target, slot)]);
-  }
-}
-
-function endAt(server: Pick<Connection, "call">, slot: number): Promise<unknown> {
-  return server.call("EVAL", END_INCARNATION_SCRIPT, 1, ownKeysOf(tagOf(slot)).marker);
 }
 
 const [MIGRATING, IMPORTING] = [/\[(\d+)->-/g, /\[(\d+)-<-/g];

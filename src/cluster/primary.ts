@@ -200,10 +200,6 @@ export class Primary implements SlotServer {
     return runScript(this.connection, ADMIT, call).then(decoded, (error: unknown) => faultOf(error));
   }
 
-  owesEnd(slot: number): boolean {
-    return this.connection.link?.openSlots.owesEnd(slot) === true;
-  }
-
   async endIncarnation(slot: number): Promise<boolean> {
     return this.openSlots?.endIncarnation(slot) ?? false;
   }

@@ -18,7 +18,7 @@ import { quorumOf } from "../node/majority.ts";
 import { type Confirmation, MANDATE_MS } from "../redis/mandate/authority.ts";
 import { ClusterMandate, ownerIn, SETTLE_MS } from "../redis/mandate/cluster.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
-import { OpenSlots, type Peers } from "./open-slots.ts";
+import { OpenSlots } from "./open-slots.ts";
 import { rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, viewIn } from "./views.ts";
@@ -39,9 +39,13 @@ export class Member extends Link {
   wantedUntil: Instant = -Infinity;
   readonly openSlots: OpenSlots;
 
-  constructor({ servers, times, safety }: TopologyTerms, input: NodeInput, peers: Peers) {
+  constructor(
+    { servers, times, safety }: TopologyTerms,
+    input: NodeInput,
+    onImported: (slot: number) => void,
+  ) {
     super(servers, input, times);
-    this.openSlots = new OpenSlots(this, safety.access === "writer", peers);
+    this.openSlots = new OpenSlots(this, safety.access === "writer", onImported);
   }
 }
 
@@ -236,10 +240,7 @@ export class Topology {
   }
 
   #linkTo(input: NodeInput): Member {
-    const link: Member = new Member(this.#terms, input, {
-      onImported: (slot) => this.#onImported(slot, link),
-      targetAt: (address) => this.targetAt(address, link),
-    });
+    const link: Member = new Member(this.#terms, input, (slot) => this.#onImported(slot, link));
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);

@@ -15,9 +15,9 @@ export const LIST_SUFFIX = ":{records}";
 /** After the name of the marker of a server's first hash slot, it names the list of that server's crowded slots (N11). */
 export const CROWDED_SUFFIX = ":{crowded}";
 
-/** For a hash slot's marker, a key of that slot that never exists. While a server migrates the slot, it refuses any command with that key (D5). */
-export function absentKeysBeside(marker: string): string[] {
-  return marker === MARKER_KEY ? [] : [`${marker}:{absent}`];
+/** A hash slot's marker counts only with this key beside it (D5). A server's own marker has none. */
+export function sealsOf(marker: string): string[] {
+  return marker === MARKER_KEY ? [] : [`${marker}:{seal}`];
 }
 
 /** The library's own keys on a server, or in one cluster slot. */

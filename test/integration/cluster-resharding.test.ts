@@ -6,7 +6,6 @@ import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/re
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
-import { NOBODYS_ID } from "../../src/node/lua/constants.ts";
 import { markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -47,39 +46,36 @@ async function open(key: string) {
     record: `{${key}}:fence`,
     readers: `{${key}}:shared-by`,
     marker: ownKeysOf(tagOf(slot)).marker,
+    seal: `${ownKeysOf(tagOf(slot)).marker}:{seal}`,
   };
   type Part = keyof typeof names;
   const moved = new Set<Part>();
+  const keysAt = (node: ServerNode) => node.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
+  const loseMoved = () =>
+    to.connected(async (redis) => {
+      for (const part of moved) await redis.pipeline().asking().del(names[part]).exec();
+    });
   return {
     slot,
     callOff,
     callOffAtSource: () => from.cli("CLUSTER", "SETSLOT", slot, "STABLE"),
-    /** Resolves once the slot's marker names no server. */
     ended: () =>
-      waitFor(async () => String(await from.cli("GET", names.marker)).includes(NOBODYS_ID), {
-        what: "the incarnation has ended",
-      }),
+      waitFor(async () => !(await keysAt(from)).includes(names.seal), { what: "the seal is gone" }),
     finish: async () => {
-      const keys = await from.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
+      const keys = await keysAt(from);
       await from.cli("MIGRATE", to.host, to.port, "", 0, 60_000, "KEYS", ...keys);
       const id = String(await to.cli("CLUSTER", "MYID"));
       for (const node of [to, from]) await node.cli("CLUSTER", "SETSLOT", slot, "NODE", id);
       return to;
     },
-    /** The result closes the slot, and puts the key back on the primary as it is now. */
-    dump: async (part: Part) => {
-      const value = String(await from.cli("GET", names[part]));
-      return async () => {
-        await from.connected((redis) =>
-          redis.pipeline().cluster("SETSLOT", slot, "STABLE").set(names[part], value).exec(),
-        );
-        await callOff();
-      };
+    /** Brings these keys back from the target, and calls the move off. */
+    repair: async (parts: readonly Part[]) => {
+      await from.cli("CLUSTER", "SETSLOT", slot, "STABLE");
+      for (const part of parts) await to.cli("MIGRATE", from.host, from.port, names[part], 0, 60_000);
+      await loseMoved();
+      await callOff();
     },
-    loseMoved: () =>
-      to.connected(async (redis) => {
-        for (const part of moved) await redis.pipeline().asking().del(names[part]).exec();
-      }),
+    loseMoved,
     move: async (parts: readonly Part[]) => {
       for (const part of parts) await from.cli("MIGRATE", to.host, to.port, names[part], 0, 60_000);
       for (const part of parts) moved.add(part);
@@ -92,7 +88,14 @@ async function open(key: string) {
   };
 }
 
-test.each([[[]], [["lock"]], [["record"]], [["marker"]], [["lock", "record", "marker"]]] as const)(
+test.each([
+  [[]],
+  [["lock"]],
+  [["record"]],
+  [["marker"]],
+  [["seal"]],
+  [["lock", "record", "marker", "seal"]],
+] as const)(
   "a lease is extended and released while its slot is half moved, with %j on the target",
   async (parts) => {
     const key = `half:${parts.join()}`;
@@ -181,22 +184,19 @@ test("a connected holder ends the slot's incarnation without an extension, and g
   expect(await (await cluster.ownerOf(slotOf("connected")))?.cli("GET", "connected")).toBe(lease.holder);
 });
 
-test("no rival gets the key if a repair brings back only the marker, as it was", async () => {
-  await (await frozen()).acquire("revived", { ttlMs: 100_000, autoExtend: false });
-  const { move, dump, ask, loseMoved } = await open("revived");
-  const repair = await dump("marker");
-  await move(["marker", "lock", "record"]);
-  const rival = createLocker({ ...OPTIONS, nodes: cluster.urls });
-  cleanUp(() => rival.close({ withinMs: 0 }));
-  await rival.using("a", () => {});
-  await waitFor(async () => String(await ask("GET", "marker")).includes(NOBODYS_ID), {
-    what: "the target's marker has ended",
-  });
-  await loseMoved();
-  await repair();
-  expect(await failure(rival.acquire("revived", { waitMs: 2_000 }))).toBeInstanceOf(QuorumUnreachableError);
-  await expectQuarantine("revived");
-});
+test.each([[["marker"]], [["marker", "seal"]]] as const)(
+  "a new client doesn't get the key if a repair brings back only %j, although nobody saw the move",
+  async (parts) => {
+    const key = `revived:${parts.join()}`;
+    await (await frozen()).acquire(key, { ttlMs: 100_000, autoExtend: false });
+    const { move, repair } = await open(key);
+    await move(["marker", "seal", "lock", "record"]);
+    await repair(parts);
+    const rival = createLocker({ ...OPTIONS, nodes: cluster.urls });
+    cleanUp(() => rival.close({ withinMs: 0 }));
+    expect((await failure(rival.acquire(key, { waitMs: 3_000 }))).message).toContain("quarantine");
+  },
+);
 
 test("a client ends the incarnation on a full server too", async () => {
   await client();
@@ -286,7 +286,7 @@ test("S2: a slot's floor reaches a target whose clock is behind it", async () =>
   const target = await finish();
   const admitted = async () => {
     await locker.tryAcquire("floor", { waitMs: 1 }).catch(() => {});
-    return !String(await target.cli("GET", key)).includes(NOBODYS_ID);
+    return parseMarker(await target.cli("GET", key))?.incarnation !== old.incarnation;
   };
   await waitFor(admitted, { what: "the target has begun an incarnation" });
   expect(parseMarker(await target.cli("GET", key))?.floor).toBe(floor);

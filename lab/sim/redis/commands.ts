@@ -24,7 +24,7 @@ const REFUSALS: Record<WriteRefusal, Failure> = {
   everything: { err: "NOREPLICAS Not enough good replicas to write." },
 };
 
-const GROWING = new Set(["SET", "ZADD"]);
+const GROWING = new Set(["SET", "APPEND", "ZADD"]);
 const WRITING = new Set([...GROWING, "DEL", "PEXPIRE", "ZREM", "ZPOPMIN", "ZREMRANGEBYSCORE"]);
 
 type Words = readonly string[];
@@ -60,6 +60,7 @@ export class Commands {
       return REFUSALS[refuses];
     this.#hasWritten = true;
     if (command === "SET") return this.#set(words);
+    if (command === "APPEND") return this.#append(words);
     if (command === "PEXPIRE") return this.#expire(words);
     if (command !== "DEL") return this.#onSortedSet(words);
     return words.slice(1).filter((name) => this.#find(name) && this.#data.entries.delete(name)).length;
@@ -83,6 +84,8 @@ export class Commands {
         const endMs = this.#find(first)?.endMs;
         return endMs === undefined ? -2 : endMs === Infinity ? -1 : endMs - this.#nowMs;
       }
+      case "OBJECT":
+        return encodingOf(this.#find(second));
       case "INFO":
         return this.#server.info(first);
       case "CLUSTER":
@@ -113,6 +116,14 @@ export class Commands {
     return OK;
   }
 
+  /** `APPEND key text`, for a key that exists. */
+  #append([, name = "", text = ""]: Words): Value {
+    const entry = this.#find(name);
+    if (typeof entry?.value !== "string") return WRONG_TYPE;
+    this.#data.entries.set(name, { ...entry, value: entry.value + text, isRaw: true });
+    return entry.value.length + text.length;
+  }
+
   /** `PEXPIRE key ttl [GT]` */
   #expire([, name = "", ttl, condition]: Words): Value {
     const [entry, endMs] = [this.#find(name), this.#nowMs + Number(ttl)];
@@ -133,6 +144,12 @@ export class Commands {
     else this.#data.entries.set(name, entry);
     return reply;
   }
+}
+
+/** `OBJECT ENCODING key`, for a short string. */
+function encodingOf(entry: Entry | undefined): Value {
+  if (typeof entry?.value !== "string") return null;
+  return entry.isRaw === true ? "raw" : /^\d+$/.test(entry.value) ? "int" : "embstr";
 }
 
 const SORTED_SET: Record<string, (set: SortedSet, words: Words) => Value> = {

@@ -9,6 +9,8 @@ export interface Entry {
   readonly value: string | SortedSet;
   /** The last ms in which the key exists. */
   readonly endMs: number;
+  /** APPEND has written it, and it hasn't been serialized since. */
+  readonly isRaw?: boolean;
 }
 
 export class Keyspace {
@@ -22,7 +24,7 @@ export class Keyspace {
       const entry = this.entries.get(name);
       if (entry === undefined) continue;
       const { value, endMs } = entry;
-      copy.entries.set(name, typeof value === "string" ? entry : { value: value.copy(), endMs });
+      copy.entries.set(name, { value: typeof value === "string" ? value : value.copy(), endMs });
     }
     return copy;
   }
@@ -31,7 +33,7 @@ export class Keyspace {
   take(source: Keyspace, isMoved: (name: string) => boolean): void {
     for (const [name, entry] of source.entries) {
       if (!isMoved(name)) continue;
-      this.entries.set(name, entry);
+      this.entries.set(name, { value: entry.value, endMs: entry.endMs });
       source.entries.delete(name);
     }
   }

@@ -6,7 +6,7 @@ import type { Cause } from "../../support/cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import type { Replication } from "../../redis/mandate/history.ts";
 import { LISTS_KEY } from "../../redis/mandate/record.ts";
-import { absentKeysBeside, MARKER_KEY } from "../../node/key-names.ts";
+import { sealsOf, MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker, QuarantineCause } from "../../node/lock-node.ts";
 import { otherVersionOf, parseMarker, textOf } from "../../node/marker-text.ts";
 
@@ -70,16 +70,19 @@ export async function readMarker(read: Read, clock: Clock, markerKey: string): P
   const time = read("TIME").then((reply) => ({ reply, answeredAt: clock.now() }));
   // MGET treats a key of another type as absent, as the scripts do.
   const [{ reply, answeredAt }, texts] = await Promise.all([time, readTexts(read, markerKey)]);
-  const [text, record] = Array.isArray(texts) ? (texts as unknown[]) : [];
+  const [text, beside] = Array.isArray(texts) ? (texts as unknown[]) : [];
   const [seconds, micros] = Array.isArray(reply) ? (reply as unknown[]) : [];
   const nodeUs = Number(seconds) * 1_000_000 + Number(micros);
-  const stored = { marker: parseMarker(text), otherVersion: otherVersionOf(text) };
-  return { nodeUs, askedAt, answeredAt, ...stored, clients: textOf(record) || undefined };
+  const marker = parseMarker(text);
+  const reading = { nodeUs, askedAt, answeredAt, marker, otherVersion: otherVersionOf(text) };
+  if (markerKey === MARKER_KEY) return { ...reading, clients: textOf(beside) || undefined };
+  // Without its seal, a slot's marker names no server, and only passes on its floor and its ttls (D5).
+  return textOf(beside) ? reading : { ...reading, marker: marker && { ...marker, incarnation: "" } };
 }
 
-/** The record comes with the marker, so that no vote precedes it. A hash slot has none, and an ACL may allow only the marker. */
+/** The record comes with the marker, so that no vote precedes it. A hash slot has its seal instead, and an ACL may allow only the marker. */
 function readTexts(read: Read, markerKey: string): Promise<unknown> {
-  const alone = () => read("MGET", markerKey, ...absentKeysBeside(markerKey));
+  const alone = () => read("MGET", markerKey, ...sealsOf(markerKey));
   return markerKey === MARKER_KEY ? read("MGET", markerKey, LISTS_KEY).catch(alone) : alone();
 }
 

@@ -51,8 +51,6 @@ export interface SlotServer extends MovingSlot {
   mandateFor(slot: number): Confirmation;
   confirm(slot: number): Promise<Confirmation>;
   confirmAdmission(slot: number, incarnation: string): Promise<Confirmation>;
-  /** Whether this client has found the slot open, and the primary has not ended its incarnation since (D5). */
-  owesEnd(slot: number): boolean;
   readMarker(key: string): Promise<MarkerReading>;
   admit(call: Wire): Promise<AdmitReply | Faulted>;
 }
@@ -286,12 +284,11 @@ export class SlotGuard {
       const isAsSent = found.marker === undefined && passedIncarnationCheck(requests, votes);
       const marker = isAsSent ? sent?.marker : parseMarker(found.marker);
       const known = judge?.({ marker, nodeUs: nowUs, askedAt });
-      const isAdmitted = known !== undefined && !(this.watch.needsMandate && primary.owesEnd(this.slot));
-      const isCounted = isAdmitted && counts(known, nowUs, at);
+      const isCounted = known !== undefined && counts(known, nowUs, at);
       check(votes, marker, (checked) => {
         // The primary's checks may have taken a new reading.
         const isSame = isCounted && this.knownAt(primary)?.marker.incarnation === known.marker.incarnation;
-        const fault = !isAdmitted || isCounted ? UNCONFIRMED : IN_QUARANTINE;
+        const fault = known === undefined || isCounted ? UNCONFIRMED : IN_QUARANTINE;
         answer(isSame ? checked : withoutLocks(requests, checked, fault));
       });
       return true;

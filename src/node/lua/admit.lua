@@ -6,6 +6,7 @@
 
   KEYS
     1   the marker. `MARKER.name` is the position of one of its fields (marker-text.ts).
+    2   in a cluster, the slot's seal (D5)
 
   ARGV  `ADMIT.name` is the position of an argument. A flag is '1' or '0'.
     1   incarnation    `<run id>:<replication id>`, as the client read them from the server
@@ -37,6 +38,7 @@
 -- include integer-text.lua
 -- include fields.lua
 -- include incarnation.lua
+-- include seal.lua
 
 local server_ids = ARGV[ADMIT.incarnation]
 local run_id = string.sub(server_ids, 1, ID_LENGTH)
@@ -214,7 +216,8 @@ local server = {
   evicted_keys = read_evicted_keys(),
   history = ARGV[ADMIT.history] ~= '' and ARGV[ADMIT.history] or read_history(server_info),
 }
-local continues = is_continuing(marker, server, now_us)
+local seal = KEYS[2]
+local continues = is_continuing(marker, server, now_us) and (not seal or is_intact(seal))
 
 -- A repeated declaration says nothing about a later incarnation (G4).
 local only_for = ARGV[ADMIT.onlyFor]
@@ -230,4 +233,9 @@ end
 
 local text = table.concat(marker, '|')
 redis.call('SET', KEYS[1], text)
+if seal and not continues then
+  -- If an ACL refuses APPEND, the seal stays a number, which is never an `embstr`.
+  redis.call('SET', seal, '0')
+  redis.pcall('APPEND', seal, '!')
+end
 return { now_us, STATUS.admitted, text }

@@ -10,7 +10,6 @@ import * as opcodes from "../wire/opcodes.ts";
 import { LIST_TTL_MS } from "../wire/upkeep-codec.ts";
 import { QUEUE_TTL_MS } from "../format/queue.ts";
 
-export { LIST_SUFFIX } from "../key-names.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../format/claims.ts";
@@ -54,8 +53,7 @@ export const MARKER_VERSION: string = String(VERSION);
 export const REPLID_FROM = 3;
 export const REPLID_TO: number = 2 + REPLICATION_ID_PREFIX.length + ID_LENGTH;
 export const NO_REPLID: string = "0".repeat(ID_LENGTH);
-/** Replaces the ids in the marker of an incarnation that a client has ended (D5). Zeros stand in for a hidden id. */
-export const NOBODYS_ID: string = "e".repeat(ID_LENGTH);
+export const CLOSING_BRACE: number = "}".charCodeAt(0);
 
 function positionsOf(names: readonly string[]): Numbers {
   return { ...Object.fromEntries(names.map((name, index) => [name, index + 1])), count: names.length };

@@ -10,7 +10,7 @@
     3…    two for each key of each request: its lock, and its record (store.lua)
     then  request by request, the queues and the readers of its keys
     then  the list of records, unless the client keeps every record for its fenceTtlMs (N11)
-    last  in a cluster, a key that never exists (D5)
+    last  in a cluster, the slot's seal (D5)
 
   ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
     1   marker         the client's copy of the marker, or only the name of the incarnation, or its run id (D4)
@@ -69,6 +69,12 @@ end
 -- Step 2: decide whether the node may vote. Only acquires and extensions need that.
 
 local is_voting = string.find(opcodes, LOCKING_OPS)
+-- Only a hash slot's marker has a name that ends in a hash tag.
+local seal = string.byte(KEYS[1], -1) == CLOSING_BRACE and KEYS[#KEYS]
+if seal and is_voting then
+  -- include seal.lua
+  values[1] = is_intact(seal) and values[1]
+end
 local is_marker_known = is_voting and is_current_marker(values[1], now_us)
 local window_us = ARGV[CALL.windowUs]
 local tau_us = is_voting and ARGV[CALL.tauUs] + 0
@@ -182,7 +188,7 @@ if call.freed then
 end
 
 -- The node itself lists the keys that got a record, since their client may end at any moment (N11).
-if call.new_records[1] and KEYS[next_set] == KEYS[1] .. LIST_SUFFIX then
+if call.new_records[1] and KEYS[next_set] and KEYS[next_set] ~= seal then
   -- include record-list.lua
   -- A time in the future would keep a record beyond any limit, so the earlier clock counts.
   local is_tau_earlier = tau_us and tau_us <= now_us

@@ -10,7 +10,7 @@ import {
   fenceKey,
   QUEUE_SUFFIX,
   LIST_SUFFIX,
-  absentKeysBeside,
+  sealsOf,
   MARKER_KEY,
   OWN_KEYS,
   type OwnKeys,
@@ -189,7 +189,7 @@ export interface CallKeys extends Wire {
 /** `listsRecords`: whether the node may forget the call's records before their expiry (N11). */
 export function callKeysOf({ marker, waiting }: OwnKeys, listsRecords = false): CallKeys {
   const first = wireOf([marker, waiting]);
-  const last = wireOf([...(listsRecords ? [marker + LIST_SUFFIX] : []), ...absentKeysBeside(marker)]);
+  const last = wireOf([...(listsRecords ? [marker + LIST_SUFFIX] : []), ...sealsOf(marker)]);
   return { count: first.count + last.count, text: first.text, last: last.text };
 }
 
@@ -230,10 +230,12 @@ export interface ReportedFacts {
 }
 
 export function admitCall(markerKey: string, { count, text }: Wire): Wire {
-  return { count: count + 2, text: bulk(1) + bulk(markerKey) + text };
+  const keys = [markerKey, ...sealsOf(markerKey)];
+  const head = wireOf([keys.length, ...keys]);
+  return { count: head.count + count, text: head.text + text };
 }
 
-/** The arguments of ADMIT, without its key. */
+/** The arguments of ADMIT, without its keys. */
 export function admissionWire(
   request: AdmitRequest,
   terms: Pick<ScriptTerms, "clockWindowMs" | "leadMs"> & Configured,

@@ -5,7 +5,6 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SLOT_COUNT, tagOf } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";
-import { END_INCARNATION_SCRIPT } from "../../../src/node/scripts.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
@@ -54,7 +53,7 @@ class FakeCluster {
             this.silent.has(host)
               ? ended.then(() => Promise.reject(new Error("ended")))
               : new Promise((resolve) => {
-                  if (args[1] === END_INCARNATION_SCRIPT) this.ended.push(`${host} ${args[3]}`);
+                  if (args[0] === "DEL") this.ended.push(`${host} ${args[1]}`);
                   resolve(args[0] === "CLUSTER" ? this.answer(host, args) : "");
                 }),
           subscribe: () => Promise.resolve(),
@@ -207,8 +206,8 @@ test("D1: a server that has lost the slot gets no mandate", async () => {
 });
 
 test.each([
-  ["writer", 0, [`a ${ownKeysOf(tagOf(7)).marker}`]],
-  ["writer", 1, [`a ${ownKeysOf(tagOf(7)).marker}`, `c ${ownKeysOf(tagOf(1)).marker}`]],
+  ["writer", 0, [`a ${ownKeysOf(tagOf(7)).marker}:{seal}`]],
+  ["writer", 1, [`a ${ownKeysOf(tagOf(7)).marker}:{seal}`, `c ${ownKeysOf(tagOf(1)).marker}:{seal}`]],
   ["dry-run", 1, []],
 ] as const)(
   "D5: a poll ends the incarnation of a slot that is leaving, or whose keys another server imports (%s, %i keys)",

@@ -317,8 +317,8 @@ describe("what a node learns from a status or reply", () => {
     expect(nodeOf({}, { ownKeys }).node.send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
     const lastKeys = (forgetAfterMs: number) =>
       nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.slice(-2);
-    expect(lastKeys(1_000)).toEqual(["marker{1}:{records}", "marker{1}:{absent}"]);
-    expect(lastKeys(Infinity)).toEqual([expect.not.stringContaining("records"), "marker{1}:{absent}"]);
+    expect(lastKeys(1_000)).toEqual(["marker{1}:{records}", "marker{1}:{seal}"]);
+    expect(lastKeys(Infinity)).toEqual([expect.not.stringContaining("records"), "marker{1}:{seal}"]);
     const { node } = nodeOf({}, { ownKeys, forgetAfterMs: 1_000 });
     node.sessionWithoutList = node.transport.session;
     expect(node.send().keys[0]).toBe("marker{1}");

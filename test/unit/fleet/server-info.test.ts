@@ -145,7 +145,7 @@ describe("reading a server", () => {
   test.each(["standalone", "cluster"] as const)("accepts no earlier INFO: %s", async (mode) => {
     const reader = readerOf(IDS);
     await readServerInfo(reader, clock, "marker", mode);
-    expect(reader.asked).toEqual(["INFO 0", "TIME 0", "marker marker:{absent} 0"]);
+    expect(reader.asked).toEqual(["INFO 0", "TIME 0", "marker marker:{seal} 0"]);
   });
 
   test("a refused command is an error, unless the server's mode explains it", async () => {
@@ -158,6 +158,15 @@ describe("reading a server", () => {
     });
   });
 
+  test("D5: a slot's marker names no incarnation without its seal, and a server's own needs none", async () => {
+    const read = (key: string, ...MGET: unknown[]) => readServerInfo(readerOf(IDS, { MGET }), clock, key);
+    const { marker } = await read("marker", markerOf(), "seal");
+    expect(marker?.incarnation).toContain(MET.runId);
+    expect((await read("marker", markerOf(), null)).marker).toEqual({ ...marker, incarnation: "" });
+    expect((await read("marker", null, null)).marker).toBeUndefined();
+    expect((await read("holdfast:node", markerOf(), null)).marker).toEqual(marker);
+  });
+
   test.each([
     ["the same marker", markerOf(), true],
     ["another incarnation", markerOf("other"), false],
@@ -165,9 +174,9 @@ describe("reading a server", () => {
     ["another count of evictions", markerOf(MET.runId, MET.replicationId, 1), false],
     ["no marker", null, false],
   ])("the last INFO is kept only with an unchanged marker: %s", async (_, marker, isKept) => {
-    const known = await readServerInfo(readerOf(IDS, { MGET: [markerOf()] }), clock, "marker");
+    const known = await readServerInfo(readerOf(IDS, { MGET: [markerOf(), "seal"] }), clock, "marker");
     const again = await readServerAgain(
-      readerOf("", { MGET: [marker], TIME: [0, 2] }),
+      readerOf("", { MGET: [marker, "seal"], TIME: [0, 2] }),
       clock,
       "marker",
       known,

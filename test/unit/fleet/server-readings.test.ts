@@ -8,7 +8,7 @@ import type { Query } from "../../../src/redis/reader.ts";
 import { infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
-const MGET = "MGET marker marker:{absent}";
+const MGET = "MGET marker marker:{seal}";
 const MARKER = markerOf("run:id", 0);
 const KNOWN = infoOf({ marker: MARKER });
 const [FULL, SHORT] = [
@@ -24,7 +24,7 @@ function setUp(serverMode: "standalone" | "cluster" = "standalone") {
   const call = (...command: (string | number)[]) =>
     new Promise((resolve, reject) => {
       server.asked.push(command.join(" "));
-      const replies = { INFO: "redis_mode:standalone", TIME: ["1", "0"], MGET: [server.marker] };
+      const replies = { INFO: "redis_mode:standalone", TIME: ["1", "0"], MGET: [server.marker, "seal"] };
       const isRefused = () => server.refuses && command[0] !== "INFO";
       open.push(() =>
         isRefused() ? reject(new Error("NOPERM")) : resolve(Reflect.get(replies, command[0] ?? "")),

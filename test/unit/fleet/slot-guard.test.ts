@@ -54,7 +54,6 @@ function primaryAfterFailover(): SlotServer {
     nodeTime,
     session: 1,
     options: MARKER.options,
-    owesEnd: () => false,
   } as unknown as SlotServer;
 }
 

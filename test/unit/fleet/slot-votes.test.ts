@@ -77,7 +77,6 @@ function slotOn(more: Partial<SafetyTerms> = {}) {
     confirmAdmission: vi.fn<() => Promise<Confirmation>>(async () => ({ epoch: 0 })),
     readMarker: async () => reading(),
     admit: vi.fn<() => Promise<object>>(async () => ({ kind: "admitted", marker: YOUNG, nowUs: NOW_US })),
-    owesEnd: vi.fn<SlotServer["owesEnd"]>(() => false),
     endIncarnation: vi.fn<() => Promise<boolean>>(async () => true),
     atOwner: async () => ({ reply: 1 }),
   };
@@ -115,20 +114,6 @@ test("a reply that is read after a later one counts only under the same incarnat
   fake.session++;
   expect(late(reading(YOUNG))).toBeUndefined();
 });
-
-test.each([
-  ["strict", "faulted"],
-  ["trust", "granted"],
-] as const)(
-  "D5: under %s, a grant is %s while the slot's incarnation has yet to be ended",
-  async (restartGuard, kind) => {
-    const { fake, clock, lock } = slotOn({ restartGuard });
-    clock.skip(2_000);
-    fake.owesEnd.mockReturnValue(true);
-    expect((await lock())?.kind).toBe(kind);
-    expect(fake.owesEnd.mock.calls.flat()).toEqual(restartGuard === "strict" ? [7] : []);
-  },
-);
 
 test("a grant counts after the quarantine, and with a mandate until its reply", async () => {
   const { slot, fake, clock, lock } = slotOn();

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { absentKeysBeside, fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
+import { sealsOf, fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
 import { lockOfFence, queueKey } from "../../../src/node/key-scan.ts";
 import { isReserved, ownKeysOf } from "../../../src/node/reserved-names.ts";
 import { extent } from "../../harness/extent.ts";
@@ -80,8 +80,8 @@ test.each(["holdfast:nodes", "holdfast:orders", "fence", "{x}", "line:x", "holdf
   },
 );
 
-test("D5: only a hash slot has an absent key, which is in that slot and which no lock may have", () => {
-  const keys = absentKeysBeside(ownKeysOf("7").marker);
+test("D5: only a hash slot has a seal, which is in that slot and which no lock may have", () => {
+  const keys = sealsOf(ownKeysOf("7").marker);
   expect([keys.map(hashed), keys.map(isReserved)]).toEqual([["7"], [true]]);
-  expect(absentKeysBeside(MARKER_KEY)).toEqual([]);
+  expect(sealsOf(MARKER_KEY)).toEqual([]);
 });

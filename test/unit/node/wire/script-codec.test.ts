@@ -121,7 +121,7 @@ describe("arguments of each call", () => {
     expect(release.opcodes).toBe(codec.LONE_RELEASE);
     expect(textOf(codec.loneReleaseCall(release, wireOf(["waiting"])))).toBe(`4 waiting ${QUEUED} v 7`);
     expect(textOf(codec.inspectCall(["k"]))).toBe(`4 holdfast:node ${KEY} {k}:shared-by`);
-    expect(textOf(codec.admitCall("marker", wireOf(["a", "b"])))).toBe("1 marker a b");
+    expect(textOf(codec.admitCall("marker", wireOf(["a", "b"])))).toBe("2 marker marker:{seal} a b");
   });
 
   test("an admission encodes the given options and neutral defaults for the rest", () => {

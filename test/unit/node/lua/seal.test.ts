@@ -1,0 +1,75 @@
+/** A hash slot's seal (D5). */
+import { expect, test } from "vitest";
+
+import { LIST_SUFFIX } from "../../../../src/node/key-names.ts";
+import { MARKER, SEAL, SlotNode } from "../../support/slot-node.ts";
+
+/** `refused`: the commands that its ACL lacks. */
+function admitted(...refused: string[]) {
+  const node = new SlotNode("a");
+  node.intercept = ([name = ""]) => (refused.includes(name) ? { err: "NOPERM" } : undefined);
+  return { node, marker: node.admitSlot(1_000, { declared: "init" })! };
+}
+
+const remove = (node: SlotNode) => node.data.entries.delete(SEAL);
+
+function sendAndReturn(node: SlotNode): void {
+  const other = new SlotNode("b");
+  other.data.take(node.data, () => true);
+  node.data.take(other.data, () => true);
+}
+
+test.each([[[]], [["APPEND"]], [["OBJECT"]], [["APPEND", "OBJECT"]]])(
+  "a slot votes and continues while it has its seal, under an ACL without %j",
+  (refused) => {
+    const { node, marker } = admitted(...refused);
+    expect(node.lock("v", 2_000)).toBe("granted");
+    expect(node.admitSlot(3_000)?.incarnation).toBe(marker.incarnation);
+    remove(node);
+    expect(node.lock("v", 4_000)).toBe("unadmitted");
+  },
+);
+
+test.each([remove, sendAndReturn])("after %o, it votes no more, and a reading shows no seal", (breakSeal) => {
+  const { node } = admitted();
+  breakSeal(node);
+  expect([node.lock("v", 2_000), node.data.textOf(SEAL, 0)]).toEqual(["unadmitted", undefined]);
+});
+
+test.each([remove, sendAndReturn])(
+  "after %o, the next incarnation has its floor and its ttl, even at an earlier time",
+  (breakSeal) => {
+    const { node, marker } = admitted();
+    node.lock("v", 2_000);
+    breakSeal(node);
+    const next = node.admitSlot(5);
+    expect(next).toMatchObject({ sinceUs: 5, declared: undefined, floor: marker.floor, ttlMs: 1_000 });
+    expect(node.lock("w", 2_000_000)).toBe("granted");
+  },
+);
+
+test("a client that can't see that a seal has traveled doesn't hide it from those that can", () => {
+  const { node } = admitted("OBJECT");
+  sendAndReturn(node);
+  node.admitSlot(2_000);
+  node.intercept = () => undefined;
+  expect(node.lock("v", 3_000)).toBe("unadmitted");
+});
+
+test("an intact seal costs a vote one command", () => {
+  const { node } = admitted();
+  const named: string[] = [];
+  node.intercept = (words) => void (words.includes(SEAL) && named.push(words.join(" ")));
+  node.lock("v", 2_000);
+  expect(named).toEqual([`OBJECT ENCODING ${SEAL}`]);
+});
+
+test.each([true, false])(
+  "the seal isn't taken for the list of records, which is kept: %s",
+  (listsRecords) => {
+    const { node } = admitted();
+    node.listsRecords = listsRecords;
+    expect(node.lock("v", 2_000)).toBe("granted");
+    expect(node.data.entries.has(MARKER + LIST_SUFFIX)).toBe(listsRecords);
+  },
+);
