@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
  * `npm run soak`: looks for leaks while many clients lock changing keys and nodes restart empty in turn. Samples heap, sockets,
- * timers and listeners every five seconds, after a full collection, and keeps each minute's median. A sample that hits a
- * restart also counts every locker's new connection, so a maximum would depend on chance.
+ * timers and listeners every five seconds, after a full collection, and keeps each minute's maximum. It takes no sample during a
+ * restart, which would also count every locker's new connection.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -10,7 +10,7 @@ import { once } from "node:events";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { builtScript } from "../../lab/chaos/machine/processes.ts";
 import { sleep } from "../../lab/chaos/machine/wait-for.ts";
-import { median, save, tableOf } from "../output.ts";
+import { save, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
 import { GAUGES, judgeGrowth, judgeReturn, readGauges } from "./gauges.ts";
 
@@ -29,8 +29,11 @@ type Sample = ReturnType<typeof sampleOf>;
 
 const SAMPLE_MS = 5_000;
 const TTL_MS = 2_000;
+/** For the lockers' reconnects, and the node's quarantine. */
+const RECOVERY_MS = 5_000;
 const KEYS = 400;
 const counts = { leases: 0, refused: 0, restarts: 0 };
+let calmAt = 0;
 
 await soak(number("minutes"), number("clients"), number("restart"));
 process.exit();
@@ -51,7 +54,7 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   const restarting = restart(servers, end, 1_000 * restartSeconds);
   const samples: Sample[] = [];
   for (let minute = 1; minute <= Math.ceil(minutes); minute++) {
-    const sample = await medianUntil(Math.min(end, end - 60_000 * (minutes - minute)), minute);
+    const sample = await mostUntil(Math.min(end, end - 60_000 * (minutes - minute)), minute);
     samples.push(sample);
     console.log(Object.values(rowOf(sample)).join("\t"));
   }
@@ -106,20 +109,23 @@ async function churn(locker: Locker, index: number, end: number): Promise<void> 
 async function restart(servers: ChildProcess, end: number, everyMs: number): Promise<void> {
   for (let turn = 0; performance.now() < end - everyMs; turn++) {
     await sleep(everyMs);
+    calmAt = Infinity;
     servers.send(turn);
     await once(servers, "message");
+    calmAt = performance.now() + RECOVERY_MS;
     counts.restarts++;
   }
 }
 
-async function medianUntil(end: number, minute: number): Promise<Sample> {
-  const samples = [sampleOf(minute)];
+async function mostUntil(end: number, minute: number): Promise<Sample> {
+  const samples: Sample[] = [];
   for (let leftMs = end - performance.now(); leftMs > 0; leftMs = end - performance.now()) {
     await sleep(Math.min(leftMs, SAMPLE_MS));
-    samples.push(sampleOf(minute));
+    if (performance.now() >= calmAt) samples.push(sampleOf(minute));
   }
-  const medians = GAUGES.map((gauge) => [gauge, median(samples.map((sample) => sample[gauge]))]);
-  return { minute, ...Object.fromEntries(medians), ...counts } as Sample;
+  if (samples.length === 0) return sampleOf(minute);
+  const maxima = GAUGES.map((gauge) => [gauge, Math.max(...samples.map((sample) => sample[gauge]))]);
+  return { minute, ...Object.fromEntries(maxima), ...counts } as Sample;
 }
 
 function sampleOf(minute: number) {
