@@ -1,6 +1,7 @@
 /** The adapter contract for every supported client library, on real servers that die, hang and return. */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import { setImmediate } from "node:timers/promises";
 
 import { GlideClient } from "@valkey/valkey-glide";
 import { Redis } from "ioredis";
@@ -204,9 +205,15 @@ async function deafServer() {
   const connections = new Map<Socket, number>();
   /** For each connection, how many dials had one open when it came. */
   const othersOpen: number[] = [];
+  let accepted = 0;
+  // After a stall, several connections are accepted before their ends are read. That takes a poll for the data, and one for the end.
+  const countOpen = async (earlier: readonly [Socket, number][]) => {
+    for (let turn = 0; turn < 3; turn++) await setImmediate();
+    othersOpen.push(new Set(earlier.filter(([socket]) => socket.readable).map(([, dial]) => dial)).size);
+  };
   const server = createServer((socket) => {
-    const dial = Math.max(1, othersOpen.length);
-    othersOpen.push(new Set(connections.values()).size);
+    const dial = Math.max(1, accepted++);
+    void countOpen([...connections]);
     connections.set(socket, dial);
     socket.resume();
     socket.on("error", () => {});

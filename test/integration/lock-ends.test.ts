@@ -66,13 +66,14 @@ describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahea
       const [mine, theirs] = [client(cluster), client(cluster)];
       await theirs.ready();
       const spare = cluster.nodes.slice(Math.floor(nodes / 2) + 1);
-      const lease = await heldEverywhere(mine);
+      // An extension could meet the jump.
+      const lease = await heldEverywhere(mine, { autoExtend: false });
       // The other nodes lose the lock, so only those with the clock jump can still deny a contender.
       for (const node of spare) await node.cli("DEL", KEY);
       for (const direction of [1, -1, 1, -1]) {
         for (const index of wrong) cluster.nodes[index]?.clock?.step(direction * MINUTE_MS);
         await touch(cluster);
-        // Clocks that disagree can leave a single try undecided for 10 s, and the lease's extension must not meet the jump.
+        // Clocks that disagree can leave a single try undecided for 10 s.
         await expect(theirs.acquire(KEY, { waitMs: 1_000 })).rejects.toHaveProperty(
           "code",
           expect.stringMatching(/^(ACQUIRE_TIMEOUT|QUORUM_UNREACHABLE)$/),
