@@ -46,8 +46,8 @@ const LONG_STEPS = 20_000_000;
 const ENDLESS_TESTS_MAX = 2;
 /** The folder whose virtual clock the simulator runs on. */
 const NOT_THE_LOCK = /^src\/clock\//;
-/** The queue's Lua and its constants: a slip there changes who gets a key next, or when. */
-const ONLY_FAIRNESS = /\/(?:(?:queue|open-time|claim|wake)\.lua|format\/queue\.ts)$/;
+/** The queue's Lua: a slip there changes who gets a key next, or when. */
+const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake)\.lua$/;
 
 const isWholeRun = flags.only.includes("");
 const kernelSources = kernelFiles().map((file) => `src/${file}`);

@@ -6,7 +6,12 @@ import { holderOf } from "../../../../src/node/holder.ts";
 import type { Request, Waiter } from "../../../../src/node/lock-node.ts";
 import { claimantIn, isReservation, reservationFor, scoreOf } from "../../../../src/node/format/claims.ts";
 import { keySnapshotOf } from "../../../../src/node/format/lock-record.ts";
-import { OPEN_TIME } from "../../../../src/node/format/queue.ts";
+import {
+  OPEN_TIME,
+  OPEN_TIME_FACTOR,
+  OPEN_TIME_MS_MAX,
+  OPEN_TIME_SCORE,
+} from "../../../../src/node/format/queue.ts";
 import { IDS, LuaNode } from "../../support/lua-node.ts";
 import type { ScriptTerms } from "../../../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
@@ -195,6 +200,8 @@ describe("the open time (Q10)", () => {
   test("lasts twice as long as the reserved turn before it", () => {
     releaseTo([old]);
     takeTurn(old, 100);
+    const endMs = Math.floor(now / 1_000) + OPEN_TIME_FACTOR * 100;
+    expect(node.scoreOf("{k}:line", OPEN_TIME, now)).toBe(OPEN_TIME_SCORE + 2 * endMs);
     expectOpenFor(200);
   });
 
@@ -238,7 +245,7 @@ describe("the open time (Q10)", () => {
   test("lasts a minute at most", () => {
     releaseTo([old]);
     takeTurn(old, 40_000);
-    expectOpenFor(60_000);
+    expectOpenFor(OPEN_TIME_MS_MAX);
   });
 
   test("ends if the clock is set back by more than that", () => {

@@ -1,6 +1,7 @@
 /** The order and the limits of a queue (Q1, Q3, J5). */
 import { expect, test } from "vitest";
 
+import * as limits from "../../../../src/node/format/queue.ts";
 import { LuaNode } from "../../support/lua-node.ts";
 import { SteppedNode, waiter } from "../../support/stepped-node.ts";
 
@@ -22,8 +23,12 @@ test("Q1: waiters rank by arrival, then by name", () => {
   );
 });
 
+test("Q5: a queue expires a minute after a waiter has joined", () => {
+  expect([queued(1).expiryMs("{k}:line"), limits.QUEUE_TTL_MS]).toEqual([60_000, 60_000]);
+});
+
 test("Q1: a queue holds at most 10,000 waiters", () => {
-  const node = queued(9_999);
+  const node = queued(limits.QUEUE_LENGTH_MAX - 1);
   const votes = ["last", "more"].map((id) => node.acquire("w", { waiter: waiter(id, 1_000_000) }));
   expect(votes).toMatchObject([{ ahead: 9_999 }, { ahead: undefined }]);
   expect(node.stay("more", 1_000_000)).toMatchObject({ reason: "missing" });
@@ -35,8 +40,8 @@ test("Q1: a queue holds at most 10,000 waiters", () => {
 });
 
 test.each([
-  ["w7", true],
-  ["w8", false],
+  [`w${limits.DEAD_WAITERS_MAX - 1}`, true],
+  [`w${limits.DEAD_WAITERS_MAX}`, false],
 ])(
   "Q3: one release skips at most 8 unsubscribed waiters: with only %s subscribed, it notifies one: %s",
   (id, woke) => {
@@ -47,8 +52,8 @@ test.each([
 );
 
 test.each([
-  [99, "refused"],
-  [100, "granted"],
+  [limits.WRITERS_SOUGHT - 1, "refused"],
+  [limits.WRITERS_SOUGHT, "granted"],
 ])("J5: with a writer queued behind %d readers, a new reader is %s", (readers, kind) => {
   const node = queued(readers, { areReaders: true });
   node.acquire("w", { waiter: waiter("writer", 100_032) });

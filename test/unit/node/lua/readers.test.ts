@@ -1,6 +1,7 @@
 /** Each rule of shared keys (J1–J7). */
 import { beforeEach, describe, expect, test } from "vitest";
 
+import { KEPT_FOR_WRITER_MS } from "../../../../src/node/format/queue.ts";
 import { waiterName } from "../../../../src/node/client-name.ts";
 import type { Request, Vote } from "../../../../src/node/lock-node.ts";
 import { IDS, LuaNode } from "../../support/lua-node.ts";
@@ -278,7 +279,7 @@ describe("J7: a notified writer's reservation", () => {
 
   test("a notified writer loses its reservation after 100 ms or when it gives up", () => {
     waits();
-    pass(100);
+    pass(KEPT_FOR_WRITER_MS);
     expect(read("r2", 3)).toBe("held");
     pass(1);
     expect(read("r2", 4)).toBe("granted");
