@@ -9,6 +9,7 @@ const BUDGET_OF_LIMIT = 1 / 4;
 const ROOM_BYTES = 100_000;
 
 export class ServerMemory {
+  readings = 0;
   #isFull = false;
   #limit = Infinity;
   #databases = 1;
@@ -43,6 +44,7 @@ export class ServerMemory {
     const { maxMemory, usedMemory } = server;
     this.#limit = maxMemory > 0 ? maxMemory : Infinity;
     this.#used = usedMemory;
+    this.readings++;
     this.#databases = server.databases || 1;
     // A server that evicts lives at its limit, so only its refusals tell.
     if (usedMemory === undefined || evictsWhenFull(server)) this.#isFull &&= this.#hasRefusedSinceReading;

@@ -70,3 +70,12 @@ test("a slot keeps its records while the server has room, however crowded it is"
   await use(alice, keysOf("amber", 5), 5_000);
   expect(kept(keysOf("red", 25))).toBe(25);
 });
+
+test("the records of a burst are swept, although the last reading before it showed room", async () => {
+  const { site, use, kept } = startCluster();
+  const burst = [keysOf("red", 44), keysOf("amber", 44)];
+  await use(await site.open("alice"), burst.flat(), 0);
+  expect(burst.map(kept)).toEqual([44, 44]);
+  await site.simulation.pass(30_000);
+  expect(Math.max(...burst.map(kept))).toBeLessThanOrEqual(ROOM / 2);
+});

@@ -2,14 +2,14 @@
  * A cluster's primary has a list of records for each hash slot (N11). A locker sweeps the slots that it has used, once their keys are due.
  * A slot with many keys is noted in one more list, where other lockers find it after its own has gone. No grant rests on this file.
  */
-import type { Clock, Instant, Timer } from "../../clock/clock.ts";
+import type { Clock, Timer } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
 import { decodeSpent, LIST_TTL_MS, spentCall } from "../../node/wire/upkeep-codec.ts";
 import { type Connection, NotServedError } from "../../redis/connection.ts";
 import type { NodeTerms } from "../guard/node-guard.ts";
 import { runScript, SPENT } from "../scripts/node-scripts.ts";
 import type { ServerMemory } from "../server-memory.ts";
-import { type Asked, CLOSE_MS_MAX, PERIOD_MS_MAX, Sweeper } from "./spent-records.ts";
+import { type Asked, CLOSE_MS_MAX, Sweeper } from "./spent-records.ts";
 
 /** A slot is crowded from this many keys in a turn on. Fewer are about its part of the budget. */
 const CROWDED_KEYS = new Set([4, 16, 64]);
@@ -29,8 +29,8 @@ export class SlotRecords {
   #fresh = new Map<number, number>();
   #older = new Map<number, number>();
   #lastSlot = 0;
-  /** The end of the last turn in which keys were asked for. */
-  #usedAt: Instant = -Infinity;
+  /** The readings of the server's memory until this turn began. */
+  #readings = 0;
   #turn: Timer | undefined;
   #sweeping: Promise<unknown> | undefined;
   #isClosed = false;
@@ -72,20 +72,25 @@ export class SlotRecords {
     this.#sweeping = this.#sweep(this.#lastSlot).finally(() => (this.#sweeping = undefined));
   }
 
-  /** Resolves to whether the slot may still have too many keys. After an error, they stay listed for the next sweep. */
-  #sweep(slot: number): Promise<boolean> {
-    return this.#sweeper.forgetDue(this.#markerKeyOf(slot), true).catch(() => true);
+  /** After an error, the keys stay listed for the next sweep. */
+  #sweep(slot: number): Promise<unknown> {
+    return this.#sweeper.forgetDue(this.#markerKeyOf(slot), true).catch(() => {});
   }
 
   #planTurn(): Timer {
     const at = this.#clock.coarseNow() + this.#sweeper.limits().keptIfShortUs / 1_000;
-    return this.#clock.at(at, () => void this.#endTurn());
+    return this.#clock.at(at, () => {
+      // Each slot gets one sweep, so only a reading from after its keys may show that there is room for them.
+      const isKnown = this.#memory.mayExceedBudget || this.#memory.readings > this.#readings;
+      if (isKnown) void this.#endTurn();
+      else this.#turn = this.#planTurn();
+    });
   }
 
   /** A sweep takes all that is due in its slot, whoever left it. So one for every few keys is enough, however many slots there are. */
   async #endTurn(): Promise<void> {
-    const [due, now] = [this.#older, this.#clock.coarseNow()];
-    if (this.#fresh.size > 0) this.#usedAt = now;
+    const due = this.#older;
+    this.#readings = this.#memory.readings;
     [this.#older, this.#fresh] = [this.#fresh, new Map<number, number>()];
     // The budget allows for expired locks, which take about twice the room of released ones.
     const keysPerSweep = Math.min(KEYS_PER_SWEEP_MAX, 2 * this.#sweeper.limits().keysPerList);
@@ -97,13 +102,8 @@ export class SlotRecords {
       slots.push(slot);
       unswept = 0;
     }
-    // Its keys may not be due yet by the server's clock, so a slot that is still short of room gets further turns.
-    const sweep = async (slot: number) => {
-      if ((await this.#sweep(slot)) && now < this.#usedAt + PERIOD_MS_MAX)
-        this.#older.set(slot, keysPerSweep);
-    };
     while (slots.length > 0 && this.#connection.isReady)
-      await Promise.all(slots.splice(0, SWEEPS_AT_ONCE).map(sweep));
+      await Promise.all(slots.splice(0, SWEEPS_AT_ONCE).map((slot) => this.#sweep(slot)));
     const hasMore = this.#older.size + this.#fresh.size > 0 && !this.#isClosed;
     this.#turn = hasMore ? this.#planTurn() : undefined;
   }

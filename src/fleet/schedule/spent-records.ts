@@ -29,7 +29,7 @@ const KEPT_IF_SHORT_MS = 10_000;
 const KEPT_MS_MIN = 1_000;
 /** A key is due later than the floor could cover it, by this part. Otherwise each sweep of a busy server would change the marker. */
 const FLOOR_STEP = 1 / 10;
-export const PERIOD_MS_MAX = 60_000;
+const PERIOD_MS_MAX = 60_000;
 /** A locker sweeps whenever it may have added this part of the budget, so 16 lockers in step exceed it by a quarter at most. */
 const STEP = 1 / 64;
 /** The keys of one FORGET, which keeps its server busy for about a ms. */
