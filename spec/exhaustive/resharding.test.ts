@@ -238,8 +238,9 @@ function* subsetsOf(names: readonly string[]): Generator<string[]> {
 }
 
 /**
- * The holder is frozen. A move takes some keys, a witness may poll, the move takes more, and a repair brings any of them back: the target
- * may have lost the rest, and every write of its own. Returns the cases in which a newcomer then gets the key in the old incarnation.
+ * The holder is frozen. A move takes some keys, a witness may poll, and the move takes more. The source may call it off, and admit the
+ * slot. Then a repair copies any of the keys back: the target may have lost the rest, and every write of its own.
+ * Returns the cases in which a newcomer then gets the key in the old incarnation.
  */
 async function badRepairs(
   polls: boolean,
@@ -248,17 +249,20 @@ async function badRepairs(
   const found: string[][] = [];
   for (const moved of subsetsOf(PARTS))
     for (const early of subsetsOf(moved))
-      for (const returned of subsetsOf(moved)) {
-        const [source, target] = [new SlotNode("a"), new SlotNode("b")];
-        source.admitSlot(0);
-        expect(source.lock("holder", 1_000)).toBe("granted");
-        weaken(source);
-        target.data.take(source.data, (name) => early.includes(name));
-        if (polls) await pollOpenSlot(source);
-        target.data.take(source.data, (name) => moved.includes(name));
-        source.data.take(target.data, (name) => returned.includes(name));
-        if (source.lock("newcomer", 2_000) === "granted") found.push(moved);
-      }
+      for (const returned of subsetsOf(moved))
+        for (const admits of [false, true]) {
+          const [source, target] = [new SlotNode("a"), new SlotNode("b")];
+          const first = source.admitSlot(0);
+          expect(source.lock("holder", 1_000)).toBe("granted");
+          weaken(source);
+          target.data.take(source.data, (name) => early.includes(name));
+          if (polls) await pollOpenSlot(source);
+          target.data.take(source.data, (name) => moved.includes(name));
+          if (admits) source.admitSlot(1_500);
+          source.data.take(target.data, (name) => returned.includes(name));
+          const isOld = source.data.textOf(MARKER, 0)?.includes(`${first?.incarnation}|`) === true;
+          if (source.lock("newcomer", 2_000) === "granted" && isOld) found.push(moved);
+        }
   return found;
 }
 
@@ -279,6 +283,13 @@ test("one does if a seal doesn't show that it has traveled", async () => {
   const blind = (source: SlotNode) =>
     (source.intercept = ([name]) => (name === "OBJECT" ? { err: "NOPERM" } : undefined));
   expect(await badRepairs(true, blind)).toContainEqual(PARTS);
+});
+
+test("one does if a seal doesn't name its incarnation", async () => {
+  const anySeal = (source: SlotNode) =>
+    (source.intercept = ([command, name]) =>
+      command === "MGET" && name === SEAL && source.data.entries.has(SEAL) ? ["0!"] : undefined);
+  expect(await badRepairs(true, anySeal)).toContainEqual([MARKER, "k"]);
 });
 
 test("one does if no client has, but only if the seal never left", async () => {

@@ -128,6 +128,7 @@ export const SLOTS: Model = {
       reaches: "runSteps()",
       where: {
         "this.knownAt()": "{ ...knownSlot, marker: { replicationId: 1 } }",
+        "isSealed()": "true",
         primary: "{ guard: { status: { kind: 'admitted' }, server: { replicationId: 1 } } }",
         request: "extendRequest(aUntil)",
       },

@@ -20,6 +20,7 @@ import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { AdmitReply } from "../node/format/admission.ts";
 import type { Faulted } from "../node/lock-node.ts";
+import { SEALED } from "../node/marker-text.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import { ONE_KEY_SCRIPT } from "../node/scripts.ts";
 import { decodeAdmission } from "../node/wire/replies.ts";
@@ -85,7 +86,7 @@ export class Primary implements SlotServer {
     const { safety } = terms;
     this.#topology = topology;
     this.#context = context;
-    this.options = guardWords(safety, 1);
+    this.options = guardWords(safety, 1) + SEALED;
     this.nodeTime = context.createNodeTime();
     this.proposals = new Proposals(safety.leadMs);
     const roundTripMs = () => this.connection.server?.connection.health?.roundTripMs ?? 0;

@@ -12,6 +12,9 @@ export const MARKER_VERSION = 1;
 /** Stored with the id, so that scripts can search INFO for the whole field. */
 export const REPLICATION_ID_PREFIX = "master_replid:";
 
+/** Ends the options of a hash slot's marker that has been sealed (D5). Every release compares options only up to " lists=". */
+export const SEALED = " lists=sealed";
+
 const SEPARATOR = "|";
 
 /** The first two have a fixed length: the scripts read them by position. */
@@ -64,9 +67,17 @@ export function knownNode(
  * No fence of an earlier incarnation is above this, and every fence of this one is (A2). The marker's floor may have risen since, so the
  * time of the admission is taken from the incarnation's name.
  */
-export function firstFloorOf({ incarnation, floor }: Marker, leadMs: number): number {
-  const admittedUs = Number(incarnation.slice(incarnation.lastIndexOf(":") + 1));
-  return Math.min(floor, admittedUs + leadMs * 1_000);
+export function firstFloorOf(marker: Marker, leadMs: number): number {
+  return Math.min(marker.floor, admittedUsOf(marker) + leadMs * 1_000);
+}
+
+/** The name of an incarnation ends with the time of its admission (G1). `init` moves `sinceUs`. */
+export function admittedUsOf({ incarnation }: Marker): number {
+  return Number(incarnation.slice(incarnation.lastIndexOf(":") + 1));
+}
+
+export function isSealed({ options }: Marker): boolean {
+  return options.endsWith(SEALED);
 }
 
 /** Undefined unless the text is a marker of another version. */

@@ -71,7 +71,8 @@ async function open(key: string) {
     /** Brings these keys back from the target, and calls the move off. */
     repair: async (parts: readonly Part[]) => {
       await from.cli("CLUSTER", "SETSLOT", slot, "STABLE");
-      for (const part of parts) await to.cli("MIGRATE", from.host, from.port, names[part], 0, 60_000);
+      for (const part of parts)
+        await to.cli("MIGRATE", from.host, from.port, names[part], 0, 60_000, "REPLACE");
       await loseMoved();
       await callOff();
     },
@@ -197,6 +198,19 @@ test.each([[["marker"]], [["marker", "seal"]]] as const)(
     expect((await failure(rival.acquire(key, { waitMs: 3_000 }))).message).toContain("quarantine");
   },
 );
+
+test("no rival gets the key if a repair copies the old marker over that of a new incarnation", async () => {
+  await (await frozen()).acquire("replaced", { ttlMs: 100_000, autoExtend: false });
+  const witness = await frozen();
+  const { move, ended, callOffAtSource, repair } = await open("replaced");
+  await move(["marker", "lock", "record"]);
+  await witness.inspect("replaced").catch(() => {});
+  await ended();
+  await callOffAtSource();
+  await witness.using("{replaced}:other", () => {});
+  await repair(["marker"]);
+  await expectQuarantine("replaced");
+});
 
 test("a client ends the incarnation on a full server too", async () => {
   await client();

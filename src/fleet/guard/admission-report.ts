@@ -44,7 +44,7 @@ export function admissionReport(
     },
     admitted(node, { options }) {
       const { name } = node;
-      // A stored marker may have lists of nodes after its options.
+      // A stored marker may have lists of nodes after its options, or the sign of its seal.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;
       if (lists?.mayAdmitterRun(node) === false) return;

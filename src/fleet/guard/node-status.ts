@@ -8,7 +8,7 @@ import type { Replication } from "../../redis/mandate/history.ts";
 import { LISTS_KEY } from "../../redis/mandate/record.ts";
 import { sealsOf, MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker, QuarantineCause } from "../../node/lock-node.ts";
-import { otherVersionOf, parseMarker, textOf } from "../../node/marker-text.ts";
+import { admittedUsOf, isSealed, otherVersionOf, parseMarker, textOf } from "../../node/marker-text.ts";
 
 export interface MarkerReading {
   readonly nodeUs: number;
@@ -76,8 +76,9 @@ export async function readMarker(read: Read, clock: Clock, markerKey: string): P
   const marker = parseMarker(text);
   const reading = { nodeUs, askedAt, answeredAt, marker, otherVersion: otherVersionOf(text) };
   if (markerKey === MARKER_KEY) return { ...reading, clients: textOf(beside) || undefined };
-  // Without its seal, a slot's marker names no server, and only passes on its floor and its ttls (D5).
-  return textOf(beside) ? reading : { ...reading, marker: marker && { ...marker, incarnation: "" } };
+  const lacksSeal = marker && isSealed(marker) && Number.parseInt(textOf(beside)) !== admittedUsOf(marker);
+  // Such a marker names no server, and only passes on its floor and its ttls (D5).
+  return lacksSeal ? { ...reading, marker: { ...marker, incarnation: "" } } : reading;
 }
 
 /** The record comes with the marker, so that no vote precedes it. A hash slot has its seal instead, and an ACL may allow only the marker. */

@@ -14,7 +14,7 @@ import {
 } from "../../node/format/admission.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
 import type { ExtendRequest, Faulted, Marker, ReleaseRequest, Request, Vote } from "../../node/lock-node.ts";
-import { firstFloorOf, parseMarker } from "../../node/marker-text.ts";
+import { firstFloorOf, isSealed, parseMarker } from "../../node/marker-text.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
@@ -207,7 +207,9 @@ export class SlotGuard {
     const [known, askedAt] = [this.knownAt(primary), this.#clock.coarseNow()];
     const isSameTerm =
       guard.status.kind === "admitted" && known?.marker.replicationId === guard.server?.replicationId;
-    if (request.op === "extend" && !(isSameTerm && outlastsMandates(request, known))) return refusal;
+    // Deleting a seal ends no incarnation whose marker has yet to be sealed.
+    const mayExtend = isSameTerm && known !== undefined && isSealed(known.marker);
+    if (request.op === "extend" && !(mayExtend && outlastsMandates(request, known))) return refusal;
     const check = this.#checksOf(primary, [guard.encode(request)], true);
     const times = { lingerMs: guard.lingerMs, fenceTtlMs: this.#terms.fenceTtlMs };
     const steps = stepsOf(codec.withKeyPrefix(request, keyPrefix) as typeof request, times);
@@ -314,7 +316,7 @@ export class SlotGuard {
     const period = this.#accept(marker, reading, recordedMs, guard.mandate.extraQuarantineMs(marker));
     this.watch.hasLeftQuarantine ||= isOver(period, nodeUs, answeredAt);
     const { quarantineMs, votesFrom, extendsFrom } = period;
-    const isDue = verdict === "doubtful" || this.#needsRenewal(marker, server, nodeUs);
+    const isDue = verdict === "doubtful" || !isSealed(marker) || this.#needsRenewal(marker, server, nodeUs);
     return { runId, marker, readAt: answeredAt, quarantineMs, votesFrom, extendsFrom, isDue };
   }
 

@@ -6,13 +6,13 @@ import type { Clock, Instant } from "../../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
 import type { RestartGuard, SafetyValues } from "../../node/configuration.ts";
 import type { Marker } from "../../node/lock-node.ts";
+import { admittedUsOf } from "../../node/marker-text.ts";
 import type { Connection, Reading } from "../../redis/connection.ts";
 import { guardWords } from "../guard/admission-report.ts";
 import type { NodeGuard } from "../guard/node-guard.ts";
 import { RECENT_US } from "../guard/recorded-ttls.ts";
 import * as record from "./list-record.ts";
 import { KEPT_MS, type Note, NOTES_MAX, type Sighting } from "./list-record.ts";
-import { admittedUsOf } from "./rival-lists.ts";
 
 /** The options that decide a client's quarantine. */
 export interface ClientGuard extends Pick<SafetyValues, "clockWindowMs" | "quarantineTtlMs" | "maxTtlMs"> {

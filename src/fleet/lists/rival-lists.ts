@@ -4,6 +4,7 @@
  */
 import type { Marker } from "../../node/lock-node.ts";
 import { quorumOf } from "../../node/majority.ts";
+import { admittedUsOf } from "../../node/marker-text.ts";
 import { printable } from "../../support/text.ts";
 import { outstandingTtlMs } from "../guard/admission-rules.ts";
 import { RECENT_US } from "../guard/recorded-ttls.ts";
@@ -103,9 +104,4 @@ function isSame(a: ListedNode, b: ListedNode): boolean {
 /** Whether the entry was written in this incarnation, so that its run id and connections can be those of the present process. */
 export function isOfIncarnation({ lastUs }: ListEntry, marker: Marker | undefined): boolean {
   return marker !== undefined && lastUs >= admittedUsOf(marker);
-}
-
-/** The name of an incarnation ends with the time of its admission (G1). `init` moves `sinceUs`. */
-export function admittedUsOf({ incarnation, sinceUs }: Marker): number {
-  return Number(incarnation.slice(incarnation.lastIndexOf(":") + 1)) || sinceUs;
 }

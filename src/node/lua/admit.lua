@@ -217,7 +217,7 @@ local server = {
   history = ARGV[ADMIT.history] ~= '' and ARGV[ADMIT.history] or read_history(server_info),
 }
 local seal = KEYS[2]
-local continues = is_continuing(marker, server, now_us) and (not seal or is_intact(seal))
+local continues = is_continuing(marker, server, now_us) and not (seal and lacks_seal(old_text, seal))
 
 -- A repeated declaration says nothing about a later incarnation (G4).
 local only_for = ARGV[ADMIT.onlyFor]
@@ -231,11 +231,17 @@ else
   marker = new_marker(marker, server, now_us)
 end
 
+-- A slot's marker is sealed once: when it is new, or first seen after a client without seals wrote it (D5).
+local needs_seal = seal and not (continues and string.find(old_text, SEALED, 1, true))
+if needs_seal and not string.find(marker[MARKER.options], SEALED, 1, true) then
+  marker[MARKER.options] = marker[MARKER.options] .. SEALED
+end
+
 local text = table.concat(marker, '|')
 redis.call('SET', KEYS[1], text)
-if seal and not continues then
+if needs_seal then
   -- If an ACL refuses APPEND, the seal stays a number, which is never an `embstr`.
-  redis.call('SET', seal, '0')
+  redis.call('SET', seal, admitted_us_in(text))
   redis.pcall('APPEND', seal, '!')
 end
 return { now_us, STATUS.admitted, text }

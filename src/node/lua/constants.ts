@@ -10,7 +10,7 @@ import * as opcodes from "../wire/opcodes.ts";
 import { LIST_TTL_MS } from "../wire/upkeep-codec.ts";
 import { QUEUE_TTL_MS } from "../format/queue.ts";
 
-export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
+export { REPLICATION_ID_PREFIX, SEALED } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../format/claims.ts";
 export { DUE_KEYS_MAX, ENTRY_NAMES_MAX, ESCAPED_BAR, NAME_SEPARATOR } from "../wire/upkeep-codec.ts";

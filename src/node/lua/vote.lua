@@ -73,7 +73,7 @@ local is_voting = string.find(opcodes, LOCKING_OPS)
 local seal = string.byte(KEYS[1], -1) == CLOSING_BRACE and KEYS[#KEYS]
 if seal and is_voting then
   -- include seal.lua
-  values[1] = is_intact(seal) and values[1]
+  values[1] = not lacks_seal(values[1], seal) and values[1]
 end
 local is_marker_known = is_voting and is_current_marker(values[1], now_us)
 local window_us = ARGV[CALL.windowUs]

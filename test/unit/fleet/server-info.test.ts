@@ -12,6 +12,7 @@ import {
   readServerAgain,
   readServerInfo,
 } from "../../../src/fleet/guard/server-info.ts";
+import { markerText, parseMarker, SEALED } from "../../../src/node/marker-text.ts";
 import type { Reader } from "../../../src/redis/reader.ts";
 import { safetyOf } from "../support/guarded-nodes.ts";
 
@@ -158,14 +159,25 @@ describe("reading a server", () => {
     });
   });
 
-  test("D5: a slot's marker names no incarnation without its seal, and a server's own needs none", async () => {
-    const read = (key: string, ...MGET: unknown[]) => readServerInfo(readerOf(IDS, { MGET }), clock, key);
-    const { marker } = await read("marker", markerOf(), "seal");
-    expect(marker?.incarnation).toContain(MET.runId);
-    expect((await read("marker", markerOf(), null)).marker).toEqual({ ...marker, incarnation: "" });
-    expect((await read("marker", null, null)).marker).toBeUndefined();
-    expect((await read("holdfast:node", markerOf(), null)).marker).toEqual(marker);
-  });
+  test.each([
+    ["slot", SEALED, "17!", true],
+    ["slot", SEALED, "17", true],
+    ["slot", SEALED, "18!", false],
+    ["slot", SEALED, null, false],
+    ["slot", "", null, true],
+    ["holdfast:node", SEALED, null, true],
+  ])(
+    "D5: the marker of %s with '%s' names its incarnation beside %s: %s",
+    async (key, options, seal, isNamed) => {
+      const stored = { ...parseMarker(markerOf())!, incarnation: "run:id:17", options };
+      const { marker } = await readServerInfo(
+        readerOf(IDS, { MGET: [markerText(stored), seal] }),
+        clock,
+        key,
+      );
+      expect(marker).toEqual(isNamed ? stored : { ...stored, incarnation: "" });
+    },
+  );
 
   test.each([
     ["the same marker", markerOf(), true],
@@ -174,9 +186,9 @@ describe("reading a server", () => {
     ["another count of evictions", markerOf(MET.runId, MET.replicationId, 1), false],
     ["no marker", null, false],
   ])("the last INFO is kept only with an unchanged marker: %s", async (_, marker, isKept) => {
-    const known = await readServerInfo(readerOf(IDS, { MGET: [markerOf(), "seal"] }), clock, "marker");
+    const known = await readServerInfo(readerOf(IDS, { MGET: [markerOf()] }), clock, "marker");
     const again = await readServerAgain(
-      readerOf("", { MGET: [marker, "seal"], TIME: [0, 2] }),
+      readerOf("", { MGET: [marker], TIME: [0, 2] }),
       clock,
       "marker",
       known,

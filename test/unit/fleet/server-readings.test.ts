@@ -24,7 +24,7 @@ function setUp(serverMode: "standalone" | "cluster" = "standalone") {
   const call = (...command: (string | number)[]) =>
     new Promise((resolve, reject) => {
       server.asked.push(command.join(" "));
-      const replies = { INFO: "redis_mode:standalone", TIME: ["1", "0"], MGET: [server.marker, "seal"] };
+      const replies = { INFO: "redis_mode:standalone", TIME: ["1", "0"], MGET: [server.marker] };
       const isRefused = () => server.refuses && command[0] !== "INFO";
       open.push(() =>
         isRefused() ? reject(new Error("NOPERM")) : resolve(Reflect.get(replies, command[0] ?? "")),

@@ -4,7 +4,7 @@ import type { Clock } from "../../../src/clock/clock.ts";
 import { SlotGuard, type SlotServer } from "../../../src/fleet/guard/slot-guard.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { markerText } from "../../../src/node/marker-text.ts";
+import { markerText, SEALED } from "../../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 import { STATUS } from "../../../src/node/wire/opcodes.ts";
 import { encodeRequest } from "../../../src/node/wire/script-codec.ts";
@@ -24,7 +24,7 @@ const MARKER: Marker = {
   turnUs: 0,
   evictedKeys: 0,
   contactUs: 0,
-  options: "ours",
+  options: `ours${SEALED}`,
   forgotTtlMs: undefined,
 };
 

@@ -5,7 +5,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SlotGuard, type SlotServer } from "../../../src/fleet/guard/slot-guard.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Faulted, Marker, Request, Vote } from "../../../src/node/lock-node.ts";
-import { markerText } from "../../../src/node/marker-text.ts";
+import { markerText, SEALED } from "../../../src/node/marker-text.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 import { STATUS } from "../../../src/node/wire/opcodes.ts";
 import { encodeRequest } from "../../../src/node/wire/script-codec.ts";
@@ -25,7 +25,7 @@ const OLD: Marker = {
   turnUs: 0,
   evictedKeys: 0,
   contactUs: 0,
-  options: "same",
+  options: `same${SEALED}`,
   forgotTtlMs: undefined,
 };
 const YOUNG: Marker = { ...OLD, incarnation: "run:term:2", sinceUs: NOW_US };
@@ -70,7 +70,7 @@ function slotOn(more: Partial<SafetyTerms> = {}) {
     session: 1,
     listsRecords: false,
     keyPrefix: "",
-    options: "same",
+    options: `same${SEALED}`,
     nodeTime: { estimateUs: () => NOW_US, observe: vi.fn<() => void>() },
     mandateFor: (): Confirmation => ({ epoch: 0, askedAt: start }),
     confirm: async (): Promise<Confirmation> => DENIED,
@@ -210,6 +210,13 @@ test("D5: an extension goes key by key under the same conditions, and ends the i
   expect(await extend()).toBe(MOVING);
 });
 
+test("D5: a marker without a seal is due for one, and no lease goes on key by key under it", async () => {
+  const { slot, primary, fake, show } = slotOn();
+  expect(show({ ...OLD, options: "same" })?.isDue).toBe(true);
+  expect(await slot.keyByKey(primary, extension(Infinity), MOVING)).toBe(MOVING);
+  expect(fake.endIncarnation).not.toHaveBeenCalled();
+});
+
 test("the guard refuses terms that its configuration doesn't vouch for", () => {
   const assertTerms = () => {
     throw new Error("other terms");
@@ -311,7 +318,7 @@ test("a known marker's head is encoded once, and a foreign marker causes no new 
 test("G15: a marker with this client's own options adds as little as one that records no ttl", () => {
   const lengthWith = (options: string) =>
     slotOn({ quarantineTtlMs: 0 }).show({ ...YOUNG, options })?.quarantineMs;
-  expect(lengthWith("same")).toBe(lengthWith("restartGuard=trust"));
+  expect(lengthWith(`same${SEALED}`)).toBe(lengthWith("restartGuard=trust"));
 });
 
 test("G6, G8: the watch learns that the quarantine is over, and that a mandate names only the address", async () => {

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { LIST_SUFFIX } from "../../../../src/node/key-names.ts";
+import { markerText } from "../../../../src/node/marker-text.ts";
 import { MARKER, SEAL, SlotNode } from "../../support/slot-node.ts";
 
 /** `refused`: the commands that its ACL lacks. */
@@ -56,13 +57,37 @@ test("a client that can't see that a seal has traveled doesn't hide it from thos
   expect(node.lock("v", 3_000)).toBe("unadmitted");
 });
 
-test("an intact seal costs a vote one command", () => {
+test("the seal of a later incarnation doesn't count for an earlier marker", () => {
   const { node } = admitted();
-  const named: string[] = [];
-  node.intercept = (words) => void (words.includes(SEAL) && named.push(words.join(" ")));
-  node.lock("v", 2_000);
-  expect(named).toEqual([`OBJECT ENCODING ${SEAL}`]);
+  const earlier = node.data.entries.get(MARKER)!;
+  remove(node);
+  node.admitSlot(1_500);
+  node.data.entries.set(MARKER, earlier);
+  expect(node.lock("v", 2_000)).toBe("unadmitted");
+  expect(node.admitSlot(3_000)?.sinceUs).toBe(3_000);
 });
+
+test("a marker of 0.7.0 counts without a seal, and keeps its incarnation when it gets one", () => {
+  const { node, marker } = admitted();
+  const old = { ...marker, options: "nodes=1" };
+  node.data.entries.set(MARKER, { value: markerText(old), endMs: Infinity });
+  remove(node);
+  expect(node.lock("v", 2_000)).toBe("granted");
+  const sealed = { incarnation: old.incarnation, declared: "init", options: "nodes=1 lists=sealed" };
+  expect([node.admitSlot(3_000), node.admitSlot(3_001)]).toMatchObject([sealed, sealed]);
+  expect(node.data.textOf(SEAL, 0)).toBe("1000!");
+  remove(node);
+  expect(node.lock("v", 4_000)).toBe("unadmitted");
+});
+
+test.each(["nodes=1", "nodes=1 lists=sealed"])(
+  "a new marker is sealed once, with the options %s",
+  (options) => {
+    const node = new SlotNode("a");
+    expect(node.lock("v", 0)).toBe("unadmitted");
+    expect(node.admitSlot(0, { options })?.options).toBe("nodes=1 lists=sealed");
+  },
+);
 
 test.each([true, false])(
   "the seal isn't taken for the list of records, which is kept: %s",
