@@ -207,7 +207,10 @@ async function besideImport(
   let [now, votesFrom, lockEnd, validUntil, isImporting] = [0, 0, 0, 0, true];
   const call = async (_: string, what: unknown) =>
     what === "NODES" ? (isImporting ? "[7-<-owner]" : "") : 1;
-  const target = new OpenSlots({ call, session: 1 }, true, () => (votesFrom = now + Z));
+  const target = new OpenSlots({ call, session: 1 }, true, {
+    onImported: () => (votesFrom = now + Z),
+    onEmptyPrimary() {},
+  });
   for (const event of ["tick", ...events]) {
     if (event === "tick") {
       now++;
@@ -272,7 +275,7 @@ async function pollOpenSlot(source: SlotNode): Promise<void> {
     if (!source.data.entries.has(String(words[1]))) throw new Error(`ASK ${SlotNode.SLOT} target:1`);
     return source.commands(0).run(words.map(String));
   };
-  await new openSlots.OpenSlots({ call, session: 1 }, true, () => {}).find();
+  await new openSlots.OpenSlots({ call, session: 1 }, true, { onImported() {}, onEmptyPrimary() {} }).find();
 }
 
 test("D5: no repair lets a newcomer in, once any client has found the slot open", async () => {

@@ -8,6 +8,7 @@ import { sealsOf } from "../node/key-names.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import type { Connection } from "../redis/connection.ts";
 import { askedAddressOf, isReply, troubleOf } from "../redis/trouble.ts";
+import { emptyPrimariesIn, type ListedNode } from "./slot-map.ts";
 import { tagOf } from "./slots.ts";
 
 /** An ordinary resharding moves a slot in less time. */
@@ -18,25 +19,28 @@ const NAMED_MAX = 5;
 
 export const OPEN_SLOT_ADVICE = "finish the resharding, or run `redis-cli --cluster fix`";
 
+/** Hears what a server shows of the rest of its cluster. */
+export interface Peers {
+  /** Gets each slot that the server imports and has keys of, whether or not its owner still migrates it. */
+  onImported(slot: number): void;
+  /** Gets each primary without slots. The slot map leaves it out, but it may be importing its first. */
+  onEmptyPrimary(node: ListedNode): void;
+}
+
 /** The open slots of one server. */
 export class OpenSlots {
   readonly #server: Pick<Connection, "call" | "session">;
   readonly #mayWrite: boolean;
-  readonly #onImported: (slot: number) => void;
+  readonly #peers: Peers;
   /** The slots whose incarnation is about to be ended. That happens after all requests whose refusals can arrive meanwhile. */
   readonly #ending = new Set<number>();
   /** The session that is refused CLUSTER NODES. */
   #blindSession: number | undefined;
 
-  /** `onImported` gets each slot that the server imports and has keys of, whether or not its owner still migrates it. */
-  constructor(
-    server: Pick<Connection, "call" | "session">,
-    mayWrite: boolean,
-    onImported: (slot: number) => void,
-  ) {
+  constructor(server: Pick<Connection, "call" | "session">, mayWrite: boolean, peers: Peers) {
     this.#server = server;
     this.#mayWrite = mayWrite;
-    this.#onImported = onImported;
+    this.#peers = peers;
   }
 
   /** A server that fails to reply shows none. */
@@ -47,6 +51,7 @@ export class OpenSlots {
       const answer = await this.#server.call("CLUSTER", "NODES");
       const [migrating, importing] = [slotsIn(answer, MIGRATING), slotsIn(answer, IMPORTING)];
       for (const slot of migrating) this.note(slot);
+      for (const node of emptyPrimariesIn(answer)) this.#peers.onEmptyPrimary(node);
       for (const slot of importing) void this.#checkImport(slot);
       return [...migrating, ...importing];
     } catch (error) {
@@ -59,7 +64,7 @@ export class OpenSlots {
   /** A repair may copy those keys over the owner's, and leave its marker. Without the count, there may be some. */
   async #checkImport(slot: number): Promise<void> {
     const count = await this.#server.call("CLUSTER", "COUNTKEYSINSLOT", slot).catch(() => undefined);
-    if (count !== 0) this.#onImported(slot);
+    if (count !== 0) this.#peers.onImported(slot);
   }
 
   /** Call whenever the slot is found open. */

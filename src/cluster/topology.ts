@@ -2,6 +2,8 @@
  * Which master serves which slot. With a guard, every poll asks each server for its slot map, and the mandate rests on those (D1).
  * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
  */
+import { isIP } from "node:net";
+
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
@@ -18,8 +20,8 @@ import { quorumOf } from "../node/majority.ts";
 import { type Confirmation, MANDATE_MS } from "../redis/mandate/authority.ts";
 import { ClusterMandate, ownerIn, SETTLE_MS } from "../redis/mandate/cluster.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
-import { OpenSlots } from "./open-slots.ts";
-import { rangesIn } from "./slot-map.ts";
+import { OpenSlots, type Peers } from "./open-slots.ts";
+import { type ListedNode, rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, viewIn } from "./views.ts";
 
@@ -35,17 +37,13 @@ export class Member extends Link {
   refusal: Trouble | undefined;
   /** Why the servers that it names cannot be dialled. */
   mapFault: Trouble | undefined;
-  /** Until then it stays connected even without slots, since one is being moved to it. */
+  /** Until then it stays connected even without slots, since one may be moving to it. */
   wantedUntil: Instant = -Infinity;
   readonly openSlots: OpenSlots;
 
-  constructor(
-    { servers, times, safety }: TopologyTerms,
-    input: NodeInput,
-    onImported: (slot: number) => void,
-  ) {
+  constructor({ servers, times, safety }: TopologyTerms, input: NodeInput, peers: Peers) {
     super(servers, input, times);
-    this.openSlots = new OpenSlots(this, safety.access === "writer", onImported);
+    this.openSlots = new OpenSlots(this, safety.access === "writer", peers);
   }
 }
 
@@ -168,10 +166,10 @@ export class Topology {
   }
 
   /** The server to which `source` is moving a slot. */
-  targetAt({ host, port }: Address, source: Member): Member {
+  targetAt({ host, port }: Address, source: Member, forMs: number = TARGET_MS): Member {
     const address = { host: host || hostOf(source), port };
     const link = this.#links.get(`${address.host}:${port}`) ?? this.#linkTo(atAddress(source.input, address));
-    link.wantedUntil = this.#clock.coarseNow() + TARGET_MS;
+    link.wantedUntil = Math.max(link.wantedUntil, this.#clock.coarseNow() + forMs);
     return link;
   }
 
@@ -240,7 +238,10 @@ export class Topology {
   }
 
   #linkTo(input: NodeInput): Member {
-    const link: Member = new Member(this.#terms, input, (slot) => this.#onImported(slot, link));
+    const link: Member = new Member(this.#terms, input, {
+      onImported: (slot) => this.#onImported(slot, link),
+      onEmptyPrimary: (node) => this.#watch(node, link),
+    });
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
@@ -289,6 +290,7 @@ export class Topology {
   }
 
   #pollAll(isInTrouble: boolean): void {
+    if (this.#links.size > this.masters.length) this.#forgetOthers();
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
@@ -307,6 +309,12 @@ export class Topology {
     if (owner === undefined || owner === importer) return;
     this.noteOpen(slot);
     owner.openSlots.note(slot);
+  }
+
+  /** Polls a primary without slots while others list it (D5). A cluster that is reached by its hostnames may need them for TLS. */
+  #watch({ host, port, hostname }: ListedNode, source: Member): void {
+    const isByName = hostname !== "" && isIP(hostOf(source)) === 0;
+    if (!this.#isClosed) this.targetAt({ host: isByName ? hostname : host, port }, source, POLL_MS);
   }
 
   #pollOne(link: Member, withMap: boolean, isCalm: boolean): void {

@@ -319,3 +319,21 @@ test("a primary goes on locking while the slot that stands for it is half moved 
     what: "all primaries vote",
   });
 });
+
+test("a client finds the keys that a primary without slots imports, although their owner shows no move", async () => {
+  const [slot, added] = [slotOf("added"), cluster.nodes.at(-1)!];
+  const owner = (await cluster.ownerOf(slot))!;
+  const id = String(await owner.cli("CLUSTER", "MYID"));
+  await added.cli("CLUSTER", "RESET");
+  await added.cli("CLUSTER", "MEET", owner.host, owner.port);
+  await waitFor(async () => String(await added.cli("CLUSTER", "INFO")).includes("cluster_state:ok"), {
+    what: "it has joined",
+  });
+  await added.cli("CLUSTER", "SETSLOT", slot, "IMPORTING", id);
+  await added.connected((redis) => redis.pipeline().asking().set("added", "stray").exec());
+  const seal = `${ownKeysOf(tagOf(slot)).marker}:{seal}`;
+  expect(await owner.cli("EXISTS", seal)).toBe(1);
+  await using locker = createLocker({ ...OPTIONS, nodes: [owner.url] });
+  await locker.using("a", () => {});
+  await waitFor(async () => (await owner.cli("EXISTS", seal)) === 0, { what: "the seal is gone" });
+});

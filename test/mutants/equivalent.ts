@@ -1,3 +1,4 @@
+const ANYWHERE = "The sign of a seal is far from the start of its text, and the same as a pattern";
 const FROM_START = "Lua reads a text from position 0 as from position 1";
 const WHOLE_MS = "A span that isn't 0 is at least 1 ms";
 const FAR_FROM_ZERO = "A score is a time or minus one, and every time is later than the first second of 1970";
@@ -92,7 +93,9 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
 
   "acquire.lua:acquire": [[1, "Any negative rank means none"]],
   "admission.lua:is_current_marker": [[1, FROM_START]],
+  "seal.lua:lacks_seal": [[3, ANYWHERE]],
   "admit.lua": [
+    [5, ANYWHERE],
     [1, FROM_START],
     [1, WHOLE_MS],
   ],

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { emptyPrimariesIn } from "../../../src/cluster/slot-map.ts";
 import { SLOT_COUNT, tagOf } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";
@@ -203,6 +204,33 @@ test("D1: a server's new IDs cost one poll, which all its slots share", async ()
 test("D1: a server that has lost the slot gets no mandate", async () => {
   const topology = await new FakeCluster("a", "b", "c").client("strict");
   expect(await topology.confirm(5, topology.ownerOf(0))).toEqual({ fault: "it no longer serves the slot" });
+});
+
+test("D5: a primary without slots is polled while others list it", async () => {
+  const servers = new FakeCluster("a", "b", "c");
+  const topology = await servers.client("strict");
+  servers.moves = "\nid new:1@2 master - 0 1 0 connected";
+  await servers.clock.advance(MANDATE_MS);
+  expect(servers.questions).toContain("new NODES");
+  servers.moves = "";
+  await servers.clock.advance(6_000);
+  expect(topology.servers.map(({ name }) => name).toSorted()).toEqual(["a:1", "b:1", "c:1"]);
+});
+
+test.each([
+  ["::1:7000@17000 master - 0 1 0 connected", [{ host: "::1", port: 7000, hostname: "" }]],
+  [
+    "10.0.0.1:1@2,db.example,tls-port=0 master,nofailover - 0 1 0 connected",
+    [{ host: "10.0.0.1", port: 1, hostname: "db.example" }],
+  ],
+  ["10.0.0.1:1@2,,shard-id=a master - 0 1 0 connected", [{ host: "10.0.0.1", port: 1, hostname: "" }]],
+  ["10.0.0.1:1@2 master - 0 1 0 connected 0-99", []],
+  ["10.0.0.1:1@2 myself,master - 0 1 0 connected", []],
+  ["10.0.0.1:1@2 master,fail - 0 1 0 connected", []],
+  ["10.0.0.1:1@2 master - 0 1 0 disconnected", []],
+  ["10.0.0.1:1@2 slave other 0 1 0 connected", []],
+])("the primaries without slots in the line %s", (line, found) => {
+  expect(emptyPrimariesIn(`id ${line}\n`)).toEqual(found);
 });
 
 test.each([
