@@ -1,7 +1,8 @@
 /** A hash slot's seal (D5). */
 import { expect, test } from "vitest";
 
-import { LIST_SUFFIX } from "../../../../src/node/key-names.ts";
+import { LIST_SUFFIX, MARKER_KEY } from "../../../../src/node/key-names.ts";
+import { CLOSING_BRACE } from "../../../../src/node/lua/constants.ts";
 import { markerText } from "../../../../src/node/marker-text.ts";
 import { MARKER, SEAL, SlotNode } from "../../support/slot-node.ts";
 
@@ -55,6 +56,11 @@ test("a client that can't see that a seal has traveled doesn't hide it from thos
   node.admitSlot(2_000);
   node.intercept = () => undefined;
   expect(node.lock("v", 3_000)).toBe("unadmitted");
+});
+
+test("VOTE tells a slot's marker from a server's by the end of its name", () => {
+  const endsInBrace = (name: string) => name.charCodeAt(name.length - 1) === CLOSING_BRACE;
+  expect([MARKER, MARKER_KEY].map(endsInBrace)).toEqual([true, false]);
 });
 
 test("the seal of a later incarnation doesn't count for an earlier marker", () => {
