@@ -120,7 +120,7 @@ test("quarantines a master that was temporarily a replica, even after its backlo
 const FORGET_HISTORIES = `
 for _, key in ipairs(redis.call('KEYS', 'holdfast:node:*')) do
   local head, tail = string.match(redis.call('GET', key), '^([^|]*|[^|]*|[^|]*|)[^|]*(|.*)$')
-  redis.call('SET', key, head .. tail)
+  if head then redis.call('SET', key, head .. tail) end
 end`;
 
 test("adds the cluster history to stored markers that lack it, even for unused slots", async () => {

@@ -109,7 +109,9 @@ test.each(["quorum", "cluster"] as const)(
     const keeper = nodes.find((_, index) => String(keys[index]) === "job");
     // A flush would itself be a sign.
     for (const node of nodes.filter((each) => each !== keeper))
-      await Promise.all(((await node.cli("KEYS", "*")) as string[]).map((key) => node.cli("DEL", key)));
+      await node.connected(async (redis) =>
+        Promise.all((await redis.keys("*")).map((key) => redis.del(key))),
+      );
 
     const operator = open();
     expect((await operator.init()).filter(({ state }) => state === "admitted").length).toBeLessThan(2);
