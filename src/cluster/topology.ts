@@ -39,6 +39,8 @@ export class Member extends Link {
   mapFault: Trouble | undefined;
   /** Until then it stays connected even without slots, since one may be moving to it. */
   wantedUntil: Instant = -Infinity;
+  /** Until then others list it as a primary without slots. It may be one that was replaced, so its map doesn't count. */
+  emptyUntil: Instant = -Infinity;
   readonly openSlots: OpenSlots;
 
   constructor({ servers, times, safety }: TopologyTerms, input: NodeInput, peers: Peers) {
@@ -314,7 +316,9 @@ export class Topology {
   /** Polls a primary without slots while others list it (D5). A cluster that is reached by its hostnames may need them for TLS. */
   #watch({ host, port, hostname }: ListedNode, source: Member): void {
     const isByName = hostname !== "" && isIP(hostOf(source)) === 0;
-    if (!this.#isClosed) this.targetAt({ host: isByName ? hostname : host, port }, source, POLL_MS);
+    if (this.#isClosed) return;
+    const link = this.targetAt({ host: isByName ? hostname : host, port }, source, POLL_MS);
+    link.emptyUntil = this.#clock.coarseNow() + POLL_MS;
   }
 
   #pollOne(link: Member, withMap: boolean, isCalm: boolean): void {
@@ -413,7 +417,9 @@ export class Topology {
     link.map = map;
     this.#mandates = isCalm ? new Map() : undefined;
     if (isCalm) return;
-    const source = bestSource(this.servers, this.#isGuarded);
+    const counts = (each: Member) =>
+      this.#slotsByOwner.has(each) || this.#clock.coarseNow() >= each.emptyUntil;
+    const source = bestSource(this.servers.filter(counts), this.#isGuarded);
     if (source?.map === undefined) return;
     if (this.#isStale || source.map.signature !== this.#map.signature) {
       this.#isStale = false;

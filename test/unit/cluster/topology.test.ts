@@ -217,6 +217,15 @@ test("D5: a primary without slots is polled while others list it", async () => {
   expect(topology.servers.map(({ name }) => name).toSorted()).toEqual(["a:1", "b:1", "c:1"]);
 });
 
+test("the map of a replaced primary has no vote, although it is polled", async () => {
+  const servers = new FakeCluster("a", "b", "c");
+  servers.moves = "\nid x:1@2 master - 0 1 0 connected\nid y:1@2 master - 0 1 0 connected";
+  const topology = await servers.client("strict");
+  for (const name of ["c", "x", "y"]) servers.views.set(name, { epoch: 2, own: 1, owner: "x" });
+  await servers.clock.advance(MANDATE_MS);
+  expect([servers.questions.includes("x SLOTS"), ownerOf(topology)]).toEqual([true, "a:1"]);
+});
+
 test.each([
   ["::1:7000@17000 master - 0 1 0 connected", [{ host: "::1", port: 7000, hostname: "" }]],
   [
