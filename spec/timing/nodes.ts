@@ -209,7 +209,7 @@ export const NODES: Model = {
         "_reported ~= ARGV[ADMIT.incarnation] or not string.find(_info, 'role:master')": "false",
         "_old and string.find(_old, '^%d+|' .. REPLICATION_ID_PREFIX)": "false",
         // G4 only refuses more.
-        "ARGV[ADMIT.onlyFor] ~= '' and not (is_continuing() and _[MARKER.incarnation] == ARGV[ADMIT.onlyFor])":
+        "ARGV[ADMIT.onlyFor] ~= '' and not (_continues and _[MARKER.incarnation] == ARGV[ADMIT.onlyFor])":
           "false",
       },
     },
