@@ -47,7 +47,10 @@ export const checksWith = (seed) => ({
   releases: project("releases", [...TESTS, "test/releases", "test/stored", "CHANGELOG.md"]),
   search: project("search", [...TESTS, "test/search"]),
   projects: { run: ["projects"], inputs: [...TESTS, "test/projects"] },
-  operations: { run: ["chaos", "--operations", "--seed", seed], inputs: [...LIBRARY, "test/chaos/main.ts"] },
+  operations: {
+    run: ["chaos", "--operations", "--seed", seed, "--concurrency", "4"],
+    inputs: [...LIBRARY, "test/chaos/main.ts"],
+  },
   kubernetes: { run: ["test:kubernetes"], inputs: [...LIBRARY, "test/kubernetes", "docs/*.yaml"] },
   integration: project("integration", [
     ...TESTS,
