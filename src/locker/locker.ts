@@ -55,7 +55,8 @@ export let partsIn: (locker: Locker) => LockerParts;
 
 /**
  * Creates a locker, which connects in the background. Create one for each process, and take locks with its `using`, `tryUsing` or
- * `acquire`. Only `mode` and `nodes` are required, and the defaults are safe. Throws `ConfigError` or `OptionRangeError`.
+ * `acquire`. Only `mode` and `nodes` are required, and the defaults are safe: the first lock on a new server waits about 10 s. Call
+ * `close` so that the process can exit. Throws `ConfigError` or `OptionRangeError`.
  *
  * @example
  * import { createLocker } from "holdfast";

@@ -57,8 +57,9 @@ const LISTENERS_MAX = 10_000;
 interface Range {
   readonly least: number;
   readonly most: number;
-  /** The option that `least` comes from. */
+  /** The options that `least` and `most` come from. */
   readonly leastName?: string;
+  readonly mostName?: string | undefined;
 }
 
 export const AT_LEAST_0: Range = { least: 0, most: Infinity };
@@ -69,14 +70,15 @@ export function number(
   option: string,
   value: unknown,
   fallback: number,
-  { least, most, leastName }: Range = AT_LEAST_0,
+  { least, most, leastName, mostName }: Range = AT_LEAST_0,
   kind: "a number" | "an integer" = "a number",
 ): number {
   const chosen = value ?? fallback;
   const isOfKind = typeof chosen === "number" && (kind === "a number" || Number.isInteger(chosen));
   if (isOfKind && chosen >= least && chosen <= most) return chosen;
-  const from = leastName === undefined ? `${least}` : `${leastName} (${least})`;
-  const range = most === Infinity ? `of at least ${from}` : `from ${from} to ${most}`;
+  const named = (bound: number, name?: string) => (name === undefined ? `${bound}` : `${name} (${bound})`);
+  const from = named(least, leastName);
+  const range = most === Infinity ? `of at least ${from}` : `from ${from} to ${named(most, mostName)}`;
   throw new OptionRangeError(option, `be ${kind} ${range}`, value);
 }
 

@@ -171,6 +171,7 @@ function checkedSafetyValues(given: Given): SafetyValues {
   integer("quarantineTtlMs", given.quarantineTtlMs, longestMs, {
     least: STORED_TTL_MS.least,
     most: longestMs,
+    mostName: longestMs === maxTtlMs ? "maxTtlMs" : undefined,
   });
   number("nodeTimeoutMs", given.nodeTimeoutMs, 1, AT_LEAST_1);
   const [limit, limitMs] = ttlMs <= quarantineTtlMs ? ["ttlMs", ttlMs] : ["quarantineTtlMs", quarantineTtlMs];
