@@ -121,6 +121,22 @@ function loadConfigWithTtl(
   return options;
 }
 
+/**
+ * Takes a --ttl beyond the quarantine out of the flags, for use as a call's TTL (K13). As the locker's, it would lengthen every client's
+ * pause after a restart. It stays the locker's on a quorum, or if the user has chosen a guard.
+ */
+export function splitLongTtl(flags: NodeFlags): { readonly flags: NodeFlags; readonly longTtlMs?: number } {
+  const options = lockerOptions(flags);
+  if (flags.ttl === undefined || options.mode === "quorum" || "restartGuard" in options) return { flags };
+  const [rest, ttlMs] = [{ ...flags, ttl: undefined }, parseDuration("--ttl", flags.ttl)];
+  try {
+    const { quarantineTtlMs } = resolveOptions(lockerOptions(rest));
+    return ttlMs > quarantineTtlMs ? { flags: rest, longTtlMs: ttlMs } : { flags };
+  } catch {
+    return { flags }; // The other options are valid only with this ttl.
+  }
+}
+
 /** The mode that the number of nodes implies. Undefined if the user gave one. */
 function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | undefined {
   const given = (name: string, flag?: string) => variable(name, { [name]: flag ?? process.env[name] });

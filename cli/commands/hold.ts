@@ -6,9 +6,9 @@ import { whenStopped } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { messageOf, printableJson, shown } from "../../src/support/text.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { parseDuration, NODE_FLAGS, parsedFlags, withLocker } from "../flags.ts";
+import { parseDuration, NODE_FLAGS, parsedFlags, splitLongTtl, withLocker } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
-import { remarksTo } from "../output/remarks.ts";
+import { type Remarks, remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { reportingWait } from "../waiting.ts";
 
@@ -58,12 +58,14 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const waitMs = parseDuration("--wait", values.wait);
   const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
   if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${shown(values.max)}`);
-  const remark = remarksTo(out, values.quiet);
+  const { remark, complain } = remarksTo(out, values.quiet);
+  const { flags, longTtlMs } = splitLongTtl(values);
   const stop = new StopRequest();
   try {
-    return await withLocker(values, async (locker) => {
+    return await withLocker(flags, async (locker, { maxTtlMs = Infinity }) => {
+      const ttlMs = longTtlMs && Math.min(longTtlMs, maxTtlMs);
       const { owner, shared } = values;
-      const options = { waitMs, owner, shared, autoExtend: true, signal: stop.signal };
+      const options = { ttlMs, waitMs, owner, shared, autoExtend: true, signal: stop.signal };
       const acquiring = locker.acquire(keys, options);
       const lease = await reportingWait(acquiring, { locker, keys, waitMs, out, isQuiet: values.quiet });
       lease.assertHeld();
@@ -71,7 +73,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));
       remark(`holds ${keys.map(printableKey).join(", ")} with fence ${fence}`);
       await waitForEnd(lease, stop.signal, maxMs);
-      return release(lease, values.json ? (text) => out.line(text) : undefined, remark);
+      return release(lease, values.json ? (text) => out.line(text) : undefined, { remark, complain });
     });
   } catch (error) {
     if (!stop.signal.aborted) throw error;
@@ -103,21 +105,21 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 async function release(
   lease: Lease,
   print: ((json: string) => void) | undefined,
-  remark: (text: string) => void,
+  { remark, complain }: Remarks,
 ): Promise<number> {
   const reason: unknown = lease.signal.aborted ? lease.signal.reason : undefined;
   const { outcome, uncertain } = await lease.release();
   const isLost = reason !== undefined || outcome === "expired";
   print?.(printableJson({ outcome: isLost ? "lost" : outcome }));
   if (isLost) {
-    remark(reason === undefined ? "the lock expired before its release" : messageOf(reason));
+    complain(reason === undefined ? "the lock expired before its release" : messageOf(reason));
     return EXIT.lost;
   }
   if (outcome === "released") {
     remark("released");
     return EXIT.ok;
   }
-  remark(
+  complain(
     `released, but not confirmed by ${uncertain.map(printable).join(", ")}: it expires there with its ttl`,
   );
   return EXIT.failed;

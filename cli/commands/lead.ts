@@ -9,13 +9,12 @@ import {
   splitAtCommand,
   parseDuration,
   isGiven,
-  lockerOptions,
   NODE_FLAGS,
   parsedFlags,
   requireCommand,
   withLocker,
 } from "../flags.ts";
-import { planGrace } from "../job/grace.ts";
+import { planJob } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
 import { watchObstacles } from "../obstacles.ts";
 import { printableKey } from "../output/layout.ts";
@@ -37,7 +36,8 @@ ttl. If the leader loses its lock, it stops your command and waits again.
                   not fit into the ttl, holdfast raises the ttl, or shortens the
                   grace where a ttl is set or implied
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
-                  10s; up to 13.4s with a longer quarantineTtlMs or no guard)
+                  10s; up to 13.4s with a longer quarantineTtlMs or no guard).
+                  For more than 10s, raise quarantineTtlMs in all clients
   --quiet         write only errors to stderr, and why no machine can lead if
                   that lasts for 10 s
   and --nodes, --mode, --config (see holdfast --help)
@@ -76,8 +76,8 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   if (others.length > 0) throw new UsageError("an election has one key: give --key once");
   const [program, ...programArgs] = requireCommand(positionals, command);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace);
-  const remark = remarksTo(out, values.quiet);
+  const { flags: nodeFlags, graceMs, ttlMs, limits, notice } = planJob(values, grace);
+  const { remark, complain } = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
@@ -88,7 +88,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     };
     const signals = new Signals(interrupt);
     const { signal } = interrupted;
-    const terms = { ttlMs, graceMs, remark, signals, onSignal, interrupted: signal };
+    const terms = { ttlMs, graceMs, remark, complain, signals, onSignal, interrupted: signal };
     let stopWatching = (): void => {};
     const runAsLeader = async ({ lease, term }: Term): Promise<JobEnd> => {
       stopWatching();
@@ -110,7 +110,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(values, work, limits);
+  return withLocker(nodeFlags, work, limits);
 }
 
 const PAUSE_MS = 500;

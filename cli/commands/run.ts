@@ -12,13 +12,12 @@ import {
   splitAtCommand,
   parseDuration,
   isGiven,
-  lockerOptions,
   NODE_FLAGS,
   parsedFlags,
   requireCommand,
   withLocker,
 } from "../flags.ts";
-import { planGrace } from "../job/grace.ts";
+import { planJob } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
 import { isQuit, Signals } from "../job/signals.ts";
 import { printableKey } from "../output/layout.ts";
@@ -51,9 +50,9 @@ Windows can't pause it, and stops it after 5 s.
                   the ttl, or shortens the grace where a ttl is set or implied
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
                   ttlMs, or 21s within quarantineTtlMs; 10s on a quorum, on
-                  Windows, or with restartGuard "strict" in your config). If you
-                  give more than 10s, programs that lock the same key need that
-                  quarantineTtlMs
+                  Windows, or with restartGuard "strict" in your config). Leave
+                  it, however long the command takes. To outlast longer outages,
+                  raise quarantineTtlMs in all clients
   --max 10m       stop the command after this time
   --once-per day  run the command once in each minute, hour, day, or duration
                   such as 15m, so that a crontab on many machines runs it once.
@@ -117,8 +116,8 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
   const periodMs = periodMsIn(values["once-per"], values.key, flags);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { limits, notice, ...times } = planGrace(lockerOptions(values), grace, TTL_MS);
-  const remark = remarksTo(out, values.quiet);
+  const { flags: nodeFlags, limits, notice, ...times } = planJob(values, grace, TTL_MS);
+  const { remark, complain } = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
@@ -145,7 +144,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
         remark(`${printableKey(keys[0] ?? "")} is running, or has run in this period`);
         return EXIT.held;
       }
-      const terms = { ...times, maxMs, remark, signals, onSignal, interrupted: interrupted.signal };
+      const terms = { ...times, maxMs, remark, complain, signals, onSignal, interrupted: interrupted.signal };
       return await runUnder(lease, holdAtLeastMs, interrupted.signal, () =>
         new Job(lease, terms).run(program, programArgs),
       );
@@ -156,7 +155,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(values, work, limits, { callKinds });
+  return withLocker(nodeFlags, work, limits, { callKinds });
 }
 
 /** The command has no signal. So its lease stays in doubt, with the command paused, where another would be lost (K13). */
@@ -168,7 +167,10 @@ function callKinds(...terms: Parameters<typeof callKindsOf>): CallKinds {
   return { ...kinds, acquire: untold(kinds.acquire), work: untold(kinds.work) };
 }
 
-/** The lock stays for a command that has ended by itself, with any code. One that a signal has cut short may be repeated at once (O1). */
+/**
+ * The lock stays for a command that has ended by itself, with any code (O1). One that never started, or that a signal has cut short,
+ * may be repeated at once.
+ */
 async function runUnder(
   lease: Lease,
   holdAtLeastMs: number,
@@ -178,8 +180,8 @@ async function runUnder(
   const { terms, clock } = controlOf(lease);
   const doneUntil = holdAtLeastMs > 0 ? clock.now() + holdAtLeastMs : terms.doneUntil;
   terms.doneUntil = undefined;
-  const { code } = await runJob();
-  if (code === 0 || !interrupted.aborted) terms.doneUntil = doneUntil;
+  const { code, hasStarted } = await runJob();
+  if (hasStarted && (code === 0 || !interrupted.aborted)) terms.doneUntil = doneUntil;
   return code;
 }
 

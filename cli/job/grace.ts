@@ -7,14 +7,14 @@ import { guardMs, validityMs, type ValidityRules } from "../../src/clock/validit
 import type { LockerOptions } from "../../src/index.ts";
 import { leastFenceTtlMs } from "../../src/options/safety-terms.ts";
 import { resolveOptions, type Settings } from "../../src/options/settings.ts";
-import { formatDuration } from "../flags.ts";
+import { formatDuration, lockerOptions, type NodeFlags, splitLongTtl } from "../flags.ts";
 
 export interface GracePlan {
   readonly graceMs: number;
   readonly ttlMs: number;
   /** Options that let the command's locker take this ttl. */
   readonly limits: Partial<Pick<Settings, "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">>;
-  /** A message for the user, if --grace does not fit: the ttl was raised, or the grace period shortened. */
+  /** A message for the user, if the plan differs from --grace or --ttl. */
   readonly notice: string | undefined;
 }
 
@@ -35,6 +35,19 @@ const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS_PER_TTL = 10;
 
+/** The plan for a command line, and the flags for its locker. A command that must get its --grace relies on all of its --ttl. */
+export function planJob(
+  given: NodeFlags,
+  wanted: WantedGrace,
+  defaultTtlMs?: number,
+): GracePlan & { readonly flags: NodeFlags } {
+  const { flags, longTtlMs } = wanted.isExplicit ? { flags: given } : splitLongTtl(given);
+  const plan = planGrace(lockerOptions(flags), wanted, defaultTtlMs && (longTtlMs ?? defaultTtlMs));
+  if (longTtlMs === undefined || plan.ttlMs === longTtlMs) return { ...plan, flags };
+  const notice = `--ttl ${given.ttl} is beyond the quarantine, so the ttl is ${formatDuration(plan.ttlMs)}: raise quarantineTtlMs in all clients`;
+  return { ...plan, flags, notice };
+}
+
 /** `defaultTtlMs` applies if the options have no ttl. A command that has one is paused in doubt, except on Windows, which can't do that. */
 export function planGrace(
   options: LockerOptions,
@@ -49,7 +62,7 @@ export function planGrace(
   if (isBounded(options, settings)) return withinQuarantine(wanted, askedTtlMs, idealTtlMs, settings);
   if (settings.restartGuard === "trust" || wanted.isExplicit)
     return { ...ideal, limits: limitsFor(idealTtlMs, settings) };
-  if (defaultTtlMs !== undefined && platform !== "win32") return ideal;
+  if (defaultTtlMs !== undefined && platform !== "win32") return { ...ideal, ttlMs: askedTtlMs };
   // The default grace period gives way to the outage.
   const { ttlMs } = settings;
   const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - OUTAGE_FRACTION * ttlMs);

@@ -12,13 +12,13 @@ import { formatDuration } from "../flags.ts";
 import { killMarginMs } from "./grace.ts";
 import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable, printableKey } from "../output/layout.ts";
+import type { Remarks } from "../output/remarks.ts";
 import { deadlinesOf, type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
 import { SignalCanary } from "./signal-canary.ts";
 import { isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
 import { Watchdog } from "./watchdog.ts";
 
-export interface JobOptions extends KeeperOptions {
-  readonly remark: (text: string) => void;
+export interface JobOptions extends KeeperOptions, Remarks {
   readonly signals: Signals;
   /** Aborts if a signal arrives before the command has started. */
   readonly interrupted: AbortSignal;
@@ -31,6 +31,7 @@ export interface JobEnd {
   readonly code: number;
   /** Whether the command was stopped because of the lock or of --max. */
   readonly isLost: boolean;
+  readonly hasStarted: boolean;
 }
 
 /** These start before the command. The first two protect the lock while this process is suspended. */
@@ -41,7 +42,7 @@ interface Guards {
   readonly canary: SignalCanary | undefined;
 }
 
-const LOST: JobEnd = { code: EXIT.lost, isLost: true };
+const LOST: JobEnd = { code: EXIT.lost, isLost: true, hasStarted: true };
 const NO_WATCHDOG =
   "the watchdog did not start: if holdfast is killed or suspended, the command runs on without the lock";
 const POLL_MS = 50;
@@ -72,17 +73,18 @@ export class Job {
     const canary = this.#hasOwnGroup ? new SignalCanary() : undefined;
     let end = LOST;
     try {
-      if (!(await watchdog.ready()) && !this.#options.interrupted.aborted) this.#options.remark(NO_WATCHDOG);
+      if (!(await watchdog.ready()) && !this.#options.interrupted.aborted)
+        this.#options.complain(NO_WATCHDOG);
       const isLongEnough = await lastsLongEnough(this.#lease, this.#options);
       // Checked after the last await: once the command runs, signals are forwarded to it.
       this.#options.interrupted.throwIfAborted();
       if (isLongEnough)
         return (end = await this.#spawn(program, args, extraEnv, { watchdog, pauses, canary }));
       const { keys } = this.#lease;
-      this.#options.remark(
+      this.#options.complain(
         `the lock on ${keys.map(printableKey).join(", ")} expires too soon to start ${programName(program)}: try again, or raise --ttl`,
       );
-      return LOST;
+      return { ...LOST, hasStarted: false };
     } finally {
       canary?.close();
       pauses.close();
@@ -113,8 +115,8 @@ export class Job {
       detached: hasOwnGroup,
       env,
     });
-    const ended = waitForExit(child, programName(program), this.#options.remark);
-    if (child.pid === undefined) return { code: await ended, isLost: false };
+    const ended = waitForExit(child, programName(program), this.#options.complain);
+    if (child.pid === undefined) return { code: await ended, isLost: false, hasStarted: false };
     const job = { pid: child.pid, hasOwnGroup, holder };
     guards.watchdog.watch(job);
     return this.#supervise(new JobProcesses(job), printable(program), ended, guards);
@@ -126,21 +128,21 @@ export class Job {
     ended: Promise<number>,
     { watchdog, pauses, canary }: Guards,
   ): Promise<JobEnd> {
-    const { graceMs, remark } = this.#options;
+    const { graceMs, remark, complain } = this.#options;
     const termination = new Termination(processes, graceMs);
     watchdog.onAction = () => {
-      if (!termination.hasBegun) remark(`the lock was not extended in time, and ${program} was stopped`);
+      if (!termination.hasBegun) complain(`the lock was not extended in time, and ${program} was stopped`);
       termination.startGrace();
     };
     const keeper = new LockKeeper(this.#lease, this.#options, {
       terminate: (why) => {
         if (termination.hasBegun) return;
-        remark(`${why}\nholdfast: stopping ${program}, with a grace of ${formatDuration(graceMs)}`);
+        complain(`${why}\nholdfast: stopping ${program}, with a grace of ${formatDuration(graceMs)}`);
         watchdog.noteSigterm();
         termination.terminate();
       },
       kill: (why) => {
-        remark(`${why}\nholdfast: killing ${program}`);
+        complain(`${why}\nholdfast: killing ${program}`);
         termination.kill();
       },
       pause: (isPaused) => {
@@ -169,7 +171,7 @@ export class Job {
       await this.#waitForChildren(processes, program, () => isStopped() || termination.hasBegun);
       if (isStopped() && !termination.hasBegun) await waitForStragglers(processes, graceMs);
       if (termination.hasBegun) await termination.finished();
-      return termination.hasBegun ? LOST : { code, isLost: false };
+      return termination.hasBegun ? LOST : { code, isLost: false, hasStarted: true };
     } finally {
       keeper.stop();
     }
@@ -228,10 +230,10 @@ function programName(program: string): string {
   return /^[\p{L}\p{N}_./\\+-]+$/u.test(program) ? program : shown(program);
 }
 
-function waitForExit(child: ChildProcess, program: string, remark: (text: string) => void): Promise<number> {
+function waitForExit(child: ChildProcess, program: string, complain: Remarks["complain"]): Promise<number> {
   return new Promise((resolve) => {
     child.once("error", (error: NodeJS.ErrnoException) => {
-      remark(`${program} cannot be run: ${error.code ?? error.message}`);
+      complain(`${program} cannot be run: ${error.code ?? error.message}`);
       resolve(error.code === "ENOENT" ? 127 : 126);
     });
     child.once("exit", (code, signal) => resolve(signal === null ? (code ?? 1) : codeOfSignal(signal)));

@@ -38,7 +38,7 @@ test.skipIf(withoutLinux).each([
   `%s delivers %s to the command only once when it is sent to %s${notRun(withoutLinux)}`,
   async (command, signal, whom) => {
     const { urls } = await startServers(1);
-    const flags = ["--key", "job", "--ttl", "60s", "--nodes", ...urls];
+    const flags = ["--key", "job", "--ttl", "60s", "--grace", "5s", "--nodes", ...urls];
     const cli = startCli(cleanUp, [command, ...flags, "--", process.execPath, "-e", COMMAND]);
     await waitFor(() => cli.out.includes("works"), { what: "the command runs", timeoutMs: 120_000 });
     const { pid = NaN } = cli.child;

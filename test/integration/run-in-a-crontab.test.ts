@@ -5,6 +5,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
+import { parseMarker } from "../../src/node/marker-text.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -66,6 +67,47 @@ test("--once-per shares its period with oncePer, and a failed command counts as 
   await using locker = createLocker({ mode: "single", nodes: cluster.urls });
   expect(await locker.oncePer("day", "nightly", () => {})).toEqual({ ran: false });
   expect((await locker.inspect("nightly")).remainingMs).toBeCloseTo(0.9 * 86_400_000, -6);
+});
+
+test.each([
+  ["--hold-at-least", "1h"],
+  ["--once-per", "day"],
+])(
+  "with %s, a command that can't start says so despite --quiet, and doesn't count as run",
+  async (flag, time) => {
+    const args = ["run", "--quiet", "--key", `missing${flag}`, flag, time, "--", "./no-such-command"];
+    expect(await runCli(args, { HOLDFAST_NODES: cluster.urls[0] ?? "" })).toMatchObject({
+      code: 127,
+      err: "holdfast: ./no-such-command cannot be run: ENOENT\n",
+    });
+    expect(await run(`missing${flag}`, flag, time)).toMatchObject({ code: 0, out: "ran\n", err: "" });
+  },
+);
+
+test.each([
+  ["run", "--key", "taken", "--", "sh", "-c", "echo ran; exec sleep 600"],
+  ["hold", "taken"],
+])("%s reports a lost lock despite --quiet", async (command, ...args) => {
+  const cli = startCli(cleanUp, [command, "--quiet", ...args], { HOLDFAST_NODES: cluster.urls[0] ?? "" });
+  await waitFor(() => cli.out !== "", { what: "it holds the lock" });
+  await cluster.nodes[0]?.cli("DEL", "taken");
+  expect(await cli.end()).toMatchObject({ code: 74, err: expect.stringContaining('"taken"') });
+});
+
+test.each([
+  ["run", 3_600_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
+  ["lead", 10_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
+  ["hold", 3_600_000, ["long"]],
+])("%s --ttl 1h lengthens no quarantine, and locks for %i ms (K13)", async (command, ttlMs, args) => {
+  const cli = startCli(cleanUp, [command, "--ttl", "1h", ...args], { HOLDFAST_NODES: cluster.urls[0] ?? "" });
+  await waitFor(() => cli.out !== "", { what: "it holds the lock" });
+  await using locker = createLocker({ mode: "single", nodes: cluster.urls });
+  const { remainingMs } = await locker.inspect("long");
+  expect([remainingMs > 10_000, remainingMs <= ttlMs]).toEqual([ttlMs > 10_000, true]);
+  const marker = parseMarker(await cluster.nodes[0]?.cli("GET", "holdfast:node"));
+  expect(Math.max(marker?.ttlMs ?? 0, marker?.earlierTtlMs ?? 0)).toBe(10_000);
+  cli.child.kill("SIGTERM");
+  await cli.end();
 });
 
 test.each([

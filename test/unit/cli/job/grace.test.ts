@@ -1,9 +1,15 @@
 /** The ttl and the grace period that `holdfast run` and `holdfast lead` choose. */
 import fc from "fast-check";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 import { formatDuration, lockerOptions } from "../../../../cli/flags.ts";
-import { extensionPauseMs, planGrace, type GracePlan, killMarginMs } from "../../../../cli/job/grace.ts";
+import {
+  extensionPauseMs,
+  planGrace,
+  planJob,
+  type GracePlan,
+  killMarginMs,
+} from "../../../../cli/job/grace.ts";
 import { validityMs } from "../../../../src/clock/validity.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";
@@ -134,7 +140,7 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
   fc.assert(property, { seed: 1, numRuns: 200 });
 });
 
-test("--ttl raises the configured limits that it exceeds", ({ onTestFinished }) => {
+test("--ttl raises the configured limits that it exceeds", () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
   vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "10000");
@@ -142,4 +148,40 @@ test("--ttl raises the configured limits that it exceeds", ({ onTestFinished }) 
   const limitsWith = (ttl: string) => lockerOptions({ nodes: "redis://a", ttl });
   expect(limitsWith("1m")).toMatchObject({ maxTtlMs: 60_000, quarantineTtlMs: 60_000, fenceTtlMs: 120_000 });
   expect(limitsWith("5s")).toMatchObject({ ttlMs: 5_000, maxTtlMs: 20_000, quarantineTtlMs: 10_000 });
+});
+
+test.each(["single", "cluster"])("in %s mode, a long --ttl lengthens no quarantine (K13)", (mode) => {
+  const grace = { graceMs: 5_000, isExplicit: false };
+  const planOf = (ttl: string, defaultTtlMs?: number) => {
+    const { flags, limits, ttlMs, notice } = planJob({ nodes: "redis://a", mode, ttl }, grace, defaultTtlMs);
+    const { quarantineTtlMs } = resolveOptions({ ...lockerOptions(flags), ...limits });
+    return { quarantineTtlMs, ttlMs, notice };
+  };
+  expect(planOf("1h", 21_000)).toEqual({ quarantineTtlMs: 10_000, ttlMs: 3_600_000 });
+  expect(planOf("12s", 21_000)).toEqual({ quarantineTtlMs: 10_000, ttlMs: 12_000 });
+  expect(planOf("5s", 21_000)).toEqual({ quarantineTtlMs: 5_000, ttlMs: 5_000 });
+  // `lead` can't pause its command.
+  expect(planOf("1m")).toEqual({
+    quarantineTtlMs: 10_000,
+    ttlMs: 10_000,
+    notice: "--ttl 1m is beyond the quarantine, so the ttl is 10.0 s: raise quarantineTtlMs in all clients",
+  });
+  vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "60000");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  for (const defaultTtlMs of [21_000, undefined])
+    expect(planOf("1m", defaultTtlMs)).toEqual({ quarantineTtlMs: 60_000, ttlMs: 60_000 });
+});
+
+test("a command relies on all of its --ttl on a quorum, or if it must get its --grace", () => {
+  for (const [mode, isExplicit] of [
+    ["quorum", false],
+    ["single", true],
+  ] as const) {
+    const { flags, ttlMs } = planJob(
+      { nodes: "redis://a", mode, ttl: "1m" },
+      { graceMs: 5_000, isExplicit },
+      21_000,
+    );
+    expect([ttlMs, resolveOptions(lockerOptions(flags)).horizonMs]).toEqual([60_000, 60_000]);
+  }
 });
