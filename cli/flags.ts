@@ -81,6 +81,34 @@ export function requireOneKey(positionals: readonly string[]): string {
 
 /** Flags override the environment, which overrides the config file. */
 export function lockerOptions(flags: NodeFlags): LockerOptions {
+  return withTtl(configuredBy(flags));
+}
+
+/**
+ * Keeps a --ttl beyond the quarantine out of the options, for use as a call's TTL (K13). As the locker's, it would lengthen every client's
+ * pause after a restart. It stays the locker's on a quorum, or if the user has chosen a guard.
+ */
+export function splitLongTtl(flags: NodeFlags): {
+  readonly options: LockerOptions;
+  readonly longTtlMs?: number;
+} {
+  const configured = configuredBy(flags);
+  const { options, ttlMs = 0 } = configured;
+  const { quarantineTtlMs } = resolveOptions(options);
+  if (ttlMs <= quarantineTtlMs || options.mode === "quorum" || "restartGuard" in options)
+    return { options: withTtl(configured) };
+  const uncapped = options.maxTtlMs !== undefined && { maxTtlMs: undefined, quarantineTtlMs };
+  return { options: { ...options, ...uncapped }, longTtlMs: ttlMs };
+}
+
+/** The options, and the --ttl that is not applied to them yet. */
+interface Configured {
+  readonly options: LockerOptions;
+  readonly ttlMs: number | undefined;
+}
+
+/** Call it once: a config file may be a pipe. */
+function configuredBy(flags: NodeFlags): Configured {
   checkNames(process.env); // First, since a mangled name would look like missing nodes.
   const { nodes, ttl, config } = flags;
   const mode = guessedMode(flags) ?? flags.mode;
@@ -95,46 +123,33 @@ export function lockerOptions(flags: NodeFlags): LockerOptions {
   if (config === undefined && names.every((name) => variable(name, env) === undefined))
     throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
   const sources = { file: config, env };
-  const loaded = ttlMs === undefined ? loadConfig(sources) : loadConfigWithTtl(sources, ttlMs);
+  const loaded = ttlMs === undefined ? loadConfig(sources) : loadConfigForTtl(sources, ttlMs);
   const options = withDefaultGuard(loaded, variable(DEFAULT_GUARD_VARIABLE));
   // An application's `unref` would let the command exit before its work is done.
-  return options.unref === true ? { ...options, unref: false } : options;
+  return { options: options.unref === true ? { ...options, unref: false } : options, ttlMs };
 }
 
-/** --ttl may ask for more than the configured limits allow, and raises them for this process. */
-function loadConfigWithTtl(
+function loadConfigForTtl(
   sources: { file: string | undefined; env: Variables },
   ttlMs: number,
 ): LockerOptions {
-  let configured: LockerOptions;
   try {
-    configured = loadConfig(sources);
+    return loadConfig(sources);
   } catch {
     // The other options may be valid only with this ttl.
     return loadConfig({ ...sources, env: { ...sources.env, HOLDFAST_TTL_MS: String(ttlMs) } });
   }
+}
+
+/** --ttl may ask for more than the configured limits allow, and raises them for this process. */
+function withTtl({ options: configured, ttlMs }: Configured): LockerOptions {
+  if (ttlMs === undefined) return configured;
   const minimums = { maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: leastFenceTtlMs(ttlMs) };
   const given: Partial<Record<string, unknown>> = { ...configured };
   const raised = Object.entries(minimums).filter(([name, ms]) => Number(given[name]) < ms);
   const options = { ...configured, ...Object.fromEntries(raised), ttlMs };
   resolveOptions(options);
   return options;
-}
-
-/**
- * Takes a --ttl beyond the quarantine out of the flags, for use as a call's TTL (K13). As the locker's, it would lengthen every client's
- * pause after a restart. It stays the locker's on a quorum, or if the user has chosen a guard.
- */
-export function splitLongTtl(flags: NodeFlags): { readonly flags: NodeFlags; readonly longTtlMs?: number } {
-  const options = lockerOptions(flags);
-  if (flags.ttl === undefined || options.mode === "quorum" || "restartGuard" in options) return { flags };
-  const [rest, ttlMs] = [{ ...flags, ttl: undefined }, parseDuration("--ttl", flags.ttl)];
-  try {
-    const { quarantineTtlMs } = resolveOptions(lockerOptions(rest));
-    return ttlMs > quarantineTtlMs ? { flags: rest, longTtlMs: ttlMs } : { flags };
-  } catch {
-    return { flags }; // The other options are valid only with this ttl.
-  }
 }
 
 /** The mode that the number of nodes implies. Undefined if the user gave one. */
@@ -163,11 +178,10 @@ export function openLocker(
 export async function withLocker<T>(
   flags: NodeFlags,
   work: (locker: Locker, options: LockerOptions) => Promise<T>,
-  more: Partial<Pick<QuorumOptions, "readOnly" | "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">> = {},
-  environment: Pick<Environment, "callKinds"> = {},
+  more: Pick<QuorumOptions, "readOnly"> = {},
 ): Promise<T> {
-  const options = { ...lockerOptions(flags), ...more } as LockerOptions;
-  await using locker = openLocker(more.readOnly ? { ...options, owner: READER } : options, environment);
+  const options = { ...lockerOptions(flags), ...more };
+  await using locker = openLocker(more.readOnly ? { ...options, owner: READER } : options);
   return await work(locker, options);
 }
 

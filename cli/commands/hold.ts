@@ -6,7 +6,7 @@ import { whenStopped } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { messageOf, printableJson, shown } from "../../src/support/text.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { parseDuration, NODE_FLAGS, parsedFlags, splitLongTtl, withLocker } from "../flags.ts";
+import { parseDuration, NODE_FLAGS, parsedFlags, openLocker, splitLongTtl } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import { type Remarks, remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -59,22 +59,20 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
   if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${shown(values.max)}`);
   const { remark, complain } = remarksTo(out, values.quiet);
-  const { flags, longTtlMs } = splitLongTtl(values);
+  const { options: lockerOptions, longTtlMs: ttlMs } = splitLongTtl(values);
   const stop = new StopRequest();
   try {
-    return await withLocker(flags, async (locker, { maxTtlMs = Infinity }) => {
-      const ttlMs = longTtlMs && Math.min(longTtlMs, maxTtlMs);
-      const { owner, shared } = values;
-      const options = { ttlMs, waitMs, owner, shared, autoExtend: true, signal: stop.signal };
-      const acquiring = locker.acquire(keys, options);
-      const lease = await reportingWait(acquiring, { locker, keys, waitMs, out, isQuiet: values.quiet });
-      lease.assertHeld();
-      const { key, fence, holder } = lease;
-      out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));
-      remark(`holds ${keys.map(printableKey).join(", ")} with fence ${fence}`);
-      await waitForEnd(lease, stop.signal, maxMs);
-      return release(lease, values.json ? (text) => out.line(text) : undefined, { remark, complain });
-    });
+    await using locker = openLocker(lockerOptions);
+    const { owner, shared } = values;
+    const options = { ttlMs, waitMs, owner, shared, autoExtend: true, signal: stop.signal };
+    const acquiring = locker.acquire(keys, options);
+    const lease = await reportingWait(acquiring, { locker, keys, waitMs, out, isQuiet: values.quiet });
+    lease.assertHeld();
+    const { key, fence, holder } = lease;
+    out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));
+    remark(`holds ${keys.map(printableKey).join(", ")} with fence ${fence}`);
+    await waitForEnd(lease, stop.signal, maxMs);
+    return await release(lease, values.json ? (text) => out.line(text) : undefined, { remark, complain });
   } catch (error) {
     if (!stop.signal.aborted) throw error;
     remark("interrupted before the lock was acquired");

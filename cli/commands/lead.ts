@@ -12,7 +12,7 @@ import {
   NODE_FLAGS,
   parsedFlags,
   requireCommand,
-  withLocker,
+  openLocker,
 } from "../flags.ts";
 import { planJob } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
@@ -76,7 +76,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   if (others.length > 0) throw new UsageError("an election has one key: give --key once");
   const [program, ...programArgs] = requireCommand(positionals, command);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { flags: nodeFlags, graceMs, ttlMs, limits, notice } = planJob(values, grace);
+  const { options, graceMs, ttlMs, notice } = planJob(values, grace);
   const { remark, complain } = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
@@ -110,7 +110,8 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(nodeFlags, work, limits);
+  await using locker = openLocker(options);
+  return await work(locker);
 }
 
 const PAUSE_MS = 500;

@@ -15,7 +15,7 @@ import {
   NODE_FLAGS,
   parsedFlags,
   requireCommand,
-  withLocker,
+  openLocker,
 } from "../flags.ts";
 import { planJob } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
@@ -116,7 +116,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
   const periodMs = periodMsIn(values["once-per"], values.key, flags);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { flags: nodeFlags, limits, notice, ...times } = planJob(values, grace, TTL_MS);
+  const { options: lockerOptions, notice, ...times } = planJob(values, grace, TTL_MS);
   const { remark, complain } = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
@@ -155,7 +155,8 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(nodeFlags, work, limits, { callKinds });
+  await using locker = openLocker(lockerOptions, { callKinds });
+  return await work(locker);
 }
 
 /** The command has no signal. So its lease stays in doubt, with the command paused, where another would be lost (K13). */

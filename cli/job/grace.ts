@@ -35,20 +35,28 @@ const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS_PER_TTL = 10;
 
-/** The plan for a command line, and the flags for its locker. A command that must get its --grace relies on all of its --ttl. */
+/** The plan for a command line, and the options of its locker. A command that must get its --grace relies on all of its --ttl. */
 export function planJob(
-  given: NodeFlags,
+  flags: NodeFlags,
   wanted: WantedGrace,
   defaultTtlMs?: number,
-): GracePlan & { readonly flags: NodeFlags } {
-  const { flags, longTtlMs } = wanted.isExplicit ? { flags: given } : splitLongTtl(given);
-  const plan = planGrace(lockerOptions(flags), wanted, defaultTtlMs && (longTtlMs ?? defaultTtlMs));
-  if (longTtlMs === undefined || plan.ttlMs === longTtlMs) return { ...plan, flags };
-  const notice = `--ttl ${given.ttl} is beyond the quarantine, so the ttl is ${formatDuration(plan.ttlMs)}: raise quarantineTtlMs in all clients`;
-  return { ...plan, flags, notice };
+): Omit<GracePlan, "limits"> & { readonly options: LockerOptions } {
+  const { options, longTtlMs } = wanted.isExplicit ? { options: lockerOptions(flags) } : splitLongTtl(flags);
+  const { limits, ...plan } = planGrace(options, wanted, defaultTtlMs);
+  const job = { ...plan, options: { ...options, ...limits } };
+  if (longTtlMs === undefined) return job;
+  if (canPause(defaultTtlMs, process.platform)) return { ...job, ttlMs: longTtlMs };
+  const remedy = "raise quarantineTtlMs, and any maxTtlMs, in all clients";
+  const notice = `--ttl ${flags.ttl} is beyond the quarantine, so the ttl is ${formatDuration(plan.ttlMs)}: ${remedy}`;
+  return { ...job, notice };
 }
 
-/** `defaultTtlMs` applies if the options have no ttl. A command that has one is paused in doubt, except on Windows, which can't do that. */
+/** A command with a default ttl of its own is paused in doubt, except on Windows, which can't do that. */
+function canPause(defaultTtlMs: number | undefined, platform: NodeJS.Platform): boolean {
+  return defaultTtlMs !== undefined && platform !== "win32";
+}
+
+/** `defaultTtlMs` applies if the options have no ttl. */
 export function planGrace(
   options: LockerOptions,
   wanted: WantedGrace,
@@ -62,7 +70,7 @@ export function planGrace(
   if (isBounded(options, settings)) return withinQuarantine(wanted, askedTtlMs, idealTtlMs, settings);
   if (settings.restartGuard === "trust" || wanted.isExplicit)
     return { ...ideal, limits: limitsFor(idealTtlMs, settings) };
-  if (defaultTtlMs !== undefined && platform !== "win32") return { ...ideal, ttlMs: askedTtlMs };
+  if (canPause(defaultTtlMs, platform)) return ideal;
   // The default grace period gives way to the outage.
   const { ttlMs } = settings;
   const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - OUTAGE_FRACTION * ttlMs);

@@ -156,7 +156,7 @@ export class Job {
       },
       allow: (deadlines) => watchdog.allow(deadlines),
     });
-    const wasStopped = this.#forwardSignals(processes, termination, canary);
+    const wasStopped = this.#forwardSignals(processes, termination, canary, keeper);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
     pauses.pause = () => processes.sendToAll(this.#hasOwnGroup ? "SIGSTOP" : "SIGTSTP");
     pauses.resume = () =>
@@ -197,6 +197,7 @@ export class Job {
     processes: JobProcesses,
     termination: Termination,
     canary: Guards["canary"],
+    keeper: LockKeeper,
   ): () => boolean {
     let wasStopped = false;
     const { signals, onSignal } = this.#options;
@@ -211,7 +212,9 @@ export class Job {
     signals.handler = (sent) => {
       onSignal?.(sent, termination.hasBegun);
       if (isStop(sent)) wasStopped = true;
-      if (isStop(sent) && canary !== undefined) canary.ask(sent, (wentToAll) => forward(sent, wentToAll));
+      if (isStop(sent) && keeper.isPaused) keeper.kill(`${sent} came while the command was paused`);
+      else if (isStop(sent) && canary !== undefined)
+        canary.ask(sent, (wentToAll) => forward(sent, wentToAll));
       else forward(sent, false);
     };
     return () => wasStopped;

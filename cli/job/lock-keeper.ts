@@ -36,6 +36,7 @@ export interface KeeperOptions {
 
 /** The polling interval, which bounds how late a suspension of this process is noticed. */
 const POLL_MS = 250;
+const TIME_LIMIT = "the command has reached its time limit (--max)";
 const NOT_VOUCHED =
   "the server is back after a restart, flush or failover, but so late that another client may have had the key. " +
   "To outlast that, raise quarantineTtlMs in all clients";
@@ -96,6 +97,13 @@ export class LockKeeper {
     clearTimeout(this.#extendTimer);
   }
 
+  /** A paused command may not run, so this is the only way to end it. */
+  kill(why: string): void {
+    if (this.#isStopped) return;
+    this.stop();
+    this.#control.kill(why);
+  }
+
   /** The time until --max is reached. */
   get #allowedMs(): number {
     const { maxMs = Infinity } = this.#options;
@@ -109,13 +117,12 @@ export class LockKeeper {
     const loss = controlOf(this.#lease).loss();
     const { leftMs: lastsMs, runsMs } = deadlinesOf(this.#lease, this.#options.ttlMs);
     const leftMs = Math.min(lastsMs, this.#killAt - performance.now());
-    if (loss !== undefined || leftMs <= 0) {
-      this.stop();
-      return this.#control.kill(loss === undefined ? this.#describeExpiry(leftMs) : messageOf(loss));
-    }
+    if (loss !== undefined) return this.kill(messageOf(loss));
+    if (leftMs <= 0) return this.kill(this.#describeExpiry(leftMs));
     this.#control.allow({ leftMs, runsMs });
     const isPaused = runsMs !== undefined && runsMs <= 0;
     if (isPaused !== this.isPaused) this.#control.pause((this.isPaused = isPaused));
+    if (isPaused && this.#allowedMs <= 0) return this.kill(TIME_LIMIT);
     const nextMs = isPaused ? leftMs : Math.min(runsMs ?? Infinity, this.#terminateIfDue(leftMs));
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
     this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
@@ -127,9 +134,7 @@ export class LockKeeper {
     const allowedMs = this.#allowedMs;
     if (!this.#isTerminating && (leftMs <= graceMs || allowedMs <= 0)) {
       this.#isTerminating = true;
-      this.#control.terminate(
-        allowedMs <= 0 ? "the command has reached its time limit (--max)" : this.#describeExpiry(leftMs),
-      );
+      this.#control.terminate(allowedMs <= 0 ? TIME_LIMIT : this.#describeExpiry(leftMs));
     }
     return this.#isTerminating ? leftMs : Math.min(leftMs - graceMs, allowedMs);
   }
@@ -157,7 +162,8 @@ export class LockKeeper {
       this.#lastFailure = "";
     } catch (error) {
       const { isInDoubt, lock } = controlOf(this.#lease);
-      this.#lastFailure = `: ${isInDoubt && lock.failure?.won === true ? NOT_VOUCHED : messageOf(error)}`;
+      if (isInDoubt && lock.failure?.won === true) return this.kill(NOT_VOUCHED);
+      this.#lastFailure = `: ${messageOf(error)}`;
       if (hasLostItsQuorum(error))
         this.#killAt = Math.min(this.#killAt, performance.now() + this.#options.graceMs);
     }

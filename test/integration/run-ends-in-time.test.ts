@@ -343,6 +343,26 @@ test("run pauses its command and lets it go on while its watchdog is out of acti
   expect((await cli.end()).code).toBe(128 + 15);
 });
 
+test.concurrent.each([
+  ["the server returns empty", "so late that another client may have had the key"],
+  ["SIGTERM comes", "SIGTERM came while the command was paused"],
+  ["--max has passed", "(--max)"],
+])("with --ttl 1h, run ends its paused command when %s (E6)", async (event, words) => {
+  const cluster = await startFleet(1);
+  cleanUp(() => cluster.stop());
+  const [node] = cluster.nodes;
+  const max = event.startsWith("--max") ? ["--max", "15s"] : [];
+  const flags = ["--key", "job", "--ttl", "1h", ...max, "--nodes", ...cluster.urls];
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+  await waitFor(() => cli.out !== "", { what: "the command runs" });
+  await node?.kill();
+  await waitFor(() => /pausing sh|--max/.test(cli.err), { what: "the command is paused" });
+  if (event.startsWith("SIGTERM")) cli.child.kill("SIGTERM");
+  if (event.endsWith("empty")) await node?.start();
+  expect(await cli.end()).toMatchObject({ code: 74, err: expect.stringContaining(words) });
+  if (event.endsWith("empty")) expect(await node?.cli("EXISTS", "job")).toBe(0);
+});
+
 test.concurrent("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
   await using cluster = await startCluster(3, { aof: true });
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });

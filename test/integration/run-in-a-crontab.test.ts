@@ -111,6 +111,18 @@ test.each([
 });
 
 test.each([
+  ["run", "--key", "piped", "--", "true"],
+  ["lead", "--key", "piped", "--", "true"],
+  ["hold", "piped", "--max", "1ms"],
+])("%s reads a config file that is a pipe", async (command, ...args) => {
+  const config = JSON.stringify({ mode: "single", nodes: cluster.urls });
+  const script = `"$1" "$2" "$3" --config <(echo '${config}') "\${@:4}"`;
+  const words = [process.execPath, CLI_MAIN, command, "--ttl", "1m", ...args];
+  const { stderr } = await promisify(execFile)("bash", ["-c", script, "sh", ...words]);
+  expect(stderr).toContain("holds piped");
+});
+
+test.each([
   [["week"], 'must be minute, hour, day or a duration from 1s to 8784h, got "week"'],
   [["500ms"], "from 1s to 8784h"],
   [["day", "--wait", "1s"], "cannot be combined with --wait"],

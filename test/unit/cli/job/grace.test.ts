@@ -153,8 +153,9 @@ test("--ttl raises the configured limits that it exceeds", () => {
 test.each(["single", "cluster"])("in %s mode, a long --ttl lengthens no quarantine (K13)", (mode) => {
   const grace = { graceMs: 5_000, isExplicit: false };
   const planOf = (ttl: string, defaultTtlMs?: number) => {
-    const { flags, limits, ttlMs, notice } = planJob({ nodes: "redis://a", mode, ttl }, grace, defaultTtlMs);
-    const { quarantineTtlMs } = resolveOptions({ ...lockerOptions(flags), ...limits });
+    const { options, ttlMs, notice } = planJob({ nodes: "redis://a", mode, ttl }, grace, defaultTtlMs);
+    const { quarantineTtlMs } = resolveOptions(options);
+    checkTtl(resolveOptions(options), ttlMs);
     return { quarantineTtlMs, ttlMs, notice };
   };
   expect(planOf("1h", 21_000)).toEqual({ quarantineTtlMs: 10_000, ttlMs: 3_600_000 });
@@ -164,10 +165,14 @@ test.each(["single", "cluster"])("in %s mode, a long --ttl lengthens no quaranti
   expect(planOf("1m")).toEqual({
     quarantineTtlMs: 10_000,
     ttlMs: 10_000,
-    notice: "--ttl 1m is beyond the quarantine, so the ttl is 10.0 s: raise quarantineTtlMs in all clients",
+    notice:
+      "--ttl 1m is beyond the quarantine, so the ttl is 10.0 s: raise quarantineTtlMs, and any maxTtlMs, in all clients",
   });
-  vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "60000");
   onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
+  expect(planOf("1h", 21_000)).toEqual({ quarantineTtlMs: 20_000, ttlMs: 3_600_000 });
+  vi.stubEnv("HOLDFAST_MAX_TTL_MS", "60000");
+  vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "60000");
   for (const defaultTtlMs of [21_000, undefined])
     expect(planOf("1m", defaultTtlMs)).toEqual({ quarantineTtlMs: 60_000, ttlMs: 60_000 });
 });
@@ -177,11 +182,11 @@ test("a command relies on all of its --ttl on a quorum, or if it must get its --
     ["quorum", false],
     ["single", true],
   ] as const) {
-    const { flags, ttlMs } = planJob(
+    const { options, ttlMs } = planJob(
       { nodes: "redis://a", mode, ttl: "1m" },
       { graceMs: 5_000, isExplicit },
       21_000,
     );
-    expect([ttlMs, resolveOptions(lockerOptions(flags)).horizonMs]).toEqual([60_000, 60_000]);
+    expect([ttlMs, resolveOptions(options).horizonMs]).toEqual([60_000, 60_000]);
   }
 });
