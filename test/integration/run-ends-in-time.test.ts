@@ -8,6 +8,7 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
+import { killMarginMs } from "../../cli/job/grace.ts";
 import { createLocker } from "../../src/index.ts";
 import { proxied, startProxy } from "../../lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
@@ -357,6 +358,8 @@ test.concurrent.each([
   await waitFor(() => cli.out !== "", { what: "the command runs" });
   await node?.kill();
   await waitFor(() => /pausing sh|--max/.test(cli.err), { what: "the command is paused" });
+  // The lease is valid for one more margin, and a server that is back by then lets the command go on.
+  await sleep(2 * killMarginMs(10_000));
   if (event.startsWith("SIGTERM")) cli.child.kill("SIGTERM");
   if (event.endsWith("empty")) await node?.start();
   expect(await cli.end()).toMatchObject({ code: 74, err: expect.stringContaining(words) });
