@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * `npm run test:kubernetes [-- SERVERS]`: rolls and drains docs/kubernetes.yaml under the real controllers, and counts what that costs a
- * service. Then it repeats both with a PING probe, which must cost something.
+ * service. Then it repeats both with a PING probe, which must take several servers out at once. Whether that fails a call is chance.
  */
 import { spawnSync } from "node:child_process";
 import { monitorEventLoopDelay } from "node:perf_hooks";
@@ -24,6 +24,13 @@ const PATIENCE = { timeoutMs: 900_000, pollMs: 2_000 };
 interface Site {
   readonly plane: ControlPlane;
   readonly size: number;
+}
+
+interface Outcome {
+  /** Failed calls and lost leases. */
+  readonly cost: number;
+  /** The most servers that had no vote for the locker at one time. */
+  readonly mostOut: number;
 }
 
 const OPERATIONS = {
@@ -85,12 +92,11 @@ async function install({ plane, size }: Site, probe: readonly string[] | undefin
   await plane.kubectl(`scale statefulset holdfast --replicas=${size}`);
 }
 
-/** Resolves to the number of failed calls and lost leases. */
 async function trial(
   operation: keyof typeof OPERATIONS,
   size: number,
   probe?: readonly string[],
-): Promise<number> {
+): Promise<Outcome> {
   await using plane = new ControlPlane();
   const site = { plane, size };
   await plane.start();
@@ -114,6 +120,10 @@ async function trial(
   ];
   const delay = monitorEventLoopDelay({ resolution: 100 });
   delay.enable();
+  let mostOut = 0;
+  using _sampling = setInterval(() => {
+    mostOut = Math.max(mostOut, locker.nodes().filter(({ state }) => state !== "admitted").length);
+  }, 100);
   const began = performance.now();
   await OPERATIONS[operation](site);
   const seconds = Math.round((performance.now() - began) / 1_000);
@@ -130,12 +140,12 @@ async function trial(
   ];
   const kind = probe === undefined ? "the manifest's probe" : "a PING probe";
   console.log(
-    `${operation} of ${size} with ${kind}: ${seconds} s, ${failed.length} failed calls, ${lost.length} of 4 leases lost`,
+    `${operation} of ${size} with ${kind}: ${seconds} s, ${mostOut} out at once, ${failed.length} failed calls, ${lost.length} of 4 leases lost`,
   );
   // A stalled machine also costs leases. It excuses none, but shows where to look.
   console.log(`  the clients' longest pause: ${(delay.max / 1e9).toFixed(1)} s`);
   if (probe === undefined) for (const text of new Set([...failed, ...lost])) console.log(`  ${text}`);
-  return failed.length + lost.length;
+  return { cost: failed.length + lost.length, mostOut };
 }
 
 async function main(size: number): Promise<number> {
@@ -151,10 +161,12 @@ async function main(size: number): Promise<number> {
   let isRight = true;
   for (const operation of ["rollout", "drain"] as const) {
     const [own, ping] = await Promise.all([trial(operation, size), trial(operation, size, PING)]);
-    isRight &&= own === 0 && ping > 0;
+    isRight &&= own.cost === 0 && own.mostOut === 1 && ping.mostOut > 1;
   }
   console.log(
-    isRight ? "passed" : "FAILED: the manifest's probe must cost nothing, and a PING probe something",
+    isRight
+      ? "passed"
+      : "FAILED: the manifest's probe must cost nothing and take out one server at a time, and a PING probe several",
   );
   return isRight ? 0 : 1;
 }
