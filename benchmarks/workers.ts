@@ -18,7 +18,9 @@ export function startWorkers<M extends Methods>(
 ) {
   const script = builtScript(`./${benchmark}/worker.ts`, import.meta.url);
   const all = names.map((name) => spawnClient(script, [name, String(instances), ...urls]));
-  const stop = async () => void (await Promise.all(all.map((worker) => worker.kill())));
+  const stop = async () => {
+    await Promise.all(all.map((worker) => worker.kill()));
+  };
   return Object.assign(all as unknown as Worker<M>[], { [Symbol.asyncDispose]: stop });
 }
 

@@ -45,6 +45,6 @@ if (cluster.isPrimary) {
   await go;
   const prices = await Promise.all(Array.from({ length: 250 }, () => priceOf("shoe")));
   process.send?.(prices.filter((price) => price === prices[0]).length);
-  process.disconnect();
+  process.disconnect?.();
 }
 await Promise.all([locker.close(), cache.quit()]);

@@ -41,5 +41,5 @@ if (process.send === undefined) {
   );
   console.log(`the next call: ${await handler({ invoice: 42 })}`);
   await locker.close();
-  process.disconnect();
+  process.disconnect?.();
 }

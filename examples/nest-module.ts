@@ -60,6 +60,6 @@ if (cluster.isPrimary) {
   console.log(`${leases} leases, ${times("charged")} charges, ${times("reminded")} reminder`);
 } else {
   process.send?.(await work());
-  process.disconnect();
+  process.disconnect?.();
 }
 await app.close();

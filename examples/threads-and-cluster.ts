@@ -31,7 +31,7 @@ else if (cluster.isPrimary) {
   await rm(join(file, ".."), { recursive: true });
 } else {
   await Promise.all([new Worker(self), new Worker(self)].map((thread) => once(thread, "exit")));
-  process.disconnect();
+  process.disconnect?.();
 }
 
 async function increment(): Promise<void> {

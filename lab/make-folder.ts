@@ -17,7 +17,7 @@ export function makeFolder(path: string): void {
   }
 }
 
-/** Throws ENOTDIR below a file, which `throwIfNoEntry: false` hides on Node 24. */
+/** Throws ENOTDIR below a file, which `throwIfNoEntry: false` hides. */
 function isFolder(path: string): boolean {
   try {
     return statSync(path).isDirectory();

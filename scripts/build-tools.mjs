@@ -1,5 +1,5 @@
 // `npm run build:tools`: compiles the demo, the benchmarks and the programs that tests start into build/, under their source
-// paths. Node 20 cannot run TypeScript. `npm run typecheck` checks the types.
+// paths. A bundle starts faster than its sources. `npm run typecheck` checks the types.
 //
 // vitest runs this before tests that start processes.
 

@@ -46,7 +46,7 @@ export async function bundle({
       if (/^(?:\.|@oxc-project\/runtime)/.test(id) || id === OUTPUT_URL || isAbsolute(id)) return false;
       return isBuiltin(id) || !(packages.includes(id) || /[/\\]node_modules[/\\]/.test(importer));
     },
-    transform: { target: "node20" },
+    transform: { target: "node26" },
     plugins: [
       ...plugins,
       // Unbundled output has generated modules in _virtual/.

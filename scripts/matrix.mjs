@@ -1,8 +1,8 @@
 // `npm run matrix`: runs the quick unit tests on each Node version, the contract suite on each combination of Node, ioredis and server,
-// and the client adapter tests on each Node and server. Node comes from `npx node@22`; nothing is installed permanently.
+// and the client adapter tests on each Node and server. Node comes from `npx node@26`; nothing is installed permanently.
 // Of the default servers one may be missing. It exits with 2 if a server that you name is missing, or if there is none.
 //
-//   --node 20,22,24     --ioredis 5,6     --server redis-server,valkey-server (names on PATH, paths, or folders of servers)
+//   --node 26,27     --ioredis 5,6     --server redis-server,valkey-server (names on PATH, paths, or folders of servers)
 //   --all               every test on every combination instead
 //   --others            leave out what `npm run test:all` covers: this Node, with ioredis 6 and the server that it finds
 
@@ -17,7 +17,7 @@ import { npm } from "./npm.mjs";
 
 const { values } = parseArgs({
   options: {
-    node: { type: "string", default: "20,22,24" },
+    node: { type: "string", default: "26" },
     ioredis: { type: "string", default: "5,6" },
     server: { type: "string" },
     all: { type: "boolean", default: false },
@@ -105,7 +105,7 @@ function isOwn(node) {
 /** @param {readonly Server[]} servers */
 function objectionTo(servers) {
   if (!/^\d[\d.]*(?:,\d[\d.]*)*$/.test(values.node))
-    return `--node needs versions, such as 20,22; got "${values.node}"`;
+    return `--node needs versions, such as 26,27; got "${values.node}"`;
   // Any other version would silently test ioredis 6.
   if (!/^[56](?:,[56])?$/.test(values.ioredis)) return `--ioredis needs 5, 6 or 5,6; got "${values.ioredis}"`;
   // The contract would pass for them.

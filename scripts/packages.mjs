@@ -59,11 +59,9 @@ export function withPackages(extent) {
 }
 
 export function checkNode() {
-  const { engines } = read("package.json");
-  const [, major, minor] = /(\d+)\.(\d+)/.exec(engines.node) ?? [];
-  const [ownMajor = 0, ownMinor = 0] = process.versions.node.split(".").map(Number);
-  if (ownMajor > Number(major) || (ownMajor === Number(major) && ownMinor >= Number(minor))) return;
-  throw new Stop(`Node ${major}.${minor} or newer is needed, and this is ${process.versions.node}.`);
+  const major = Number(read("package.json").engines.node.replace(">=", ""));
+  if (parseInt(process.versions.node) >= major) return;
+  throw new Stop(`Node ${major} or newer is needed, and this is ${process.versions.node}.`);
 }
 
 /**

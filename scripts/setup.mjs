@@ -18,7 +18,7 @@ const ADVICE =
     ? "Redis does not run on Windows: use WSL for the real servers."
     : "Install one (Debian, Ubuntu: sudo apt-get install redis-server; macOS: brew install redis), " +
       "or set HOLDFAST_REDIS_SERVER to the path of one, or run everything in a container " +
-      `(docker run --rm -v "$PWD":/src node:20 sh -c "cp -r /src /app && cd /app && npm ci && npm test").`;
+      `(docker run --rm -v "$PWD":/src node:26 sh -c "cp -r /src /app && cd /app && npm ci && npm test").`;
 
 const flag = /** @type {const} */ ({ type: "boolean", default: false });
 const { values: flags } = parseArgs({ options: { quiet: flag, optional: flag, demo: flag } });

@@ -35,7 +35,7 @@ export async function bundleThread(root) {
     resolve: { mainFields: ["module", "main"] },
     // `debug` tries to load it, and does without.
     external: ["supports-color"],
-    transform: { target: "node20" },
+    transform: { target: "node26" },
     // The thread starts no other.
     plugins: [withThreadCode("")],
   });

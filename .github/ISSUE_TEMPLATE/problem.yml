@@ -42,7 +42,7 @@ body:
     attributes:
       label: Versions
       description: Of holdfast, Node.js, ioredis (or the other client) and Redis or Valkey.
-      placeholder: holdfast 0.8.0, Node 22.11, ioredis 6.0.0, Redis 7.4
+      placeholder: holdfast 0.8.0, Node 26.15, ioredis 6.2.0, Redis 7.4
     validations:
       required: true
   - type: textarea

@@ -19,7 +19,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 20 # The oldest supported version.
+          node-version: 26
       - run: .ci/run
       - name: keep the histories of failed runs
         if: failure()
@@ -48,7 +48,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/tools
       - run: ${{ matrix.command }}
       - name: keep the histories of failed runs
@@ -71,7 +71,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       # Windows has no Redis: the demo is simulated there, and the contract is left out.
       - if: runner.os == 'macOS'
         run: brew install redis

@@ -35,7 +35,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - name: the last result, which stands while its inputs are unchanged
         uses: actions/cache@v6
         with:
@@ -64,7 +64,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - run: npm run soak
   recount-equivalent-mutants:
     runs-on: ubuntu-latest
@@ -75,5 +75,5 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - run: npm run mutants -- --ask kernel --recount

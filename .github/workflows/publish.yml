@@ -17,7 +17,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - run: .ci/run
       - run: .ci/tools
       - run: npm test -- --project integration --project chaos --project proofs

@@ -53,9 +53,7 @@ type ShardNodeHealth = NodeHealth & { readonly shard: string };
 
 /** Groups nodes by shard name. */
 export function groupByShard<T extends { readonly shard: string }>(nodes: readonly T[]): Map<string, T[]> {
-  const shards = new Map<string, T[]>();
-  for (const node of nodes) shards.set(node.shard, [...(shards.get(node.shard) ?? []), node]);
-  return shards;
+  return Map.groupBy(nodes, ({ shard }) => shard);
 }
 
 /** The verdict on a whole fleet as a sentence, including how many more nodes may fail. */

@@ -49,7 +49,9 @@ export function demoClient({ owner, openLocker, resource, now }: Surroundings): 
       }),
     states: () => Promise.resolve(locker.nodes().map(({ state }) => state)),
     write: () => resource.write({ op: owner, key: KEY, fence: lease?.fence ?? 0 }),
-    release: async () => void (await lease?.release()),
+    release: async () => {
+      await lease?.release();
+    },
     close: () => locker.close({ withinMs: 0 }),
   };
 }

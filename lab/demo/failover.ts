@@ -13,7 +13,9 @@ export async function runsThroughFailover(timeline: Timeline, servers: ReplicaSe
     throw new Error("the demo needs Sentinels and a replica");
   timeline.say("servers", "a primary with a replica, and three Sentinels");
   let extensions = 0;
-  const observer = ({ type }: HoldfastEvent): void => void (type === "extended" && extensions++);
+  const observer = ({ type }: HoldfastEvent): void => {
+    if (type === "extended") extensions++;
+  };
   const options = { mode: "single", nodes: [sentinels.options], observer } as const;
   await using locker = createLocker(options);
   await using contender = createLocker(options);

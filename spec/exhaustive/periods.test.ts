@@ -2,7 +2,7 @@
  * O1 and O2, for the real decision functions. The nodes are a lock with an end and a stored schedule, and a run takes no time.
  * Each claim holds for every combination of its times, or for seeded random ones.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import {
@@ -99,12 +99,12 @@ describe("each tick of one schedule has one run, however many machines call (O1,
   const onMachines = (ticks: readonly number[], lags: readonly number[]) =>
     ticks.flatMap((tick) => [0, ...lags].map((lag) => tick + lag));
 
-  test("if the ticks are at least 90% of a period apart, however they drift", () => {
+  test("if the ticks are at least 90% of a period apart, however they drift", async () => {
     const gaps = fc.array(fc.oneof(share(1 - EARLY, 1.1), share(1 - EARLY, 4)), {
       maxLength: 40,
       size: "max",
     });
-    fc.assert(
+    await fc.assert(
       fc.property(gaps, fc.array(share(0, LEAST_HOLD - 0.001)), (each, lags) => {
         const ticks = each.reduce((all, gap) => [...all, (all.at(-1) ?? 0) + gap + 1], [0]);
         expect(runsOf(onMachines(ticks, lags))).toEqual(ticks);
@@ -113,8 +113,8 @@ describe("each tick of one schedule has one run, however many machines call (O1,
     );
   });
 
-  test("if machines lag by up to 80% of a period, and each tick is up to 4% early or late", () => {
-    fc.assert(
+  test("if machines lag by up to 80% of a period, and each tick is up to 4% early or late", async () => {
+    await fc.assert(
       fc.property(
         fc.array(share(-0.04, 0.04), { minLength: 20 }),
         fc.array(share(0, 0.8)),
@@ -162,9 +162,9 @@ describe("timers out of phase have one run a period (O2)", () => {
     for (const count of range(100)) expectOneEach(runsOf(timers(even(count + 1))));
   });
 
-  test("any phases", () => {
+  test("any phases", async () => {
     const phases = fc.array(share(0, 0.999), { minLength: 1, maxLength: 40, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(phases, (each) => expectOneEach(runsOf(timers(each)))),
       RUNS,
     );

@@ -58,7 +58,9 @@ class World {
 
   private constructor(seed: string) {
     this.simulation = new Simulation({ seed, nodes: 5 });
-    this.simulation.warn = (code, message) => void (code === "HOLDFAST_NODES" && this.warnings.push(message));
+    this.simulation.warn = (code, message) => {
+      if (code === "HOLDFAST_NODES") this.warnings.push(message);
+    };
   }
 
   join(name: string, knows: List, options: SimLockerOptions = {}): Client {

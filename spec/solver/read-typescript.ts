@@ -103,7 +103,9 @@ function expressionOf(node: ts.Node): Expression {
 /** Only patterns look into it. */
 function otherOf(node: ts.Node): Expression {
   const parts: ts.Node[] = [];
-  node.forEachChild((child) => void (ts.isExpression(child) && parts.push(child)));
+  node.forEachChild((child) => {
+    if (ts.isExpression(child)) parts.push(child);
+  });
   return nodeOf(node, "other", parts, parts.length > 0 ? ts.SyntaxKind[node.kind] : node.getText());
 }
 

@@ -124,7 +124,7 @@ export function callKindsOf(settings: Settings, clock: Clock): CallKinds {
 
 const NO_KEYS = new LockKeys([], NO_OPTIONS, { keyPrefix: "" });
 
-/** Lists every field: a spread takes 0.1 µs, but 15 µs if it adds one (Node 20). */
+/** Lists every field, so that all calls have one shape. */
 function callTemplate(options: UsingOptions, terms: CallTerms, settings: Settings): AcquireCall {
   if (options.within !== undefined && !terms.runsBody)
     throw new ConfigError(

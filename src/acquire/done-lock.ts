@@ -94,7 +94,10 @@ export class DoneLock {
     const { background, closing, protocol } = this.#parts;
     while (!this.#isOver) {
       const outcome = await protocol.attempt(this.#acquisition.call);
-      if (outcome.kind === "granted") return void (await this.store(outcome.lock));
+      if (outcome.kind === "granted") {
+        await this.store(outcome.lock);
+        return;
+      }
       const isOwn = outcome.blocker === old.holder;
       if (outcome.showsHolder && !isOwn) return;
       const freeInMs = (isOwn ? outcome.freeInMs : undefined) ?? RETAKE_RETRY_MS;

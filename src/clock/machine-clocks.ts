@@ -40,7 +40,7 @@ function alarm(delayMs: number, ring: () => void): Alarm {
   return {
     cancel: () => clearTimeout(timeout as NodeJS.Timeout),
     hold: (isNeeded) => {
-      if (typeof timeout === "object") void (isNeeded ? timeout.ref?.() : timeout.unref?.());
+      if (typeof timeout === "object") timeout[isNeeded ? "ref" : "unref"]?.();
     },
   };
 }

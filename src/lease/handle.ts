@@ -42,8 +42,7 @@ export class Handle {
    */
   signalOf(source: AbortSignal): AbortSignal {
     // Older versions of jsdom lack `any`. The lease then renews until its release.
-    const signal =
-      "any" in AbortSignal ? updatedBy(AbortSignal.any([source]), () => void source.aborted) : source;
+    const signal = "any" in AbortSignal ? updatedBy(AbortSignal.any([source]), () => source.aborted) : source;
     boxes.set(signal, this.#box.deref());
     this.#signal = new WeakRef(signal);
     return signal;

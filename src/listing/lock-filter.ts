@@ -27,6 +27,6 @@ export function readersOwnedBy({ readers }: Pick<LockView, "readers">, owner: st
 }
 
 function matchesGlob(pattern: string, text: string): boolean {
-  const parts = pattern.split("*").map((part) => part.replace(/[.*+?^${}()|[\]\\]/g, "\\$&"));
+  const parts = pattern.split("*").map((part) => RegExp.escape(part));
   return new RegExp(`^${parts.join(".*")}$`, "s").test(text);
 }

@@ -4,6 +4,8 @@
  * The async context proves that a body started the current code, but not that it awaits it: queues, event emitters and batch loaders run
  * unrelated tasks in one context. That is why re-entry by context is opt-in (`reentrant`).
  */
+import { AsyncLocalStorage } from "node:async_hooks";
+
 import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
@@ -14,7 +16,6 @@ import type { Work } from "../lease/terms.ts";
 import { isShared } from "../node/format/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
-import { BodyContext } from "./body-context.ts";
 import { checkBody, workIn } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shards } from "./shards.ts";
@@ -30,8 +31,8 @@ interface Scope {
   outer: Scope | undefined;
 }
 
-/** Shared by all lockers: before Node 24, every promise copies every storage. With 200 storages, a lease cost 30 ms of CPU. */
-const contexts = new BodyContext<Scope>();
+/** Shared by all lockers, so that messages can name the enclosing leases of any of them. */
+const contexts = new AsyncLocalStorage<Scope>();
 
 /** What follows a body: a release that it waits for, one that it only writes (K5), or none, since an outer `using` owns the lease. */
 export type Ending = "confirmed" | "written" | "nested";
@@ -60,10 +61,10 @@ export async function workUnder<T, Held extends Lease>(
   const isNested = ending === "nested";
   if (isNested) (control.nestedBodies ??= new OpenCalls()).begin();
   if (control.isInDoubt) await control.resolveDoubt();
-  const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.store) };
+  const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.getStore()) };
   let outcome: Outcome<T>;
   try {
-    const value = await contexts.begin(scope, () => start(body, lease, control, isNested));
+    const value = await contexts.run(scope, () => start(body, lease, control, isNested));
     const work = workIn(value, lease, isNested);
     if (work !== undefined) await work;
     outcome = { value };
@@ -71,7 +72,6 @@ export async function workUnder<T, Held extends Lease>(
     outcome = { error };
   }
   scope.lease = undefined;
-  contexts.end();
   if (control.isInDoubt) await control.resolveDoubt();
   if (isNested) return resultOrThrow(outcome, endNested(control));
   // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
@@ -169,7 +169,8 @@ export function leasesAround(): readonly Lease[] {
 
 function enclosingScopes(): readonly Scope[] {
   const scopes: Scope[] = [];
-  for (let scope = liveScope(contexts.store); scope !== undefined; scope = scope.outer) scopes.push(scope);
+  for (let scope = liveScope(contexts.getStore()); scope !== undefined; scope = scope.outer)
+    scopes.push(scope);
   return scopes;
 }
 

@@ -47,7 +47,7 @@ export function debugObserver(variable: string | undefined): Observer | undefine
 
 const STDERR = 2;
 
-/** Avoids `process.stderr`, where several writes to a closed pipe end the process (Node 20). */
+/** Avoids `process.stderr`, where several writes to a closed pipe end the process. */
 function toStderr(line: string): void {
   try {
     writeSync(STDERR, `${wallTime()} ${line}\n`);

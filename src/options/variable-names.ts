@@ -60,7 +60,7 @@ export function checkNames(env: Variables): string[] {
   return faults.map(({ message }) => message);
 }
 
-/** Node 20's `--env-file` makes a byte-order mark, indentation and the lines above part of a name. */
+/** Node's `--env-file` makes a byte-order mark part of a name, and other loaders indentation or the lines above. */
 function faultsOfName(given: string): Fault[] {
   return given.split("\n").flatMap((line) => {
     const name = NAME_IN_LINE.exec(line)?.[1] ?? "";

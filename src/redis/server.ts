@@ -64,7 +64,9 @@ export class Server {
     this.#dialledIdentity = identity;
     this.#clock = clock;
     this.limit = createLimit(clock);
-    const skipBackoff = () => void (this.connection.isReady || this.connection.open());
+    const skipBackoff = () => {
+      if (!this.connection.isReady) this.connection.open();
+    };
     const sentinels =
       dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock, skipBackoff);
     const leave = (runId: string, reason: string) => runId === this.#runId && this.connection.break(reason);

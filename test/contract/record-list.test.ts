@@ -1,5 +1,5 @@
 /** N11: makes the same random calls on a real and a simulated server, and checks their lists of records. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
@@ -64,7 +64,7 @@ test("the list of records names every key that has one, and its tally counts the
   clock?.freeze();
   let forgotten = 0;
 
-  const property = fc.asyncProperty(steps, async (all) => {
+  const property = fc.property(steps, async (all) => {
     const state = new LuaNode(serverOf(IDS));
     state.admit(admissionOf(IDS, { tauUs: START_US }), TERMS, START_US);
     const terms = { ...TERMS, incarnation: state.marker!.incarnation };

@@ -4,7 +4,7 @@
  * clock is frozen between requests, so expiries are exact. Some requests run at maxmemory, or with too few replicas.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
@@ -131,7 +131,7 @@ describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
     const replies = EVERY_REPLY.filter((kind) => checksReplicas || !kind.startsWith("everything refused"));
     const isReached = () => replies.every((kind) => seen.has(kind));
     const property = (seed: number) =>
-      fc.asyncProperty(
+      fc.property(
         fc
           .tuple(opening(), fc.array(step(), { minLength: 5, maxLength: 40 }))
           .map(([first, rest]) => [...first, ...rest]),
@@ -364,7 +364,7 @@ describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
     });
     const pauseMs = fc.constantFrom(0, 1, 100, USUAL_TTL_MS, USUAL_TTL_MS + 1);
     const batches = fc.array(fc.tuple(pauseMs, fc.array(request, { minLength: 1, maxLength: 5 })));
-    const property = fc.asyncProperty(batches, async (all) => {
+    const property = fc.property(batches, async (all) => {
       const start = await startAnew();
       const terms = { ...start.terms, lingerMs: 3_000 };
       known = parseMarker(await redis.get(MARKER_KEY));
@@ -407,7 +407,7 @@ describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
       pauseMs: fc.constantFrom(1, 1, 1, 1, 1, 1, 63, 64, USUAL_TTL_MS),
     });
     let [reservations, openTimes] = [0, 0];
-    const property = fc.asyncProperty(fc.array(request, { minLength: 30, maxLength: 40 }), async (all) => {
+    const property = fc.property(fc.array(request, { minLength: 30, maxLength: 40 }), async (all) => {
       const start = await startAnew();
       const terms = { ...start.terms, lingerMs: 3_000 };
       known = parseMarker(await redis.get(MARKER_KEY));

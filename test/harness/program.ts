@@ -69,7 +69,7 @@ const TSC = join(root, "node_modules", ".bin", "tsc");
 export async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, text] of Object.entries(modules)) {
     const { code, errors } = await transform(`${name}.mts`, importFromBuild(text), {
-      target: "es2023",
+      target: "node26",
       decorator: { legacy: true },
     });
     if (errors.length > 0) throw new Error(errors.map(({ message }) => message).join("\n"));

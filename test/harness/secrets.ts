@@ -1,5 +1,5 @@
 /** Generated secrets in the forms that connection settings take. Every host is a closed port of this machine. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export interface ValueWithSecret {
   readonly value: string;

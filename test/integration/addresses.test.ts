@@ -6,8 +6,8 @@ import { createServer as createTlsServer } from "node:tls";
 import { Redis, type RedisOptions } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import { Redis as Valkey } from "iovalkey";
-import { createClient } from "redis";
-import { createClient as createClient6 } from "redis6";
+import { createClient as createClient6 } from "redis";
+import { createClient } from "redis5";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";

@@ -119,7 +119,7 @@ inEachMode(
       const waited = inRequest("waited", async () => (await locker.acquire(key)).release());
       await waitFor(() => holder.waiters > 0, { what: "the request waits" });
       await holder.release();
-      await Promise.all([untilCollected(first), untilCollected(await waited)]);
+      await Promise.all([untilCollected(first), waited.then(untilCollected)]);
       // In use to the end.
       await waitFor(async () => (await locker.tryAcquire(key)) !== undefined, { what: "the locker lives" });
     });

@@ -5,8 +5,8 @@ import { setImmediate as yieldOnce } from "node:timers/promises";
 
 import { GlideClient } from "@valkey/valkey-glide";
 import { Redis as Valkey } from "iovalkey";
-import { createClient } from "redis";
-import { createClient as createClient6 } from "redis6";
+import { createClient as createClient6 } from "redis";
+import { createClient } from "redis5";
 import { expect, test } from "vitest";
 
 import { MachineClocks } from "../../src/clock/machine-clocks.ts";

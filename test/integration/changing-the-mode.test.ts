@@ -33,7 +33,9 @@ function optionsOf(nodes: readonly string[], more: object = {}): holdfast.Locker
 /** A locker with its own warnings: a process prints each only once. */
 function client(nodes: readonly string[], more: object = {}) {
   const warnings: string[] = [];
-  const warn = (code: string, message: string) => void (code === "HOLDFAST_NODES" && warnings.push(message));
+  const warn = (code: string, message: string) => {
+    if (code === "HOLDFAST_NODES") warnings.push(message);
+  };
   const locker = new Locker(optionsOf(nodes, more), { ...machine, warn });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return { locker, warnings };

@@ -4,8 +4,8 @@ import { join } from "node:path";
 
 import { Redis as Valkey } from "iovalkey";
 import { Redis } from "ioredis";
-import { createClient } from "redis";
-import { createClient as createClient6 } from "redis6";
+import { createClient as createClient6 } from "redis";
+import { createClient } from "redis5";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";

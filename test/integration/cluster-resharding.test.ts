@@ -40,7 +40,9 @@ async function open(key: string) {
   await to.cli("CLUSTER", "SETSLOT", slot, "IMPORTING", String(await from.cli("CLUSTER", "MYID")));
   await from.cli("CLUSTER", "SETSLOT", slot, "MIGRATING", String(await to.cli("CLUSTER", "MYID")));
   const callOff = () => Promise.all([from, to].map((node) => node.cli("CLUSTER", "SETSLOT", slot, "STABLE")));
-  cleanUp(async () => void (await callOff()));
+  cleanUp(async () => {
+    await callOff();
+  });
   const names = {
     lock: key,
     record: `{${key}}:fence`,
@@ -216,7 +218,9 @@ test("a client ends the incarnation on a full server too", async () => {
   await client();
   const owner = await cluster.ownerOf(slotOf("full"));
   await owner?.cli("CONFIG", "SET", "maxmemory", "1");
-  cleanUp(async () => void (await owner?.cli("CONFIG", "SET", "maxmemory", "0")));
+  cleanUp(async () => {
+    await owner?.cli("CONFIG", "SET", "maxmemory", "0");
+  });
   await (await open("full")).ended();
 });
 

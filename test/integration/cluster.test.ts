@@ -1,8 +1,8 @@
 /** A real Redis Cluster under contention, while masters die, hang and fail over, and slots move. */
 import { Cluster, Redis } from "ioredis";
 import { Redis as Valkey } from "iovalkey";
-import { createClient, createCluster } from "redis";
-import * as redis6 from "redis6";
+import { createClient, createCluster } from "redis5";
+import * as redis6 from "redis";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
@@ -212,7 +212,9 @@ describe("cluster with restartGuard trust", () => {
     let extensions = 0;
     const mine = await client({
       ...options,
-      observer: ({ type }) => void (type === "extended" && extensions++),
+      observer: ({ type }) => {
+        if (type === "extended") extensions++;
+      },
     });
     const theirs = await client(options);
     const lease = await mine.acquire("a", { autoExtend: true });
@@ -422,9 +424,10 @@ describe("cluster with restartGuard trust", () => {
     const { message } = await failure(locker.acquire("a", { waitMs: 2_500 }));
     expect(message).toMatch(/WRONGPASS.*check the username and the password/);
     expect(message).not.toContain("waiting will not help");
+    const replica = await cluster.replicaOf(owner);
     const [outcome] = await Promise.all([
       locker.using("a", { waitMs: Infinity }, () => "granted"),
-      cluster.failOverTo(await cluster.replicaOf(owner)),
+      cluster.failOverTo(replica),
     ]);
     expect(outcome).toBe("granted");
   });

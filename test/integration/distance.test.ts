@@ -30,7 +30,9 @@ async function behind(roundTripsMs: readonly number[]): Promise<Proxy[]> {
     fleet.nodes.slice(0, roundTripsMs.length).map(({ port }) => startProxy(port)),
   );
   proxies.forEach((proxy, index) => proxy.delay((roundTripsMs[index] ?? 0) / 2));
-  onTestFinished(async () => void (await Promise.all(proxies.map((proxy) => proxy.close()))));
+  onTestFinished(async () => {
+    await Promise.all(proxies.map((proxy) => proxy.close()));
+  });
   return proxies;
 }
 

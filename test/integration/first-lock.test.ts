@@ -54,7 +54,9 @@ async function oneRoundTripTo(node: ServerNode): Promise<{ readonly url: string;
     let held = "";
     // The connection that only checks the address (G18) reads no marker. Its batch ends with the run id.
     let awaited = incarnation.split(":")[0] ?? "";
-    client.on("data", (bytes) => void (bytes.includes("holdfast:node") && (awaited = incarnation)));
+    client.on("data", (bytes) => {
+      if (bytes.includes("holdfast:node")) awaited = incarnation;
+    });
     let state: "first" | "later" | "open" = "first";
     const deliver = (next: typeof state): void => {
       client.write(held, "latin1");

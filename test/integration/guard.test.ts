@@ -409,7 +409,9 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     const node = nth(cluster, 0);
     node.clock?.step(HOUR_MS);
     const states: string[] = [];
-    const observer = (event: HoldfastEvent) => void (event.type === "node" && states.push(event.state));
+    const observer = (event: HoldfastEvent) => {
+      if (event.type === "node") states.push(event.state);
+    };
     const mine = single(node.url, { ttlMs: 1_000, nodeTimeoutMs: 900, observer });
     await waitFor(() => states.includes("quarantined"), { what: "the quarantine has begun" });
     node.clock?.step(-HOUR_MS);

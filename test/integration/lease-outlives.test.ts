@@ -189,7 +189,9 @@ describe.concurrent("a quorum's lease goes on with its fence, and no rival gets 
     [
       "all restart at once",
       3,
-      async (nodes) => void (await Promise.all(nodes.map((node) => node.restart()))),
+      async (nodes) => {
+        await Promise.all(nodes.map((node) => node.restart()));
+      },
     ],
     ["they restart in a row without their data", 3, inARow((node) => node.restartEmpty())],
     ["they restart in a row with their data", 5, inARow((node) => node.restart())],

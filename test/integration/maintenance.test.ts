@@ -75,9 +75,12 @@ function keepLocking(lock: () => Promise<unknown>): AsyncDisposable {
 /** One process of the service. */
 function startService(nodes: readonly string[]) {
   const alarms: string[] = [];
-  const warn = (code: string, message: string) => void (code === "HOLDFAST_NODES" && alarms.push(message));
-  const observer = (event: HoldfastEvent) =>
-    void (event.type === "mixed-options" && alarms.push(event.others));
+  const warn = (code: string, message: string) => {
+    if (code === "HOLDFAST_NODES") alarms.push(message);
+  };
+  const observer = (event: HoldfastEvent) => {
+    if (event.type === "mixed-options") alarms.push(event.others);
+  };
   const locker = new Locker({ mode: "quorum", nodes, observer, ...TIMES }, { ...machine, warn });
   const calls = keepLocking(() => locker.tryUsing("job", { signal: AbortSignal.timeout(1_000) }, () => {}));
   const exit = async (): Promise<void> => {

@@ -221,7 +221,9 @@ test("a process that is busy during every reading doesn't call its server too fa
     connectTimeoutMs: 30_000,
   } as const;
   let readings = 0;
-  const observer = ({ type }: { type: string }) => void (type === "node-clock" && readings++);
+  const observer = ({ type }: { type: string }) => {
+    if (type === "node-clock") readings++;
+  };
   await using locker = new Locker({ ...options, observer }, { ...machine, warn });
   await waitFor(() => readings >= 5, { what: "the first readings are done" });
   expect(locker.nodes()[0]?.detail).not.toContain("too far");

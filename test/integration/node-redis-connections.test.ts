@@ -1,6 +1,6 @@
 /** `holdfast/node-redis`: the options and the states in which node-redis 5 and 6 would lose or leak a connection. */
-import { createClient } from "redis";
-import { createClient as createClient6 } from "redis6";
+import { createClient as createClient6 } from "redis";
+import { createClient } from "redis5";
 import { expect, test } from "vitest";
 
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";

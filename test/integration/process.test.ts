@@ -64,7 +64,9 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
   test("a client with a slow clock measures the nodes' clock rate, reports it and expires leases by it", async () => {
     const cluster = await fastServers(3);
     const rates: number[] = [];
-    const heard = (event: HoldfastEvent) => void (event.type === "clock-rate" && rates.push(event.rate));
+    const heard = (event: HoldfastEvent) => {
+      if (event.type === "clock-rate") rates.push(event.rate);
+    };
     // Only the measured rate can cover the slew here; margin and allowance are too small.
     const terms = { mode: "quorum", nodes: cluster.urls, ttlMs: 3_000, waitMs: 60_000 } as const;
     const options = { ...terms, clockWindowMs: 10, driftFactor: 0.01 };

@@ -20,7 +20,9 @@ test("a quiet locker does not renew its list of nodes when a server dies", async
     ...PATIENT,
     mode: "quorum",
     nodes: cluster.urls,
-    observer: (event) => void (event.type === "node" && states.push(event.state)),
+    observer: (event) => {
+      if (event.type === "node") states.push(event.state);
+    },
   });
   onTestFinished(() => locker.close({ withinMs: 0 }));
   await locker.init();

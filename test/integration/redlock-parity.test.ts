@@ -42,8 +42,9 @@ function made(library: Library, cluster: Cluster, settings: Settings = {}): ours
 
 async function warningsDuring(work: () => Promise<unknown>): Promise<string[]> {
   const warnings: string[] = [];
-  const record = ({ message }: Error) =>
-    void (message.startsWith("holdfast/redlock") && warnings.push(message));
+  const record = ({ message }: Error) => {
+    if (message.startsWith("holdfast/redlock")) warnings.push(message);
+  };
   process.on("warning", record);
   cleanUp(() => process.off("warning", record));
   await work();

@@ -361,8 +361,9 @@ describe("cases that redlock gets wrong", () => {
   test("holdfast/redlock allows no second holder when a majority restarts empty", async () => {
     const cluster = await servers(3);
     const states = new Map<string, string>();
-    const observer = (event: HoldfastEvent) =>
-      void (event.type === "node" && states.set(event.node, event.state));
+    const observer = (event: HoldfastEvent) => {
+      if (event.type === "node") states.set(event.node, event.state);
+    };
     const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3, holdfast: { observer } })];
     // A live holder would put the lock back, and the servers would refuse for that reason.
     await (await mine.acquire(["a"], LONG_MS)).lease.detach();

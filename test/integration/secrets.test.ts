@@ -1,7 +1,7 @@
 /** Passwords work as typed into a URL, and appear in no message if a real server refuses them. */
 import { inspect } from "node:util";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
@@ -91,7 +91,7 @@ test("a secret in any form of argument appears in no output of the CLI", async (
     (value) => ["list", "--mode", value, ...nowhere],
     (value) => ["hold", "k", "--ttl", value, ...nowhere],
   );
-  const property = fc.asyncProperty(valuesWithSecret, commands, async (given, command) => {
+  const property = fc.property(valuesWithSecret, commands, async (given, command) => {
     const { out, err } = await runCli(command(given.value), { HOLDFAST_DEBUG: "1" });
     expect(leaksIn(out + err, given), out + err).toEqual([]);
   });

@@ -10,8 +10,8 @@ import { setImmediate } from "node:timers/promises";
 import { Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { Redis as Valkey } from "iovalkey";
-import { createClient } from "redis";
-import { createClient as createClient6 } from "redis6";
+import { createClient as createClient6 } from "redis";
+import { createClient } from "redis5";
 import { describe, expect, test } from "vitest";
 
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";

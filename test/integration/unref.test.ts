@@ -72,7 +72,9 @@ test("with unref, a local hand-over and a pending close() keep the process alive
 
 test("unref lets the process exit in cluster mode and with every client library", async () => {
   const [masters, single] = await Promise.all([startRedisCluster({ masters: 3 }), startFleet(1)]);
-  onTestFinished(async () => void (await Promise.all([masters.stop(), single.stop()])));
+  onTestFinished(async () => {
+    await Promise.all([masters.stop(), single.stop()]);
+  });
   const [url = ""] = single.urls;
   const outputs = [
     `{ mode: "cluster", nodes: ${JSON.stringify(masters.urls)} }`,

@@ -34,7 +34,9 @@ class SlowNetwork {
       const upstream = connect(port, "127.0.0.1");
       const link = { client, upstream, kept: undefined as Buffer[] | undefined };
       this.#links.push(link);
-      client.on("data", (data) => (link.kept === undefined ? upstream.write(data) : link.kept.push(data)));
+      client.on("data", (data: Buffer) =>
+        link.kept === undefined ? upstream.write(data) : link.kept.push(data),
+      );
       upstream.on("data", (data) => client.destroyed || client.write(data));
       for (const socket of [client, upstream]) socket.on("error", () => {});
       client.on("close", () => link.kept ?? upstream.destroy());

@@ -136,14 +136,7 @@ function checkVotes(facts, leases) {
  * @returns {Item[][]}
  */
 function groupBy(items, nameOf) {
-  /** @type {Map<string, Item[]>} */
-  const byName = new Map();
-  for (const item of items) {
-    const name = nameOf(item);
-    if (name === undefined) continue;
-    const group = byName.get(name) ?? [];
-    group.push(item);
-    byName.set(name, group);
-  }
+  const byName = Map.groupBy(items, nameOf);
+  byName.delete(undefined);
   return [...byName.values()];
 }

@@ -4,7 +4,7 @@
  *
  * @module-tag slow
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { extent, isWhole } from "../harness/extent.ts";
@@ -77,11 +77,11 @@ describe("deliberately wrong protocols", () => {
 describe("a node's transition table", () => {
   const proposals = [1, 2, 2, 3];
 
-  test("the model's transition table matches the scripts for any message sequence", () => {
+  test("the model's transition table matches the scripts for any message sequence", async () => {
     const table = tabulate(productionNode, proposals);
     const messages = messagesByColumn(proposals.length);
     const sequences = fc.array(fc.nat(messages.length - 1), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(sequences, (columns) => {
         const node = productionNode(proposals);
         let row = 0;

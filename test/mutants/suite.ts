@@ -169,7 +169,7 @@ async function bundleOf(files: readonly string[], sites: readonly Site[]): Promi
     platform: "node",
     external: /^(?![./]|.?@oxc-project)/,
     logLevel: "silent",
-    transform: { target: "node20" },
+    transform: { target: "node26" },
     plugins: [{ name: "mutants", resolveId: (id) => (id === entry ? id : null), load }],
   });
   const { output } = await made.generate({ format: "cjs", strict: true, codeSplitting: false });

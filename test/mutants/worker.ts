@@ -3,7 +3,6 @@
  * The process behind test-process.ts. It runs the tests of one file on fresh modules, in milliseconds. It has vitest's `expect`, but not
  * its runner. A test can open no socket and no file, and sees no real clock.
  */
-import * as hooks from "node:async_hooks";
 import { createRequire } from "node:module";
 import * as os from "node:os";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -169,23 +168,17 @@ function collector() {
 /** Nothing that the modules start outlives `close`, so it cannot fail the next job. */
 function sandbox(vitest: object, time: TestTime, isOn: (site: number) => boolean, mayTick: () => boolean) {
   const undo: (() => unknown)[] = [() => vi.restoreAllMocks()];
-  class AsyncLocalStorage extends hooks.AsyncLocalStorage<unknown> {
-    constructor() {
-      super();
-      // A storage that stays enabled slows down every later promise.
-      undo.push(() => this.disable());
-    }
-  }
   // A simulation catches what a switch throws, and runs on. It stops only if its clock gets no more ticks.
-  const nextTick = (tick: Body, ...args: unknown[]) => void (mayTick() && process.nextTick(tick, ...args));
+  const nextTick = (tick: Body, ...args: unknown[]) => {
+    if (mayTick()) process.nextTick(tick, ...args);
+  };
   const ownProcess: unknown = Object.assign(Object.create(process), { nextTick });
   const { timers, performance, uptime } = time;
   const globals = { process: ownProcess, performance, Date: time.Date, ...timers };
   const modules: Record<string, unknown> = {
     vitest,
     [INTERPRETER]: { isFailure, runScript: withSwitches(isOn) },
-    "fast-check": { ...fastCheck, __esModule: true },
-    "node:async_hooks": { ...hooks, AsyncLocalStorage },
+    "fast-check": fastCheck,
     "node:timers": timers,
     "node:timers/promises": { setImmediate: () => new Promise((resolve) => timers.setImmediate(resolve)) },
     "node:process": ownProcess,

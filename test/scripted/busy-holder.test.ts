@@ -191,7 +191,7 @@ test.each([
 ])("behind Sentinel, a lease of $ttlMs ms outlives steps of $stepMs ms", async ({ ttlMs, stepMs }) => {
   const simulation = new Simulation({ seed: "busy", nodes: 2 });
   simulation.network.distanceMs.set("busy", 5);
-  void new SimReplicaSet(simulation);
+  new SimReplicaSet(simulation);
   const knows = [SimReplicaSet.BY_SENTINEL];
   const { locker, process } = simulation.start("busy", {
     mode: "single",

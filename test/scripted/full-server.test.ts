@@ -9,7 +9,11 @@ async function quorum() {
   const events: string[] = [];
   const here = await world(
     "a",
-    { observer: (event) => void (event.type === "node" && events.push(event.state)) },
+    {
+      observer: (event) => {
+        if (event.type === "node") events.push(event.state);
+      },
+    },
     3,
   );
   const [{ simulation }, { locker }] = [here, client(here, 0)];

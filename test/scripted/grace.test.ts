@@ -140,7 +140,9 @@ describe.each([
       );
       const leases = await simulation.run(Promise.all(calls));
       const rounds = new Set<unknown>();
-      site.servers[0].executed = ({ request }) => void ("ttlMs" in request && rounds.add(request.ttlMs));
+      site.servers[0].executed = ({ request }) => {
+        if ("ttlMs" in request) rounds.add(request.ttlMs);
+      };
       await simulation.pass(30_000);
       expect([...rounds]).toEqual([10_000]);
       await simulation.pass(100_000);
@@ -266,7 +268,9 @@ describe.each([
     test("a body runs although the pause came right after its grant", async () => {
       const { site } = await holding();
       const bob: Client = site.start("bob", {
-        observer: ({ type }) => void (type === "acquired" && bob.process.stop(15_000)),
+        observer: ({ type }) => {
+          if (type === "acquired") bob.process.stop(15_000);
+        },
       });
       expect(await site.simulation.run(bob.locker.using("other", TEN_MINUTES, () => "done"))).toBe("done");
     });

@@ -7,7 +7,9 @@ test("nodes() and the event report one hung server of three after 1 s", async ()
   const simulation = new Simulation({ seed: 1, nodes: 3 });
   const states: string[] = [];
   const { locker } = simulation.start("a", {
-    observer: (event) => void (event.type === "node" && states.push(event.state)),
+    observer: (event) => {
+      if (event.type === "node") states.push(event.state);
+    },
   });
   await simulation.run(locker.init());
   await simulation.pass(3_000);

@@ -27,7 +27,12 @@ async function deploy(simulation: Simulation, options: SimLockerOptions, more?: 
   const alarms: string[] = [];
   const host = simulation.startHost(`service ${simulation.clock.now()}`);
   const locker = host.createLocker(
-    { ...options, observer: (event) => void (event.type === "mixed-options" && alarms.push(event.others)) },
+    {
+      ...options,
+      observer: (event) => {
+        if (event.type === "mixed-options") alarms.push(event.others);
+      },
+    },
     { ...more, warn: (_, message) => void alarms.push(message) },
   );
   const pause = (ms: number, signal: AbortSignal) => sleep(simulation.clock, ms, [signal]);

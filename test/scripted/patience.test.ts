@@ -345,7 +345,9 @@ describe.each(MODES)("in %s mode", (mode, nodes) => {
   test("nodes() and the event report an outage when the silent connections are dropped, while calls wait", async () => {
     const states: string[] = [];
     const { simulation, locker, stall } = await start(mode, nodes, {
-      observer: (event) => void (event.type === "node" && states.push(event.state)),
+      observer: (event) => {
+        if (event.type === "node") states.push(event.state);
+      },
     });
     states.length = 0;
     stall(5_000);
@@ -430,7 +432,9 @@ test("a semaphore whose reading of the slots meets a stall doesn't call its free
   const last = await simulation.run(semaphore.acquire());
   await simulation.run(last.release());
   await simulation.run(other.acquire(last.key));
-  simulation.server("n1").executed = ({ vote }) => void (vote.kind === "refused" && stall(600));
+  simulation.server("n1").executed = ({ vote }) => {
+    if (vote.kind === "refused") stall(600);
+  };
   expect((await simulation.run(semaphore.attempt())).outcome).toBe("acquired");
 });
 

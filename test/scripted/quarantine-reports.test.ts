@@ -27,7 +27,9 @@ test("T1: a call whose deadline cuts its last attempt short says that the quaran
 
 test("T2: a quarantine's end is reported before the first lock, although its timer has yet to run", async () => {
   const seen: string[] = [];
-  const observer = (event: HoldfastEvent) => void (event.type === "node" && seen.push(event.state));
+  const observer = (event: HoldfastEvent) => {
+    if (event.type === "node") seen.push(event.state);
+  };
   const here = await world("alice", { mode: "single", restartGuard: "strict", observer }, 1);
   const { locker } = client(here, 0);
   const { simulation } = here;

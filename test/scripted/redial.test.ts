@@ -20,7 +20,9 @@ async function site() {
     restartGuard: "trust",
     knows: ["primary"],
     ttlMs: 60_000,
-    observer: (event) => void (event.type === "node" && states.push(event.state)),
+    observer: (event) => {
+      if (event.type === "node") states.push(event.state);
+    },
   });
   const { locker } = client;
   const use = (waitMs: number) => simulation.run(locker.using("k", { waitMs }, () => "used").catch(String));

@@ -18,8 +18,9 @@ test("the module loads without triggerAsyncId, as in Deno", async () => {
 test("no saved async context counts as an open handle in Jest or Vitest", async () => {
   const resources = new Map<string, { hasRef?: () => boolean }>();
   const hook = createHook({
-    init: (_id, type, _trigger, resource) =>
-      void (type.startsWith("HOLDFAST") && resources.set(type, resource)),
+    init: (_id, type, _trigger, resource) => {
+      if (type.startsWith("HOLDFAST")) resources.set(type, resource);
+    },
   }).enable();
   onTestFinished(() => void hook.disable());
   vi.resetModules();

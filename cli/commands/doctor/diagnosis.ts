@@ -547,7 +547,7 @@ function checkOtherLists(own: OwnList): Check[] {
 
 /** One server under two names would vote twice. */
 function checkDuplicates(reached: readonly ServerReport[]): Check[] {
-  const byRunId = groupBy(reached, ({ info, node }) => info.get("run_id") ?? node);
+  const byRunId = Map.groupBy(reached, ({ info, node }) => info.get("run_id") ?? node);
   return [...byRunId.values()]
     .filter((same) => same.length > 1)
     .map((same) => ({
@@ -559,7 +559,7 @@ function checkDuplicates(reached: readonly ServerReport[]): Check[] {
 }
 
 function checkSharedHosts(servers: readonly ServerReport[]): Check[] {
-  return [...groupBy(servers, ({ host }) => host).entries()]
+  return [...Map.groupBy(servers, ({ host }) => host).entries()]
     .filter(([, same]) => same.length > 1)
     .map(([host, same]) => ({
       check: "independence",
@@ -588,12 +588,6 @@ function checkRecentRestarts(reached: readonly ServerReport[]): Check[] {
 }
 
 const RECENT_START_S = 60;
-
-function groupBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const each of all) groups.set(keyOf(each), [...(groups.get(keyOf(each)) ?? []), each]);
-  return groups;
-}
 
 function describeProduct(info: ServerReport["info"]): string {
   const readVersion = (name: string) => info.get(`${name.toLowerCase()}_version`);

@@ -82,7 +82,9 @@ export function remoteResource(url: string): Resource {
   return {
     write: async (write) => (await call({ do: "write", write })) === true,
     read: async (key) => Number(await call({ do: "read", key })),
-    set: async (key, value) => void (await call({ do: "set", key, value })),
+    set: async (key, value) => {
+      await call({ do: "set", key, value });
+    },
   };
 }
 

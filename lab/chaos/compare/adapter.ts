@@ -45,7 +45,9 @@ function libraryHandler(libraryName: LibraryName): Handler {
   const acquire = async (request: Request & { do: "acquire" }): Promise<object> => {
     let own: Held | undefined = undefined;
     // The signal of an earlier lock must not end the claim to this one.
-    const lost = (): void => void (held === own && say({ event: "lost" }));
+    const lost = (): void => {
+      if (held === own) say({ event: "lost" });
+    };
     held = own = await library.acquire({ ...request, automatic: request.keep, lost });
     if (request.keep) own.lease?.signal.addEventListener("abort", lost);
     return { until: until(), fence: own.lease?.fence };

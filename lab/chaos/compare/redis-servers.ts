@@ -58,8 +58,10 @@ export class RedisInspector {
   /** Gives the lock on one server to an imaginary client. */
   async seize(node: GivenNode, forMs: number): Promise<void> {
     const key = this.#key;
-    if (this.#type !== "hash" && this.#type !== "zset")
-      return void (await node.cli("SET", key, OTHER, "PX", forMs));
+    if (this.#type !== "hash" && this.#type !== "zset") {
+      await node.cli("SET", key, OTHER, "PX", forMs);
+      return;
+    }
     await node.cli("DEL", key);
     await (this.#type === "hash"
       ? node.cli("HSET", key, OTHER, 1)

@@ -27,12 +27,12 @@ export class Link {
     // The server never gets a reset, which could overtake earlier bytes.
     this.up = new Lane(terms.up, (parcel) => deliver(this.#server, parcel, false));
     this.down = new Lane(terms.down, (parcel) => deliver(this.#client, parcel, true));
-    client.on("data", (bytes) => {
+    client.on("data", (bytes: Buffer) => {
       if (this.isForgotten) return;
       terms.onRequest(bytes, this);
       this.up.put(bytes);
     });
-    this.#server.on("data", (bytes) => {
+    this.#server.on("data", (bytes: Buffer) => {
       if (this.isForgotten) return;
       if (terms.intercepts(bytes, this)) this.reset();
       else this.down.put(bytes);

@@ -32,7 +32,9 @@ export function openHoldfast(
     mode: nodes.length === 1 ? "single" : "quorum",
     nodes: [...nodes],
     ...settings,
-    observer: (event) => void (event.type === "node" && gauges.set(event.node, event.state)),
+    observer: (event) => {
+      if (event.type === "node") gauges.set(event.node, event.state);
+    },
   });
   const isQuorum = (states: readonly string[]) =>
     states.filter((state) => state === "admitted").length >= quorumOf(nodes.length);

@@ -24,7 +24,9 @@ if (given !== undefined) observe(JSON.parse(given) as ProbeTerms);
 
 function observe(terms: ProbeTerms): void {
   // The log is removed when the scenario ends or the referee dies. This also ends a process that has left its process group.
-  const dieIfOver = (): void => void (existsSync(terms.log) || process.kill(process.pid, "SIGKILL"));
+  const dieIfOver = (): void => {
+    if (!existsSync(terms.log)) process.kill(process.pid, "SIGKILL");
+  };
   dieIfOver();
   setInterval(dieIfOver, LOOK_MS).unref();
   const log = openSync(terms.log, "a");

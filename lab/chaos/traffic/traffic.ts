@@ -178,7 +178,7 @@ export class Traffic {
     const sent = this.#request(copy, { method: incoming.method, path: incoming.url, headers });
     sent.on("error", () => (outgoing.headersSent ? outgoing.destroy() : outgoing.writeHead(502).end()));
     sent.on("response", (reply) => {
-      // The caller has left. On Node 24, `pipeline` would throw.
+      // The caller has left, so `pipeline` would throw.
       if (outgoing.destroyed) return void reply.destroy();
       const { connection: __, ...own } = reply.headers;
       pipeline(reply, outgoing.writeHead(reply.statusCode ?? 502, own), () => {});

@@ -56,7 +56,9 @@ const FORMS: Readonly<Record<Form, (means: Means) => Promise<AnsweredCall["answe
   "acquire, waitMs 0": async (means) =>
     workAndRelease(await means.locker.acquire(means.keys, { waitMs: 0 }), means),
   "using, waitMs 0": ({ locker, keys, work }) => locker.using(keys, { waitMs: 0 }, work),
-  oncePer: async ({ locker, key, work }) => void (await locker.oncePer("minute", key, work)),
+  oncePer: async ({ locker, key, work }) => {
+    await locker.oncePer("minute", key, work);
+  },
   "semaphore.tryAcquire": async (means) =>
     workAndRelease(await semaphoreOf(means.locker, means.key, PERMITS).tryAcquire(), means),
   using: ({ locker, keys, work }) => locker.using(keys, work),

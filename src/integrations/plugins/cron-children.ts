@@ -8,28 +8,26 @@ import { subscribe } from "node:diagnostics_channel";
 /** One occurrence that a child has asked about. */
 export class ChildRun {
   readonly key: string;
+  readonly #begun = Promise.withResolvers<boolean>();
+  readonly #ended = Promise.withResolvers<void>();
   /** False if the child gave up or died before it started the task. */
-  readonly begun: Promise<boolean>;
+  readonly begun: Promise<boolean> = this.#begun.promise;
   /** Resolves when the child has completed or skipped the occurrence, or has died. */
-  readonly ended: Promise<void>;
+  readonly ended: Promise<void> = this.#ended.promise;
   isOver = false;
-  #begin: (hasBegun: boolean) => void = () => {};
-  #end: () => void = () => {};
 
   constructor(key: string) {
     this.key = key;
-    this.begun = new Promise((resolve) => (this.#begin = resolve));
-    this.ended = new Promise((resolve) => (this.#end = resolve));
   }
 
   begin(): void {
-    this.#begin(true);
+    this.#begun.resolve(true);
   }
 
   end(): void {
     this.isOver = true;
-    this.#begin(false);
-    this.#end();
+    this.#begun.resolve(false);
+    this.#ended.resolve();
   }
 }
 

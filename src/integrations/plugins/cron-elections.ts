@@ -129,21 +129,19 @@ class TaskLock {
   readonly #stopWaiting = new AbortController();
   #lease: Lease | undefined;
   #runs = 0;
-  #end: () => void = () => {};
+  readonly #ended = Promise.withResolvers<void>();
 
   constructor(
     hold: (job: (lease: Lease) => Promise<void>, signal: AbortSignal) => Promise<{ readonly ran: boolean }>,
   ) {
-    const ended = new Promise<void>((resolve) => (this.#end = resolve));
-    let begin: (isAcquired: true) => void = () => {};
-    const begun = new Promise<true>((resolve) => (begin = resolve));
+    const begun = Promise.withResolvers<true>();
     this.#held = hold(async (lease) => {
       this.#lease = lease;
-      begin(true);
-      await ended;
+      begun.resolve(true);
+      await this.#ended.promise;
       await lease.release({ done: false });
     }, this.#stopWaiting.signal);
-    this.#isAcquired = Promise.race([begun, this.#held.then(() => false)]);
+    this.#isAcquired = Promise.race([begun.promise, this.#held.then(() => false)]);
   }
 
   get isLost(): boolean {
@@ -171,7 +169,7 @@ class TaskLock {
 
   leave(): void {
     if (--this.#runs > 0) return;
-    this.#end();
+    this.#ended.resolve();
     this.#stopWaiting.abort();
     // A lost lock is not an error of the runs.
     this.released = this.#held.catch(() => {});

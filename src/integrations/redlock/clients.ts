@@ -5,7 +5,7 @@ import type { Cluster, Redis } from "ioredis";
 import { ConfigError } from "../../errors.ts";
 import { foreignKind } from "../../options/node-input.ts";
 import type { LockerOptions } from "../../options/options.ts";
-import { addressOf, type ServerOptions } from "../../redis/ioredis/client-options.ts";
+import { addressOf, type ServerOptions, tlsOptionsIn } from "../../redis/ioredis/client-options.ts";
 import { isClusterClient } from "../../redis/ioredis/cluster-client.ts";
 import type { NodeInput, RedisClient } from "../../redis/connection.ts";
 import { ioredisOptionsOf, ioredisStatusOf, isOldNodeRedis, selectedBy } from "./old-node-redis.ts";
@@ -54,7 +54,8 @@ export function votersAmong(clients: readonly RedlockClient[], db: number | unde
     if (server === undefined) return client;
     // A proxy may choose the server by the login or the TLS name.
     const { username, password, tls, keyPrefix } = serverOptionsOf(client);
-    return JSON.stringify([server, db ?? databaseOf(client), keyPrefix, username, password, tls?.servername]);
+    const tlsName = tlsOptionsIn(tls)?.servername;
+    return JSON.stringify([server, db ?? databaseOf(client), keyPrefix, username, password, tlsName]);
   });
   return clients.filter((_, index) => keyspaces.findIndex((each) => each === keyspaces[index]) === index);
 }

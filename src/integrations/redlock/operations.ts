@@ -138,7 +138,6 @@ export class Operations {
   }
 
   #callOf(version: Version, resources: unknown, settings?: object): Call {
-    // The spread comes last: on Node 20, adding a field after it takes 15 µs.
     return { version, resources: listOf(resources), ...settingsOf(settings, this.#redlock.settings) };
   }
 

@@ -45,9 +45,9 @@ export async function lead<T>(
       throw error;
     });
     if (lease === undefined) break;
-    const outcome = await serve(lease, body, ends).catch(
-      async (error: unknown) => void (await onError(error)),
-    );
+    const outcome = await serve(lease, body, ends).catch(async (error: unknown) => {
+      await onError(error);
+    });
     if (outcome !== undefined) return outcome.value;
     // A term that lasted through an extension resets the backoff.
     lost = controlOf(lease).extensions > 0 ? 1 : lost + 1;
@@ -67,7 +67,7 @@ async function serve<T>(
   body: (term: Term) => T | Promise<T>,
   ends: Ends,
 ): Promise<{ readonly value: T } | undefined> {
-  const resignation = new OwnAbort(() => void lease.signal.aborted);
+  const resignation = new OwnAbort(() => lease.signal.aborted);
   const sources = [lease.signal, ...ends];
   const resign = (): void => resignation.abort(sources.find((source) => source?.aborted)?.reason);
   for (const source of sources) source?.addEventListener("abort", resign);

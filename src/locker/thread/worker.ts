@@ -51,7 +51,9 @@ export async function openThread(
     take: () => receiveMessageOnPort(port)?.message as FromThread | undefined,
     listen(heard, ended) {
       thread.ports.set(port, ended);
-      port.on("message", heard).on("close", () => void (thread.ports.has(port) && thread.worker.ref()));
+      port.on("message", heard).on("close", () => {
+        if (thread.ports.has(port)) thread.worker.ref();
+      });
     },
     hold: (isNeeded) => (isNeeded ? port.ref() : port.unref()),
     inNextTurn: unrefImmediate,

@@ -3,6 +3,8 @@
  * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
  * (spec/audit.md).
  */
+import type { ConnectionOptions } from "node:tls";
+
 import type { RedisOptions } from "ioredis";
 
 import type { DialTerms } from "../connection.ts";
@@ -18,9 +20,15 @@ export function addressOf({ sentinels, name, path, host, port, db }: ServerOptio
 /** Tells the connection where these options lead, unless that is a Unix socket or a `Connector`. */
 export function reportEndpoint({ host, port, path, tls, Connector }: ServerOptions, terms: DialTerms): void {
   if (path || Connector) return;
+  const secure = tlsOptionsIn(tls);
   // ioredis lets `tls` override both.
-  const address = { host: tls?.host ?? host ?? "localhost", port: Number(tls?.port ?? port ?? 6379) };
-  terms.connectsTo?.({ ...address, isTls: Boolean(tls), socketOptions: tls });
+  const address = { host: secure?.host ?? host ?? "localhost", port: Number(secure?.port ?? port ?? 6379) };
+  terms.connectsTo?.({ ...address, isTls: Boolean(tls), socketOptions: secure });
+}
+
+/** `tls` can also be the name of a profile. */
+export function tlsOptionsIn(tls: ServerOptions["tls"]): ConnectionOptions | undefined {
+  return typeof tls === "object" ? tls : undefined;
 }
 
 /** TCP keepalive keeps an idle connection in a NAT's table, without sending Redis a command (G13). */

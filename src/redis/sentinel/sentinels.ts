@@ -230,7 +230,9 @@ export class Sentinels implements Authority {
   async #until(isDone: () => boolean, withinMs: number, signal?: AbortSignal): Promise<void> {
     if (isDone()) return;
     const latch = new Latch(this.#clock, withinMs, [signal, this.#closing.signal], afterRunning);
-    const check = (): void => void (isDone() && latch.settle());
+    const check = (): void => {
+      if (isDone()) latch.settle();
+    };
     this.#waits.add(check);
     await latch.settled;
     this.#waits.delete(check);

@@ -33,8 +33,12 @@ describe.concurrent.each(MODES.map((mode, index) => [mode.mode, mode, index] as 
       .extend("mixed", (): HoldfastEvent[] => [])
       .extend("start", ({ mixed }, { onCleanup }) => {
         const ends: (() => Promise<void>)[] = [];
-        onCleanup(async () => void (await Promise.all(ends.map((end) => end()))));
-        const observer = (event: HoldfastEvent) => void (event.type === "mixed-options" && mixed.push(event));
+        onCleanup(async () => {
+          await Promise.all(ends.map((end) => end()));
+        });
+        const observer = (event: HoldfastEvent) => {
+          if (event.type === "mixed-options") mixed.push(event);
+        };
         return (build: Build, more?: Partial<LockerOptions>) => {
           const { createLocker } = BUILDS[build];
           const locker = createLocker(optionsFor(mode, servers, { observer, ...more }));

@@ -31,8 +31,9 @@ export class Stage {
   readonly fail = (error: unknown): void => void this.failures.add(String(error));
 
   /** The library's own errors are ordinary outcomes. */
-  readonly tolerate = (error: unknown): undefined =>
-    void (error instanceof HoldfastError || this.fail(error));
+  readonly tolerate = (error: unknown): undefined => {
+    if (!(error instanceof HoldfastError)) this.fail(error);
+  };
 
   node(name: string): SimServer {
     return this.world.server(name);

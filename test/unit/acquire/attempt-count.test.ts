@@ -9,7 +9,9 @@ test("a first grant and a handover count as one attempt, and each denial adds on
   const { locker } = simulation.start("a", {
     mode: "single",
     notify: false,
-    observer: (event) => void (event.type === "acquired" && counts.push(event.attempts)),
+    observer: (event) => {
+      if (event.type === "acquired") counts.push(event.attempts);
+    },
   });
   await simulation.run(locker.init());
   await simulation.run(Promise.all([1, 2].map(() => locker.using("k", () => {}))));

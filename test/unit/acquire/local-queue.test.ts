@@ -1,7 +1,7 @@
 /** Calls of one process with overlapping keys: order of arrival, overtaking, and no starvation. */
 import { setMaxListeners } from "node:events";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { LocalQueue, PASS_HOLDER_MS, type Turn } from "../../../src/acquire/local-queue.ts";
@@ -272,7 +272,7 @@ describe("random mixes of overlapping keys", () => {
     const keys = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d"), { minLength: 1, maxLength: 4 });
     const shared = fc.subarray(["a", "b", "c", "d"]);
     const call = fc.record({ atMs: fc.nat(200), keys, shared, holdMs: fc.integer({ min: 1, max: 50 }) });
-    const property = fc.asyncProperty(fc.array(call, { minLength: 2, maxLength: 30 }), async (calls) => {
+    const property = fc.property(fc.array(call, { minLength: 2, maxLength: 30 }), async (calls) => {
       for (const waited of await run(calls)) expect(waited).toBeLessThan(60_000);
     });
     await fc.assert(property, { numRuns: 300 });

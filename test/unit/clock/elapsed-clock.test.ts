@@ -1,5 +1,5 @@
 /** K6: noise, pauses and small jumps of the machine's clocks. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { ElapsedClock } from "../../../src/clock/elapsed-clock.ts";
@@ -90,10 +90,10 @@ test("keeps the boot clock after short suspends that the wall clock saw", () => 
   expect(ahead() - before).toBe(5_000 + BOOT_NOISE);
 });
 
-test("a suspend never counts as shorter than it was, even if the wall clock is set back during it (S11)", () => {
+test("a suspend never counts as shorter than it was, even if the wall clock is set back during it (S11)", async () => {
   const microseconds = (min: number, max: number) => fc.integer({ min, max }).map((us) => us / 1_000);
   const suspends = fc.tuple(microseconds(0, 20_000), microseconds(25_000, 90_000), fc.constantFrom(0, 500));
-  fc.assert(
+  await fc.assert(
     fc.property(suspends, ([startMs, suspendedMs, setBackMs]) => {
       let [realMs, wallErrorMs] = [startMs, 0];
       const source = {
@@ -109,13 +109,13 @@ test("a suspend never counts as shorter than it was, even if the wall clock is s
   );
 });
 
-test("no series of suspends makes a client drop a sound boot clock, or lose more than 3 ms", () => {
+test("no series of suspends makes a client drop a sound boot clock, or lose more than 3 ms", async () => {
   const microseconds = (max: number) => fc.integer({ min: 0, max }).map((us) => us / 1_000);
   const turns = fc.array(fc.tuple(microseconds(20_000), fc.oneof(fc.constant(0), microseconds(15_000))), {
     minLength: 40,
     maxLength: 60,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(turns, (series) => {
       let [runMs, realMs] = [0, 0];
       const source = {

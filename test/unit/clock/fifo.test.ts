@@ -3,13 +3,13 @@ import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { Fifo } from "../../../src/clock/fifo.ts";
 
-test("keeps FIFO order for any sequence of pushes and shifts", () => {
-  fc.assert(
+test("keeps FIFO order for any sequence of pushes and shifts", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: -150, max: 150 }), { maxLength: 60 }), (steps) => {
       const fifo = new Fifo<{ id: number }>();
       const model: number[] = [];

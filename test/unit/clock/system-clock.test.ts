@@ -1,5 +1,5 @@
 /** The elapsed clock is never behind the monotonic, the wall or the boot clock, whatever any of them does (rule K6). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import type { Alarm, ClockSource } from "../../../src/clock/system-clock.ts";
@@ -305,13 +305,13 @@ test("reads the boot clock once per 10 ms, and all clocks in the process still s
   );
 });
 
-test("elapsed time never goes backward or lags any system clock by more than its noise", () => {
+test("elapsed time never goes backward or lags any system clock by more than its noise", async () => {
   const happening = fc.oneof(
     fc.record({ kind: fc.constant("pass" as const), ms: fc.integer({ min: 0, max: 5_000 }) }),
     fc.record({ kind: fc.constant("suspend" as const), ms: fc.integer({ min: 0, max: 5_000 }) }),
     fc.record({ kind: fc.constant("step" as const), ms: fc.integer({ min: -5_000, max: 5_000 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(happening, { maxLength: 30 }), (happenings) => {
       const { clocks, clock } = setUp();
       const { clock: other } = setUp(clocks);

@@ -1,19 +1,17 @@
 /** Compares the heap with a sorted list, including cancellations. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { TimerQueue } from "../../../src/clock/timer-queue.ts";
 
-test("runs timers by due time, then insertion order, and skips cancelled timers", () => {
+test("runs timers by due time, then insertion order, and skips cancelled timers", async () => {
   const entry = fc.record({ at: fc.integer({ min: 0, max: 20 }), isCancelled: fc.boolean() });
-  fc.assert(
-    fc.property(fc.array(entry, { maxLength: 400 }), fc.infiniteStream(fc.nat()), (entries, chance) => {
+  await fc.assert(
+    fc.property(fc.array(entry, { maxLength: 400 }), fc.gen(), (entries, chance) => {
       const queue = new TimerQueue();
       const ran: number[] = [];
       const timers = entries.map(({ at }, index) => queue.add(at, () => ran.push(index)));
-      const order = entries
-        .map((_, index) => index)
-        .sort((a, b) => chance.next().value - chance.next().value || a - b);
+      const order = entries.map((_, index) => index).sort((a, b) => chance(fc.nat) - chance(fc.nat) || a - b);
       for (const index of order) if (entries[index]?.isCancelled) timers[index]?.cancel();
       for (let run = queue.takeDue(Infinity); run !== undefined; run = queue.takeDue(Infinity)) run();
       const expected = entries

@@ -1,5 +1,5 @@
 /** The arithmetic of C4, K2 and G3, on the figures of the documentation. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import {
@@ -26,12 +26,12 @@ test("computes the documented validity, quarantine and guard time for a 10 s TTL
   expect([guardMs(10_000), guardMs(500), guardMs(100)]).toEqual([500, 50, 25]);
 });
 
-test("a lock expires on every node after its validity ends and before surelyExpiredMs", () => {
+test("a lock expires on every node after its validity ends and before surelyExpiredMs", async () => {
   const rules = fc.record({
     driftFactor: fc.double({ min: 0, max: 0.25, noNaN: true }),
     clockWindowMs: fc.nat(1_000),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 500, max: 86_400_000 }), rules, (ttlMs, each) => {
       // The earliest expiry on a node: with clocks slewed by the full drift, or by 1 % plus steps within the window.
       expect(validityMs(ttlMs, each)).toBeLessThanOrEqual(ttlMs * (1 - each.driftFactor) - 2);

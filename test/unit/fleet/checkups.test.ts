@@ -226,7 +226,9 @@ describe("G14: after the primary behind an address was demoted during a quiet ti
 test("the rare check finds a demotion", async () => {
   const states: string[] = [];
   const { simulation } = await quietLocker(1, {
-    observer: (event) => void (event.type === "node" && states.push(event.state)),
+    observer: (event) => {
+      if (event.type === "node") states.push(event.state);
+    },
   });
   simulation.server("n1").demote();
   await simulation.pass(5 * MINUTE_MS);

@@ -53,7 +53,9 @@ describe("P5: the Sentinels have named the same primary again while a locker was
     simulation.network.weather = { delayMsMin: 5, delayMsMax: 5, stormChance: 0, stormMs: 0 };
     const { sentinels } = new SimReplicaSet(simulation);
     const states: string[] = [];
-    const observer = (event: HoldfastEvent) => void (event.type === "node" && states.push(event.state));
+    const observer = (event: HoldfastEvent) => {
+      if (event.type === "node") states.push(event.state);
+    };
     const options = { ...STRICT, mode: "single", knows: [SimReplicaSet.BY_SENTINEL] } as const;
     const { locker } = simulation.start("quiet", { ...options, observer });
     await simulation.run(locker.init());

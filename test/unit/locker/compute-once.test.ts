@@ -56,7 +56,9 @@ test("if a computation fails, only its caller gets the error and another caller 
 test("if computations keep failing, each caller gets its own error after a few reads", async () => {
   const here = await world("a", {}, 1);
   let looks = 0;
-  const read = () => void looks++;
+  const read = () => {
+    looks++;
+  };
   const calls = Array.from({ length: 300 }, (_, index) =>
     reasonOf(client(here, 0).locker.computeOnce("price", { read, compute: () => Promise.reject(index) })),
   );

@@ -1,5 +1,5 @@
 /** Key names never collide, and the keys of one lock share a cluster slot. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { sealsOf, fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
@@ -27,22 +27,22 @@ const lock = fc.oneof(
   name.map((inner) => `{${inner}}:fence`),
 );
 
-test("the keys of two locks never collide with each other or with internal keys", () => {
+test("the keys of two locks never collide with each other or with internal keys", async () => {
   const property = fc.property(lock, lock, (one, other) => {
     fc.pre(one !== other && !isReserved(one) && !isReserved(other));
     const names = [one, other].flatMap((key) => [key, fenceKey(key), queueKey(key)]);
     expect(new Set([...names, MARKER_KEY, WAITING_KEY]).size).toBe(8);
   });
-  fc.assert(property, { numRuns: extent(2_000, 20_000) });
+  await fc.assert(property, { numRuns: extent(2_000, 20_000) });
 });
 
-test("a fence key maps back to its lock key", () => {
+test("a fence key maps back to its lock key", async () => {
   const property = fc.property(lock, (key) => {
     fc.pre(!isReserved(key));
     expect(lockOfFence(fenceKey(key))).toBe(key);
     expect(queueKey(key)).toBe(fenceKey(key).replace(/fence$/, "line"));
   });
-  fc.assert(property, { numRuns: extent(2_000, 20_000) });
+  await fc.assert(property, { numRuns: extent(2_000, 20_000) });
 });
 
 test.each(["", ":fence", "{}:fence", "other:fence", "x", "{x}:line", "{holdfast:node}:fence"])(
@@ -57,13 +57,13 @@ test.each(["x", "{x}"])("the fence key of %s differs from those of similar keys"
   expect(others.map(fenceKey)).not.toContain(fenceKey(key));
 });
 
-test("a lock, its fence and its queue share a cluster slot", () => {
+test("a lock, its fence and its queue share a cluster slot", async () => {
   const property = fc.property(lock, (key) => {
     // Skips keys with a stray `}`, whose fence cannot share their slot.
     fc.pre(!isReserved(key) && (hashed(key) !== key || !key.includes("}")));
     expect([fenceKey(key), queueKey(key)].map(hashed)).toEqual([hashed(key), hashed(key)]);
   });
-  fc.assert(property, { numRuns: extent(2_000, 20_000) });
+  await fc.assert(property, { numRuns: extent(2_000, 20_000) });
 });
 
 test.each([MARKER_KEY, WAITING_KEY, "holdfast:key:{x}", "{x}:fence", "x:line", ":fence"])(

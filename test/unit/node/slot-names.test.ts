@@ -1,5 +1,5 @@
 /** Slot names are unique and reversible, and those of one semaphore share a hash tag. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { gateKey, slotIn, slotKey } from "../../../src/node/slot-names.ts";
@@ -10,8 +10,8 @@ const key = fc
   .map((parts) => parts.join(""));
 const slot = fc.nat(999);
 
-test("a slot key parses back to its semaphore and slot number", () => {
-  fc.assert(
+test("a slot key parses back to its semaphore and slot number", async () => {
+  await fc.assert(
     fc.property(key, slot, (name, number) => {
       expect(slotIn(slotKey(name, number))).toEqual({ key: name, slot: number });
       expect(slotIn(gateKey(name))).toBeUndefined();

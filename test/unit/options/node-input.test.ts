@@ -5,8 +5,8 @@ import { inspect } from "node:util";
 import { Cluster, Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import { Redis as Valkey } from "iovalkey";
-import * as redis5 from "redis";
-import * as redis6 from "redis6";
+import * as redis5 from "redis5";
+import * as redis6 from "redis";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { wordsOf } from "../../harness/failure.ts";

@@ -242,7 +242,7 @@ test("single-key methods reject an array of keys", async () => {
 });
 
 function exactly(text: string): RegExp {
-  return new RegExp(`^${text.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")}$`);
+  return new RegExp(`^${RegExp.escape(text)}$`);
 }
 
 test("deduplicates keys, and rejects an empty list", () => {

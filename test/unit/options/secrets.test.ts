@@ -1,7 +1,7 @@
 /** No message shows a secret, whatever form the value has and wherever it was put. */
 import { inspect } from "node:util";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import {
@@ -60,7 +60,7 @@ test("a secret in any form of address appears in no error, event, log line or wa
     (value) =>
       loadConfig({ env: { HOLDFAST_MODE: "single", HOLDFAST_SHARDS: `${value},eu=redis://127.0.0.1:1` } }),
   );
-  const property = fc.asyncProperty(valuesWithSecret, places, async (given, place) => {
+  const property = fc.property(valuesWithSecret, places, async (given, place) => {
     const said = await saidAbout(() => place(given.value));
     expect(leaksIn(said + warnings(), given), said).toEqual([]);
   });
@@ -81,7 +81,7 @@ test(
       (value) => ({ mode: "memory", [value]: 1 }),
       (value) => inEnv({ [`HOLDFAST_NODES: ${value}`]: "1" }),
     );
-    const property = fc.asyncProperty(valuesWithSecret, places, async (given, place) => {
+    const property = fc.property(valuesWithSecret, places, async (given, place) => {
       const said = await saidAbout(() => place(given.value));
       expect(leaksIn(said + warnings(), given), said).toEqual([]);
     });

@@ -1,5 +1,5 @@
 /** Proposals exceed every known fence, and stay within the lead that nodes accept (C2, N8). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { Proposals } from "../../../src/quorum/proposals.ts";
@@ -11,14 +11,14 @@ function raise(values: Record<string, number>, key: string, value: number): void
   values[key] = Math.max(values[key] ?? 0, value);
 }
 
-test("proposals exceed every valid known fence and floor, and never run too far ahead of node time", () => {
+test("proposals exceed every valid known fence and floor, and never run too far ahead of node time", async () => {
   const step = fc.record({
     key: fc.constantFrom("a", "b"),
     tau: fc.integer({ min: 0, max: 1_000 }),
     learn: fc.option(fc.integer({ min: 0, max: 2_000 })),
     floor: fc.option(fc.integer({ min: 0, max: 1_500 }), { freq: 5 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const proposals = new Proposals(LEAD_MS);
       const least: Record<string, number> = { a: 0, b: 0 };

@@ -1,5 +1,5 @@
 /** An error gets its cause once, and no name, path or key of a user can change what follows from it. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import type { Cause } from "../../../src/support/cause.ts";
@@ -127,9 +127,9 @@ const names = fc
   .map((parts) => `<${parts.join(" ")}>`);
 const errors = fc.constantFrom(...ERRORS);
 
-test("no name in an error changes its cause", () => {
+test("no name in an error changes its cause", async () => {
   const bare = names.map((name) => name.slice(1, -1));
-  fc.assert(
+  await fc.assert(
     fc.property(errors, bare, ([text, cause], name) => {
       expect(troubleOf(new Error(text.replaceAll("NAME", name))).cause).toBe(cause);
     }),
@@ -197,7 +197,7 @@ test.each(Object.entries(WAYS))(
       return said.replaceAll(name, "NAME").replaceAll(/slot \d+/g, "slot");
     };
     await fc.assert(
-      fc.asyncProperty(errors, names, fc.boolean(), async ([text], name, isCluster) => {
+      fc.property(errors, names, fc.boolean(), async ([text], name, isCluster) => {
         expect(await outcome(text, name, isCluster)).toBe(await outcome(text, "<orders>", isCluster));
       }),
       { numRuns: 25 },

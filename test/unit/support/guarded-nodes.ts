@@ -116,7 +116,9 @@ export class ScriptedNode extends NodeGuard {
       },
       redial: () => this.calls.push("redial"),
       renewMandate: () => this.askAuthority(),
-      changed: () => void this.changes++,
+      changed: () => {
+        this.changes++;
+      },
       replicasFellShort: () => this.calls.push("replicas fell short"),
       faultOf: () => failed("ended"),
       admit: (request) => this.onAdmit(request),

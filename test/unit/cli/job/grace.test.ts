@@ -1,5 +1,5 @@
 /** The ttl and the grace period that `holdfast run` and `holdfast lead` choose. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { formatDuration, lockerOptions } from "../../../../cli/flags.ts";
@@ -98,7 +98,7 @@ test("without a restart guard, an explicit grace period raises the TTL", () => {
   });
 });
 
-test("an explicit grace period is obeyed within an allowed TTL, or shortened with a remedy that works", () => {
+test("an explicit grace period is obeyed within an allowed TTL, or shortened with a remedy that works", async () => {
   const ms = fc.oneof(fc.integer({ min: 500, max: 30_000 }), fc.integer({ min: 500, max: 86_400_000 }));
   const mode = fc.constantFrom("single", "quorum", "cluster");
   const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms, fenceTtlMs: ms };
@@ -137,7 +137,7 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
     if (isShared) expect(ttlMs).toBeLessThanOrEqual(settings.quarantineTtlMs);
     expect(graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs)).toBeLessThan(validityMs(ttlMs, settings));
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
 });
 
 test("--ttl raises the configured limits that it exceeds", () => {

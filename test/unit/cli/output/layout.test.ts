@@ -1,7 +1,7 @@
 /** Text for a screen: every line fits, nothing is lost, and nothing that comes from elsewhere moves the cursor. */
 import { stripVTControlCharacters } from "node:util";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import {
@@ -82,8 +82,8 @@ test("aligns table columns despite wide characters and colour codes", () => {
   ]);
 });
 
-test("a truncated line fits its width, shows an ellipsis and resets its colours", () => {
-  fc.assert(
+test("a truncated line fits its width, shows an ellipsis and resets its colours", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), fc.nat(30), (given, width) => {
       const text = printable(given);
       for (const [whole, cut] of [

@@ -1,5 +1,5 @@
 /** Each figure of a report, from histories that are built around a known answer. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { ClientHistory } from "../../../../lab/chaos/client/client-history.ts";
@@ -219,7 +219,7 @@ const holdersAt = (calls: readonly Call[], key: string, time: number) =>
   calls.filter(({ keys = [], to, heldUntil = 0 }) => keys.includes(key) && to < time && time < heldUntil);
 
 describe("with overlapping calls, several keys, killed clients and endless waits", () => {
-  test("the unavailability is the longest run of steps in which a call waited for free keys", () => {
+  test("the unavailability is the longest run of steps in which a call waited for free keys", async () => {
     const longest = (calls: readonly Call[], key: string): number => {
       const isStarved = (time: number) =>
         calls.some(
@@ -234,7 +234,7 @@ describe("with overlapping calls, several keys, killed clients and endless waits
         .split(" ");
       return STEP * Math.max(...runs.map(({ length }) => length));
     };
-    fc.assert(
+    await fc.assert(
       fc.property(anyCalls, (calls) => {
         const counted = Math.max(...KEYS.map((key) => longest(calls, key)));
         const found = figures(calls, [], STEPS * STEP).unavailableMs;
@@ -247,8 +247,8 @@ describe("with overlapping calls, several keys, killed clients and endless waits
     );
   });
 
-  test("the overlap counts a step once, however many holders and keys it has, and none of readers alone", () => {
-    fc.assert(
+  test("the overlap counts a step once, however many holders and keys it has, and none of readers alone", async () => {
+    await fc.assert(
       fc.property(anyCalls, (calls) => {
         const isOverlap = (holders: readonly Call[]) =>
           holders.length > 1 && holders.some(({ isShared }) => !isShared);
@@ -259,8 +259,8 @@ describe("with overlapping calls, several keys, killed clients and endless waits
     );
   });
 
-  test("the counts, the waits and the recovery are those of the calls", () => {
-    fc.assert(
+  test("the counts, the waits and the recovery are those of the calls", async () => {
+    await fc.assert(
       fc.property(anyCalls, step(30), (calls, healedAt) => {
         const found = figures(calls, [healed(healedAt)], STEPS * STEP);
         const waits = calls
@@ -318,9 +318,9 @@ test("a pause or a clock jump excuses a late signal only for the lease that it m
   }
 });
 
-test("the lost updates are what the counters lack at the end", () => {
+test("the lost updates are what the counters lack at the end", async () => {
   // Each client reads its counter at one turn, and stores one more at its next.
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.constantFrom("a", "b"), fc.constantFrom("c1", "c2", "c3")), {
         maxLength: 40,
@@ -342,8 +342,8 @@ test("the lost updates are what the counters lack at the end", () => {
   );
 });
 
-test("a write is stale once a larger fence was granted for its key", () => {
-  fc.assert(
+test("a write is stale once a larger fence was granted for its key", async () => {
+  await fc.assert(
     fc.property(
       anyCalls,
       fc.array(fc.tuple(fc.constantFrom(...TIMES), fc.constantFrom(...KEYS), step(30), fc.boolean())),

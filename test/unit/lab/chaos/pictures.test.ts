@@ -1,5 +1,5 @@
 /** The layout of time axes and their labels. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { roomFor, spaced } from "../../../../lab/chaos/report/fluid.ts";
@@ -28,8 +28,8 @@ const spans = fc.array(
   fc.record({ from: fc.integer({ min: 0, max: 9_999 }), length: fc.integer({ min: 0, max: 3_000 }) }),
 );
 
-test("the time axis is monotonic and has at least three labels for any activity", () => {
-  fc.assert(
+test("the time axis is monotonic and has at least three labels for any activity", async () => {
+  await fc.assert(
     fc.property(spans, (some) => {
       const axis = timeAxis(
         { from: 0, to: 10_000 },

@@ -1,5 +1,5 @@
 /** Reading another library's locks from its connection. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 
 import { makeScratch } from "../../../../lab/chaos/machine/scratch.ts";
@@ -15,8 +15,8 @@ const STREAM = Buffer.from(
 );
 const VALUES = ["OK", null, null, "0", new Error("NOSCRIPT"), ["a\r\nb", []], ["k", "t"], Push.of("")];
 
-test("reads the same RESP values wherever the stream is cut", () => {
-  fc.assert(
+test("reads the same RESP values wherever the stream is cut", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(STREAM.length)), (cuts) => {
       const [reader, edges] = [new RespReader(), [0, ...cuts.toSorted((a, b) => a - b)]];
       expect(edges.flatMap((from, index) => reader.read(STREAM.subarray(from, edges[index + 1])))).toEqual(

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { historyOf, infoOf } from "../../../../lab/sim/redis/info.ts";
@@ -41,7 +41,7 @@ const step = fc.record({
   ttlMs: fc.constantFrom(1, 1_000),
 });
 
-test("a dry run computes the marker that ADMIT stores (A1, A2)", () => {
+test("a dry run computes the marker that ADMIT stores (A1, A2)", async () => {
   const property = fc.property(fc.array(step, { minLength: 8 }), (steps) => {
     const server = serverOf(IDS);
     const node = new LuaNode(server);
@@ -69,7 +69,7 @@ test("a dry run computes the marker that ADMIT stores (A1, A2)", () => {
       );
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
 describe("ADMIT, on a node whose incarnation began at the time 0", () => {

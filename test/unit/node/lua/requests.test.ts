@@ -79,8 +79,9 @@ test.each([1, 2, 3, 4, 5, 9])(
     const named: string[][] = [];
     const keys = Array.from({ length: count }, (_, index) => `k${index}`);
     node.acquire("v", { keys });
-    node.state.intercept = ([name, ...rest]) =>
-      void ((name === "MGET" || name === "DEL") && named.push(rest));
+    node.state.intercept = ([name, ...rest]) => {
+      if (name === "MGET" || name === "DEL") named.push(rest);
+    };
     expect(node.release("v", { keys })).toEqual(node.granted());
     expect(named.flat().slice(2)).toEqual([...keys.flatMap((key) => [key, `{${key}}:fence`]), ...keys]);
     expect(Math.max(...named.map(({ length }) => length))).toBe(LIMIT);

@@ -1,5 +1,5 @@
 /** Each rule of a node. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { outstandingTtlMs } from "../../../../src/fleet/guard/admission-rules.ts";
@@ -156,10 +156,10 @@ describe("N3: recording the longest outstanding TTL", () => {
     expect(outstanding(node, later + 4 * TTL_MS * 1_000)).toBe(0);
   });
 
-  test("the recorded TTL covers every outstanding lock for any sequence of grants", () => {
+  test("the recorded TTL covers every outstanding lock for any sequence of grants", async () => {
     const ttlMsOf = fc.integer({ min: 1, max: 9_000 });
     const steps = fc.array(fc.record({ waitMs: fc.nat(5_000), ttlMs: ttlMsOf, isLookedAfter: fc.boolean() }));
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (list) => {
         const node = admitted(NOW_US);
         const locks: { endsUs: number; ttlMs: number }[] = [];

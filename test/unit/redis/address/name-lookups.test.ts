@@ -2,8 +2,8 @@
 import dns from "node:dns";
 
 import { Redis as Valkey } from "iovalkey";
-import { createClient } from "redis";
-import { createClient as createClient6 } from "redis6";
+import { createClient as createClient6 } from "redis";
+import { createClient } from "redis5";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 
 import { ConnectionEndedError } from "../../../../src/redis/connection.ts";
@@ -28,8 +28,8 @@ const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
   ),
 }));
 
-test("parses the same replies however the bytes are chunked", () => {
-  fc.assert(
+test("parses the same replies however the bytes are chunked", async () => {
+  await fc.assert(
     fc.property(fc.array(reply, { maxLength: 6 }), fc.array(fc.nat(200_000)), (replies, cuts) => {
       const bytes = Buffer.from(replies.map(encoded).join(""));
       const heard: unknown[] = [];

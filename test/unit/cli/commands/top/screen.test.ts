@@ -1,5 +1,5 @@
 /** What `top` shows fits its terminal, whatever keys are called; and what is confirmed is what was asked about. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import type { FleetView } from "../../../../../cli/fleet/fleet-view.ts";
@@ -57,20 +57,23 @@ const press = (state: TopState, ...names: string[]) =>
 
 const modes = ["list", "filter", "lock", "confirm", "help"] as const;
 
-test.each(modes)("in %s mode, a frame fills the terminal's height and never exceeds its width", (mode) => {
-  const property = fc.property(
-    fc.array(fc.string({ unit: "grapheme", minLength: 1 }), { maxLength: 60 }),
-    fc.integer({ min: 30, max: 220 }),
-    fc.integer({ min: 1, max: 60 }),
-    (keys, columns, rows) => {
-      const locks = keys.map((key, index) => lock(key, `${key}:${"x".repeat(index)}`, index));
-      const lines = frame(stateOf(locks, { mode, lockToRelease: locks[0] }), columns, rows, PLAIN);
-      expect(lines).toHaveLength(rows);
-      for (const line of lines) expect(widthOf(line)).toBeLessThanOrEqual(columns);
-    },
-  );
-  fc.assert(property);
-});
+test.each(modes)(
+  "in %s mode, a frame fills the terminal's height and never exceeds its width",
+  async (mode) => {
+    const property = fc.property(
+      fc.array(fc.string({ unit: "grapheme", minLength: 1 }), { maxLength: 60 }),
+      fc.integer({ min: 30, max: 220 }),
+      fc.integer({ min: 1, max: 60 }),
+      (keys, columns, rows) => {
+        const locks = keys.map((key, index) => lock(key, `${key}:${"x".repeat(index)}`, index));
+        const lines = frame(stateOf(locks, { mode, lockToRelease: locks[0] }), columns, rows, PLAIN);
+        expect(lines).toHaveLength(rows);
+        for (const line of lines) expect(widthOf(line)).toBeLessThanOrEqual(columns);
+      },
+    );
+    await fc.assert(property);
+  },
+);
 
 test.each([
   [80, 24],
