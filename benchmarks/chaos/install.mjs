@@ -48,6 +48,7 @@ const INSTALLERS = {
     run(
       `${sources}java`,
       "javac",
+      "--release=25",
       "-d",
       `${folder}/classes`,
       "-cp",
