@@ -25,7 +25,7 @@ const KNOWN: ReadonlySet<string> = new Set(
     "blockingTimeoutGrace disableClientInfo clientInfoTag autoResubscribe autoResendUnfulfilledCommands readOnly",
     "stringNumbers protocol replyMapping monitor maxRetriesPerRequest maxLoadingRetryTime enableAutoPipelining",
     "autoPipeliningIgnoredCommands offlineQueue commandQueue enableOfflineQueue enableReadyCheck lazyConnect scripts",
-    "himportFieldsets showFriendlyErrorStack",
+    "himportFieldsets showFriendlyErrorStack maintNotifications maintEndpointType maintRelaxedCommandTimeout maintRelaxedSocketTimeout",
   ].flatMap((names) => names.split(" ")),
 );
 

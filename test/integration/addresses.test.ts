@@ -8,7 +8,7 @@ import { Redis as Redis5 } from "ioredis5";
 import { Redis as Valkey } from "iovalkey";
 import { createClient as createClient6 } from "redis";
 import { createClient } from "redis5";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import {
@@ -194,6 +194,15 @@ test("locks through an ioredis client whose himportFieldsets the server doesn't 
   expect(
     await locks(new Redis({ port: server.port, host: "127.0.0.1", lazyConnect: true, himportFieldsets })),
   ).toBe("locked");
+});
+
+test("no connection takes part in the handoffs that an ioredis client asks for", async () => {
+  const maintNotifications = "enabled";
+  const client = new Redis({ port: server.port, host: "127.0.0.1", lazyConnect: true, maintNotifications });
+  using duplicate = vi.spyOn(client, "duplicate");
+  expect(await locks(client)).toBe("locked");
+  const used = duplicate.mock.results.map(({ value }) => (value as Redis).options.maintNotifications);
+  expect(new Set(used)).toEqual(new Set(["disabled"]));
 });
 
 test("sends no HELLO with early node-redis 5 versions that ignore emitInvalidate", async () => {

@@ -62,5 +62,7 @@ export function profile(connectTimeout: number): RedisOptions {
     keyPrefix: "",
     // ioredis 6 would prepare them on every connection, which a server or its ACL may refuse.
     himportFieldsets: undefined,
+    // A handoff would lead the connection to another server, unseen by the guard.
+    maintNotifications: "disabled",
   };
 }
