@@ -42,7 +42,6 @@ export default {
         "oxlint",
         "oxlint-tsgolint",
         "publint",
-        "typedoc",
         "typedoc-plugin-markdown",
         "typedoc-plugin-missing-exports",
         "z3-solver",

@@ -41,7 +41,8 @@ type Api = Record<
   | `lua_${"pushboolean" | "pushcclosure" | "pushlstring" | "pushnumber" | "rawgeti"}`
   | `lua_${"rawseti" | "setfield" | "settop" | "toboolean" | "tolstring" | "tonumber" | "type"}`
   | `luaL_${"loadbuffer" | "newstate" | "openlibs" | "ref"}`
-  | ("__wasm_call_ctors" | "emscripten_stack_init" | "realloc" | "setThrew" | "stackRestore" | "stackSave"),
+  | `emscripten_stack_${"get_current" | "init"}`
+  | ("__wasm_call_ctors" | "_emscripten_stack_restore" | "realloc" | "setThrew"),
   CFunction
 > & {
   memory: { readonly buffer: ArrayBuffer; grow(pages: number): number };
@@ -221,8 +222,6 @@ class Interpreter {
     for (const { module: group, name } of WebAssembly.Module.imports(module))
       (imports[group] ??= {})[name] = () => 0;
     Object.assign(imports["env"] ?? {}, {
-      emscripten_memcpy_js: (to: number, from: number, bytes: number) =>
-        void this.#memory.copyWithin(to, from, from + bytes),
       emscripten_resize_heap: (bytes: number) => {
         const { memory } = this.#api;
         memory.grow(Math.ceil((1.5 * bytes - memory.buffer.byteLength) / PAGE_BYTES));
@@ -233,12 +232,12 @@ class Interpreter {
         throw LONG_JUMP;
       },
       invoke_vii: (index: number, first: number, second: number) => {
-        const stack = this.#api.stackSave();
+        const stack = this.#api.emscripten_stack_get_current();
         try {
           this.#api.__indirect_function_table.get(index)(first, second);
         } catch (error) {
           if (error !== LONG_JUMP) throw error;
-          this.#api.stackRestore(stack);
+          this.#api._emscripten_stack_restore(stack);
           this.#api.setThrew(1, 0);
         }
       },
