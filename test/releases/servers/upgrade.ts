@@ -49,8 +49,8 @@ export async function told(
   let fence = 0;
   for (const build of order) {
     const locker = start(build);
-    // The first client runs `init`. All others must be able to read its marker.
-    if (running.length === 0 && restartGuard === "strict") await initialize(locker);
+    // The first client runs `init`, which needs `force` after a flush. All others must be able to read its marker.
+    if (running.length === 0 && restartGuard === "strict") await initialize(locker, { force: true });
     // Two processes may start on new servers at the same time.
     const twin = running.length === 0 ? start(build) : undefined;
     await Promise.all([locker.ready(), twin?.ready()]);
