@@ -73,7 +73,30 @@ const UPDATED: PropertyDescriptorMap & ThisType<Updated> = {
 
 /** Makes a signal call `update` before it answers, since a busy process runs no timer. It stays the platform's own object. */
 export function updatedBy(signal: AbortSignal, update: () => void): AbortSignal {
+  updateFieldOf(signal, update);
   return Object.defineProperties(Object.defineProperty(signal, UPDATE, { value: update }), UPDATED);
+}
+
+/** Node's `AbortSignal.any` reads this field instead of `aborted`, and would derive a live signal from an expired lease. */
+function updateFieldOf(signal: AbortSignal, update: () => void): void {
+  const field = Object.getOwnPropertySymbols(signal).find(({ description }) => description === "kAborted");
+  if (field === undefined) return;
+  let isAborted = signal.aborted;
+  // An abort by `update` reads the field too.
+  let isUpdating = false;
+  Object.defineProperty(signal, field, {
+    set: (value: boolean) => (isAborted = value),
+    get() {
+      if (isAborted || isUpdating) return isAborted;
+      isUpdating = true;
+      try {
+        update();
+      } finally {
+        isUpdating = false;
+      }
+      return isAborted;
+    },
+  });
 }
 
 /** Passes a user function's exception or rejection to `onError`: an unhandled rejection would end the process. */

@@ -91,7 +91,8 @@ test.concurrent("a listener keeps no released lease in memory", async () => {
       await lease.release();
       return new WeakRef(lease);
     });
-    for (let round = 0; round < 3; round++) await sleep(10).then(gc);
+    // V8 needs up to four collections.
+    for (let round = 0; round < 8; round++) await sleep(10).then(gc);
     console.log(reference.deref());
   `);
   expect(output).toBe("undefined\n");
