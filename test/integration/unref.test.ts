@@ -70,7 +70,7 @@ test("with unref, a local hand-over and a pending close() keep the process alive
   expect(output).toBe("closed\n");
 });
 
-test("unref lets the process exit in cluster mode and with every client library", async () => {
+test("unref lets the process exit in cluster mode and with node-redis and iovalkey", async () => {
   const [masters, single] = await Promise.all([startRedisCluster({ masters: 3 }), startFleet(1)]);
   onTestFinished(async () => {
     await Promise.all([masters.stop(), single.stop()]);
@@ -80,22 +80,34 @@ test("unref lets the process exit in cluster mode and with every client library"
     `{ mode: "cluster", nodes: ${JSON.stringify(masters.urls)} }`,
     `{ mode: "single", nodes: [nodeRedis(createClient({ url: "${url}" }))] }`,
     `{ mode: "single", nodes: [iovalkey(new Redis("${url}", { lazyConnect: true }))] }`,
-    `{ mode: "single", nodes: [valkeyGlide(GlideClient, { addresses: [{ host: "127.0.0.1", port: ${new URL(url).port} }] })] }`,
   ].map((options) =>
     runProgram(`
-      import { GlideClient, Logger } from "@valkey/valkey-glide";
       import { createLocker } from "holdfast";
       import { iovalkey } from "holdfast/iovalkey";
       import { nodeRedis } from "holdfast/node-redis";
-      import { valkeyGlide } from "holdfast/valkey-glide";
       import Redis from "iovalkey";
       import { createClient } from "redis";
 
-      // GLIDE's core logs an error on stdout if the process ends with a reply unread, such as that of a check-up.
-      Logger.init("off");
       const locker = createLocker({ ...${options}, unref: true });
       await locker.using("a", () => console.log("works"));
     `),
   );
   expect(await Promise.all(outputs)).toEqual(outputs.map(() => "works\n"));
+});
+
+test("with GLIDE, unref warns once that the process ends only after close", async () => {
+  await using single = await startFleet(1);
+  const output = await runProgram(`
+    import { GlideClient } from "@valkey/valkey-glide";
+    import { createLocker } from "holdfast";
+    import { valkeyGlide } from "holdfast/valkey-glide";
+
+    process.removeAllListeners("warning").on("warning", ({ message }) => console.log(message));
+    const node = valkeyGlide(GlideClient, { addresses: [{ host: "127.0.0.1", port: ${single.nodes[0]?.port} }] });
+    const locker = createLocker({ mode: "single", nodes: [node], unref: true });
+    await locker.using("a", () => {});
+    // This timer fires only in a process that something else keeps running.
+    setTimeout(() => locker.close().then(() => console.log("closed")), 1_000).unref();
+  `);
+  expect(output).toMatch(/^unref has no effect with GLIDE.*call close\(\)\nclosed\n$/);
 });

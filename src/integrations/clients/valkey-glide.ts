@@ -9,6 +9,7 @@ import type { ClientAdapter, ClientSession, DialTerms, SessionTerms } from "../.
 import { madeFrom } from "../../redis/identity.ts";
 import { otherTrouble, TroubleError, troubleOf } from "../../redis/trouble.ts";
 import { ConfigError } from "../../errors.ts";
+import { warn } from "../../support/callbacks.ts";
 import { messageOf, shownName } from "../../support/text.ts";
 
 /** The part of the `GlideClient` class that this adapter needs. */
@@ -93,8 +94,7 @@ function adapterTo<Configuration extends GlideConfiguration>(
       // GLIDE still sends queued requests after `close`; pending releases undo them.
       if (signal.aborted) session.close();
       else signal.addEventListener("abort", () => session.close(), { once: true });
-      // GLIDE's types hide the socket to its native core.
-      if (unref === true) (session as { socket?: { unref?(): unknown } }).socket?.unref?.();
+      if (unref === true) letProcessExit(session);
       return session;
     });
     connecting = connected.catch(() => {});
@@ -122,6 +122,21 @@ function adapterTo<Configuration extends GlideConfiguration>(
       };
     },
   };
+}
+
+let hasWarnedOfUnref = false;
+
+/** GLIDE's types hide the socket to its native core. From 2.6 on there is none, and only `close` lets go of the event loop. */
+function letProcessExit(session: object): void {
+  const { socket } = session as { socket?: { unref?(): unknown } };
+  if (socket !== undefined) socket.unref?.();
+  else if (!hasWarnedOfUnref) {
+    hasWarnedOfUnref = true;
+    warn(
+      "unref has no effect with GLIDE 2.6 or later, whose clients keep the process running: call close()",
+      "HOLDFAST_ARGUMENT",
+    );
+  }
 }
 
 /** GLIDE's enum values, repeated to avoid importing the package. */
@@ -211,8 +226,9 @@ const CODES: Readonly<Record<string, string>> = {
   ExecAbortError: "EXECABORT",
 };
 
-/** GLIDE puts the address before the reason. */
-const CONNECTION_ERROR = /^Connection error(?:: \w+\(Received error for address `[^`]*`: (.*))?/;
+/** GLIDE puts the address before the reason. The second beginning is that of version 2.6. */
+const CONNECTION_ERROR =
+  /^(?:Connection error|Failed to create client)(?:: (?:\w+\()?Received error for address `[^`]*`: (.*))?/;
 
 /** GLIDE retries by itself, and then says "timed out" for all but a refused login. */
 function refused(error: unknown): never {
