@@ -101,8 +101,8 @@ test.for(["SIGKILL", "SIGTERM", undefined] as const)(
     const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
     const run = started([vitest, "run", "--project", "unit", "test/unit/clock/system-clock.test.ts"]);
     const gone = once(run.child, "exit");
-    // One folder belongs to the run, the other to vitest.
-    const isUnderWay = (): boolean => readdirSync(run.folder).length > 1;
+    const isUnderWay = (): boolean =>
+      readdirSync(run.folder).some((name) => name.startsWith("holdfast-run-"));
     // A short run may finish before the first poll.
     const isOver = (): boolean => signal === undefined && run.child.exitCode !== null;
     await waitFor(() => isUnderWay() || isOver(), { what: "it has begun" });

@@ -35,7 +35,8 @@ const nest = (version: number): Project => ({
   run: ["npm run build", "npm test"],
 });
 
-const PNPM = "npx --yes pnpm@12 add --ignore-scripts --store-dir .store --config.hoist=false --strict-peer-dependencies";
+const PNPM =
+  "npx --yes pnpm@12 add --ignore-scripts --store-dir .store --config.hoist=false --strict-peer-dependencies";
 /** Versions that holdfast's adapters and plugins don't serve. They must not keep an application from using the rest. */
 const OLD_PEERS = [
   "ioredis@4",
