@@ -10,6 +10,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import process from "node:process";
+import { json } from "node:stream/consumers";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import luaparse from "luaparse";
@@ -34,8 +35,7 @@ const GLOBALS = new Set(
 const SHARED = new Set(["load_module", "values"]);
 
 const isChanged = process.argv[1] === fileURLToPath(import.meta.url) && process.argv[2] === "--changed";
-/** @type {Record<string, string>} */
-const changed = isChanged ? JSON.parse(readFileSync(0, "utf8")) : {};
+const changed = isChanged ? /** @type {Record<string, string>} */ (await json(process.stdin)) : {};
 const constants = await constantsOf(withoutEnding(CONSTANTS));
 const files = readdirSync(join(root, FOLDER))
   .filter((file) => file.endsWith(".lua"))

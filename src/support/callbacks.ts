@@ -85,7 +85,9 @@ function updateFieldOf(signal: AbortSignal, update: () => void): void {
   // An abort by `update` reads the field too.
   let isUpdating = false;
   Object.defineProperty(signal, field, {
-    set: (value: boolean) => (isAborted = value),
+    set(value: boolean) {
+      isAborted = value;
+    },
     get() {
       if (isAborted || isUpdating) return isAborted;
       isUpdating = true;
