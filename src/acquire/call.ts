@@ -19,6 +19,7 @@ import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptRequest } from "../quorum/contract.ts";
 import { shownName } from "../support/text.ts";
+import { HOLD_BACK_MS_MAX } from "./pace.ts";
 
 /** `ttlMs` and `minValidityMs` apply to the lock, and include `lockDelayMs` and `reserveMs`. */
 export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
@@ -66,9 +67,11 @@ export function isSingleTry({ once, waitMs }: AcquireCall): boolean {
   return once || waitMs === 0;
 }
 
-/** One try on behalf of a call, which is the call itself if that doesn't wait. */
+/** One try on behalf of a call, which is the call itself if that doesn't wait. It has time to yield to a notified waiter (Q6). */
 export function tryOf(call: AcquireCall): AcquireCall {
-  return isSingleTry(call) ? call : { ...call, once: true, isBrief: true, waitMs: 0, isBounded: true };
+  if (isSingleTry(call)) return call;
+  const waitMs = Math.min(call.waitMs, HOLD_BACK_MS_MAX);
+  return { ...call, once: true, isBrief: true, waitMs, isBounded: true };
 }
 
 export const NO_OPTIONS: AcquireOptions = {};

@@ -12,7 +12,7 @@ export const GAP_MS = 20;
 /** Time for the notice and the attempt of the waiter, in multiples of the release. */
 const RELEASES = 3;
 const HOLD_BACK_MS_MIN = 1;
-const HOLD_BACK_MS_MAX = 50;
+export const HOLD_BACK_MS_MAX = 50;
 /** Bounds memory. */
 const KEYS_MAX = 10_000;
 

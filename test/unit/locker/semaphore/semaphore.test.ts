@@ -87,7 +87,8 @@ test("many processes share 5 permits fairly, with never more than 5 holders", { 
   // Three turns of 10 ms each, for 5 at once.
   const leastMs = (3 * 10 * CONTENDERS) / 5;
   expect(tookMs).toBeLessThan(1.5 * leastMs);
-  expect(Math.max(...waits)).toBeLessThan((2 / 3) * leastMs);
+  // In order, a call waits for one turn of each of the others, which is a third of that.
+  expect(Math.max(...waits)).toBeLessThan(leastMs / 2);
 });
 
 test("serves a process's calls for permits in order, each with its own options", async () => {
