@@ -26,7 +26,7 @@ import { TestTime } from "./test-time.ts";
 
 type Body = (...args: unknown[]) => unknown;
 
-const ALLOWED = /^(node:(crypto|diagnostics_channel|events|util)|cluster-key-slot|leven|uuid)$/;
+const ALLOWED = /^(node:(async_hooks|crypto|diagnostics_channel|events|util)|cluster-key-slot|leven|uuid)$/;
 const ENDLESS = new Error(STEPS_FAILURE);
 /** The timeout of vitest.config.ts, in the test's own time. */
 const WAIT_MS_MAX = 300_000;
