@@ -1,7 +1,7 @@
 /** Nothing stays in the system's temporary folder, however a run ends. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -101,8 +101,8 @@ test.for(["SIGKILL", "SIGTERM", undefined] as const)(
     const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
     const run = started([vitest, "run", "--project", "unit", "test/unit/clock/system-clock.test.ts"]);
     const gone = once(run.child, "exit");
-    const isUnderWay = (): boolean =>
-      readdirSync(run.folder).some((name) => name.startsWith("holdfast-run-"));
+    // This folder is made once the watcher runs.
+    const isUnderWay = (): boolean => globSync("holdfast-run-*/tests-*", { cwd: run.folder }).length > 0;
     // A short run may finish before the first poll.
     const isOver = (): boolean => signal === undefined && run.child.exitCode !== null;
     await waitFor(() => isUnderWay() || isOver(), { what: "it has begun" });
