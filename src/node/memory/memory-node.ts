@@ -3,6 +3,7 @@
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file in memory mode (spec/audit.md).
  */
 import { nextMicrotask } from "../../clock/clock.ts";
+import { leadMs } from "../../clock/validity.ts";
 import type { Faulted, LockNode, NodeSnapshot, Request, Vote } from "../lock-node.ts";
 import { LockTable } from "./lock-table.ts";
 
@@ -10,6 +11,7 @@ import { LockTable } from "./lock-table.ts";
 const SWEEP_EVERY_REQUESTS = 10_000;
 /** The fences of free keys that are kept, about 4 MB. The floor covers older ones. */
 const FENCES_MAX = 10_000;
+const LEAD_US = 1_000 * leadMs(0);
 
 export interface MemoryListing {
   readonly nowUs: number;
@@ -37,7 +39,14 @@ export class MemoryNode {
 
   ask(request: Request, reply: (vote: Vote) => void): void {
     if (++this.#requests >= this.#sweepAt) this.#sweep();
-    nextMicrotask(() => reply(this.#table.apply(request, this.#nowUs())));
+    nextMicrotask(() => reply(this.#vote(request, this.#nowUs())));
+  }
+
+  /** A client's clock jumps after a suspend. A fence from that time would block its key until this clock had caught up (N8). */
+  #vote(request: Request, nowUs: number): Vote {
+    const isBid = request.op === "acquire" || request.op === "exchange";
+    if (isBid && request.proposal > nowUs + LEAD_US) return { kind: "refused", nowUs, reason: "clock" };
+    return this.#table.apply(request, nowUs);
   }
 
   get size(): number {

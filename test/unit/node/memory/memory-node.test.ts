@@ -32,6 +32,16 @@ test("S2: refuses a fence from before its start", async () => {
   expect(await setUp().acquire("a", { proposal: START_US - 1 })).toMatchObject({ reason: "stale" });
 });
 
+test.each(["acquire", "exchange"])(
+  "N8: refuses an %s whose fence is more than a second ahead",
+  async (op) => {
+    const { acquire } = setUp();
+    const bid = (aheadUs: number) => acquire("a", { op, from: "b", proposal: START_US + aheadUs });
+    expect(await bid(1_000_001)).toEqual({ kind: "refused", nowUs: START_US, reason: "clock" });
+    expect(await bid(1_000_000)).toMatchObject({ kind: "granted" });
+  },
+);
+
 test.each([true, false])("a release notifies a waiter only while it listens: %s", async (isListening) => {
   const { memory, acquire, release } = setUp();
   const heard: string[] = [];
