@@ -47,7 +47,7 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
       return plan.end(new Grant(lock, tally, call.ttlMs, validUntil));
 
     // Undo, also on silent nodes, which may still grant (C5). Waiters are notified if a quorum may have granted.
-    const denial = plan.deny(tally, round > 1);
+    const denial = plan.deny(tally, round > 1, lock.holder);
     lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
 
     // The refusals carried the right fence or time, so try once more (C6).
@@ -70,7 +70,7 @@ export interface AttemptRequest {
 /** The parts of an attempt that cannot affect safety: timeouts, queueing, and the diagnosis of a failure. */
 export interface AttemptPlan<Denial> extends Poll {
   readonly waiter: Waiter | undefined;
-  deny(tally: Tally, isRepeat: boolean): Denial;
+  deny(tally: Tally, isRepeat: boolean, holder: string): Denial;
   /** Returns the outcome, after noting it. */
   end<Outcome extends Grant | Denial>(outcome: Outcome): Outcome;
 }

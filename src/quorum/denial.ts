@@ -5,6 +5,7 @@ import { canVote } from "../errors.ts";
 import { fenceIn, ownerIn } from "../node/holder-parts.ts";
 import type { Vote } from "../node/lock-node.ts";
 import { isReservation } from "../node/format/claims.ts";
+import type { Abandoned } from "./abandoned.ts";
 import type { RefusalKind } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";
 import type { Denial, Split } from "./contract.ts";
@@ -28,6 +29,7 @@ export function denialOf(
   nodeKeys: readonly string[],
   { clock, rules }: Pick<ClientContext, "clock" | "rules">,
   isRepeat: boolean,
+  abandoned?: Abandoned,
 ): Denial {
   const { nodeTimeoutMs, clockWindowMs } = rules;
   const { votes } = tally;
@@ -39,7 +41,7 @@ export function denialOf(
   return {
     kind: "denied",
     why,
-    showsHolder: blocker !== undefined && isLock(blocker),
+    showsHolder: blocker !== undefined && isLock(blocker) && abandoned?.has(blocker) !== true,
     blocker,
     split: why === "split" ? splitOf(tally) : undefined,
     isRepeat,

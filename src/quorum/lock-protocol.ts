@@ -7,6 +7,7 @@ import type { Instant } from "../clock/clock.ts";
 import { reliableMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";
 import type { Waiter } from "../node/lock-node.ts";
+import { abandonedBy } from "./abandoned.ts";
 import { adopt, type Adoption, type DetachedLock } from "./adopt.ts";
 import type { AttemptLimit } from "./attempt-limit.ts";
 import { attempt, type AttemptPlan, type AttemptRequest } from "./attempt.ts";
@@ -152,8 +153,10 @@ class Plan implements AttemptPlan<Denial> {
     this.#nodeKeys = call.nodeKeys;
   }
 
-  deny(tally: Tally, isRepeat: boolean): Denial {
-    const denial = denialOf(tally, this.#nodeKeys, this.#context, isRepeat);
+  deny(tally: Tally, isRepeat: boolean, holder: string): Denial {
+    const abandoned = abandonedBy(this.#context.rules);
+    abandoned.note(holder, tally);
+    const denial = denialOf(tally, this.#nodeKeys, this.#context, isRepeat, abandoned);
     if (denial.why === "stale" || denial.why === "unreachable") narrow(this.#context.attemptLimit, tally);
     return denial;
   }
