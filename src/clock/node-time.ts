@@ -27,11 +27,13 @@ export class NodeTime {
   readonly #nodes: readonly HeardNode[];
   readonly #rate: RateWatch | undefined;
   readonly #lateUs: number;
+  readonly #windowMs: number;
   #median: number | undefined;
 
   /** A request is late if it uses up half of the clock window. */
   constructor(nodes: number, rate?: RateWatch, windowMs = 0) {
     this.#rate = rate;
+    this.#windowMs = windowMs;
     this.#lateUs = windowMs > 0 ? 500 * windowMs : Infinity;
     this.#nodes = Array.from({ length: nodes }, () => ({
       sample: undefined,
@@ -40,6 +42,7 @@ export class NodeTime {
       nodeUs: 0,
       askedAt: -Infinity,
       heardAt: -Infinity,
+      promptAt: -Infinity,
       lateSince: Infinity,
     }));
   }
@@ -55,6 +58,7 @@ export class NodeTime {
     node.nodeUs = nodeUs;
     node.askedAt = askedAt;
     node.heardAt = answeredAt;
+    if (answeredAt - askedAt <= 2 * this.#windowMs) node.promptAt = answeredAt;
     const offset = { low: nodeUs - answeredAt * 1_000, high: nodeUs - askedAt * 1_000, at: answeredAt };
     const forward = this.#rate?.observe(index, offset);
     const isLate = offset.high > (node.sample?.high ?? Infinity) + this.#lateUs;
@@ -74,6 +78,11 @@ export class NodeTime {
     node.tripsUs = [...node.tripsUs, ms * 1_000].slice(-TRIPS);
     node.tripUs = Math.min(...node.tripsUs);
     this.#median = medianOf(this.#offsetsUs());
+  }
+
+  /** When the node last replied within two clock windows, which is near enough to vote. */
+  promptAt(index: number): Instant {
+    return this.#nodes[index]?.promptAt ?? -Infinity;
   }
 
   /** The estimated time of the nodes, τ. It is 0 before the first reply: the nodes then refuse, and the retry has their time (C6). */
@@ -141,6 +150,7 @@ interface HeardNode {
   nodeUs: number;
   askedAt: Instant;
   heardAt: Instant;
+  promptAt: Instant;
   /** Since when every reply has shown a late request. */
   lateSince: Instant;
 }

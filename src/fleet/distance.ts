@@ -2,6 +2,7 @@
  * Whether a server is too far for the locker's options, judged by the round trips of its readings. Only messages and `ready()` depend on it:
  * the server is still asked, and its own clock check (N8) decides.
  */
+import type { Instant } from "../clock/clock.ts";
 import type { ReplyWatch } from "../clock/running-time.ts";
 import { validityMs } from "../clock/validity.ts";
 import type { SafetyValues } from "../node/configuration.ts";
@@ -60,7 +61,11 @@ export class Distance {
     this.#watch.start();
   }
 
-  note({ askedAt, answeredAt }: Pick<MarkerReading, "askedAt" | "answeredAt">): void {
+  /** `promptAt`: when any reply last came within the clock window. Readings are seconds apart, and a few can all meet a stall. */
+  note(
+    { askedAt, answeredAt }: Pick<MarkerReading, "askedAt" | "answeredAt">,
+    promptAt: Instant = -Infinity,
+  ): void {
     const waitedMs = this.#watch.stop(askedAt, answeredAt);
     if (answeredAt <= this.#readAt) return;
     this.#readAt = answeredAt;
@@ -75,8 +80,10 @@ export class Distance {
     this.#lastTrips = [...this.#lastTrips, trip].slice(-ALIKE);
     const trips = this.#lastTrips.filter(({ wasAwaited }) => wasAwaited).map(({ ms }) => ms);
     const isSteady = trips.length === ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);
-    if (isSteady && answeredAt >= this.#nearAt + NEAR_FOR_MS)
-      this.tooFar = tooFarFor(Math.min(...trips), this.#terms);
+    if (!isSteady) return;
+    const tooFar = tooFarFor(Math.min(...trips), this.#terms);
+    const nearAt = tooFar.refusesAll ? Math.max(this.#nearAt, promptAt) : this.#nearAt;
+    if (answeredAt >= nearAt + NEAR_FOR_MS) this.tooFar = tooFar;
   }
 }
 

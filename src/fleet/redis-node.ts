@@ -55,7 +55,7 @@ export interface RedisNodeEvents {
 
 export interface RedisNodeTerms extends NodeTerms {
   readonly forgetAfterMs: number;
-  readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip">;
+  readonly nodeTime: NodeTerms["nodeTime"] & Pick<NodeTime, "noteTrip" | "promptAt">;
   /** The clock that all lockers of the process share, so that they need only one alarm to time their replies. */
   readonly timers?: Clock;
 }
@@ -117,7 +117,7 @@ export class RedisNode implements LockNode {
       read: (server) => this.#onReading(this.#dryRun?.overlaid(server) ?? server),
       markerRead: (server) => {
         if (this.#predatesAdmission(server)) return;
-        this.#distance?.note(server);
+        this.#distance?.note(server, this.#terms.nodeTime.promptAt(this.#terms.index));
         events.read(this.guard, server);
       },
       refused: (error) => this.#onRefusedReading(error),
@@ -475,7 +475,7 @@ export class RedisNode implements LockNode {
     if (guard.server !== undefined && guard.server.runId !== server.runId) scripts.forgetRefusal();
     guard.noteReading(server);
     scripts.memory.noteReading(server);
-    this.#distance?.note(server);
+    this.#distance?.note(server, this.#terms.nodeTime.promptAt(this.#terms.index));
     this.#connection.server?.identify(server.runId);
     this.#events.read(guard, server);
     if (this.#connection.isReady) scripts.recheckRefusal();

@@ -22,6 +22,13 @@ test("counts the nodes whose clocks currently agree", () => {
   expect(time.known(10)).toBe(3);
 });
 
+test("remembers when a node last replied within two clock windows", () => {
+  const time = new NodeTime(2, undefined, WINDOW_MS);
+  time.observe(0, EPOCH_US, 100, 100 + 2 * WINDOW_MS);
+  time.observe(0, EPOCH_US, 1_000, 1_001 + 2 * WINDOW_MS);
+  expect([0, 1, 2].map((index) => time.promptAt(index))).toEqual([300, -Infinity, -Infinity]);
+});
+
 test("an old sample of a wrong clock doesn't confirm another clock with the same error", () => {
   const time = new NodeTime(3);
   hear(time, 0, 0, MINUTE_MS);
