@@ -28,11 +28,12 @@ import {
   encodeRequest,
   LONE_RELEASE,
   loneReleaseCall,
+  releaseKeysOf,
   voteCall,
 } from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, FORGET_SCRIPT, SPENT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { decodeSpent, forgetCall, spentCall } from "../../src/node/wire/upkeep-codec.ts";
-import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
+import type { Wire } from "../../src/node/wire/wire.ts";
 
 const ttlMs = 600_000;
 const DAY_MS = 86_400_000;
@@ -148,7 +149,7 @@ async function locksOn(server: Counted, prefix: string, voting: Voting) {
   const locks = Array.from({ length: LOCKS }, (_, index) => stepsOf(prefix + index, tauUs + index, tauUs));
   const callOf = (batch: EncodedRequest[]): Wire =>
     size === 1 && batch[0]?.opcodes === LONE_RELEASE
-      ? loneReleaseCall(batch[0], wireOf([WAITING_KEY]))
+      ? loneReleaseCall(batch[0], releaseKeysOf(OWN_KEYS))
       : voteCall(
           batch,
           head,

@@ -1,5 +1,5 @@
 /** Collects what `doctor` and `ok-to-stop` judge: the servers of a real locker, their INFO, and a test lock on each. */
-import { openSlotsIn, stuckSlots } from "../../src/cluster/open-slots.ts";
+import { stuckSlots } from "../../src/cluster/open-slots.ts";
 import type { OwnList } from "../../src/fleet/lists/rival-lists.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import type { Settings } from "../../src/options/settings.ts";
@@ -103,9 +103,7 @@ async function visitServer(link: ServerLink, { settings, clock }: DryLocker): Pr
     server,
     sentinels,
     keySample,
-    stuckSlots: hasSlots
-      ? await stuckSlots(() => link.call("CLUSTER", "NODES").then(openSlotsIn), clock, -Infinity)
-      : [],
+    stuckSlots: hasSlots ? await stuckSlots(() => link.call("CLUSTER", "NODES"), clock, -Infinity) : [],
     noticeTrial: settings.notify ? await NoticeTrial.subscribed(link) : undefined,
   };
 }

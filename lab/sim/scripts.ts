@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 
 import { scoreOf } from "../../src/node/format/claims.ts";
 import type { ScriptTerms } from "../../src/node/format/terms.ts";
-import { sealsOf } from "../../src/node/key-names.ts";
+import { ledgersOf, sealsOf } from "../../src/node/key-names.ts";
 import type { ReleaseRequest, Request } from "../../src/node/lock-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { BID_FIELDS, CALL_HEAD, CALL_REST, LETTER } from "../../src/node/wire/opcodes.ts";
@@ -75,7 +75,7 @@ function partsOf(words: Words, allOpcodes: string, head: Head): Part[] {
     const request = requestOf(letter, { keys, shared: shared.length > 0 ? shared : undefined }, fields, head);
     const alone = () => {
       const [, marker = ""] = words;
-      const declared = [...words.slice(1, 3), ...names, ...sets, ...sealsOf(marker)];
+      const declared = [...words.slice(1, 3), ...names, ...sets, ...sealsOf(marker), ...ledgersOf(marker)];
       return [
         `${declared.length}`,
         ...declared,

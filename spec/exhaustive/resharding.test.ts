@@ -1,14 +1,13 @@
 /**
- * D5: can a rival get a key whose slot is being moved? Runs the production steps for every placement of the slot's keys, with every three
- * events at any moments of a round, and with every five beside a frozen holder. The scripts are modeled there, and the seal stands for the
- * marker too. The searches for a bad repair and for a lost floor run the real scripts.
+ * D5, D6: can a rival get a key whose slot is being moved? Runs the production steps for every placement of the slot's keys, with every three
+ * events at any moments of a round. The scripts are modeled there, and the seal stands for the marker and the ledger too. The searches for a
+ * move that is undone and for a lost floor run the real scripts.
  */
 import { expect, test } from "vitest";
 
-import * as openSlots from "../../src/cluster/open-slots.ts";
 import * as production from "../../src/fleet/guard/key-by-key.ts";
-import { fenceKey } from "../../src/node/key-names.ts";
-import { MARKER, SEAL, SlotNode } from "../../test/unit/support/slot-node.ts";
+import { fenceKey, readersKey } from "../../src/node/key-names.ts";
+import { LEDGER, MARKER, SEAL, SlotNode } from "../../test/unit/support/slot-node.ts";
 import { edited } from "./weakened.ts";
 
 const KEYS = ["seal", "{k}:fence", "k"] as const;
@@ -142,7 +141,7 @@ async function search(variant: Omit<Variant, "ending">) {
   return { placements: counted.size };
 }
 
-test("D5: an extension can count wherever the keys are, and no rival gets the key within its validity", async () => {
+test("D6: an extension can count wherever the keys are, and no rival gets the key within its validity", async () => {
   expect(await search({})).toEqual({ placements: 8 });
 });
 
@@ -160,145 +159,141 @@ test("a rival can if the client asks the target without asking the owner", async
   expect(await search({ remembersTarget: true })).toHaveProperty("unsafe");
 });
 
-/** The first five events that let a rival in while the holder sends nothing. Another client finds the slot open before the event `seenAt`. */
-function besideFrozenHolder(seenAt: number | undefined, events: readonly Event[] = []): string | undefined {
-  if (events.length < 5)
-    return EVENTS.reduce<string | undefined>(
-      (found, event) => found ?? besideFrozenHolder(seenAt, [...events, event]),
-      undefined,
-    );
-  const world = new World([]);
-  for (const [index, event] of events.entries()) {
-    // A finding comes too late if an earlier move, which nobody saw, has let the rival in.
-    if (index === seenAt && (!world.isMoving || world.rivalAt < Infinity)) return undefined;
-    if (index === seenAt) world.endIncarnation();
-    world.happen(event);
-  }
-  return world.rivalAt < VALID_UNTIL ? events.join(", ") : undefined;
-}
-
-test.each([0, 1, 2, 3])(
-  "D5: no rival gets a frozen holder's key once any client has found the slot open (%i)",
-  (seenAt) => {
-    expect(besideFrozenHolder(seenAt)).toBeUndefined();
-  },
-);
-
-test("a rival can if no client has", () => {
-  expect(besideFrozenHolder(undefined)).toContain("call off");
-});
-
-const REPAIRS = ["acquire", "repair", "tick"] as const;
-
-/**
- * The owner has called a move off, and the target still imports the slot and has an expired lock. A repair copies that over the owner's
- * lock. A client polls the target at the start and with each tick. Returns the first eight events that give two holders.
- */
-async function besideImport(
-  { OpenSlots }: typeof openSlots,
-  events: string[] = [],
-): Promise<string | undefined> {
-  if (events.length < 8) {
-    let found: string | undefined;
-    for (const event of REPAIRS)
-      found ??= await besideImport({ ...openSlots, OpenSlots }, [...events, event]);
-    return found;
-  }
-  let [now, votesFrom, lockEnd, validUntil, isImporting] = [0, 0, 0, 0, true];
-  const call = async (_: string, what: unknown) =>
-    what === "NODES" ? (isImporting ? "[7-<-owner]" : "") : 1;
-  const target = new OpenSlots({ call, session: 1 }, true, {
-    onImported: () => (votesFrom = now + Z),
-    onEmptyPrimary() {},
-  });
-  for (const event of ["tick", ...events]) {
-    if (event === "tick") {
-      now++;
-      await target.find();
-      await new Promise<void>((settled) => process.nextTick(settled));
-    } else if (event === "repair" && isImporting) [lockEnd, isImporting] = [0, false];
-    else if (event === "acquire" && now >= Math.max(votesFrom, lockEnd)) {
-      if (now < validUntil) return events.join(", ");
-      lockEnd = validUntil = now + TTL;
-    }
-  }
-  return undefined;
-}
-
-test("D5: a repair that brings old keys back gives no second holder", async () => {
-  expect(await besideImport(openSlots)).toBeUndefined();
-});
-
-test("it does if clients look only at the owner", async () => {
-  const rule = await edited<typeof openSlots>("cluster/open-slots.ts", "count !== 0", "false");
-  expect(await besideImport(rule)).toContain("acquire, repair, acquire");
-});
-
-const PARTS = [MARKER, SEAL, "k", fenceKey("k")];
+const PARTS = [MARKER, SEAL, LEDGER, "k", fenceKey("k"), readersKey("k")];
+/** No client relies on a lock for longer, and a quarantine lasts as long. */
+const HORIZON_US = 500_000;
+/** A time with as many digits as a real one. */
+const START_US = 1e15;
 
 function* subsetsOf(names: readonly string[]): Generator<string[]> {
   for (let bits = 0; bits < 2 ** names.length; bits++) yield names.filter((_, at) => (bits >> at) & 1);
 }
 
+/** The source of a move, and the leases that it has granted. No client knows of the move. */
+class Source {
+  readonly node = new SlotNode("a");
+  broken: "S1" | "S2" | undefined;
+  #nowUs = START_US;
+  #largestFence = 0;
+  readonly #leases = new Map<string, Readonly<{ fence: number; isShared: boolean; validUntilUs: number }>>();
+
+  constructor() {
+    this.node.lingerMs = 100_000;
+    this.node.admitSlot(this.#nowUs);
+  }
+
+  /** A client that finds the slot unadmitted admits it, and waits out the quarantine. */
+  acquire(holder: string, ttlMs: number, isShared: boolean, proposal?: number): void {
+    const more = { ttlMs, shared: isShared ? ["k"] : undefined, ...(proposal && { proposal }) };
+    const ask = () => this.node.lock(holder, (this.#nowUs += 1_000), more);
+    let vote = ask();
+    if (vote === "unadmitted") {
+      this.node.admitSlot(this.#nowUs);
+      this.#nowUs += HORIZON_US;
+      vote = ask();
+    }
+    if (vote !== "granted") return;
+    const fence = proposal ?? this.#nowUs;
+    const rivals = [...this.#leases.values()].filter((lease) => !(isShared && lease.isShared));
+    if (rivals.some(({ validUntilUs }) => validUntilUs > this.#nowUs)) this.broken ??= "S1";
+    if (!isShared && fence <= this.#largestFence) this.broken ??= "S2";
+    this.#largestFence = Math.max(this.#largestFence, fence);
+    this.#leases.set(holder, { fence, isShared, validUntilUs: this.#nowUs + HORIZON_US });
+  }
+
+  release(holder: string): void {
+    const lease = this.#leases.get(holder);
+    this.#leases.delete(holder);
+    if (lease)
+      this.node.release(holder, lease.fence, (this.#nowUs += 1_000), lease.isShared ? ["k"] : undefined);
+  }
+
+  /** A writer whose request was delayed, and then one that is on time. */
+  tryRivals(): void {
+    this.acquire("delayed", 1_000, false, this.#largestFence);
+    this.acquire("newcomer", 1_000, false);
+  }
+}
+
+/** What clients do on the source before the move, between its two halves, and after the repair. */
+const STORIES: Record<string, (source: Source, isShared: boolean) => Generator<void>> = {
+  *"a frozen holder"(source, isShared) {
+    yield source.acquire("alice", 1_000, isShared);
+    yield;
+  },
+  *"a released lock"(source, isShared) {
+    source.acquire("alice", 1_000, isShared);
+    yield source.release("alice");
+    yield;
+  },
+  *"a second holder in between"(source, isShared) {
+    yield source.acquire("alice", 1_000, isShared);
+    yield source.acquire("bob", 1_000, isShared);
+  },
+  *"a long lock that is released after the repair"(source, isShared) {
+    yield source.acquire("alice", 60_000, isShared);
+    yield source.acquire("bob", 1_000, isShared);
+    source.release("alice");
+  },
+  *"a lock that is released in between"(source, isShared) {
+    yield source.acquire("alice", 60_000, isShared);
+    source.release("alice");
+    yield source.acquire("bob", 1_000, isShared);
+  },
+};
+
 /**
- * The holder is frozen. A move takes some keys, a witness may poll, and the move takes more. The source may call it off, and admit the
- * slot. Then a repair copies any of the keys back: the target may have lost the rest, and every write of its own.
- * Returns the cases in which a newcomer then gets the key in the old incarnation.
+ * A move takes any of the slot's keys, and the source calls it off. A repair later copies any of those over the source's, and the target
+ * loses the rest. Returns each case that breaks a promise.
  */
-async function badRepairs(
-  polls: boolean,
-  weaken: (source: SlotNode) => void = () => {},
-): Promise<string[][]> {
-  const found: string[][] = [];
-  for (const moved of subsetsOf(PARTS))
-    for (const early of subsetsOf(moved))
-      for (const returned of subsetsOf(moved))
-        for (const admits of [false, true]) {
-          const [source, target] = [new SlotNode("a"), new SlotNode("b")];
-          const first = source.admitSlot(0);
-          expect(source.lock("holder", 1_000)).toBe("granted");
-          weaken(source);
-          target.data.take(source.data, (name) => early.includes(name));
-          if (polls) await pollOpenSlot(source);
-          target.data.take(source.data, (name) => moved.includes(name));
-          if (admits) source.admitSlot(1_500);
-          source.data.take(target.data, (name) => returned.includes(name));
-          const isOld = source.data.textOf(MARKER, 0)?.includes(`${first?.incarnation}|`) === true;
-          if (source.lock("newcomer", 2_000) === "granted" && isOld) found.push(moved);
-        }
-  return found;
+function undoneMoves(intercept: SlotNode["intercept"] = () => undefined): string[] {
+  const cases = [false, true].flatMap((isShared) =>
+    [...subsetsOf(isShared ? PARTS : PARTS.slice(0, -1))].flatMap((moved) =>
+      [...subsetsOf(moved)].map((returned) => ({ isShared, moved, returned })),
+    ),
+  );
+  return Object.entries(STORIES).flatMap(([name, story]) =>
+    cases.flatMap(({ isShared, moved, returned }) => {
+      const [source, target] = [new Source(), new SlotNode("b")];
+      source.node.intercept = intercept;
+      const steps = story(source, isShared);
+      steps.next();
+      target.data.take(source.node.data, (key) => moved.includes(key));
+      steps.next();
+      source.node.data.take(target.data, (key) => returned.includes(key));
+      steps.next();
+      source.tryRivals();
+      return source.broken
+        ? `${source.broken}: ${name}; ${moved.join()} left; ${returned.join()} came back`
+        : [];
+    }),
+  );
 }
 
-async function pollOpenSlot(source: SlotNode): Promise<void> {
-  const call = async (...words: (string | number)[]) => {
-    if (words[0] === "CLUSTER") return `[${SlotNode.SLOT}->-target]`;
-    if (!source.data.entries.has(String(words[1]))) throw new Error(`ASK ${SlotNode.SLOT} target:1`);
-    return source.commands(0).run(words.map(String));
-  };
-  await new openSlots.OpenSlots({ call, session: 1 }, true, { onImported() {}, onEmptyPrimary() {} }).find();
-}
-
-test("D5: no repair lets a newcomer in, once any client has found the slot open", async () => {
-  expect(await badRepairs(true)).toEqual([]);
+test("D5: no move that is undone gives a second holder or a smaller fence, whichever keys it loses or brings back", () => {
+  expect(undoneMoves()).toEqual([]);
 });
 
-test("one does if a seal doesn't show that it has traveled", async () => {
-  const blind = (source: SlotNode) =>
-    (source.intercept = ([name]) => (name === "OBJECT" ? { err: "NOPERM" } : undefined));
-  expect(await badRepairs(true, blind)).toContainEqual(PARTS);
-});
+const REFUSED = { err: "NOPERM" };
 
-test("one does if a seal doesn't name its incarnation", async () => {
-  const anySeal = (source: SlotNode) =>
-    (source.intercept = ([command, name]) =>
-      command === "MGET" && name === SEAL && source.data.entries.has(SEAL) ? ["0!"] : undefined);
-  expect(await badRepairs(true, anySeal)).toContainEqual([MARKER, "k"]);
-});
-
-test("one does if no client has, but only if the seal never left", async () => {
-  const found = await badRepairs(false);
-  expect(found).toContainEqual(["k"]);
-  expect(found.flat()).not.toContain(SEAL);
+test.each<[string, SlotNode["intercept"], string]>([
+  [
+    "the ledger",
+    ([command, name]) => (command === "ZSCORE" && name === LEDGER ? REFUSED : undefined),
+    "S1: a frozen holder; k left;  came back",
+  ],
+  [
+    "the ledger's fences",
+    ([command, name]) => (command === "ZSCORE" && name === LEDGER ? REFUSED : undefined),
+    "S2: a released lock; {k}:fence left;  came back",
+  ],
+  [
+    "a sign that the seal has traveled",
+    ([command]) => (command === "OBJECT" ? REFUSED : undefined),
+    `S1: a long lock that is released after the repair; ${PARTS.slice(0, -1).join()} left; ${PARTS.slice(0, -1).join()} came back`,
+  ],
+])("one does without %s", (_, intercept, expected) => {
+  expect(undoneMoves(intercept)).toContain(expected);
 });
 
 const MOVES = ["find open", "admit", MARKER, SEAL, "finish", "call off"] as const;

@@ -1,7 +1,8 @@
 /**
  * A cluster's primary, as one locker uses it: one clock, one series of readings, one schedule and one limit for all its hash slots. It is a
  * fleet of one node, whose marker is that of its home slot (D4). After a failover it follows that slot to the next primary.
- * Trusted: the kernel relies on this file to ask the server that serves a slot, on the session that it names (spec/audit.md).
+ * Trusted: the kernel relies on this file to ask the server that serves a slot, on the session that it names, and to report an
+ * incarnation as ended only if that server lacks the slot's seal (spec/audit.md).
  */
 import type { Clock, Entropy, Instant } from "../clock/clock.ts";
 import { within } from "../clock/latch.ts";
@@ -19,6 +20,7 @@ import { SlotRecords } from "../fleet/schedule/slot-records.ts";
 import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { AdmitReply } from "../node/format/admission.ts";
+import { sealsOf } from "../node/key-names.ts";
 import type { Faulted } from "../node/lock-node.ts";
 import { SEALED } from "../node/marker-text.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
@@ -31,7 +33,7 @@ import type { Confirmation } from "../redis/mandate/authority.ts";
 import { createShares, type Shares } from "../redis/requests/limit.ts";
 import type { Sender } from "../redis/requests/request-queue.ts";
 import { askedAddressOf } from "../redis/trouble.ts";
-import { describeOpenSlots, OPEN_SLOT_ADVICE, type OpenSlots, stuckSlots } from "./open-slots.ts";
+import { describeOpenSlots, OPEN_SLOT_ADVICE, stuckSlots } from "./open-slots.ts";
 import { SlotConnection } from "./slot-connection.ts";
 import { tagOf } from "./slots.ts";
 import type { Member, Topology } from "./topology.ts";
@@ -130,10 +132,6 @@ export class Primary implements SlotServer {
     return this.master === undefined ? [] : this.#topology.slotsOf(this.master);
   }
 
-  get openSlots(): OpenSlots | undefined {
-    return this.#link?.openSlots;
-  }
-
   /** Whether requests may be sent without a look at the standing (G21). */
   hasPermit(): boolean {
     const { node } = this;
@@ -145,14 +143,14 @@ export class Primary implements SlotServer {
     this.isOpen = true;
   }
 
-  /** Also waits for the slots that are being moved (D5). */
+  /** Also waits for the slots that are being moved (D6). */
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
     const { clock, terms } = this.#context;
-    const find = async () =>
-      (await within(clock, terms.safety.nodeTimeoutMs, Promise.resolve(this.openSlots?.find()))) ?? [];
+    const askNodes = () =>
+      within(clock, terms.safety.nodeTimeoutMs, this.connection.call("CLUSTER", "NODES"));
     const [isReady, slots] = await Promise.all([
       this.fleet.ready(deadline, signal),
-      stuckSlots(find, clock, deadline, [signal, this.#closing.signal]),
+      stuckSlots(askNodes, clock, deadline, [signal, this.#closing.signal]),
     ]);
     this.#stuck = { slots, until: clock.now() + STUCK_SHOWN_MS };
     return isReady && (slots.length === 0 || this.#closing.signal.aborted);
@@ -201,8 +199,14 @@ export class Primary implements SlotServer {
     return runScript(this.connection, ADMIT, call).then(decoded, (error: unknown) => faultOf(error));
   }
 
+  /** An ASK says that the seal has left, or was deleted before. */
   async endIncarnation(slot: number): Promise<boolean> {
-    return this.openSlots?.endIncarnation(slot) ?? false;
+    const deleted = this.#link?.call("DEL", ...sealsOf(ownKeysOf(tagOf(slot)).marker));
+    const isGone = deleted?.then(
+      () => true,
+      (error: unknown) => askedAddressOf(error) !== undefined,
+    );
+    return isGone ?? false;
   }
 
   async atOwner([key, ...args]: Step): ReturnType<MovingSlot["atOwner"]> {

@@ -1,5 +1,5 @@
 /**
- * Parses CLUSTER SLOTS, and finds the primaries that it leaves out in CLUSTER NODES.
+ * Parses CLUSTER SLOTS.
  * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
  */
 import type { OwnedSlots } from "../redis/mandate/cluster.ts";
@@ -41,16 +41,4 @@ function addressIn(metadata: unknown): unknown {
 
 function isSlot(value: unknown): value is number {
   return Number.isInteger(value) && Number(value) >= 0 && Number(value) < SLOT_COUNT;
-}
-
-/** `hostname` is empty unless the server announces one. */
-export type ListedNode = Address & { readonly hostname: string };
-
-/** ID, `ip:port@bus[,hostname[,…]]`, the flag `master` of a server that hasn't failed, and no slots after the state of the link. */
-const EMPTY_PRIMARY = /^\S+ (\S+):(\d+)@\d+,?([^, ]*)\S* master(?:,nofailover)? .* connected\r?$/gm;
-
-/** The other live primaries without slots, by a server's reply to CLUSTER NODES. */
-export function emptyPrimariesIn(answer: unknown): ListedNode[] {
-  const lines = String(answer).matchAll(EMPTY_PRIMARY);
-  return Array.from(lines, ([, host = "", port, hostname = ""]) => ({ host, port: Number(port), hostname }));
 }

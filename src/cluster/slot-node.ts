@@ -24,7 +24,7 @@ import type {
 } from "../node/lock-node.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import type { Answer } from "../node/wire/batch.ts";
-import { sized } from "../node/wire/wire.ts";
+import { releaseKeysOf } from "../node/wire/script-codec.ts";
 import { withCause } from "../node/with-cause.ts";
 import type { LockProtocol } from "../quorum/contract.ts";
 import { VotingProtocol } from "../quorum/lock-protocol.ts";
@@ -308,20 +308,19 @@ export class Slot implements LockNode, Part {
 
   #callerAt(primary: Primary): Caller {
     if (this.#caller?.of === primary) return this.#caller;
-    const { marker, waiting } = this.#guard.keys;
+    const { keys } = this.#guard;
     this.#caller = {
       of: primary,
-      markerKey: marker,
-      waitingKey: { count: 1, text: sized(waiting, waiting.length) },
+      markerKey: keys.marker,
+      releaseKeys: releaseKeysOf(keys),
       vote: (requests, answer) => this.#guard.vote(primary, requests, answer),
-      ownFault: (error) => this.#ownFault(primary, error),
+      ownFault: (error) => this.#ownFault(error),
     };
     return this.#caller;
   }
 
-  #ownFault(primary: Primary, error: unknown): Faulted | undefined {
+  #ownFault(error: unknown): Faulted | undefined {
     if (!(error instanceof SlotRefusal) || error.refusal === "cluster-down") return undefined;
-    if (error.refusal === "migrating") primary.openSlots?.note(this.number);
     const fault = unsent("unreachable", new SlotRefusal(error.refusal, this.number).message, {
       cause: error.refusal,
     });
@@ -415,7 +414,7 @@ export class Slot implements LockNode, Part {
     };
     this.#examining = this.#guard
       .examine(primary)
-      .then(end, (error: unknown) => end(this.#ownFault(primary, error) ?? faultOf(error)));
+      .then(end, (error: unknown) => end(this.#ownFault(error) ?? faultOf(error)));
     this.#home.keep(this);
   }
 

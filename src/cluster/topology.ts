@@ -2,8 +2,6 @@
  * Which master serves which slot. With a guard, every poll asks each server for its slot map, and the mandate rests on those (D1).
  * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
  */
-import { isIP } from "node:net";
-
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
@@ -20,8 +18,7 @@ import { quorumOf } from "../node/majority.ts";
 import { type Confirmation, MANDATE_MS } from "../redis/mandate/authority.ts";
 import { ClusterMandate, ownerIn, SETTLE_MS } from "../redis/mandate/cluster.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
-import { OpenSlots, type Peers } from "./open-slots.ts";
-import { type ListedNode, rangesIn } from "./slot-map.ts";
+import { rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, viewIn } from "./views.ts";
 
@@ -39,20 +36,12 @@ export class Member extends Link {
   mapFault: Trouble | undefined;
   /** Until then it stays connected even without slots, since one may be moving to it. */
   wantedUntil: Instant = -Infinity;
-  /** Until then others list it as a primary without slots. It may be one that was replaced, so its map doesn't count. */
-  emptyUntil: Instant = -Infinity;
-  readonly openSlots: OpenSlots;
-
-  constructor({ servers, times, safety }: TopologyTerms, input: NodeInput, peers: Peers) {
-    super(servers, input, times);
-    this.openSlots = new OpenSlots(this, safety.access === "writer", peers);
-  }
 }
 
 export interface TopologyTerms {
   readonly servers: Servers;
   readonly times: ConnectionTimes;
-  readonly safety: Pick<SafetyTerms, "restartGuard" | "driftFactor" | "access">;
+  readonly safety: Pick<SafetyTerms, "restartGuard" | "driftFactor">;
   /** Without one, the polls never become rare. */
   readonly activity?: Activity;
 }
@@ -168,10 +157,10 @@ export class Topology {
   }
 
   /** The server to which `source` is moving a slot. */
-  targetAt({ host, port }: Address, source: Member, forMs: number = TARGET_MS): Member {
+  targetAt({ host, port }: Address, source: Member): Member {
     const address = { host: host || hostOf(source), port };
     const link = this.#links.get(`${address.host}:${port}`) ?? this.#linkTo(atAddress(source.input, address));
-    link.wantedUntil = Math.max(link.wantedUntil, this.#clock.coarseNow() + forMs);
+    link.wantedUntil = this.#clock.coarseNow() + TARGET_MS;
     return link;
   }
 
@@ -240,10 +229,7 @@ export class Topology {
   }
 
   #linkTo(input: NodeInput): Member {
-    const link: Member = new Member(this.#terms, input, {
-      onImported: (slot) => this.#onImported(slot, link),
-      onEmptyPrimary: (node) => this.#watch(node, link),
-    });
+    const link = new Member(this.#terms.servers, input, this.#terms.times);
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
@@ -301,30 +287,9 @@ export class Topology {
       this.#isGuarded || isInTrouble || this.#clock.coarseNow() < this.#epochHeardAt + ELECTION_MS;
     // The elections only decide between maps that differ.
     const isCalm = this.#isGuarded && !isInTrouble && this.#mandates !== undefined;
-    for (const link of ready) this.#pollOne(link, withMap, isCalm);
+    for (const link of ready) void this.#ask(link, withMap, isCalm && link.map ? link.view : undefined);
     const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
     this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
-  }
-
-  #onImported(slot: number, importer: Member): void {
-    const owner = this.#owners[slot];
-    if (owner === undefined || owner === importer) return;
-    this.noteOpen(slot);
-    owner.openSlots.note(slot);
-  }
-
-  /** Polls a primary without slots while others list it (D5). A cluster that is reached by its hostnames may need them for TLS. */
-  #watch({ host, port, hostname }: ListedNode, source: Member): void {
-    const isByName = hostname !== "" && isIP(hostOf(source)) === 0;
-    if (this.#isClosed) return;
-    const link = this.targetAt({ host: isByName ? hostname : host, port }, source, POLL_MS);
-    link.emptyUntil = this.#clock.coarseNow() + POLL_MS;
-  }
-
-  #pollOne(link: Member, withMap: boolean, isCalm: boolean): void {
-    // The map doesn't show a move that is under way (D5).
-    if (this.#isGuarded) void link.openSlots.find();
-    void this.#ask(link, withMap, isCalm && link.map ? link.view : undefined);
   }
 
   #wake(): void {
@@ -417,9 +382,7 @@ export class Topology {
     link.map = map;
     this.#mandates = isCalm ? new Map() : undefined;
     if (isCalm) return;
-    const counts = (each: Member) =>
-      this.#slotsByOwner.has(each) || this.#clock.coarseNow() >= each.emptyUntil;
-    const source = bestSource(this.servers.filter(counts), this.#isGuarded);
+    const source = bestSource(this.servers, this.#isGuarded);
     if (source?.map === undefined) return;
     if (this.#isStale || source.map.signature !== this.#map.signature) {
       this.#isStale = false;

@@ -20,6 +20,11 @@ export function sealsOf(marker: string): string[] {
   return marker === MARKER_KEY ? [] : [`${marker}:{seal}`];
 }
 
+/** The same for the slot's ledger, which shows whether a move has taken a lock (D5). */
+export function ledgersOf(marker: string): string[] {
+  return marker === MARKER_KEY ? [] : [`${marker}:{ledger}`];
+}
+
 /** The library's own keys on a server, or in one cluster slot. */
 export interface OwnKeys {
   readonly marker: string;

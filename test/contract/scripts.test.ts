@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
-import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/key-names.ts";
+import { MARKER_KEY, noticeChannel, OWN_KEYS, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
@@ -30,11 +30,12 @@ import {
   inspectCall,
   LONE_RELEASE,
   loneReleaseCall,
+  releaseKeysOf,
   voteCall,
 } from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { forgetCall } from "../../src/node/wire/upkeep-codec.ts";
-import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
+import type { Wire } from "../../src/node/wire/wire.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
@@ -272,7 +273,7 @@ describe.skipIf(why)(`the Lua scripts on a real server${notRun(why)}`, () => {
   async function loneRelease(requests: readonly Request[], nowUs: number): Promise<Vote[] | undefined> {
     const [only, other] = requests.map((request) => encodeRequest(request, USUAL_TTL_MS));
     if (only?.opcodes !== LONE_RELEASE || other !== undefined) return undefined;
-    const reply = await run(VOTE_SCRIPT, loneReleaseCall(only, wireOf([WAITING_KEY]))).catch(() => 0);
+    const reply = await run(VOTE_SCRIPT, loneReleaseCall(only, releaseKeysOf(OWN_KEYS))).catch(() => 0);
     if (reply !== 1 && reply !== 2) return undefined;
     return [{ kind: "granted", nowUs, ...(reply === 2 && { woke: true }) }];
   }

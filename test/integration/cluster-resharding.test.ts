@@ -1,4 +1,4 @@
-/** D5 on a real cluster: a hash slot that stays half moved. */
+/** D5 and D6 on a real cluster: a hash slot that stays half moved. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
@@ -49,6 +49,7 @@ async function open(key: string) {
     readers: `{${key}}:shared-by`,
     marker: ownKeysOf(tagOf(slot)).marker,
     seal: `${ownKeysOf(tagOf(slot)).marker}:{seal}`,
+    ledger: `${ownKeysOf(tagOf(slot)).marker}:{ledger}`,
   };
   type Part = keyof typeof names;
   const moved = new Set<Part>();
@@ -61,8 +62,6 @@ async function open(key: string) {
     slot,
     callOff,
     callOffAtSource: () => from.cli("CLUSTER", "SETSLOT", slot, "STABLE"),
-    ended: () =>
-      waitFor(async () => !(await keysAt(from)).includes(names.seal), { what: "the seal is gone" }),
     finish: async () => {
       const keys = await keysAt(from);
       await from.cli("MIGRATE", to.host, to.port, "", 0, 60_000, "KEYS", ...keys);
@@ -97,7 +96,8 @@ test.each([
   [["record"]],
   [["marker"]],
   [["seal"]],
-  [["lock", "record", "marker", "seal"]],
+  [["ledger"]],
+  [["lock", "record", "marker", "seal", "ledger"]],
 ] as const)(
   "a lease is extended and released while its slot is half moved, with %j on the target",
   async (parts) => {
@@ -121,7 +121,7 @@ test("so it is with a waiter, although the primary then has every key that an ex
   void (await client()).acquire("awaited", { waitMs: Infinity }).catch(() => {});
   const owner = await cluster.ownerOf(slotOf("awaited"));
   await waitFor(async () => (await owner?.cli("EXISTS", "{awaited}:line")) === 1, { what: "it has queued" });
-  await (await open("awaited")).ended();
+  await open("awaited");
   await lease.extend(200_000);
   expect(lease.remainingMs()).toBeGreaterThan(100_000);
 });
@@ -166,8 +166,9 @@ test("no rival gets a key whose lease went on at the target, if the move is call
   expect(await (await cluster.ownerOf(slotOf("left")))?.cli("GET", "left")).toBe(lease.holder);
 });
 
-/** A locker under `trust` doesn't poll, so it does nothing until it is called, like a frozen one. */
-const frozen = () => client({ restartGuard: "trust" });
+/** A holder that sends nothing in its slot until it is told to, like a frozen one. */
+const frozen = async (key: string, shared = false) =>
+  (await client()).acquire(key, { ttlMs: 100_000, autoExtend: false, shared });
 
 async function expectQuarantine(key: string): Promise<void> {
   const rival = await client();
@@ -175,25 +176,49 @@ async function expectQuarantine(key: string): Promise<void> {
   for (const other of ["a", "b", "c"]) await rival.using(other, () => {});
 }
 
-test("a connected holder ends the slot's incarnation without an extension, and gets its lock back", async () => {
-  const lease = await (await client()).acquire("connected", { ttlMs: 100_000, autoExtend: false });
-  const { move, ended, loseMoved, callOff } = await open("connected");
+test.each([[["lock"]], [["record"]], [["lock", "record"]], [["lock", "record", "ledger"]]] as const)(
+  "no rival gets the key if a move loses %j and is called off, and its holder gets it back",
+  async (parts) => {
+    const key = `lost:${parts.join()}`;
+    const lease = await frozen(key);
+    const { move, loseMoved, callOff } = await open(key);
+    await move(parts);
+    await loseMoved();
+    await callOff();
+    await expectQuarantine(key);
+    await lease.extend();
+    expect(await (await cluster.ownerOf(slotOf(key)))?.cli("GET", key)).toBe(lease.holder);
+  },
+);
+
+test.each([false, true])("so does a holder that is the first to notice (shared: %s)", async (shared) => {
+  const key = `stranded:${shared}`;
+  const lease = await frozen(key, shared);
+  const { move, callOff } = await open(key);
   await move(["lock", "record"]);
-  await ended();
-  await loseMoved();
   await callOff();
-  await expectQuarantine("connected");
   await lease.extend();
-  expect(await (await cluster.ownerOf(slotOf("connected")))?.cli("GET", "connected")).toBe(lease.holder);
+  expect(lease.isHeld()).toBe(true);
+  await expectQuarantine(key);
 });
 
-test.each([[["marker"]], [["marker", "seal"]]] as const)(
-  "a new client doesn't get the key if a repair brings back only %j, although nobody saw the move",
+test("a move that is called off with all its keys in place costs no quarantine", async () => {
+  const lease = await frozen("intact");
+  const rival = await client();
+  const { callOff } = await open("intact");
+  expect(await failure(rival.acquire("intact", { waitMs: 1_000 }))).toBeInstanceOf(QuorumUnreachableError);
+  await callOff();
+  await lease.release();
+  await rival.using("intact", { waitMs: 60_000 }, () => {});
+});
+
+test.each([[["marker"]], [["marker", "seal"]], [["marker", "seal", "ledger"]]] as const)(
+  "a new client doesn't get the key if a repair brings back only %j",
   async (parts) => {
     const key = `revived:${parts.join()}`;
-    await (await frozen()).acquire(key, { ttlMs: 100_000, autoExtend: false });
+    await frozen(key);
     const { move, repair } = await open(key);
-    await move(["marker", "seal", "lock", "record"]);
+    await move(["marker", "seal", "ledger", "lock", "record"]);
     await repair(parts);
     const rival = createLocker({ ...OPTIONS, nodes: cluster.urls });
     cleanUp(() => rival.close({ withinMs: 0 }));
@@ -202,78 +227,34 @@ test.each([[["marker"]], [["marker", "seal"]]] as const)(
 );
 
 test("no rival gets the key if a repair copies the old marker over that of a new incarnation", async () => {
-  await (await frozen()).acquire("replaced", { ttlMs: 100_000, autoExtend: false });
-  const witness = await frozen();
-  const { move, ended, callOffAtSource, repair } = await open("replaced");
+  await frozen("replaced");
+  const unguarded = await client({ restartGuard: "trust" });
+  const { move, callOffAtSource, repair } = await open("replaced");
   await move(["marker", "lock", "record"]);
-  await witness.inspect("replaced").catch(() => {});
-  await ended();
   await callOffAtSource();
-  await witness.using("{replaced}:other", () => {});
+  await unguarded.using("{replaced}:other", () => {});
   await repair(["marker"]);
   await expectQuarantine("replaced");
 });
 
-test("a client ends the incarnation on a full server too", async () => {
-  await client();
-  const owner = await cluster.ownerOf(slotOf("full"));
-  await owner?.cli("CONFIG", "SET", "maxmemory", "1");
-  cleanUp(async () => {
-    await owner?.cli("CONFIG", "SET", "maxmemory", "0");
-  });
-  await (await open("full")).ended();
-});
-
-test("a client that uses other slots does so for a frozen holder", async () => {
-  await (await frozen()).acquire("frozen", { ttlMs: 100_000, autoExtend: false });
-  const { move, ended, callOff } = await open("frozen");
-  await move(["lock", "record"]);
-  const bystander = createLocker({ ...OPTIONS, nodes: cluster.urls });
-  cleanUp(() => bystander.close({ withinMs: 0 }));
-  await bystander.using("a", () => {});
-  await ended();
-  await callOff();
-  await expectQuarantine("frozen");
-});
-
-test.each<[string, (locker: Locker, key: string) => Promise<unknown>]>([
-  ["a waiting rival", (locker, key) => locker.acquire(key, { waitMs: 1_000 })],
-  ["an inspection", (locker, key) => locker.inspect(key)],
-])("so does %s, by the refusal alone", async (name, call) => {
-  const key = `refused:${name}`;
-  const [holder, caller] = [await frozen(), await frozen()];
-  await holder.acquire(key, { ttlMs: 100_000, autoExtend: false });
-  const { move, ended, callOff } = await open(key);
-  await move(["lock", "record"]);
-  await call(caller, key).catch(() => {});
-  await ended();
-  await callOff();
-  await expectQuarantine(key);
-});
-
-test("a lease is lost if its lock is gone without a move that anybody has seen", async () => {
-  const lease = await (await frozen()).acquire("stranded", { ttlMs: 100_000 });
-  const { move, callOff } = await open("stranded");
-  await move(["lock"]);
-  await callOff();
-  await failure(lease.extend());
-  expect(lease.isHeld()).toBe(false);
-});
-
-test("a slot stays open while the target has its keys, although the source has called the move off", async () => {
-  const locker = await client({ restartGuard: "trust" });
-  await locker.acquire("stray", { ttlMs: 100_000 });
-  const { slot, move, callOffAtSource, ended } = await open("stray");
-  await move(["lock", "record"]);
+test("nor if it copies an old record over that of a live lock", async () => {
+  const locker = await client();
+  await locker.using("stale", () => {});
+  const { move, callOffAtSource, repair } = await open("stale");
+  await move(["record"]);
   await callOffAtSource();
-  await using guarded = createLocker({ ...OPTIONS, nodes: cluster.urls });
-  await waitFor(
-    async () => (await failure(guarded.ready({ timeoutMs: 1 }))).message.includes(`slot ${slot} is`),
-    {
-      what: "the slot is named",
-    },
-  );
-  await ended();
+  await locker.acquire("stale", { ttlMs: 100_000, autoExtend: false });
+  await repair(["record"]);
+  await expectQuarantine("stale");
+});
+
+test("ready() names a slot that only its target still imports", async () => {
+  const { slot, callOffAtSource } = await open("stray");
+  await callOffAtSource();
+  await using locker = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  const isNamed = async () =>
+    (await failure(locker.ready({ timeoutMs: 1 }))).message.includes(`slot ${slot} is`);
+  await waitFor(isNamed, { what: "the slot is named" });
 });
 
 test("ready() and doctor name the slot, other slots lock, and so does that one once the move has ended", async () => {
@@ -299,8 +280,7 @@ test("S2: a slot's floor reaches a target whose clock is behind it", async () =>
   const old = parseMarker(await owner?.cli("GET", key))!;
   const floor = old.floor + 3_600_000_000;
   await owner?.cli("SET", key, markerText({ ...old, floor }));
-  const { ended, finish } = await open("floor");
-  await ended();
+  const { finish } = await open("floor");
   const target = await finish();
   const admitted = async () => {
     await locker.tryAcquire("floor", { waitMs: 1 }).catch(() => {});
@@ -322,22 +302,4 @@ test("a primary goes on locking while the slot that stands for it is half moved 
   await waitFor(() => fresh.nodes().every(({ state }) => state === "admitted"), {
     what: "all primaries vote",
   });
-});
-
-test("a client finds the keys that a primary without slots imports, although their owner shows no move", async () => {
-  const [slot, added] = [slotOf("added"), cluster.nodes.at(-1)!];
-  const owner = (await cluster.ownerOf(slot))!;
-  const id = String(await owner.cli("CLUSTER", "MYID"));
-  await added.cli("CLUSTER", "RESET");
-  await added.cli("CLUSTER", "MEET", owner.host, owner.port);
-  await waitFor(async () => String(await added.cli("CLUSTER", "INFO")).includes("cluster_state:ok"), {
-    what: "it has joined",
-  });
-  await added.cli("CLUSTER", "SETSLOT", slot, "IMPORTING", id);
-  await added.connected((redis) => redis.pipeline().asking().set("added", "stray").exec());
-  const seal = `${ownKeysOf(tagOf(slot)).marker}:{seal}`;
-  expect(await owner.cli("EXISTS", seal)).toBe(1);
-  await using locker = createLocker({ ...OPTIONS, nodes: [owner.url] });
-  await locker.using("a", () => {});
-  await waitFor(async () => (await owner.cli("EXISTS", seal)) === 0, { what: "the seal is gone" });
 });

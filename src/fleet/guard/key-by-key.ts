@@ -1,5 +1,5 @@
 /**
- * Extends or releases a lock whose hash slot is being moved, one Redis key at a time (D5). lua/one-key.lua has the steps.
+ * Extends or releases a lock whose hash slot is being moved, one Redis key at a time (D6). lua/one-key.lua has the steps.
  * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
  */
 import { READERS } from "../../node/format/readers.ts";

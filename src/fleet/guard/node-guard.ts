@@ -24,7 +24,7 @@ import type { AdmitReply, AdmitRequest } from "../../node/format/admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
 import { decodeVotes } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
-import { type Wire, wireOf } from "../../node/wire/wire.ts";
+import type { Wire } from "../../node/wire/wire.ts";
 import type { ReplicaWaits } from "../../redis/requests/replica-waits.ts";
 import { quarantineOf, uncheckedQuarantineEndUs } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
@@ -99,7 +99,7 @@ export class NodeGuard {
   readonly terms: SafetyTerms;
   readonly clock: Clock;
   readonly markerKey: string;
-  readonly waitingKey: Wire;
+  readonly releaseKeys: codec.CallKeys;
   readonly index: number;
   readonly fleetSize: number;
   /** Set only by holdfast/redlock, where each database of a server has its own vote. Otherwise a server has one (G2). */
@@ -150,7 +150,7 @@ export class NodeGuard {
     this.#nodeTime = terms.nodeTime;
     this.clock = clock;
     this.markerKey = ownKeys.marker;
-    this.waitingKey = wireOf([ownKeys.waiting]);
+    this.releaseKeys = codec.releaseKeysOf(ownKeys);
     this.#callKeys = codec.callKeysOf(ownKeys, Number.isFinite(terms.forgetAfterMs));
     this.#keysWithoutList = codec.callKeysOf(ownKeys);
     this.#head = this.unadmittedHead = this.headFor(undefined, 0);

@@ -197,7 +197,7 @@ export class SlotGuard {
     return this.#call(primary, requests, head, counts, ([vote = refusal]) => reply(withEach(vote, counted)));
   }
 
-  /** For a slot that is being moved, and has refused the request with `refusal`. Resolves to that, unless the request succeeds (D5). */
+  /** For a slot that is being moved, and has refused the request with `refusal`. Resolves to that, unless the request succeeds (D6). */
   async keyByKey(
     primary: SlotServer,
     request: ExtendRequest | ReleaseRequest,

@@ -17,7 +17,6 @@ import type { Answer, Batch } from "../../node/wire/batch.ts";
 import { decodeAdmission, decodeSnapshot } from "../../node/wire/replies.ts";
 import * as codec from "../../node/wire/script-codec.ts";
 import { noOpFor } from "../../node/wire/upkeep-codec.ts";
-import type { Wire } from "../../node/wire/wire.ts";
 import { type Connection, ConnectionEndedError } from "../../redis/connection.ts";
 import type { Sender } from "../../redis/requests/request-queue.ts";
 import { withRemedy } from "../../redis/remedies.ts";
@@ -38,7 +37,7 @@ interface Refusal extends Trouble {
 /** Whose keys and marker a call has: the node's own, or those of one hash slot of a cluster's primary. */
 export interface Caller {
   readonly markerKey: string;
-  readonly waitingKey: Wire;
+  readonly releaseKeys: codec.CallKeys;
   vote(requests: Requests, answer: Answer): VoteCall;
   /** The vote, if the error concerns this caller alone and says nothing about the server. */
   ownFault?(error: unknown): Faulted | undefined;
@@ -193,7 +192,7 @@ export class ScriptCalls implements Sender {
     const inFull = () => this.run(caller.vote([request], answer), caller);
     this.#connection.run(
       VOTE,
-      codec.loneReleaseCall(request, caller.waitingKey),
+      codec.loneReleaseCall(request, caller.releaseKeys),
       (reply) => {
         const at = this.#clock.coarseNow();
         if (reply !== 1 && reply !== 2) return inFull();

@@ -7,6 +7,7 @@
   KEYS
     1   the marker. `MARKER.name` is the position of one of its fields (marker-text.ts).
     2   in a cluster, the slot's seal (D5)
+    3   and its ledger
 
   ARGV  `ADMIT.name` is the position of an argument. A flag is '1' or '0'.
     1   incarnation    `<run id>:<replication id>`, as the client read them from the server
@@ -216,8 +217,9 @@ local server = {
   evicted_keys = read_evicted_keys(),
   history = ARGV[ADMIT.history] ~= '' and ARGV[ADMIT.history] or read_history(server_info),
 }
-local seal = KEYS[2]
-local continues = is_continuing(marker, server, now_us) and not (seal and lacks_seal(old_text, seal))
+local seal, ledger = KEYS[2], KEYS[3]
+local continues = is_continuing(marker, server, now_us)
+  and not (seal and lacks_seal(old_text, seal, redis.pcall('ZSCORE', ledger, '')))
 
 -- A repeated declaration says nothing about a later incarnation (G4).
 local only_for = ARGV[ADMIT.onlyFor]
@@ -239,6 +241,13 @@ end
 
 local text = table.concat(marker, '|')
 redis.call('SET', KEYS[1], text)
+-- The quarantine and the floor cover the marks of an earlier incarnation.
+if ledger and (resets_floor or not continues) then
+  redis.call('DEL', ledger)
+end
+if ledger then
+  redis.call('ZADD', ledger, '-' .. admitted_us_in(text), '')
+end
 if needs_seal then
   -- If an ACL refuses APPEND, the seal stays a number, which is never an `embstr`.
   redis.call('SET', seal, admitted_us_in(text))

@@ -10,6 +10,7 @@ import * as opcodes from "../wire/opcodes.ts";
 import { LIST_TTL_MS } from "../wire/upkeep-codec.ts";
 import { QUEUE_TTL_MS } from "../format/queue.ts";
 
+export { FENCE_SUFFIX, READERS_SUFFIX } from "../key-names.ts";
 export { REPLICATION_ID_PREFIX, SEALED } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
 export { CLAIM_MODULUS, CLAIM_STEP_MS } from "../format/claims.ts";

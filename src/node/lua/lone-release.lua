@@ -9,6 +9,7 @@
          2  the lock
          3  its record
          4  its queue
+         5  in a cluster, the slot's ledger (D5)
   ARGV   1  the holder
          2  the proposal
   Reply  1  released
@@ -31,15 +32,29 @@ if values[2] ~= holder or not has_tombstone(values[3], proposal) then
   return 0
 end
 
+local released_mark
+local stored_mark = KEYS[5] and tonumber(redis.pcall('ZSCORE', KEYS[5], lock_name))
+if stored_mark then
+  -- include mark.lua
+  if stored_mark ~= mark_of(holder, values[3]) then
+    return 0
+  end
+  released_mark = string.match(values[3], '^%d+')
+end
+
+if has_waiters then
+  -- include effects.lua
+end
+redis.call('DEL', lock_name)
+if released_mark then
+  redis.call('ZADD', KEYS[5], released_mark, lock_name)
+end
 if not has_waiters then
-  redis.call('DEL', lock_name)
   return 1
 end
 
--- include effects.lua
 -- include now.lua
 -- include wake.lua
-redis.call('DEL', lock_name)
 -- Notifies the first waiter (Q3).
 local is_notified, reservation, reserved_ms = hand_on(lock_name, KEYS[4], KEYS[1], read_time_us(), proposal)
 if reservation then

@@ -36,6 +36,8 @@ local function load_module(name)
     -- include queue.lua
     elseif name == 'readers' then
     -- include readers.lua
+    elseif name == 'ledger' then
+    -- include ledger.lua
     elseif name == 'marker' then
       -- include marker.lua
     end

@@ -1,5 +1,5 @@
 --[[
-  ONE_KEY extends or releases one Redis key of a lock (D5). While a hash slot is being moved, its keys may be on
+  ONE_KEY extends or releases one Redis key of a lock (D6). While a hash slot is being moved, its keys may be on
   two servers, and a server runs no script that names an absent key beside another.
 
   Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).

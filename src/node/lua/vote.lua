@@ -10,7 +10,7 @@
     3…    two for each key of each request: its lock, and its record (store.lua)
     then  request by request, the queues and the readers of its keys
     then  the list of records, unless the client keeps every record for its fenceTtlMs (N11)
-    last  in a cluster, the slot's seal (D5)
+    last  in a cluster, the slot's seal and its ledger (D5)
 
   ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
     1   marker         the client's copy of the marker, or only the name of the incarnation, or its run id (D4)
@@ -70,11 +70,8 @@ end
 
 local is_voting = string.find(opcodes, LOCKING_OPS)
 -- Only a hash slot's marker has a name that ends in a hash tag.
-local seal = string.byte(KEYS[1], -1) == CLOSING_BRACE and KEYS[#KEYS]
-if seal and is_voting then
-  -- include seal.lua
-  values[1] = not lacks_seal(values[1], seal) and values[1]
-end
+local ledger = string.byte(KEYS[1], -1) == CLOSING_BRACE and load_module('ledger')
+local lacked_us = ledger and ledger.check(records_end, now_us)
 local is_marker_known = is_voting and is_current_marker(values[1], now_us)
 local window_us = ARGV[CALL.windowUs]
 local tau_us = is_voting and ARGV[CALL.tauUs] + 0
@@ -101,6 +98,10 @@ if is_marker_known then
   votes_from_us, call.floor = ARGV[CALL.votesFromUs] + 0, ARGV[CALL.floor] + 0
 elseif is_voting then
   votes_from_us, call.floor = load_module('marker').read_admission(call)
+end
+local marker_floor = call.floor
+if ledger and marker_floor then
+  call.floor = math.max(marker_floor, lacked_us)
 end
 -- A young incarnation may have forgotten locks that are still held (N2).
 local refusal = not votes_from_us and STATUS.unadmitted or now_us < votes_from_us and STATUS.quarantined
@@ -187,8 +188,12 @@ if call.freed then
   delete_freed(call)
 end
 
+if ledger then
+  ledger.update(records_end, now_us, marker_floor)
+end
+
 -- The node itself lists the keys that got a record, since their client may end at any moment (N11).
-if call.new_records[1] and KEYS[next_set] and KEYS[next_set] ~= seal then
+if call.new_records[1] and KEYS[next_set + (ledger and 2 or 0)] then
   -- include record-list.lua
   -- A time in the future would keep a record beyond any limit, so the earlier clock counts.
   local is_tau_earlier = tau_us and tau_us <= now_us

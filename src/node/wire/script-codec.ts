@@ -9,6 +9,7 @@ import {
   FENCE_SUFFIX,
   fenceKey,
   QUEUE_SUFFIX,
+  ledgersOf,
   LIST_SUFFIX,
   sealsOf,
   MARKER_KEY,
@@ -189,7 +190,8 @@ export interface CallKeys extends Wire {
 /** `listsRecords`: whether the node may forget the call's records before their expiry (N11). */
 export function callKeysOf({ marker, waiting }: OwnKeys, listsRecords = false): CallKeys {
   const first = wireOf([marker, waiting]);
-  const last = wireOf([...(listsRecords ? [marker + LIST_SUFFIX] : []), ...sealsOf(marker)]);
+  const lists = listsRecords ? [marker + LIST_SUFFIX] : [];
+  const last = wireOf([...lists, ...sealsOf(marker), ...ledgersOf(marker)]);
   return { count: first.count + last.count, text: first.text, last: last.text };
 }
 
@@ -214,12 +216,16 @@ export function voteCall(
 /** The opcodes of one plain release of one key, which lua/lone-release.lua can take. */
 export const LONE_RELEASE: string = LETTER.release + BID_FIELDS;
 
-export function loneReleaseCall({ opcodes, keys, sets, fields }: EncodedRequest, waitingKey: Wire): Wire {
-  assert(opcodes === LONE_RELEASE, "another request would be answered as a release");
-  return { count: 7, text: FOUR_KEYS + waitingKey.text + keys + sets + fields };
+/** Its `text` begins with the number of all keys. */
+export function releaseKeysOf({ marker, waiting }: OwnKeys): CallKeys {
+  const last = wireOf(ledgersOf(marker));
+  return { count: 2 + last.count, text: wireOf([4 + last.count, waiting]).text, last: last.text };
 }
 
-const FOUR_KEYS = bulk(4);
+export function loneReleaseCall({ opcodes, keys, sets, fields }: EncodedRequest, own: CallKeys): Wire {
+  assert(opcodes === LONE_RELEASE, "another request would be answered as a release");
+  return { count: own.count + 5, text: own.text + keys + sets + own.last + fields };
+}
 
 /** Facts that spare ADMIT its INFO calls, which dominate when a client admits thousands of cluster slots. */
 export interface ReportedFacts {
@@ -230,7 +236,7 @@ export interface ReportedFacts {
 }
 
 export function admitCall(markerKey: string, { count, text }: Wire): Wire {
-  const keys = [markerKey, ...sealsOf(markerKey)];
+  const keys = [markerKey, ...sealsOf(markerKey), ...ledgersOf(markerKey)];
   const head = wireOf([keys.length, ...keys]);
   return { count: head.count + count, text: head.text + text };
 }

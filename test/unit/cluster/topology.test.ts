@@ -2,11 +2,9 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { emptyPrimariesIn } from "../../../src/cluster/slot-map.ts";
-import { SLOT_COUNT, tagOf } from "../../../src/cluster/slots.ts";
+import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";
-import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 import type { Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
 import { Servers } from "../../../src/redis/servers.ts";
@@ -19,11 +17,6 @@ class FakeCluster {
   readonly views = new Map<string, { epoch: number; own: number; owner: string }>();
   readonly questions: string[] = [];
   readonly silent = new Set<string>();
-  /** What a's own line of CLUSTER NODES ends with, or the error for that command. */
-  moves: string | Error = "";
-  /** How many keys a server has in any slot. */
-  keys = 0;
-  readonly ended: string[] = [];
 
   constructor(...names: readonly string[]) {
     names.forEach((name, index) => this.views.set(name, { epoch: 3, own: index + 1, owner: "a" }));
@@ -33,9 +26,6 @@ class FakeCluster {
   answer(name: string, [, question]: readonly string[]): unknown {
     this.questions.push(`${name} ${question}`);
     const { epoch = 0, own = 0, owner = "" } = this.views.get(name) ?? {};
-    if (question === "NODES" && name === "a" && this.moves instanceof Error) throw this.moves;
-    if (question === "NODES") return `${name} myself,master ${name === "a" ? String(this.moves) : ""}\n`;
-    if (question === "COUNTKEYSINSLOT") return this.keys;
     if (question === "INFO")
       return `cluster_state:ok\ncluster_current_epoch:${epoch}\ncluster_my_epoch:${own}`;
     const others = ["b", "c"].map((host, index) => [index, index, [host, 1, host]]);
@@ -53,22 +43,14 @@ class FakeCluster {
           send: (args) =>
             this.silent.has(host)
               ? ended.then(() => Promise.reject(new Error("ended")))
-              : new Promise((resolve) => {
-                  if (args[0] === "DEL") this.ended.push(`${host} ${args[1]}`);
-                  resolve(args[0] === "CLUSTER" ? this.answer(host, args) : "");
-                }),
+              : Promise.resolve(args[0] === "CLUSTER" ? this.answer(host, args) : ""),
           subscribe: () => Promise.resolve(),
         });
       },
     };
   }
 
-  async client(
-    restartGuard: "strict" | "trust",
-    activity?: Activity,
-    seed = "a",
-    access: "writer" | "dry-run" = "writer",
-  ): Promise<Topology> {
+  async client(restartGuard: "strict" | "trust", activity?: Activity, seed = "a"): Promise<Topology> {
     const times = { connectTimeoutMs: 500, silenceMs: 60_000 };
     const servers = new Servers(this.clock, () => 0);
     const topology = new Topology(
@@ -76,7 +58,7 @@ class FakeCluster {
       {
         servers,
         times,
-        safety: { restartGuard, driftFactor: 0, access },
+        safety: { restartGuard, driftFactor: 0 },
         ...(activity && { activity }),
       },
       this.clock,
@@ -204,70 +186,6 @@ test("D1: a server's new IDs cost one poll, which all its slots share", async ()
 test("D1: a server that has lost the slot gets no mandate", async () => {
   const topology = await new FakeCluster("a", "b", "c").client("strict");
   expect(await topology.confirm(5, topology.ownerOf(0))).toEqual({ fault: "it no longer serves the slot" });
-});
-
-test("D5: a primary without slots is polled while others list it", async () => {
-  const servers = new FakeCluster("a", "b", "c");
-  const topology = await servers.client("strict");
-  servers.moves = "\nid new:1@2 master - 0 1 0 connected";
-  await servers.clock.advance(MANDATE_MS);
-  expect(servers.questions).toContain("new NODES");
-  servers.moves = "";
-  await servers.clock.advance(6_000);
-  expect(topology.servers.map(({ name }) => name).toSorted()).toEqual(["a:1", "b:1", "c:1"]);
-});
-
-test("the map of a replaced primary has no vote, although it is polled", async () => {
-  const servers = new FakeCluster("a", "b", "c");
-  servers.moves = "\nid x:1@2 master - 0 1 0 connected\nid y:1@2 master - 0 1 0 connected";
-  const topology = await servers.client("strict");
-  for (const name of ["c", "x", "y"]) servers.views.set(name, { epoch: 2, own: 1, owner: "x" });
-  await servers.clock.advance(MANDATE_MS);
-  expect([servers.questions.includes("x SLOTS"), ownerOf(topology)]).toEqual([true, "a:1"]);
-});
-
-test.each([
-  ["::1:7000@17000 master - 0 1 0 connected", [{ host: "::1", port: 7000, hostname: "" }]],
-  [
-    "10.0.0.1:1@2,db.example,tls-port=0 master,nofailover - 0 1 0 connected",
-    [{ host: "10.0.0.1", port: 1, hostname: "db.example" }],
-  ],
-  ["10.0.0.1:1@2,,shard-id=a master - 0 1 0 connected", [{ host: "10.0.0.1", port: 1, hostname: "" }]],
-  ["10.0.0.1:1@2 master - 0 1 0 connected 0-99", []],
-  ["10.0.0.1:1@2 myself,master - 0 1 0 connected", []],
-  ["10.0.0.1:1@2 master,fail - 0 1 0 connected", []],
-  ["10.0.0.1:1@2 master - 0 1 0 disconnected", []],
-  ["10.0.0.1:1@2 slave other 0 1 0 connected", []],
-])("the primaries without slots in the line %s", (line, found) => {
-  expect(emptyPrimariesIn(`id ${line}\n`)).toEqual(found);
-});
-
-test.each([
-  ["writer", 0, [`a ${ownKeysOf(tagOf(7)).marker}:{seal}`]],
-  ["writer", 1, [`a ${ownKeysOf(tagOf(7)).marker}:{seal}`, `c ${ownKeysOf(tagOf(1)).marker}:{seal}`]],
-  ["dry-run", 1, []],
-] as const)(
-  "D5: a poll ends the incarnation of a slot that is leaving, or whose keys another server imports (%s, %i keys)",
-  async (access, keys, ended) => {
-    const servers = new FakeCluster("a", "b", "c");
-    await servers.client("strict", undefined, "a", access);
-    [servers.moves, servers.keys] = ["[7->-b] [1-<-c]", keys];
-    await servers.clock.advance(MANDATE_MS / 4);
-    expect(servers.ended).toEqual(ended);
-  },
-);
-
-test.each([
-  ["NOPERM this user has no permissions to run the 'cluster|nodes' command", 1],
-  ["BUSY Redis is busy running a script", 4],
-  ["LOADING Redis is loading the dataset in memory", 4],
-])("D5: polls keep their mandate after %j, and ask again only if that can pass", async (text, asked) => {
-  const servers = new FakeCluster("a", "b", "c");
-  const topology = await servers.client("strict");
-  [servers.moves, servers.questions.length] = [new Error(text), 0];
-  await servers.clock.advance(MANDATE_MS);
-  expect(servers.questions.filter((question) => question === "a NODES")).toHaveLength(asked);
-  expect(await hasMandate(topology)).toBe(true);
 });
 
 async function quietClient(restartGuard: "strict" | "trust") {

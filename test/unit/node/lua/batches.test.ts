@@ -11,7 +11,6 @@ import { VOTE_SCRIPT } from "../../../../src/node/scripts.ts";
 import { decodeVotes } from "../../../../src/node/wire/replies.ts";
 import * as codec from "../../../../src/node/wire/script-codec.ts";
 import { decodeEntry } from "../../../../src/node/wire/upkeep-codec.ts";
-import { wireOf } from "../../../../src/node/wire/wire.ts";
 import { USUAL_TTL_MS } from "../../support/lua-node.ts";
 import { SteppedNode, waiter } from "../../support/stepped-node.ts";
 
@@ -34,7 +33,11 @@ function send(
 ): readonly Vote[] {
   const encoded = requests.map((request) => codec.encodeRequest(request, USUAL_TTL_MS));
   if (knowsMarker && encoded.length === 1 && encoded[0]?.opcodes === codec.LONE_RELEASE) {
-    const reply = state.run(VOTE_SCRIPT, codec.loneReleaseCall(encoded[0], wireOf([WAITING_KEY])), nowUs);
+    const reply = state.run(
+      VOTE_SCRIPT,
+      codec.loneReleaseCall(encoded[0], codec.releaseKeysOf(OWN_KEYS)),
+      nowUs,
+    );
     expect([0, 1, 2]).toContain(reply);
     if (reply !== 0) return [{ kind: "granted", nowUs, ...(reply === 2 && { woke: true }) }];
   }

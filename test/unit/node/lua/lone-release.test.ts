@@ -2,10 +2,9 @@
 import { expect, test } from "vitest";
 
 import { scoreOf } from "../../../../src/node/format/claims.ts";
-import { WAITING_KEY } from "../../../../src/node/key-names.ts";
+import { OWN_KEYS } from "../../../../src/node/key-names.ts";
 import { VOTE_SCRIPT } from "../../../../src/node/scripts.ts";
-import { encodeRequest, loneReleaseCall } from "../../../../src/node/wire/script-codec.ts";
-import { wireOf } from "../../../../src/node/wire/wire.ts";
+import { encodeRequest, loneReleaseCall, releaseKeysOf } from "../../../../src/node/wire/script-codec.ts";
 import { START_US, SteppedNode, waiter } from "../../support/stepped-node.ts";
 
 function setUp() {
@@ -13,7 +12,7 @@ function setUp() {
   node.acquire("v#1.1");
   const release = (holder = "v#1.1", proposal = START_US) => {
     const request = encodeRequest({ op: "release", keys: ["k"], holder, proposal, wakes: true }, 0);
-    return node.state.run(VOTE_SCRIPT, loneReleaseCall(request, wireOf([WAITING_KEY])), node.nowUs);
+    return node.state.run(VOTE_SCRIPT, loneReleaseCall(request, releaseKeysOf(OWN_KEYS)), node.nowUs);
   };
   return { node, release };
 }

@@ -119,9 +119,14 @@ describe("arguments of each call", () => {
   test("single releases, inspections and admissions declare their keys", () => {
     const release = codec.encodeRequest({ op: "release", ...BID, wakes: true }, TTL_MS);
     expect(release.opcodes).toBe(codec.LONE_RELEASE);
-    expect(textOf(codec.loneReleaseCall(release, wireOf(["waiting"])))).toBe(`4 waiting ${QUEUED} v 7`);
+    const alone = (marker: string) =>
+      textOf(codec.loneReleaseCall(release, codec.releaseKeysOf({ marker, waiting: "waiting" })));
+    expect(alone("holdfast:node")).toBe(`4 waiting ${QUEUED} v 7`);
+    expect(alone("marker")).toBe(`5 waiting ${QUEUED} marker:{ledger} v 7`);
     expect(textOf(codec.inspectCall(["k"]))).toBe(`4 holdfast:node ${KEY} {k}:shared-by`);
-    expect(textOf(codec.admitCall("marker", wireOf(["a", "b"])))).toBe("2 marker marker:{seal} a b");
+    expect(textOf(codec.admitCall("marker", wireOf(["a", "b"])))).toBe(
+      "3 marker marker:{seal} marker:{ledger} a b",
+    );
   });
 
   test("an admission encodes the given options and neutral defaults for the rest", () => {
@@ -173,7 +178,9 @@ describe("arguments of each call", () => {
 
   test("the single-release script rejects any other request", () => {
     const acquire = codec.encodeRequest({ op: "acquire", ...BID }, TTL_MS);
-    expect(() => codec.loneReleaseCall(acquire, wireOf(["waiting"]))).toThrow("answered as a release");
+    expect(() => codec.loneReleaseCall(acquire, codec.releaseKeysOf({ marker: "m", waiting: "w" }))).toThrow(
+      "answered as a release",
+    );
   });
 });
 

@@ -1,0 +1,205 @@
+/** A hash slot's ledger (D5). spec/exhaustive/resharding.test.ts tries every set of keys. */
+import { expect, test } from "vitest";
+
+import { markerText } from "../../../../src/node/marker-text.ts";
+import { acquireOf, LEDGER, MARKER, SEAL, SlotNode } from "../../support/slot-node.ts";
+
+const T0 = 1e15;
+/** When `held` grants its lock, and the mark of that lock. */
+const [GRANTED, MARK] = [T0 + 2_000, T0 + 1_002_001];
+const [RECORD, READERS] = ["{k}:fence", "{k}:shared-by"];
+const SHARED = { shared: ["k"] };
+
+function held(more = {}) {
+  const node = new SlotNode("a");
+  node.lingerMs = 100_000;
+  const marker = node.admitSlot(T0)!;
+  expect(node.lock("v", GRANTED, more)).toBe("granted");
+  const lose = (...names: string[]) => names.forEach((name) => node.data.entries.delete(name));
+  return { node, marker, lose, markOf: (key = "k") => node.scoreOf(LEDGER, key, 0) };
+}
+
+const extension = (nowUs: number, more = {}) =>
+  ({ op: "extend", keys: ["k"], holder: "v", tauUs: nowUs, ttlMs: 1_000, ...more }) as const;
+const releaseOf = (holder: string, proposal: number) =>
+  ({ op: "release", keys: ["k"], holder, proposal, wakes: true }) as const;
+
+test.each([{}, SHARED])("a lock's mark is just beyond its end, and follows an extension (%j)", (more) => {
+  const { node, markOf } = held(more);
+  expect([markOf(), markOf("")]).toEqual([MARK, -T0]);
+  expect(node.ask(GRANTED + 5_000, extension(GRANTED + 5_000, more))).toEqual(["granted"]);
+  expect(markOf()).toBe(MARK + 5_000);
+});
+
+test("a lock's mark is also beyond a fence that is ahead of its end", () => {
+  const { node, markOf } = held();
+  node.ask(MARK + 7, releaseOf("w", MARK + 7));
+  expect(markOf()).toBe(MARK + 8);
+});
+
+test.each<[string, (node: SlotNode) => unknown, string]>([
+  ["in the short form", (node) => node.release("v", GRANTED, GRANTED + 9), "granted alone"],
+  ["in a regular call", (node) => node.ask(GRANTED + 9, releaseOf("v", GRANTED))[0], "granted"],
+])("a release %s lowers the mark to the fence, also on a full server", (_, release, reply) => {
+  const { node, markOf } = held();
+  node.refuses = "growth";
+  expect([release(node), markOf()]).toEqual([reply, GRANTED]);
+  node.refuses = undefined;
+  expect(node.lock("w", GRANTED + 10)).toBe("granted");
+});
+
+test("a key's last request in a call decides its mark", () => {
+  const { node, markOf } = held();
+  const nowUs = GRANTED + 1_000;
+  const votes = node.ask(nowUs, releaseOf("v", GRANTED), acquireOf("w", nowUs), releaseOf("w", nowUs));
+  expect([votes, markOf()]).toEqual([["granted", "granted", "granted"], nowUs]);
+});
+
+test("each key of a call has its own mark, and any of them can end the incarnation", () => {
+  const { node, lose, markOf } = held({ keys: ["k", "l", "m"] });
+  expect(["k", "l", "m"].map((key) => markOf(key))).toEqual([MARK, MARK, MARK]);
+  lose("m");
+  expect(node.lock("w", GRANTED + 1, { keys: ["a", "b", "m"] })).toBe("unadmitted");
+});
+
+test.each([["k"], [RECORD], ["k", RECORD], [LEDGER]])(
+  "a slot that has lost %s votes no more, and its next incarnation has no marks",
+  (...names) => {
+    const { node, marker, lose, markOf } = held();
+    lose(...names);
+    expect([node.lock("w", MARK - 1), node.data.textOf(SEAL, 0)]).toEqual(["unadmitted", undefined]);
+    expect(node.admitSlot(MARK)?.incarnation).not.toBe(marker.incarnation);
+    expect([markOf(), markOf("")]).toEqual([undefined, -MARK]);
+  },
+);
+
+test("ADMIT too takes a missing or earlier ledger for a data loss", () => {
+  const { node, marker, lose } = held();
+  const earlier = node.data.copy().entries.get(LEDGER)!;
+  lose(LEDGER);
+  const next = node.admitSlot(GRANTED + 1)!;
+  node.data.entries.set(LEDGER, earlier);
+  const names = [marker, next, node.admitSlot(GRANTED + 2)!].map(({ incarnation }) => incarnation);
+  expect(new Set(names).size).toBe(3);
+});
+
+test("a release keeps the evidence, and so does the short form", () => {
+  const { node, lose } = held();
+  const old = node.data.copy();
+  node.release("v", GRANTED, GRANTED + 1);
+  node.lock("w", GRANTED + 1_000);
+  node.data.take(old, (name) => name === "k" || name === RECORD);
+  expect(node.release("v", GRANTED, GRANTED + 2_000)).toBe("granted");
+  lose("k");
+  expect(node.lock("x", GRANTED + 3_000)).toBe("unadmitted");
+});
+
+test("readers whose set lacks the last of them end the incarnation, unless the request can't see the set", () => {
+  const { node } = held(SHARED);
+  const old = node.data.copy();
+  node.lock("w", GRANTED + 1_000, SHARED);
+  node.data.take(old, (name) => name === READERS);
+  expect(node.lock("x", GRANTED + 2_000)).toBe("held");
+  expect(node.lock("y", GRANTED + 3_000, SHARED)).toBe("unadmitted");
+});
+
+test("a shared request finds a writer's lock, and a free key, as they are", () => {
+  const { node } = held();
+  expect(node.lock("w", GRANTED + 1, SHARED)).toBe("held");
+  node.data.entries.set("l", { value: "readers#shared", endMs: Infinity });
+  expect(node.lock("w", GRANTED + 2, { keys: ["l"], shared: ["l"] })).toBe("held");
+});
+
+test("a past mark that its key lacks bounds the next fence, and a tombstone doesn't lower it", () => {
+  const { node, lose, markOf } = held();
+  lose("k", RECORD);
+  expect(node.lock("w", MARK, { proposal: MARK })).toBe("stale");
+  expect([node.release("w", GRANTED - 1, MARK), markOf()]).toEqual(["granted", MARK]);
+  expect([node.lock("x", MARK + 1), markOf()]).toEqual(["granted", MARK + 1_000_000]);
+});
+
+test("the largest such mark counts, and the floor still does", () => {
+  const { node, lose } = held();
+  node.release("v", GRANTED, GRANTED + 1);
+  node.lock("w", GRANTED - 1_000, { keys: ["l"] });
+  node.ask(GRANTED, { ...releaseOf("w", GRANTED - 1_000), keys: ["l"] });
+  lose(RECORD, "{l}:fence");
+  expect(node.lock("x", GRANTED + 2, { keys: ["k", "l"], proposal: GRANTED })).toBe("stale");
+  expect(node.lock("x", GRANTED + 2, { keys: ["new"], proposal: T0 })).toBe("stale");
+});
+
+test("a mark that its key shows doesn't bound a reader", () => {
+  const { node } = held(SHARED);
+  node.release("v", GRANTED, GRANTED + 1, ["k"]);
+  expect(node.lock("w", GRANTED + 2, { ...SHARED, proposal: GRANTED - 1 })).toBe("granted");
+});
+
+test.each([
+  ["cmdstat_del:calls=1", "granted"],
+  ["cmdstat_config|get:calls=1", "granted"],
+  ["cmdstat_migrate:calls=1", "unadmitted"],
+  ["cmdstat_restore-asking:calls=1", "unadmitted"],
+  ["cmdstat_config|resetstat:calls=1", "unadmitted"],
+  ["cmdstat_config:calls=1", "unadmitted"],
+])("after a manual DEL on a server with %s, an acquire is %s", (stats, vote) => {
+  const { node, lose } = held();
+  node.commandStats = stats;
+  lose("k");
+  expect(node.lock("w", GRANTED + 1)).toBe(vote);
+});
+
+test.each([{ err: "NOPERM" }, "# Commandstats"])("a server that answers %j may have moved keys", (reply) => {
+  const { node, lose } = held();
+  node.commandStats = "";
+  node.intercept = ([, section]) => (section === "commandstats" ? reply : undefined);
+  lose("k");
+  expect(node.lock("w", GRANTED + 1)).toBe("unadmitted");
+});
+
+test("a client without ZSCORE locks, and leaves the ledger alone", () => {
+  const { node, markOf } = held();
+  node.intercept = ([command]) => (command === "ZSCORE" ? { err: "NOPERM" } : undefined);
+  expect([node.lock("w", GRANTED, { keys: ["l"] }), markOf("l")]).toEqual(["granted", undefined]);
+  expect([node.release("v", GRANTED, GRANTED + 1), markOf()]).toEqual(["granted alone", MARK]);
+});
+
+test("a refusal marks no lock of a client that keeps no ledger", () => {
+  const { node, markOf } = held();
+  node.data.entries.set("l", { value: "old", endMs: Infinity });
+  node.data.entries.set("{l}:fence", { value: `${GRANTED} ${(MARK - 1) / 1_000} old`, endMs: Infinity });
+  expect([node.lock("w", GRANTED + 1, { keys: ["l"] }), markOf("l")]).toEqual(["held", undefined]);
+});
+
+test("a new key drops the marks that the floor covers", () => {
+  const { node, marker, markOf } = held();
+  node.release("v", GRANTED, GRANTED + 1);
+  const withFloor = (floor: number, key: string) => {
+    node.data.entries.set(MARKER, { value: markerText({ ...marker, floor }), endMs: Infinity });
+    node.lock("w", GRANTED + 5, { keys: [key] });
+    return markOf();
+  };
+  const marks = [withFloor(GRANTED - 1, "l"), withFloor(GRANTED, "l"), withFloor(GRANTED, "m")];
+  expect([...marks, markOf("")]).toEqual([GRANTED, GRANTED, undefined, -T0]);
+});
+
+test("so does a new key whose fenceTtlMs is over, even in a release", () => {
+  const { node, markOf } = held();
+  node.release("v", GRANTED, GRANTED + 1);
+  const after = (us: number) => {
+    node.ask(GRANTED + us, { ...releaseOf("w", GRANTED + us), keys: [`k${us}`] });
+    return markOf();
+  };
+  expect([after(99_999_999), after(100_000_000)]).toEqual([GRANTED, undefined]);
+});
+
+test.each([
+  [false, MARK],
+  [true, undefined],
+])(
+  "an ADMIT that continues the incarnation, with resetsFloor: %s, leaves the mark %s",
+  (resetsFloor, mark) => {
+    const { node, marker, markOf } = held();
+    expect(node.admitSlot(GRANTED + 1, { resetsFloor })?.incarnation).toBe(marker.incarnation);
+    expect([markOf(), node.lock("w", GRANTED + 2)]).toEqual([mark, "held"]);
+  },
+);
