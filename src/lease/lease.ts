@@ -47,7 +47,8 @@ export class Lease implements AsyncDisposable {
   /** @internal */
   constructor(control: LeaseControl) {
     this.#control = control;
-    this.release = this.release.bind(this); // For `const { release } = lease`.
+    // For `const { release } = lease`. `bind` is slow for a method whose name was redefined.
+    this.release = (...given) => Lease.prototype.release.apply(this, given);
   }
 
   /** The key, or the first of several. */

@@ -6,18 +6,8 @@
 
 export const SEPARATOR = "#";
 
-/** `String(us)` takes V8 about 1 µs for a 16-digit time; two small integers are faster. */
-export function digitsOf(us: number): string {
-  if (us < TIME_MIN || !Number.isSafeInteger(us)) return String(us);
-  const low = us % TIME_PART;
-  return `${(us - low) / TIME_PART}${String(TIME_PART + low).slice(1)}`;
-}
-
-const TIME_PART = 1e8;
-const TIME_MIN = 1e15;
-
 /** `owner` has no `#`; `unique` is fresh for every attempt (C1). */
 export function holderOf(owner: string, fence: number, unique: string, note?: string): string {
-  const value = `${owner}${SEPARATOR}${digitsOf(fence)}.${unique}`;
+  const value = `${owner}${SEPARATOR}${fence}.${unique}`;
   return note === undefined ? value : `${value} ${note.replaceAll("%", "%25").replaceAll(SEPARATOR, "%23")}`;
 }

@@ -2,7 +2,6 @@
  * Arguments as RESP text. A request to five nodes is encoded once, and a batch is the concatenation of its requests.
  * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file (spec/audit.md).
  */
-import { digitsOf } from "../holder.ts";
 
 export interface Wire {
   /** Number of arguments. */
@@ -21,7 +20,7 @@ export function bulk(argument: string | number): string {
   if (typeof argument === "string") return sized(argument, Buffer.byteLength(argument));
   // Lua reads "nan" as a number that fails every comparison: a proposal of NaN would be granted.
   if (!Number.isFinite(argument)) throw new Error(`bug: the argument ${argument} is not a finite number`);
-  const digits = digitsOf(argument);
+  const digits = String(argument);
   return sized(digits, digits.length);
 }
 

@@ -1,8 +1,8 @@
 /** Writing and parsing holder values, including those of other libraries. */
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 
 import { fenceIn, mayBeOwner, ownerIn } from "../../../src/node/holder-parts.ts";
-import { digitsOf, holderOf } from "../../../src/node/holder.ts";
+import { holderOf } from "../../../src/node/holder.ts";
 
 test.each<[string, number, string, string]>([
   ["worker-1", 17, "0198", "worker-1#17.0198"],
@@ -56,10 +56,4 @@ test.each<[string, boolean, string]>([
   ["\udc00a", false, "a lone low surrogate"],
 ])("%j is a valid owner: %s (%s)", (text, expected) => {
   expect(mayBeOwner(text)).toBe(expected);
-});
-
-describe("fence digits", () => {
-  test.each([5, 1e15 - 1, 1e15, 1e15 + 0.125, 2 ** 53, 1e21])("digitsOf(%d) matches String()", (us) => {
-    expect(digitsOf(us)).toBe(String(us));
-  });
 });
