@@ -185,7 +185,7 @@ class Source {
   /** A client that finds the slot unadmitted admits it, and waits out the quarantine. */
   acquire(holder: string, ttlMs: number, isShared: boolean, proposal?: number): void {
     const more = { ttlMs, shared: isShared ? ["k"] : undefined, ...(proposal && { proposal }) };
-    const ask = () => this.node.lock(holder, (this.#nowUs += 1_000), more);
+    const ask = () => this.node.lock(holder, (this.#nowUs += 3_000), more);
     let vote = ask();
     if (vote === "unadmitted") {
       this.node.admitSlot(this.#nowUs);
@@ -198,7 +198,11 @@ class Source {
     if (rivals.some(({ validUntilUs }) => validUntilUs > this.#nowUs)) this.broken ??= "S1";
     if (!isShared && fence <= this.#largestFence) this.broken ??= "S2";
     this.#largestFence = Math.max(this.#largestFence, fence);
-    this.#leases.set(holder, { fence, isShared, validUntilUs: this.#nowUs + HORIZON_US });
+    this.#leases.set(holder, {
+      fence,
+      isShared,
+      validUntilUs: this.#nowUs + Math.min(HORIZON_US, ttlMs * 1_000),
+    });
   }
 
   release(holder: string): void {
@@ -206,6 +210,17 @@ class Source {
     this.#leases.delete(holder);
     if (lease)
       this.node.release(holder, lease.fence, (this.#nowUs += 1_000), lease.isShared ? ["k"] : undefined);
+  }
+
+  /** Like a connected holder of a long lock, after a failover that has kept its keys (E4). */
+  confirmInNewIncarnation(holder: string): void {
+    const lease = this.#leases.get(holder)!;
+    this.node.data.entries.delete(SEAL);
+    this.node.admitSlot((this.#nowUs += 1_000));
+    const shared = lease.isShared ? ["k"] : undefined;
+    const request = { op: "extend", keys: ["k"], holder, shared, tauUs: 0, ttlMs: 1_000 } as const;
+    expect(this.node.ask((this.#nowUs += HORIZON_US), request)).toEqual(["granted"]);
+    this.#leases.set(holder, { ...lease, validUntilUs: this.#nowUs + HORIZON_US });
   }
 
   /** A writer whose request was delayed, and then one that is on time. */
@@ -219,6 +234,11 @@ class Source {
 const STORIES: Record<string, (source: Source, isShared: boolean) => Generator<void>> = {
   *"a frozen holder"(source, isShared) {
     yield source.acquire("alice", 1_000, isShared);
+    yield;
+  },
+  *"a long lock of an earlier incarnation"(source, isShared) {
+    source.acquire("alice", 60_000, isShared);
+    yield source.confirmInNewIncarnation("alice");
     yield;
   },
   *"a released lock"(source, isShared) {
@@ -240,31 +260,44 @@ const STORIES: Record<string, (source: Source, isShared: boolean) => Generator<v
     source.release("alice");
     yield source.acquire("bob", 1_000, isShared);
   },
+  *"a lock that has expired"(source, isShared) {
+    yield source.acquire("alice", 1, isShared);
+    yield source.acquire("bob", 1_000, isShared);
+  },
+  *"a key that is free at first"(source, isShared) {
+    source.acquire("alice", 1_000, isShared);
+    yield source.release("alice");
+    yield source.acquire("bob", 1_000, isShared);
+  },
 };
 
 /**
- * A move takes any of the slot's keys, and the source calls it off. A repair later copies any of those over the source's, and the target
- * loses the rest. Returns each case that breaks a promise.
+ * A move takes any of the slot's keys, or times out and leaves them on both servers, and the source calls it off. A repair later copies any
+ * of those over the source's, and the target loses the rest. Returns each case that breaks a promise.
  */
 function undoneMoves(intercept: SlotNode["intercept"] = () => undefined): string[] {
   const cases = [false, true].flatMap((isShared) =>
     [...subsetsOf(isShared ? PARTS : PARTS.slice(0, -1))].flatMap((moved) =>
-      [...subsetsOf(moved)].map((returned) => ({ isShared, moved, returned })),
+      [...subsetsOf(moved)]
+        .map((returned) => ({ isShared, moved, returned, how: "left" }))
+        .concat({ isShared, moved, returned: moved, how: "stayed" }),
     ),
   );
   return Object.entries(STORIES).flatMap(([name, story]) =>
-    cases.flatMap(({ isShared, moved, returned }) => {
+    cases.flatMap(({ isShared, moved, returned, how }) => {
       const [source, target] = [new Source(), new SlotNode("b")];
       source.node.intercept = intercept;
       const steps = story(source, isShared);
       steps.next();
-      target.data.take(source.node.data, (key) => moved.includes(key));
+      target.data.take(how === "left" ? source.node.data : source.node.data.copy(), (key) =>
+        moved.includes(key),
+      );
       steps.next();
       source.node.data.take(target.data, (key) => returned.includes(key));
       steps.next();
       source.tryRivals();
       return source.broken
-        ? `${source.broken}: ${name}; ${moved.join()} left; ${returned.join()} came back`
+        ? `${source.broken}: ${name}; ${moved.join()} ${how}; ${returned.join()} came back`
         : [];
     }),
   );
@@ -286,6 +319,16 @@ test.each<[string, SlotNode["intercept"], string]>([
     "the ledger's fences",
     ([command, name]) => (command === "ZSCORE" && name === LEDGER ? REFUSED : undefined),
     "S2: a released lock; {k}:fence left;  came back",
+  ],
+  [
+    "the ledger's version",
+    ([command]) => (command === "SETRANGE" ? REFUSED : undefined),
+    `S1: a lock that has expired; ${PARTS.slice(2, -1).join()} stayed; ${PARTS.slice(2, -1).join()} came back`,
+  ],
+  [
+    "the readers' mark",
+    ([command, , member]) => (command === "ZSCORE" && member === readersKey("k") ? "0" : undefined),
+    "S1: a long lock that is released after the repair; {k}:shared-by stayed; {k}:shared-by came back",
   ],
   [
     "a sign that the seal has traveled",

@@ -144,6 +144,17 @@ test("so is a reader's, and the other readers stay", async () => {
   ]);
 });
 
+test("so is one that downgrades meanwhile, and it admits readers after the move", async () => {
+  const lease = await (await client()).acquire("downgraded", { ttlMs: 100_000 });
+  const { ask, callOff } = await open("downgraded");
+  await lease.downgrade();
+  await lease.extend(200_000);
+  expect([lease.remainingMs() > 100_000, await ask("GET", "lock")]).toEqual([true, lease.holder]);
+  await callOff();
+  await lease.extend();
+  expect(await ask("GET", "lock")).toBe("readers#shared");
+});
+
 test("no extension counts, and no release deletes, once the lock is another's", async () => {
   const lease = await (await client()).acquire("taken", { ttlMs: 100_000 });
   const { move, ask } = await open("taken");

@@ -109,7 +109,18 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "forget.lua:floor_for": [[1, "The function returns nil anyway"]],
   "holder.lua:holder_of": [[2, "A shortcut: no record names an absent lock"]],
   "incarnation.lua:has_stayed_primary": [[1, FROM_START]],
+  "ledger.lua:score_of": [[2, FAR_FROM_ZERO]],
+  "ledger.lua:check": [
+    [2, FAR_FROM_ZERO],
+    [1, "The loop begins at 3"],
+  ],
+  "ledger.lua:update": [
+    [4, FAR_FROM_ZERO],
+    [3, ANYWHERE],
+    [1, "No mark was read at the positions before the first lock"],
+  ],
   "mandate.lua": [[1, WHOLE_MS]],
+  "mark.lua:mark_of": [[4, FAR_FROM_ZERO]],
   "marker.lua:is_continuing": [[1, FROM_START]],
   "marker.lua:read_admission": [
     [1, WHOLE_MS],
@@ -139,7 +150,6 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [1, "A fence that equals the proposal has the same text"],
   ],
   "vote.lua": [
-    [1, "Only sizes the table: the floor is set before any grant"],
     [1, "It only saves a table: one key can't occur twice"],
     [1, "Nothing takes the further characters"],
     [4, "A shortcut: requests.lua then gives the same vote"],

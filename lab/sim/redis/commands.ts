@@ -24,7 +24,7 @@ const REFUSALS: Record<WriteRefusal, Failure> = {
   everything: { err: "NOREPLICAS Not enough good replicas to write." },
 };
 
-const GROWING = new Set(["SET", "APPEND", "ZADD"]);
+const GROWING = new Set(["SET", "SETRANGE", "ZADD"]);
 const WRITING = new Set([...GROWING, "DEL", "PEXPIRE", "ZREM", "ZPOPMIN", "ZREMRANGEBYSCORE"]);
 
 type Words = readonly string[];
@@ -60,7 +60,7 @@ export class Commands {
       return REFUSALS[refuses];
     this.#hasWritten = true;
     if (command === "SET") return this.#set(words);
-    if (command === "APPEND") return this.#append(words);
+    if (command === "SETRANGE") return this.#setRange(words);
     if (command === "PEXPIRE") return this.#expire(words);
     if (command !== "DEL") return this.#onSortedSet(words);
     return words.slice(1).filter((name) => this.#find(name) && this.#data.entries.delete(name)).length;
@@ -116,12 +116,14 @@ export class Commands {
     return OK;
   }
 
-  /** `APPEND key text`, for a key that exists. */
-  #append([, name = "", text = ""]: Words): Value {
+  /** `SETRANGE key offset text`, within or at the end of a key that exists. */
+  #setRange([, name = "", offset, text = ""]: Words): Value {
     const entry = this.#find(name);
     if (typeof entry?.value !== "string") return WRONG_TYPE;
-    this.#data.entries.set(name, { ...entry, value: entry.value + text, isRaw: true });
-    return entry.value.length + text.length;
+    const value =
+      entry.value.slice(0, Number(offset)) + text + entry.value.slice(Number(offset) + text.length);
+    this.#data.entries.set(name, { ...entry, value, isRaw: true });
+    return value.length;
   }
 
   /** `PEXPIRE key ttl [GT]` */

@@ -9,7 +9,7 @@ export interface Entry {
   readonly value: string | SortedSet;
   /** The last ms in which the key exists. */
   readonly endMs: number;
-  /** APPEND has written it, and it hasn't been serialized since. */
+  /** SETRANGE has written it, and it hasn't been serialized since. */
   readonly isRaw?: boolean;
 }
 

@@ -212,9 +212,12 @@ export class SlotGuard {
     if (request.op === "extend" && !(mayExtend && outlastsMandates(request, known))) return refusal;
     const check = this.#checksOf(primary, [guard.encode(request)], true);
     const times = { lingerMs: guard.lingerMs, fenceTtlMs: this.#terms.fenceTtlMs };
-    const steps = stepsOf(codec.withKeyPrefix(request, keyPrefix) as typeof request, times);
+    const prefixed = codec.withKeyPrefix(request, keyPrefix) as typeof request;
     const ends = request.op === "extend" ? this.slot : undefined;
-    if (!(await runSteps(steps, primary, ends).catch(() => false))) return refusal;
+    const run = (each: typeof request) => runSteps(stepsOf(each, times), primary, ends).catch(() => false);
+    // A downgrade changes several keys at once, so its holder stays the writer until the move has ended (J6).
+    const asWriter = () => request.shared !== undefined && run({ ...prefixed, shared: undefined });
+    if (!(await run(prefixed)) && !(await asWriter())) return refusal;
     const at = this.#clock.coarseNow();
     const granted = { kind: "granted", nowUs: nodeTime.estimateUs(at), tookMs: at - askedAt } as const;
     if (request.op === "release") return granted;

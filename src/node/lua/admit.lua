@@ -245,12 +245,11 @@ redis.call('SET', KEYS[1], text)
 if ledger and (resets_floor or not continues) then
   redis.call('DEL', ledger)
 end
-if ledger then
-  redis.call('ZADD', ledger, '-' .. admitted_us_in(text), '')
-end
-if needs_seal then
-  -- If an ACL refuses APPEND, the seal stays a number, which is never an `embstr`.
-  redis.call('SET', seal, admitted_us_in(text))
-  redis.pcall('APPEND', seal, '!')
+if needs_seal or (seal and resets_floor) then
+  local admitted_text = admitted_us_in(text)
+  redis.call('ZADD', ledger, '-' .. admitted_text, '')
+  -- If an ACL refuses SETRANGE, the seal stays a number, which is never an `embstr`.
+  redis.call('SET', seal, admitted_text)
+  redis.pcall('SETRANGE', seal, #admitted_text, '!' .. admitted_text)
 end
 return { now_us, STATUS.admitted, text }

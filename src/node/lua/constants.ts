@@ -36,6 +36,7 @@ export const LOWER_CASE_A = 0x61;
 export const TO_LOWER_CASE = 0x20;
 /** A Lua pattern that finds an acquire or an extension. */
 export const LOCKING_OPS = "[aAeE]";
+export const EXTENDING_OPS = "[eE]";
 
 /** A time in µs has 16 digits from 2001 to 2286. */
 export const FENCE_DIGITS = 16;

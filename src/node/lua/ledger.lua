@@ -2,7 +2,10 @@
   The ledger of a hash slot: a sorted set that scores each key with its mark (mark.lua), as VOTE last left it.
 
   A resharding moves a slot key by key, so one that is undone can lose a lock, or bring an old one back. The ledger
-  is a single key, so it is either complete or gone. A key that doesn't show its mark may have lost data (D5).
+  is a single key, and the seal has its version, so it is either complete or known to be gone. A key that doesn't show
+  its mark may have lost data (D5).
+
+  A set of readers has a mark of its own, which grows with each call, and which it shows like a reader's tombstone.
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
   (spec/audit.md).
@@ -16,20 +19,24 @@
 -- include seal.lua
 
 local seal, ledger = KEYS[#KEYS - 1], KEYS[#KEYS]
--- By the position of a lock: the mark that its keys showed at the start of the call, and the one in the ledger.
+local ledger_score = redis.pcall('ZSCORE', ledger, '')
+-- By the position of a lock: the mark that it showed at the start of the call, and the one in the ledger.
 local shown, stored = {}, {}
 
--- Returns the mark that a key shows. Readers end with the last one in their set, if the request declares it (J3).
-local function read_mark(at)
-  local record = values[at + 1]
-  if values[at] == READERS and record and string.byte(ARGV[CALL.opcodes], at - 2) < LOWER_CASE_A then
-    local readers_name = string.gsub(KEYS[at + 1], FENCE_SUFFIX .. '$', READERS_SUFFIX)
-    local last_end_text = redis.pcall('ZRANGE', readers_name, -1, -1, 'WITHSCORES')[2]
-    if tonumber(last_end_text) ~= tonumber(string.match(record, '^%d+ (%d+)')) then
-      return mark_of(false, record)
-    end
-  end
-  return mark_of(values[at], record)
+local function score_of(set_name, member)
+  return tonumber(redis.pcall('ZSCORE', set_name, member)) or 0
+end
+
+-- Returns whether the request at the position of this lock has one of these opcodes.
+local function has_opcode(at, pattern)
+  return string.find(ARGV[CALL.opcodes], '^' .. pattern, at - 2)
+end
+
+-- Returns the Redis key of a lock's readers, if they hold it and the request declares them.
+local function readers_at(at)
+  return values[at] == READERS
+    and has_opcode(at, '%u')
+    and string.gsub(KEYS[at + 1], FENCE_SUFFIX .. '$', READERS_SUFFIX)
 end
 
 -- Returns whether this server's counts of commands leave it possible that a key has left it, or has come back.
@@ -55,16 +62,19 @@ end
   Output  the largest past mark that its key lacks, which the call's fences must exceed; or 0
 ]]
 local function check(records_end, now_us)
-  local ledger_score = redis.pcall('ZSCORE', ledger, '')
   local lacked_us, lacks_lock = 0, false
   -- An ACL may refuse ZSCORE.
   for at = 3, type(ledger_score) == 'table' and 0 or records_end, 2 do
-    local mark = tonumber(redis.call('ZSCORE', ledger, KEYS[at])) or 0
-    shown[at], stored[at] = read_mark(at), mark
-    if mark ~= shown[at] and mark > now_us then
+    shown[at], stored[at] = mark_of(values[at], values[at + 1]), score_of(ledger, KEYS[at])
+    if stored[at] ~= shown[at] and stored[at] > now_us then
       lacks_lock = true
-    elseif mark ~= shown[at] then
-      lacked_us = math.max(lacked_us, mark)
+    elseif stored[at] ~= shown[at] then
+      lacked_us = math.max(lacked_us, stored[at])
+    end
+    local readers = readers_at(at)
+    local readers_mark = readers and score_of(ledger, readers)
+    if readers and readers_mark > now_us and readers_mark ~= -score_of(readers, READERS) then
+      lacks_lock = true
     end
   end
   if lacks_lock and may_have_moved_keys() then
@@ -75,27 +85,61 @@ local function check(records_end, now_us)
 end
 
 --[[
-  Stores the mark of each key that the call has changed, but lowers none that its key lacked. A mark lasts as long as
-  a record would (N10, N11).
+  Writes a key's mark, but lowers none that the key lacked. A request that leaves the key as it was writes it only
+  for a holder, whose mark a new incarnation has dropped: a refusal may have met the lock of a client without a ledger.
+
+  Input   the position of a lock
+  Output  whether it has written
+]]
+local function write_mark(at)
+  local mark = mark_of(values[at], values[at + 1])
+  local is_own = mark ~= shown[at] or readers_at(at) or has_opcode(at, EXTENDING_OPS)
+  if is_own and (mark > stored[at] or stored[at] == shown[at]) then
+    -- It fails only where the call could write nothing else either.
+    redis.pcall('ZADD', ledger, integer_text(mark), KEYS[at])
+    return true
+  end
+end
+
+-- Gives the readers at the position of a lock their next mark, which lasts as long as the lock's.
+local function write_readers_mark(at, readers)
+  local mark = math.max(mark_of(values[at], values[at + 1]), score_of(ledger, readers) + 1)
+  redis.pcall('ZADD', readers, '-' .. integer_text(mark), READERS)
+  redis.pcall('ZADD', ledger, integer_text(mark), readers)
+end
+
+--[[
+  Brings the ledger up to date, and gives it the next version. A mark lasts as long as a record would (N10, N11).
 
   Input   the position in KEYS of the last record; the node's time; the marker's floor, or false
   Output  nothing
 ]]
 local function update(records_end, now_us, floor)
-  local added_count = 0
+  local is_done, has_written = {}, false
   -- The last position of a key has its present values.
-  local is_done = {}
   for at = records_end - 1, 3, -2 do
-    local name, mark = KEYS[at], mark_of(values[at], values[at + 1])
-    local is_new = shown[at] and mark ~= shown[at] and (stored[at] == shown[at] or mark > stored[at])
-    if is_new and not is_done[name] then
-      added_count = added_count + redis.call('ZADD', ledger, integer_text(mark), name)
+    local readers = shown[at] and readers_at(at)
+    if readers then
+      write_readers_mark(at, readers)
+      has_written = true
     end
-    is_done[name] = true
+    if shown[at] and not is_done[KEYS[at]] then
+      is_done[KEYS[at]] = true
+      has_written = write_mark(at) or has_written
+    end
   end
-  if added_count > 0 then
-    local expired_us = now_us - (ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]) * 1000
-    redis.pcall('ZREMRANGEBYSCORE', ledger, 0, integer_text(math.max(floor or 0, expired_us)))
+  if not has_written then
+    return
+  end
+
+  local expired_us = now_us - (ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]) * 1000
+  redis.pcall('ZREMRANGEBYSCORE', ledger, 0, integer_text(math.max(floor or 0, expired_us)))
+  -- Without a seal that counts, there is no version.
+  if values[1] and string.find(values[1], SEALED, 1, true) then
+    local version_text = integer_text(1 - ledger_score)
+    if tonumber(redis.pcall('SETRANGE', seal, #admitted_us_in(values[1]), '!' .. version_text)) then
+      redis.call('ZADD', ledger, '-' .. version_text, '')
+    end
   end
 end
 

@@ -42,9 +42,7 @@ if stored_mark then
   released_mark = string.match(values[3], '^%d+')
 end
 
-if has_waiters then
-  -- include effects.lua
-end
+-- include effects.lua
 redis.call('DEL', lock_name)
 if released_mark then
   redis.call('ZADD', KEYS[5], released_mark, lock_name)

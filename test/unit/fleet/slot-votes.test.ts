@@ -189,7 +189,7 @@ test("E4: only a lease that outlasts the former primary's mandate is extended in
   ]);
 });
 
-test("D5: an extension goes key by key under the same conditions, and ends the incarnation", async () => {
+test("D6: an extension goes key by key under the same conditions, and ends the incarnation", async () => {
   const { slot, primary, fake, guard, start, show } = slotOn();
   const extend = (ms = 2_000) => slot.keyByKey(primary, extension(start + ms), MOVING);
   expect(await slot.keyByKey(primary, RELEASE, MOVING)).toEqual({
@@ -209,6 +209,27 @@ test("D5: an extension goes key by key under the same conditions, and ends the i
   guard.server.replicationId = "later";
   expect(await extend()).toBe(MOVING);
 });
+
+test.each([
+  [["k"], "extend reader", "granted", ["extend reader", "extend record", "extend lock"]],
+  [["k"], "extend record", "faulted", ["extend reader", "extend record", "extend record"]],
+  [["k"], "none", "granted", ["extend reader", "extend record", "extend lock"]],
+  [undefined, "extend record", "faulted", ["extend record"]],
+])(
+  "D6: a holder that shares %j goes on as the writer if it is no reader yet (%s fails)",
+  async (shared, failing, kind, steps) => {
+    const { slot, primary, fake, show } = slotOn();
+    show(OLD);
+    const asked: string[] = [];
+    Object.assign(fake, {
+      atOwner: async ([, step]: [string, string]) => ({
+        reply: asked.push(step) && Number(step !== failing),
+      }),
+    });
+    const vote = await slot.keyByKey(primary, { ...extension(Infinity), keys: ["k"], shared }, MOVING);
+    expect([vote.kind, asked]).toEqual([kind, steps]);
+  },
+);
 
 test("D5: a marker without a seal is due for one, and no lease goes on key by key under it", async () => {
   const { slot, primary, fake, show } = slotOn();

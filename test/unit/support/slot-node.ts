@@ -52,7 +52,9 @@ export class SlotNode extends LuaNode {
     const request = { op: "release", keys: ["k"], holder, proposal, wakes: true, shared } as const;
     const encoded = codec.encodeRequest(request, USUAL_TTL_MS);
     const call = shared === undefined && codec.loneReleaseCall(encoded, codec.releaseKeysOf(KEYS));
-    return call && this.run(VOTE_SCRIPT, call, nowUs) === 1 ? "granted alone" : this.ask(nowUs, request)[0];
+    const reply = call ? this.run(VOTE_SCRIPT, call, nowUs) : 0;
+    if (reply === 0) return this.ask(nowUs, request)[0];
+    return reply === 1 ? "granted alone" : JSON.stringify(reply);
   }
 
   /** One call of a client that knows only the run ID (D4). */

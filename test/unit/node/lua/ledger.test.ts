@@ -26,7 +26,7 @@ const releaseOf = (holder: string, proposal: number) =>
 
 test.each([{}, SHARED])("a lock's mark is just beyond its end, and follows an extension (%j)", (more) => {
   const { node, markOf } = held(more);
-  expect([markOf(), markOf("")]).toEqual([MARK, -T0]);
+  expect([markOf(), markOf(""), node.data.textOf(SEAL, 0)]).toEqual([MARK, -T0 - 1, `${T0}!${T0 + 1}`]);
   expect(node.ask(GRANTED + 5_000, extension(GRANTED + 5_000, more))).toEqual(["granted"]);
   expect(markOf()).toBe(MARK + 5_000);
 });
@@ -94,13 +94,71 @@ test("a release keeps the evidence, and so does the short form", () => {
   expect(node.lock("x", GRANTED + 3_000)).toBe("unadmitted");
 });
 
-test("readers whose set lacks the last of them end the incarnation, unless the request can't see the set", () => {
-  const { node } = held(SHARED);
-  const old = node.data.copy();
+test("an old copy of a set of readers ends the incarnation, once a request can see the set", () => {
+  const { node, markOf } = held({ ...SHARED, ttlMs: 60_000 });
+  const [old, first] = [node.data.copy(), markOf(READERS)!];
   node.lock("w", GRANTED + 1_000, SHARED);
+  expect([first, markOf(READERS)]).toEqual([markOf(), first + 1]);
   node.data.take(old, (name) => name === READERS);
   expect(node.lock("x", GRANTED + 2_000)).toBe("held");
   expect(node.lock("y", GRANTED + 3_000, SHARED)).toBe("unadmitted");
+});
+
+test("it doesn't once those readers have ended", () => {
+  const { node, lose } = held(SHARED);
+  lose(READERS);
+  expect(node.lock("y", MARK, SHARED)).not.toBe("unadmitted");
+});
+
+test("so does an old copy of the ledger, although its keys agree with it", () => {
+  const { node } = held();
+  node.release("v", GRANTED, GRANTED + 1);
+  const old = node.data.copy();
+  node.lock("w", GRANTED + 2, { keys: ["l"] });
+  node.data.take(old, (name) => name === LEDGER);
+  expect(node.lock("x", GRANTED + 3)).toBe("unadmitted");
+});
+
+test.each([
+  ["an extension", {}, (node: SlotNode) => node.ask(GRANTED + 9, extension(GRANTED + 9))],
+  ["a shorter reader", SHARED, (node: SlotNode) => node.lock("w", GRANTED + 9, SHARED)],
+])("%s marks a long lock of an earlier incarnation, although it moves no end", (_, more, request) => {
+  const { node, lose, markOf } = held({ ...more, ttlMs: 60_000 });
+  const mark = markOf();
+  lose(SEAL);
+  node.admitSlot(GRANTED + 1);
+  request(node);
+  expect([markOf(), markOf("")]).toEqual([mark, -GRANTED - 2]);
+});
+
+test("a request's own opcode decides, wherever it stands in its call", () => {
+  const { node, markOf } = held(SHARED);
+  const first = markOf(READERS)!;
+  const nowUs = GRANTED + 1;
+  const requests = [
+    acquireOf("a", nowUs, { keys: ["l"] }),
+    acquireOf("w", nowUs, SHARED),
+    acquireOf("x", nowUs),
+  ];
+  expect([node.ask(nowUs, ...requests), markOf(READERS)]).toEqual([
+    ["granted", "granted", "held"],
+    first + 1,
+  ]);
+});
+
+test("a refusal writes nothing, and a reader that can't lower a mark still gives the ledger a version", () => {
+  const { node, lose, markOf } = held({ ...SHARED, ttlMs: 60_000 });
+  expect([node.lock("w", GRANTED + 1), markOf("")]).toEqual(["held", -T0 - 1]);
+  node.commandStats = "";
+  lose("k", RECORD, READERS);
+  expect([node.lock("x", GRANTED + 2, SHARED), markOf("")]).toEqual(["granted", -T0 - 2]);
+});
+
+test("a call that ends the incarnation brings no seal back", () => {
+  const { node, lose } = held();
+  lose("k");
+  node.ask(GRANTED + 1, { ...releaseOf("w", GRANTED + 1), keys: ["k", "l"] });
+  expect(node.data.entries.has(SEAL)).toBe(false);
 });
 
 test("a shared request finds a writer's lock, and a free key, as they are", () => {
@@ -170,7 +228,7 @@ test("a refusal marks no lock of a client that keeps no ledger", () => {
   expect([node.lock("w", GRANTED + 1, { keys: ["l"] }), markOf("l")]).toEqual(["held", undefined]);
 });
 
-test("a new key drops the marks that the floor covers", () => {
+test("a write drops the marks that the floor covers", () => {
   const { node, marker, markOf } = held();
   node.release("v", GRANTED, GRANTED + 1);
   const withFloor = (floor: number, key: string) => {
@@ -179,10 +237,10 @@ test("a new key drops the marks that the floor covers", () => {
     return markOf();
   };
   const marks = [withFloor(GRANTED - 1, "l"), withFloor(GRANTED, "l"), withFloor(GRANTED, "m")];
-  expect([...marks, markOf("")]).toEqual([GRANTED, GRANTED, undefined, -T0]);
+  expect([...marks, markOf("")]).toEqual([GRANTED, GRANTED, undefined, -T0 - 3]);
 });
 
-test("so does a new key whose fenceTtlMs is over, even in a release", () => {
+test("and those whose fenceTtlMs is over, even in a release", () => {
   const { node, markOf } = held();
   node.release("v", GRANTED, GRANTED + 1);
   const after = (us: number) => {
