@@ -17,11 +17,24 @@ export interface MovingSlot {
   atOwner(step: Step): Promise<{ readonly reply: unknown } | { readonly atTarget: () => Promise<unknown> }>;
 }
 
-/** A record lives at least as long as its lock, and the readers' set as long as the record (N10, J3). */
-export function stepsOf(
+type Times = Readonly<{ lingerMs: number; fenceTtlMs: number }>;
+
+/** Whether the request has succeeded. A downgrade changes several keys at once, so its holder stays the writer until the move has ended (J6). */
+export async function runKeyByKey(
   request: ExtendRequest | ReleaseRequest,
-  { lingerMs, fenceTtlMs }: Readonly<{ lingerMs: number; fenceTtlMs: number }>,
-): Step[] {
+  times: Times,
+  server: MovingSlot,
+  slot: number,
+): Promise<boolean> {
+  const ends = request.op === "extend" ? slot : undefined;
+  if (await runSteps(stepsOf(request, times), server, ends)) return true;
+  return (
+    request.shared !== undefined && runSteps(stepsOf({ ...request, shared: undefined }, times), server, ends)
+  );
+}
+
+/** A record lives at least as long as its lock, and the readers' set as long as the record (N10, J3). */
+export function stepsOf(request: ExtendRequest | ReleaseRequest, { lingerMs, fenceTtlMs }: Times): Step[] {
   const { holder, shared = [] } = request;
   return request.keys.flatMap((key): Step[] => {
     const isShared = shared.includes(key);

@@ -22,7 +22,7 @@ import type { Wire } from "../../node/wire/wire.ts";
 import { type Confirmation, mandateEnd } from "../../redis/mandate/authority.ts";
 import * as rules from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
-import { type MovingSlot, runSteps, stepsOf } from "./key-by-key.ts";
+import { type MovingSlot, runKeyByKey } from "./key-by-key.ts";
 import type { NodeGuard, NodeTerms, VoteCall } from "./node-guard.ts";
 import { incarnationOf, type MarkerReading, type ServerInfo } from "./node-status.ts";
 import { recordedTtlMs } from "./recorded-ttls.ts";
@@ -213,11 +213,7 @@ export class SlotGuard {
     const check = this.#checksOf(primary, [guard.encode(request)], true);
     const times = { lingerMs: guard.lingerMs, fenceTtlMs: this.#terms.fenceTtlMs };
     const prefixed = codec.withKeyPrefix(request, keyPrefix) as typeof request;
-    const ends = request.op === "extend" ? this.slot : undefined;
-    const run = (each: typeof request) => runSteps(stepsOf(each, times), primary, ends).catch(() => false);
-    // A downgrade changes several keys at once, so its holder stays the writer until the move has ended (J6).
-    const asWriter = () => request.shared !== undefined && run({ ...prefixed, shared: undefined });
-    if (!(await run(prefixed)) && !(await asWriter())) return refusal;
+    if (!(await runKeyByKey(prefixed, times, primary, this.slot).catch(() => false))) return refusal;
     const at = this.#clock.coarseNow();
     const granted = { kind: "granted", nowUs: nodeTime.estimateUs(at), tookMs: at - askedAt } as const;
     if (request.op === "release") return granted;
