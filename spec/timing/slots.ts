@@ -125,7 +125,7 @@ export const SLOTS: Model = {
     countedInSlot: { ...EXTENSION, value: "withEach(_, it)" },
     isSentKeyByKey: {
       in: "SlotGuard.keyByKey(primary, request)",
-      reaches: "runSteps()",
+      reaches: "runKeyByKey()",
       where: {
         "this.knownAt()": "{ ...knownSlot, marker: { replicationId: 1 } }",
         "isSealed()": "true",

@@ -118,7 +118,7 @@ test("quarantines a master that was temporarily a replica, even after its backlo
 
 /** A stored marker never expires, and may lack a cluster history. */
 const FORGET_HISTORIES = `
-for _, key in ipairs(redis.call('KEYS', 'holdfast:node:*')) do
+for _, key in ipairs(redis.call('KEYS', 'holdfast:node:{*[0-9]}')) do
   local head, tail = string.match(redis.call('GET', key), '^([^|]*|[^|]*|[^|]*|)[^|]*(|.*)$')
   if head then redis.call('SET', key, head .. tail) end
 end`;

@@ -127,7 +127,6 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [2, "A node's clock is later than the first ms of 1970"],
   ],
   "modules.lua:load_module": [[2, "A cache"]],
-  "one-key.lua": [[1, "It sets the expiry that the key has"]],
   "prolong.lua:prolong": [[1, "Every ttl is at least 1 ms"]],
   "readers.lua:last_end_of": [[1, "Any negative end means no reader"]],
   "readers.lua:is_behind_writer": [

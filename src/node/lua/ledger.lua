@@ -5,7 +5,7 @@
   is a single key, and the seal has its version, so it is either complete or known to be gone. A key that doesn't show
   its mark may have lost data (D5).
 
-  A set of readers has a mark of its own, which grows with each call, and which it shows like a reader's tombstone.
+  A set of readers has a mark of its own, which grows with each call, and which it stores like a reader's tombstone.
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
   (spec/audit.md).
@@ -89,7 +89,7 @@ end
   for a holder, whose mark a new incarnation has dropped: a refusal may have met the lock of a client without a ledger.
 
   Input   the position of a lock
-  Output  whether it has written
+  Output  whether the request has changed the key, or may be its holder's
 ]]
 local function write_mark(at)
   local mark = mark_of(values[at], values[at + 1])
@@ -97,13 +97,13 @@ local function write_mark(at)
   if is_own and (mark > stored[at] or stored[at] == shown[at]) then
     -- It fails only where the call could write nothing else either.
     redis.pcall('ZADD', ledger, integer_text(mark), KEYS[at])
-    return true
   end
+  return is_own
 end
 
--- Gives the readers at the position of a lock their next mark, which lasts as long as the lock's.
-local function write_readers_mark(at, readers)
-  local mark = math.max(mark_of(values[at], values[at + 1]), score_of(ledger, readers) + 1)
+-- Gives a set of readers its next mark. That outlasts their validity, and a later incarnation doesn't repeat it.
+local function write_readers_mark(readers, now_us)
+  local mark = math.max(now_us + ARGV[CALL.horizonMs] * 1000, score_of(ledger, readers) + 1)
   redis.pcall('ZADD', readers, '-' .. integer_text(mark), READERS)
   redis.pcall('ZADD', ledger, integer_text(mark), readers)
 end
@@ -120,12 +120,11 @@ local function update(records_end, now_us, floor)
   for at = records_end - 1, 3, -2 do
     local readers = shown[at] and readers_at(at)
     if readers then
-      write_readers_mark(at, readers)
-      has_written = true
+      write_readers_mark(readers, now_us)
     end
     if shown[at] and not is_done[KEYS[at]] then
-      is_done[KEYS[at]] = true
-      has_written = write_mark(at) or has_written
+      is_done[KEYS[at]] = write_mark(at)
+      has_written = has_written or is_done[KEYS[at]]
     end
   end
   if not has_written then

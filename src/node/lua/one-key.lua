@@ -19,14 +19,26 @@ local name, step, holder = KEYS[1], ARGV[1], ARGV[2]
 local now_ms = math.floor(read_time_us() / 1000)
 -- include effects.lua
 
+-- Moves the key's Redis expiry, but never to an earlier time (E3). At maxmemory, it lets the next write pass.
+local function prolong()
+  local ttl_text = integer_text(math.max(redis.call('PTTL', name), ARGV[4] + 0))
+  redis.call('PEXPIRE', name, ttl_text)
+  return ttl_text
+end
+
 if step == 'extend reader' or step == 'release reader' then
   local end_ms = tonumber(redis.call('ZSCORE', name, holder))
   if not end_ms or end_ms < now_ms then
     return 0
   end
-  -- A released reader's score is its tombstone (J4).
-  local score = step == 'release reader' and -ARGV[3] or math.max(end_ms, now_ms + ARGV[3])
-  redis.call('ZADD', name, integer_text(score), holder)
+  if step == 'release reader' then
+    -- Its score becomes its tombstone (J4). At maxmemory, ZREM lets the ZADD pass.
+    redis.call('ZREM', name, holder)
+    redis.call('ZADD', name, '-' .. ARGV[3], holder)
+  else
+    prolong()
+    redis.call('ZADD', name, integer_text(math.max(end_ms, now_ms + ARGV[3])), holder)
+  end
 elseif step == 'extend lock' or step == 'release lock' then
   if redis.call('MGET', name)[1] ~= holder then
     return 0
@@ -34,6 +46,7 @@ elseif step == 'extend lock' or step == 'release lock' then
   if step == 'release lock' then
     return redis.call('DEL', name)
   end
+  prolong()
 else
   local fence_text, end_text, last_holder =
     string.match(redis.call('MGET', name)[1] or '', '^(%d+) (%d+) (.*)$')
@@ -49,10 +62,6 @@ else
     return 0
   end
   local record = fence_text .. ' ' .. integer_text(math.max(end_text + 0, now_ms + ARGV[3])) .. ' ' .. holder
-  redis.call('SET', name, record, 'PX', integer_text(math.max(redis.call('PTTL', name), ARGV[4] + 0)))
-end
-
-if ARGV[4] and redis.call('PTTL', name) < ARGV[4] + 0 then
-  redis.call('PEXPIRE', name, ARGV[4])
+  redis.call('SET', name, record, 'PX', prolong())
 end
 return 1

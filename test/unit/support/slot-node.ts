@@ -16,7 +16,14 @@ export const MARKER: string = KEYS.marker;
 export const SEAL: string = `${MARKER}:{seal}`;
 export const LEDGER: string = `${MARKER}:{ledger}`;
 
-const TERMS = { clockWindowMs: 0, leadMs: 0, fenceTtlMs: 100_000, lingerMs: 0, quarantineMs: 0 };
+const TERMS = {
+  clockWindowMs: 0,
+  leadMs: 0,
+  fenceTtlMs: 100_000,
+  lingerMs: 0,
+  quarantineMs: 0,
+  horizonMs: USUAL_TTL_MS,
+};
 
 export class SlotNode extends LuaNode {
   static readonly SLOT = SLOT;

@@ -97,14 +97,24 @@ test("a release keeps the evidence, and so does the short form", () => {
 test("an old copy of a set of readers ends the incarnation, once a request can see the set", () => {
   const { node, markOf } = held({ ...SHARED, ttlMs: 60_000 });
   const [old, first] = [node.data.copy(), markOf(READERS)!];
-  node.lock("w", GRANTED + 1_000, SHARED);
-  expect([first, markOf(READERS)]).toEqual([markOf(), first + 1]);
+  node.lock("w", GRANTED, SHARED);
+  expect([first, markOf(READERS)]).toEqual([GRANTED + 1_000_000, first + 1]);
   node.data.take(old, (name) => name === READERS);
   expect(node.lock("x", GRANTED + 2_000)).toBe("held");
   expect(node.lock("y", GRANTED + 3_000, SHARED)).toBe("unadmitted");
 });
 
-test("it doesn't once those readers have ended", () => {
+test("so does a copy from an earlier incarnation, after as many calls", () => {
+  const { node, lose } = held({ ...SHARED, ttlMs: 60_000 });
+  const old = node.data.copy();
+  lose(SEAL);
+  node.admitSlot(GRANTED + 1);
+  node.lock("w", GRANTED + 2, SHARED);
+  node.data.take(old, (name) => name === READERS);
+  expect(node.lock("x", GRANTED + 3, SHARED)).toBe("unadmitted");
+});
+
+test("it doesn't once no reader can rely on its lock", () => {
   const { node, lose } = held(SHARED);
   lose(READERS);
   expect(node.lock("y", MARK, SHARED)).not.toBe("unadmitted");
@@ -121,6 +131,11 @@ test("so does an old copy of the ledger, although its keys agree with it", () =>
 
 test.each([
   ["an extension", {}, (node: SlotNode) => node.ask(GRANTED + 9, extension(GRANTED + 9))],
+  [
+    "an extension before a refusal",
+    {},
+    (node: SlotNode) => node.ask(GRANTED + 9, extension(GRANTED + 9), acquireOf("w", GRANTED + 9)),
+  ],
   ["a shorter reader", SHARED, (node: SlotNode) => node.lock("w", GRANTED + 9, SHARED)],
 ])("%s marks a long lock of an earlier incarnation, although it moves no end", (_, more, request) => {
   const { node, lose, markOf } = held({ ...more, ttlMs: 60_000 });

@@ -1,4 +1,4 @@
-/** Each step of ONE_KEY (D5). */
+/** Each step of ONE_KEY (D6). */
 import { describe, expect, test } from "vitest";
 
 import { ONE_KEY_SCRIPT } from "../../../../src/node/scripts.ts";
@@ -77,4 +77,16 @@ test("J4: a released reader leaves its tombstone", () => {
   const { node, step } = setUp("read");
   expect(step(READERS, "release reader", "v", START_US)).toBe(1);
   expect(node.state.scoreOf(READERS, "v", node.nowUs)).toBe(-START_US);
+});
+
+test.each([
+  ["acquire", "k", "extend lock"],
+  ["acquire", "k", "release lock"],
+  ["acquire", RECORD, "extend record"],
+  ["read", READERS, "extend reader"],
+  ["read", READERS, "release reader"],
+] as const)("after %s, a full server still changes %s by '%s'", (take, key, name) => {
+  const { node, step } = setUp(take);
+  node.state.refuses = "growth";
+  expect(step(key, name, "v", 5_000, 1)).toBe(1);
 });
