@@ -93,7 +93,10 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
 
   "acquire.lua:acquire": [[1, "Any negative rank means none"]],
   "admission.lua:is_current_marker": [[1, FROM_START]],
-  "seal.lua:lacks_seal": [[3, ANYWHERE]],
+  "seal.lua:lacks_seal": [
+    [3, ANYWHERE],
+    [2, FAR_FROM_ZERO],
+  ],
   "admit.lua": [
     [5, ANYWHERE],
     [1, FROM_START],
@@ -110,15 +113,9 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "holder.lua:holder_of": [[2, "A shortcut: no record names an absent lock"]],
   "incarnation.lua:has_stayed_primary": [[1, FROM_START]],
   "ledger.lua:score_of": [[2, FAR_FROM_ZERO]],
-  "ledger.lua:check": [
-    [2, FAR_FROM_ZERO],
-    [1, "The loop begins at 3"],
-  ],
-  "ledger.lua:update": [
-    [4, FAR_FROM_ZERO],
-    [3, ANYWHERE],
-    [1, "No mark was read at the positions before the first lock"],
-  ],
+  "ledger.lua:check": [[4, FAR_FROM_ZERO]],
+  "ledger.lua:write_version": [[4, FAR_FROM_ZERO]],
+  "ledger.lua:update": [[1, "No mark was read at the positions before the first lock"]],
   "mandate.lua": [[1, WHOLE_MS]],
   "mark.lua:mark_of": [[4, FAR_FROM_ZERO]],
   "marker.lua:is_continuing": [[1, FROM_START]],

@@ -218,8 +218,7 @@ local server = {
   history = ARGV[ADMIT.history] ~= '' and ARGV[ADMIT.history] or read_history(server_info),
 }
 local seal, ledger = KEYS[2], KEYS[3]
-local continues = is_continuing(marker, server, now_us)
-  and not (seal and lacks_seal(old_text, seal, redis.pcall('ZSCORE', ledger, '')))
+local continues = is_continuing(marker, server, now_us) and not (seal and lacks_seal(old_text, seal))
 
 -- A repeated declaration says nothing about a later incarnation (G4).
 local only_for = ARGV[ADMIT.onlyFor]
@@ -246,10 +245,9 @@ if ledger and (resets_floor or not continues) then
   redis.call('DEL', ledger)
 end
 if needs_seal or (seal and resets_floor) then
-  local admitted_text = admitted_us_in(text)
-  redis.call('ZADD', ledger, '-' .. admitted_text, '')
   -- If an ACL refuses SETRANGE, the seal stays a number, which is never an `embstr`.
+  local admitted_text = admitted_us_in(text)
   redis.call('SET', seal, admitted_text)
-  redis.pcall('SETRANGE', seal, #admitted_text, '!' .. admitted_text)
+  redis.pcall('SETRANGE', seal, #admitted_text, '!')
 end
 return { now_us, STATUS.admitted, text }

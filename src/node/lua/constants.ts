@@ -44,6 +44,8 @@ export const FENCE_DIGITS = 16;
 export const ID_LENGTH = 40;
 export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);
 export const LIST_TTL_TEXT: string = String(LIST_TTL_MS);
+/** How long a ledger keeps a mark that has passed (D5). Less would miss a request that is late but still valid; more takes memory. */
+export const MARK_KEPT_US = 20_000_000;
 /** No entry of the list has this form (record-list.lua). */
 export const LIST_TALLY = "|#";
 /** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */

@@ -2,10 +2,12 @@
   The ledger of a hash slot: a sorted set that scores each key with its mark (mark.lua), as VOTE last left it.
 
   A resharding moves a slot key by key, so one that is undone can lose a lock, or bring an old one back. The ledger
-  is a single key, and the seal has its version, so it is either complete or known to be gone. A key that doesn't show
-  its mark may have lost data (D5).
+  is a single key, so a move takes all of it or nothing. A key that doesn't show its mark may have lost data (D5).
 
-  A set of readers has a mark of its own, which grows with each call, and which it stores like a reader's tombstone.
+  Two sorted sets have a mark that grows with each write, and show minus that mark as the score of one member:
+
+    a set of readers  in the member READERS. The ledger has its mark.
+    the ledger        in the member ''. The seal has its mark, or version: the time until which it must exist.
 
   Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which notices a data loss
   (spec/audit.md).
@@ -19,7 +21,8 @@
 -- include seal.lua
 
 local seal, ledger = KEYS[#KEYS - 1], KEYS[#KEYS]
-local ledger_score = redis.pcall('ZSCORE', ledger, '')
+-- In the seal; nil unless that counts.
+local version
 -- By the position of a lock: the mark that it showed at the start of the call, and the one in the ledger.
 local shown, stored = {}, {}
 
@@ -62,9 +65,17 @@ end
   Output  the largest past mark that its key lacks, which the call's fences must exceed; or 0
 ]]
 local function check(records_end, now_us)
-  local lacked_us, lacks_lock = 0, false
+  local is_ended
+  is_ended, version = lacks_seal(values[1], seal)
+  values[1] = not is_ended and values[1]
+  local ledger_score = redis.pcall('ZSCORE', ledger, '')
   -- An ACL may refuse ZSCORE.
-  for at = 3, type(ledger_score) == 'table' and 0 or records_end, 2 do
+  if type(ledger_score) == 'table' then
+    return 0
+  end
+
+  local lacked_us, lacks_lock = 0, version and version > now_us and tonumber(ledger_score) ~= -version
+  for at = 3, records_end, 2 do
     shown[at], stored[at] = mark_of(values[at], values[at + 1]), score_of(ledger, KEYS[at])
     if stored[at] ~= shown[at] and stored[at] > now_us then
       lacks_lock = true
@@ -77,10 +88,10 @@ local function check(records_end, now_us)
       lacks_lock = true
     end
   end
-  if lacks_lock and may_have_moved_keys() then
+  if lacks_lock and version and may_have_moved_keys() then
     redis.call('DEL', seal)
+    values[1], version = false, nil
   end
-  values[1] = not lacks_seal(values[1], seal, ledger_score) and values[1]
   return lacked_us
 end
 
@@ -88,11 +99,10 @@ end
   Writes a key's mark, but lowers none that the key lacked. A request that leaves the key as it was writes it only
   for a holder, whose mark a new incarnation has dropped: a refusal may have met the lock of a client without a ledger.
 
-  Input   the position of a lock
+  Input   the position of a lock; the mark that it shows now
   Output  whether the request has changed the key, or may be its holder's
 ]]
-local function write_mark(at)
-  local mark = mark_of(values[at], values[at + 1])
+local function write_mark(at, mark)
   local is_own = mark ~= shown[at] or readers_at(at) or has_opcode(at, EXTENDING_OPS)
   if is_own and (mark > stored[at] or stored[at] == shown[at]) then
     -- It fails only where the call could write nothing else either.
@@ -101,44 +111,49 @@ local function write_mark(at)
   return is_own
 end
 
--- Gives a set of readers its next mark. That outlasts their validity, and a later incarnation doesn't repeat it.
-local function write_readers_mark(readers, now_us)
-  local mark = math.max(now_us + ARGV[CALL.horizonMs] * 1000, score_of(ledger, readers) + 1)
-  redis.pcall('ZADD', readers, '-' .. integer_text(mark), READERS)
-  redis.pcall('ZADD', ledger, integer_text(mark), readers)
+-- Gives a set of readers its next mark, which lies at or beyond `needed_us`.
+local function write_readers_mark(readers, needed_us)
+  local mark_text = integer_text(math.max(needed_us, score_of(ledger, readers) + 1))
+  redis.pcall('ZADD', readers, '-' .. mark_text, READERS)
+  redis.pcall('ZADD', ledger, mark_text, readers)
+end
+
+-- Drops old marks, and gives the ledger its next version, which lets it outlast `needed_us`.
+local function write_version(needed_us, now_us)
+  local next_version = math.max(needed_us + MARK_KEPT_US, (version or 0) + 1)
+  local version_text = integer_text(next_version)
+  if version and tonumber(redis.pcall('SETRANGE', seal, #admitted_us_in(values[1]), '!' .. version_text)) then
+    redis.call('ZADD', ledger, '-' .. version_text, '')
+  end
+  -- A second later, since Redis may count from the start of the script.
+  redis.pcall('PEXPIRE', ledger, integer_text(math.floor((next_version - now_us) / 1000) + 1000))
+  redis.pcall('ZREMRANGEBYSCORE', ledger, 0, integer_text(now_us - MARK_KEPT_US))
 end
 
 --[[
-  Brings the ledger up to date, and gives it the next version. A mark lasts as long as a record would (N10, N11).
+  Brings the ledger up to date. No lease relies on a lock for longer than the horizon (K13).
 
-  Input   the position in KEYS of the last record; the node's time; the marker's floor, or false
+  Input   the position in KEYS of the last record; the node's time
   Output  nothing
 ]]
-local function update(records_end, now_us, floor)
-  local is_done, has_written = {}, false
+local function update(records_end, now_us)
+  local horizon_end_us = now_us + ARGV[CALL.horizonMs] * 1000
+  local is_done, last_needed_us = {}, false
   -- The last position of a key has its present values.
   for at = records_end - 1, 3, -2 do
-    local readers = shown[at] and readers_at(at)
+    local mark = shown[at] and mark_of(values[at], values[at + 1])
+    local needed_us = mark and math.min(mark, horizon_end_us)
+    local readers = mark and readers_at(at)
     if readers then
-      write_readers_mark(readers, now_us)
+      write_readers_mark(readers, needed_us)
     end
-    if shown[at] and not is_done[KEYS[at]] then
-      is_done[KEYS[at]] = write_mark(at)
-      has_written = has_written or is_done[KEYS[at]]
+    if mark and not is_done[KEYS[at]] and write_mark(at, mark) then
+      is_done[KEYS[at]] = true
+      last_needed_us = math.max(last_needed_us or now_us, needed_us)
     end
   end
-  if not has_written then
-    return
-  end
-
-  local expired_us = now_us - (ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]) * 1000
-  redis.pcall('ZREMRANGEBYSCORE', ledger, 0, integer_text(math.max(floor or 0, expired_us)))
-  -- Without a seal that counts, there is no version.
-  if values[1] and string.find(values[1], SEALED, 1, true) then
-    local version_text = integer_text(1 - ledger_score)
-    if tonumber(redis.pcall('SETRANGE', seal, #admitted_us_in(values[1]), '!' .. version_text)) then
-      redis.call('ZADD', ledger, '-' .. version_text, '')
-    end
+  if last_needed_us then
+    write_version(last_needed_us, now_us)
   end
 end
 

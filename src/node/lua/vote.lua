@@ -99,9 +99,8 @@ if is_marker_known then
 elseif is_voting then
   votes_from_us, call.floor = load_module('marker').read_admission(call)
 end
-local marker_floor = call.floor
-if ledger and marker_floor then
-  call.floor = math.max(marker_floor, lacked_us)
+if ledger and call.floor then
+  call.floor = math.max(call.floor, lacked_us)
 end
 -- A young incarnation may have forgotten locks that are still held (N2).
 local refusal = not votes_from_us and STATUS.unadmitted or now_us < votes_from_us and STATUS.quarantined
@@ -189,7 +188,7 @@ if call.freed then
 end
 
 if ledger then
-  ledger.update(records_end, now_us, marker_floor)
+  ledger.update(records_end, now_us)
 end
 
 -- The node itself lists the keys that got a record, since their client may end at any moment (N11).

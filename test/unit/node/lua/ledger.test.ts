@@ -1,13 +1,14 @@
 /** A hash slot's ledger (D5). spec/exhaustive/resharding.test.ts tries every set of keys. */
 import { expect, test } from "vitest";
 
-import { markerText } from "../../../../src/node/marker-text.ts";
 import { acquireOf, LEDGER, MARKER, SEAL, SlotNode } from "../../support/slot-node.ts";
 
 const T0 = 1e15;
 /** When `held` grants its lock, and the mark of that lock. */
 const [GRANTED, MARK] = [T0 + 2_000, T0 + 1_002_001];
 const [RECORD, READERS] = ["{k}:fence", "{k}:shared-by"];
+/** The ledger's first version: 20 s beyond the horizon. */
+const VERSION = GRANTED + 21_000_000;
 const SHARED = { shared: ["k"] };
 
 function held(more = {}) {
@@ -26,7 +27,7 @@ const releaseOf = (holder: string, proposal: number) =>
 
 test.each([{}, SHARED])("a lock's mark is just beyond its end, and follows an extension (%j)", (more) => {
   const { node, markOf } = held(more);
-  expect([markOf(), markOf(""), node.data.textOf(SEAL, 0)]).toEqual([MARK, -T0 - 1, `${T0}!${T0 + 1}`]);
+  expect([markOf(), markOf(""), node.data.textOf(SEAL, 0)]).toEqual([MARK, -VERSION, `${T0}!${VERSION}`]);
   expect(node.ask(GRANTED + 5_000, extension(GRANTED + 5_000, more))).toEqual(["granted"]);
   expect(markOf()).toBe(MARK + 5_000);
 });
@@ -69,18 +70,58 @@ test.each([["k"], [RECORD], ["k", RECORD], [LEDGER]])(
     lose(...names);
     expect([node.lock("w", MARK - 1), node.data.textOf(SEAL, 0)]).toEqual(["unadmitted", undefined]);
     expect(node.admitSlot(MARK)?.incarnation).not.toBe(marker.incarnation);
-    expect([markOf(), markOf("")]).toEqual([undefined, -MARK]);
+    expect([markOf(), markOf("")]).toEqual([undefined, undefined]);
   },
 );
 
-test("ADMIT too takes a missing or earlier ledger for a data loss", () => {
-  const { node, marker, lose } = held();
-  const earlier = node.data.copy().entries.get(LEDGER)!;
+test("a ledger expires 20 s after the last validity that it covers, and is then missed no more", () => {
+  const { node, lose } = held({ ttlMs: 60_000 });
+  const lastMs = () => node.data.entries.get(LEDGER)!.endMs;
+  expect(lastMs()).toBe(VERSION / 1_000 + 1_000);
+  node.ask(GRANTED + 1_001, acquireOf("w", GRANTED + 1_001, { keys: ["l"], ttlMs: 10 }));
+  expect([lastMs(), node.data.textOf(SEAL, 0)]).toEqual([VERSION / 1_000 + 1_000, `${T0}!${VERSION + 1}`]);
   lose(LEDGER);
-  const next = node.admitSlot(GRANTED + 1)!;
-  node.data.entries.set(LEDGER, earlier);
-  const names = [marker, next, node.admitSlot(GRANTED + 2)!].map(({ incarnation }) => incarnation);
-  expect(new Set(names).size).toBe(3);
+  const full = Object.assign(new SlotNode("a"), { data: node.data.copy() });
+  expect([full.lock("x", VERSION, { keys: ["m"] }), node.lock("x", VERSION + 1, { keys: ["m"] })]).toEqual([
+    "unadmitted",
+    "granted",
+  ]);
+});
+
+test("it outlasts the longest lock of a call, and a release by 20 s", () => {
+  const { node, markOf } = held();
+  const nowUs = VERSION + 5_000;
+  node.ask(
+    nowUs,
+    acquireOf("a", nowUs, { keys: ["a"], ttlMs: 10 }),
+    acquireOf("b", nowUs, { keys: ["b"], ttlMs: 500 }),
+    acquireOf("c", nowUs, { keys: ["c"], ttlMs: 10 }),
+  );
+  expect(markOf("")).toBe(-nowUs - 20_500_001);
+  node.ask(nowUs + 30_000_000, releaseOf("w", nowUs));
+  expect(markOf("")).toBe(-nowUs - 50_000_000);
+});
+
+test("under a marker of 0.7.0, the ledger has marks and an expiry, but ends no incarnation", () => {
+  const { node, lose, markOf } = held();
+  const text = node.data.textOf(MARKER, 0)!.replace(" lists=sealed", "");
+  node.data.entries.set(MARKER, { value: text, endMs: Infinity });
+  lose(SEAL, LEDGER, "k");
+  expect([node.lock("w", GRANTED + 1_000), markOf(), markOf("")]).toEqual([
+    "granted",
+    MARK + 1_000,
+    undefined,
+  ]);
+  lose("k");
+  expect([node.lock("x", GRANTED + 2_000), node.data.entries.has(SEAL)]).toEqual(["granted", false]);
+  expect(node.data.entries.get(LEDGER)!.endMs).toBe(VERSION / 1_000 + 1_002);
+});
+
+test("a client without SETRANGE leaves the version as it is", () => {
+  const { node, markOf } = held();
+  node.intercept = ([command]) => (command === "SETRANGE" ? { err: "NOPERM" } : undefined);
+  const votes = ["l", "m"].map((key) => node.lock("w", GRANTED + 1, { keys: [key] }));
+  expect([votes, markOf("")]).toEqual([["granted", "granted"], -VERSION]);
 });
 
 test("a release keeps the evidence, and so does the short form", () => {
@@ -143,7 +184,7 @@ test.each([
   lose(SEAL);
   node.admitSlot(GRANTED + 1);
   request(node);
-  expect([markOf(), markOf("")]).toEqual([mark, -GRANTED - 2]);
+  expect([markOf(), markOf("")]).toEqual([mark, -VERSION - 9]);
 });
 
 test("a request's own opcode decides, wherever it stands in its call", () => {
@@ -163,10 +204,10 @@ test("a request's own opcode decides, wherever it stands in its call", () => {
 
 test("a refusal writes nothing, and a reader that can't lower a mark still gives the ledger a version", () => {
   const { node, lose, markOf } = held({ ...SHARED, ttlMs: 60_000 });
-  expect([node.lock("w", GRANTED + 1), markOf("")]).toEqual(["held", -T0 - 1]);
+  expect([node.lock("w", GRANTED + 1), markOf("")]).toEqual(["held", -VERSION]);
   node.commandStats = "";
   lose("k", RECORD, READERS);
-  expect([node.lock("x", GRANTED + 2, SHARED), markOf("")]).toEqual(["granted", -T0 - 2]);
+  expect([node.lock("x", GRANTED + 2, SHARED), markOf("")]).toEqual(["granted", -VERSION - 1]);
 });
 
 test("a call that ends the incarnation brings no seal back", () => {
@@ -243,26 +284,18 @@ test("a refusal marks no lock of a client that keeps no ledger", () => {
   expect([node.lock("w", GRANTED + 1, { keys: ["l"] }), markOf("l")]).toEqual(["held", undefined]);
 });
 
-test("a write drops the marks that the floor covers", () => {
-  const { node, marker, markOf } = held();
-  node.release("v", GRANTED, GRANTED + 1);
-  const withFloor = (floor: number, key: string) => {
-    node.data.entries.set(MARKER, { value: markerText({ ...marker, floor }), endMs: Infinity });
-    node.lock("w", GRANTED + 5, { keys: [key] });
-    return markOf();
-  };
-  const marks = [withFloor(GRANTED - 1, "l"), withFloor(GRANTED, "l"), withFloor(GRANTED, "m")];
-  expect([...marks, markOf("")]).toEqual([GRANTED, GRANTED, undefined, -T0 - 3]);
-});
-
-test("and those whose fenceTtlMs is over, even in a release", () => {
+test("a write drops the marks that passed 20 s ago", () => {
   const { node, markOf } = held();
   node.release("v", GRANTED, GRANTED + 1);
   const after = (us: number) => {
-    node.ask(GRANTED + us, { ...releaseOf("w", GRANTED + us), keys: [`k${us}`] });
+    node.lock("w", GRANTED + us, { keys: [`k${us}`] });
     return markOf();
   };
-  expect([after(99_999_999), after(100_000_000)]).toEqual([GRANTED, undefined]);
+  expect([after(19_999_999), after(20_000_000), markOf("")]).toEqual([
+    GRANTED,
+    undefined,
+    -VERSION - 20_000_000,
+  ]);
 });
 
 test.each([

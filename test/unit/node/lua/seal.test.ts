@@ -81,7 +81,7 @@ test("a marker of 0.7.0 counts without a seal, and keeps its incarnation when it
   expect(node.lock("v", 2_000)).toBe("granted");
   const sealed = { incarnation: old.incarnation, declared: "init", options: "nodes=1 lists=sealed" };
   expect([node.admitSlot(3_000), node.admitSlot(3_001)]).toMatchObject([sealed, sealed]);
-  expect(node.data.textOf(SEAL, 0)).toBe("1000!1000");
+  expect(node.data.textOf(SEAL, 0)).toBe("1000!");
   remove(node);
   expect(node.lock("v", 4_000)).toBe("unadmitted");
 });
