@@ -33,8 +33,6 @@ export class RequestQueue {
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
   #written = 0;
-  /** The requests that were answered since the last call. Their callers are about to send as many again. */
-  #answered = 0;
   #isFlushPlanned = false;
 
   put(sender: Sender, request: EncodedRequest, reply: (vote: Vote) => void): void {
@@ -50,9 +48,8 @@ export class RequestQueue {
     }
     batch.add(request, reply);
     sender.unwritten++;
-    // With a single node, a call leaves once it has half of the load, so that client and server work at the same time. Going by what is
-    // under way alone, ten locks in flight left in five calls, and ran at 0.85 of this rate (`npm run bench`).
-    const isEarly = sender.isOnly && sender.unwritten >= Math.max(this.#written, this.#answered / 2);
+    // With a single node, a call leaves once it is as large as what is under way, so that client and server work at the same time.
+    const isEarly = sender.isOnly && sender.unwritten >= this.#written;
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
     else this.#senders.add(sender);
     this.#planFlush();
@@ -84,12 +81,10 @@ export class RequestQueue {
     const { size } = batch;
     sender.unwritten -= size;
     this.#written += size;
-    this.#answered = 0;
     this.sending = { mayWait: this.#senders.size > 0, isOnly: sender.isOnly };
     if (sender.unwritten > 0) this.#senders.add(sender);
     sender.send(batch.requests, (votes) => {
       this.#written -= size;
-      this.#answered += size;
       this.#planFlush();
       batch.answer(votes);
     });

@@ -186,23 +186,3 @@ test("throws if a script call gets two replies or the wrong number of votes", as
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
-
-test("with a single node, callers that were answered together leave in two calls, and a lone one at once", async () => {
-  const open: (() => void)[] = [];
-  const sizes: number[] = [];
-  const node = nodeWith(({ length }, answer) => {
-    sizes.push(length);
-    open.push(() => answer(Array.from({ length }, () => ({ kind: "granted", nowUs: 0 }))));
-  }, true);
-  const answerAndSend = async (count: number) => {
-    for (const answer of open.splice(0)) answer();
-    for (let each = 0; each < count; each++) node.put(request("k", 1), () => {});
-    const atOnce = sizes.splice(0);
-    await nextTurn();
-    return [atOnce, sizes.splice(0)];
-  };
-  expect(await answerAndSend(10)).toEqual([[1, 1, 2, 4], [2]]);
-  expect(await answerAndSend(10)).toEqual([[5, 5], []]);
-  expect(await answerAndSend(1)).toEqual([[], [1]]);
-  expect(await answerAndSend(1)).toEqual([[1], []]);
-});
