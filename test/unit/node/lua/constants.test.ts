@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import * as lua from "../../../../src/node/lua/constants.ts";
 import { markerText } from "../../../../src/node/marker-text.ts";
+import { TTL_MS } from "../../../../src/options/safety-terms.ts";
 import { markerOf } from "../../support/markers.ts";
 
 const REPLID = "f".repeat(40);
@@ -45,4 +46,8 @@ test("N11: an entry's count fits into its score, and no list of names reads as t
   expect(lua.ENTRY_NAMES_MAX).toBeGreaterThan(1);
   expect(lua.ENTRY_NAMES_MAX).toBeLessThanOrEqual(1_000);
   expect(lua.LIST_TALLY).toMatch(/^\|[^,.]/);
+});
+
+test("D5: a mark that has passed stays for two default TTLs, beyond any request that is still valid", () => {
+  expect(lua.MARK_KEPT_US).toBe(2 * TTL_MS * 1_000);
 });
