@@ -20,7 +20,7 @@ local now_ms = math.floor(read_time_us() / 1000)
 -- include effects.lua
 
 -- Moves the key's Redis expiry, but never to an earlier time (E3). At maxmemory, it lets the next write pass.
-local function prolong()
+local function prolong_record()
   local ttl_text = integer_text(math.max(redis.call('PTTL', name), ARGV[4] + 0))
   redis.call('PEXPIRE', name, ttl_text)
   return ttl_text
@@ -36,7 +36,7 @@ if step == 'extend reader' or step == 'release reader' then
     redis.call('ZREM', name, holder)
     redis.call('ZADD', name, '-' .. ARGV[3], holder)
   else
-    prolong()
+    prolong_record()
     redis.call('ZADD', name, integer_text(math.max(end_ms, now_ms + ARGV[3])), holder)
   end
 elseif step == 'extend lock' or step == 'release lock' then
@@ -46,7 +46,7 @@ elseif step == 'extend lock' or step == 'release lock' then
   if step == 'release lock' then
     return redis.call('DEL', name)
   end
-  prolong()
+  prolong_record()
 else
   local fence_text, end_text, last_holder =
     string.match(redis.call('MGET', name)[1] or '', '^(%d+) (%d+) (.*)$')
@@ -62,6 +62,6 @@ else
     return 0
   end
   local record = fence_text .. ' ' .. integer_text(math.max(end_text + 0, now_ms + ARGV[3])) .. ' ' .. holder
-  redis.call('SET', name, record, 'PX', prolong())
+  redis.call('SET', name, record, 'PX', prolong_record())
 end
 return 1
