@@ -53,6 +53,8 @@ test.each<Change>([
   ["reclaimRequest", "_ ? it : 0", "0"],
   ["VoteChecks.#confirmed", "_.some(_.acquires) ? it : _", "0"],
   ["extend", "_.countsFromUs()", "undefined"],
+  ["repeat", "new Tally(_, _, _, _, it)", "undefined"],
+  ["repeat", "renewLate(_, _, it)", "2 * it"],
   ["extendTogether", "{ validUntil: it() }", "Math.max"],
   ["adopt", "_a.largestProposal > _b.fence", "_a.largestProposal < _b.fence"],
   ["Admission.#clockAgrees", "_.confirming(_, it)", "2 * it"],

@@ -15,6 +15,10 @@ const OLD_LOCK = {
 };
 /** Only a lock that no lease relies on may exceed the cap (O1). */
 const CAPPED_TTL = { "Math.min(_wanted, _.maxTtlMs)": "roundTtl", "_.hasNoLease": "false" };
+const REPEAT = {
+  in: "repeat(context, extension)",
+  where: { ...CLOCK, extension: "{ locks: [], request: {}, countsFromUs: [], ttlAt: () => roundTtl }" },
+};
 
 export const LEASES: Model = {
   title: "Leases",
@@ -52,6 +56,10 @@ export const LEASES: Model = {
       value: "new Tally(_, it)",
       where: { ...CLOCK, "_.voters.nodes": "[]" },
     },
+    "repeatT0(sentClock, repliedClock)": { ...REPEAT, value: "new Tally(_, it)" },
+    "roundT0(sentClock, repliedClock)": `
+      isRepeat ? repeatT0(sentClock, repliedClock) :
+      isBatch ? batchT0(sentClock, repliedClock) : extensionT0(sentClock, repliedClock)`,
     "prolongedFrom(t0)": {
       in: "renew(lock, tally, ttlMs, now)",
       value: "prolong(_, it)",
@@ -75,11 +83,11 @@ export const LEASES: Model = {
         "lock.context.rules": "options",
       },
     },
-    /** The validity from an acquire, a handover, an adoption or an extension, alone or in a batch, whose votes come in time or late. */
+    /** The validity from an acquire, a handover, an adoption or an extension, alone, in a batch or repeated, whose votes come in time or late. */
     "validUntil(sentClock, repliedClock, ttl)": `
       isAcquire ? acquiredUntil(sentClock, repliedClock, ttl) :
       isAdoption ? adoptedUntil(sentClock, repliedClock, ttl) :
-      prolongedUntil(countedFrom(isBatch ? batchT0(sentClock, repliedClock) : extensionT0(sentClock, repliedClock)), ttl)`,
+      prolongedUntil(countedFrom(roundT0(sentClock, repliedClock)), ttl)`,
     "validity(ttl)": { in: "validityMs(ttlMs, rules)", where: { ttlMs: "ttl", rules: "options" } },
     "promisedUntil(sentClock, ttl)": "sentClock + validity(ttl)",
 
@@ -140,6 +148,8 @@ export const LEASES: Model = {
     adoptionTtl: { ...ADOPTION, value: "extendRequest(_, it)", where: { ttlMs: "roundTtl" } },
     extensionTtl: { ...EXTENSION, value: "extendRequest(_, it)", where: CAPPED_TTL },
     renewedTtl: { ...EXTENSION, value: "renew(_, _, it)", where: CAPPED_TTL },
+    repeatedRequest: { ...REPEAT, value: "toHolders(it)" },
+    renewedByRepeatTtl: { ...REPEAT, value: "renewLate(_, _, it)" },
     defaultDrift: { in: "DRIFT_FACTOR" },
   },
   claims: [
@@ -187,9 +197,9 @@ export const LEASES: Model = {
       title: "C4: a request has the TTL from which its validity is computed",
       given: {
         "it is the TTL of a round":
-          "someTtl == acquireTtl || someTtl == adoptionTtl || someTtl == extensionTtl",
+          "someTtl == acquireTtl || someTtl == adoptionTtl || someTtl == extensionTtl || someTtl == repeatedRequest.ttlMs",
       },
-      proves: "someTtl == roundTtl && renewedTtl == roundTtl",
+      proves: "someTtl == roundTtl && renewedTtl == roundTtl && renewedByRepeatTtl == roundTtl",
     },
     {
       title: "K1: a lease isn't held once its validity has ended",

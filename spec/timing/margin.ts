@@ -35,6 +35,15 @@ const ADOPTION = {
     "detached.largestProposal": "1000 * largestProposal",
   },
 };
+const EXTENSION = { in: "extend", where: { "_.presence.countsFromUs()": "ownBounds" } };
+const BATCH = {
+  in: "extendTogether(due)",
+  where: {
+    "due.filter()":
+      "[[anyOtherUs], ownBounds].map((bounds) => ({ presence: { countsFromUs: () => bounds } }))",
+    "_.voters.nodes": "[0]",
+  },
+};
 
 export const MARGIN: Model = {
   title: "The margin",
@@ -60,18 +69,16 @@ export const MARGIN: Model = {
       where: { index: "0", "lock.context.voters.nodes": "[{ firstFloor: 1000 * proposal - 1 }, {}]" },
     },
     ownBounds: "countsFromUs(true, noted(noted(anyEarlierUs, sentTopUpUs), anyLaterUs))",
-    extensionBounds: {
-      in: "extend",
-      value: "new Tally(_, _, _, _, it)",
-      where: { "_.presence.countsFromUs()": "ownBounds" },
-    },
-    batchBounds: {
-      in: "extendTogether(due)",
+    extensionBounds: { ...EXTENSION, value: "new Tally(_, _, _, _, it)" },
+    batchBounds: { ...BATCH, value: "new Tally(_, _, _, _, it)" },
+    polledExtension: { ...EXTENSION, value: "pollExtension(_, _, _, it)" },
+    polledBatch: { ...BATCH, value: "pollExtension(_, _, _, it)" },
+    repeatBounds: {
+      in: "repeat(context, extension)",
       value: "new Tally(_, _, _, _, it)",
       where: {
-        "due.filter()":
-          "[[anyOtherUs], ownBounds].map((bounds) => ({ presence: { countsFromUs: () => bounds } }))",
-        "_.voters.nodes": "[0]",
+        extension:
+          "{ locks: [], countsFromUs: isBatch ? polledBatch.countsFromUs : polledExtension.countsFromUs }",
       },
     },
     /** The token has the lease's fence, and the largest of its proposals. */
@@ -137,8 +144,8 @@ export const MARGIN: Model = {
         ...BOB,
         ...ALICES_CLOCK,
         "node i respected her end at the top-up": "respects(aEnd, false, anyNow, proposal)",
-        "its grant counts, alone or in a batch":
-          "grantsWith(extensionBounds, bNow) > 0 || grantsWith(batchBounds, bNow) > 0",
+        "its grant counts, alone, in a batch or repeated":
+          "[extensionBounds, batchBounds, repeatBounds].some((bounds) => grantsWith(bounds, bNow) > 0)",
       },
       proves: ONE_HOLDER,
     },

@@ -65,7 +65,7 @@ export const OUTLIVING: Model = {
     },
     "batchRequest(validUntil)": {
       in: "extendTogether(due)",
-      value: "_ === Infinity ? undefined : it",
+      value: "toHolders(it)",
       where: {
         "_.voters.nodes": "[]",
         "due.filter()": "[{ validUntil: anyOtherUntil }, { validUntil }]",

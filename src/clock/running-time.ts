@@ -44,6 +44,18 @@ export function afterRunning(clock: Clock, ms: number, run: () => void): Timer {
   return { cancel: () => timer.cancel() };
 }
 
+/** Runs after each pause of more than twice `ms`, and after none below `ms`. It reads no socket first: the next pause could come before that. */
+export function afterEachPause(clock: Clock, ms: number, run: () => void): Timer {
+  let timer: Timer;
+  const tick = (dueAt: Instant): void => {
+    const now = clock.coarseNow();
+    timer = clock.at(now + ms, () => tick(now + ms), true);
+    if (pausedMs(dueAt, now) > ms) run();
+  };
+  tick(Infinity);
+  return { cancel: () => timer.cancel() };
+}
+
 /** Measures round trips in running time, to tell a slow reply from one that was read late. A timer ticks while a request is open. */
 export class ReplyWatch {
   readonly #clock: Clock;

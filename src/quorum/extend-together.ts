@@ -4,7 +4,7 @@
  */
 import { assert } from "../support/assert.ts";
 import { validityMs } from "../clock/validity.ts";
-import { extendRequest, extensionPoll, renew, renewLate } from "./extend.ts";
+import { extendRequest, pollExtension, renew, renewLate, toHolders } from "./extend.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { Tally } from "./tally.ts";
 
@@ -28,9 +28,13 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   const countsFromUs = voters.nodes.map((_, index) =>
     Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),
   );
-  const requestFor = (index: number) => (countsFromUs[index] === Infinity ? undefined : request);
-  const tally = new Tally(first.context, t0, request.tauUs, requestFor, countsFromUs);
-  await voters.poll(tally, extensionPoll(rules, remainingMs));
+  const tally = new Tally(first.context, t0, request.tauUs, toHolders(request, countsFromUs), countsFromUs);
+  await pollExtension(first.context, tally, remainingMs, {
+    locks,
+    request,
+    countsFromUs,
+    ttlAt: () => ttlMs,
+  });
   const now = clock.now();
   const isUniform = tally.votes.every((vote) => vote?.each === undefined);
   locks.forEach((lock, place) => {

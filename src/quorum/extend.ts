@@ -4,9 +4,10 @@
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
+import { afterEachPause } from "../clock/running-time.ts";
 import { reliableMs, ttlForValidityMs } from "../clock/validity.ts";
 import type { AcquireRequest, ExtendRequest, Request, Vote } from "../node/lock-node.ts";
-import type { ClientContext, Poll } from "./context.ts";
+import type { ClientContext, KernelContext, Poll } from "./context.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { quorumOf } from "../node/majority.ts";
 import { Tally } from "./tally.ts";
@@ -16,25 +17,37 @@ export type Renewal = { readonly tally?: Tally } & (
   { readonly kind: "renewed" | "unknown" } | { readonly kind: "lost"; readonly cause: "gone" | "expired" }
 );
 
+/** What an extension asks, of one lock or of several. */
+interface Extension {
+  readonly locks: readonly VotedLock[];
+  readonly request: ExtendRequest;
+  readonly countsFromUs: readonly number[];
+  readonly endsBy?: Instant;
+  /** The ttl of a repeat that begins at `t0`. */
+  readonly ttlAt: (t0: Instant) => number;
+}
+
+/** A pause of more than twice this part of the validity repeats the extensions in flight. */
+const PAUSE_FRACTION = 1 / 12;
+
 /** A ttl of 0 confirms the lock without moving its end (K13). */
 export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant): Promise<Renewal> {
   const { context, presence } = lock;
-  const { clock, rules, voters } = context;
+  const { clock } = context;
   // Late votes may have proved the loss (E2). A lost lock must not be put back.
   if (isGone(lock) || lock.state !== "open") return { kind: "lost", cause: "gone" };
   const t0 = clock.now();
   const remainingMs = lock.endsAt - t0;
   if (remainingMs <= 0) return { kind: "lost", cause: "expired" };
 
-  // The ttl must cover the end that was already promised.
-  const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
-  const neededMs = Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules));
-  const ttlMs = lock.hasNoLease ? neededMs : Math.min(neededMs, rules.maxTtlMs);
+  const ttlMs = ttlFrom(lock, t0, askedTtlMs, until);
   const endsBy = askedTtlMs === 0 ? lock.endsAt : Infinity;
   const request = extendRequest(lock, ttlMs, t0);
   // Only nodes that had the lock before this round count, since a rival may have held it on the others (E2).
-  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request, t0), presence.countsFromUs());
-  await voters.poll(tally, extensionPoll(rules, remainingMs));
+  const countsFromUs = presence.countsFromUs();
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request, t0), countsFromUs);
+  const ttlAt = (at: Instant) => ttlFrom(lock, at, askedTtlMs, until);
+  await pollExtension(context, tally, remainingMs, { locks: [lock], request, countsFromUs, endsBy, ttlAt });
   lock.follow(tally, ttlMs);
   const now = clock.now();
   // A busy process may read the votes after the validity that they give (K8).
@@ -43,6 +56,48 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   tally.onLateVote(() => renewLate(lock, tally, ttlMs, endsBy));
   if (now >= lock.endsAt) return { kind: "lost", cause: "expired", tally };
   return isGone(lock) ? { kind: "lost", cause: "gone", tally } : { kind: "unknown", tally };
+}
+
+/** The ttl must cover the end that was already promised. */
+function ttlFrom(lock: VotedLock, t0: Instant, askedTtlMs: number, until: Instant): number {
+  const { rules } = lock.context;
+  const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
+  const neededMs = Math.max(wantedTtlMs, ttlForValidityMs(lock.endsAt - t0, rules));
+  return lock.hasNoLease ? neededMs : Math.min(neededMs, rules.maxTtlMs);
+}
+
+/** A busy process may need several of its pauses to read the votes, so it repeats the request after each (K3, L12). */
+export async function pollExtension(
+  context: KernelContext,
+  tally: Tally,
+  remainingMs: number,
+  extension: Extension,
+): Promise<void> {
+  const { clock, rules, voters } = context;
+  const voting = voters.poll(tally, extensionPoll(rules, remainingMs));
+  const pauseMs = PAUSE_FRACTION * reliableMs(extension.request.ttlMs, rules);
+  const pauses = afterEachPause(clock, pauseMs, () => repeat(context, extension));
+  await voting;
+  pauses.cancel();
+}
+
+/** A repeat restores no lock and passes no quarantine. Its votes count like late ones. */
+function repeat(context: KernelContext, { locks, request, countsFromUs, endsBy, ttlAt }: Extension): void {
+  const t0 = context.clock.now();
+  if (locks.some(({ validUntil }) => validUntil <= t0)) return;
+  const [ttlMs, tauUs] = [ttlAt(t0), context.nodeTime.estimateUs(t0)];
+  const requests = toHolders({ ...request, ttlMs, tauUs, validUntil: undefined }, countsFromUs);
+  const tally = new Tally(context, t0, tauUs, requests, countsFromUs);
+  tally.askAll(() => locks.forEach((lock, place) => renewLate(lock, tally.part(place), ttlMs, endsBy)));
+  for (const lock of locks) lock.record(tally, ttlMs);
+}
+
+/** Leaves out the nodes whose grant would not count. */
+export function toHolders(
+  request: ExtendRequest,
+  countsFromUs: readonly number[],
+): (index: number) => Request | undefined {
+  return (index) => (countsFromUs[index] === Infinity ? undefined : request);
 }
 
 /** A round that moves no validity (K4). It finds the nodes that lack the lock, or puts the lock back there. */
@@ -144,7 +199,7 @@ export function isGone({ presence, context }: VotedLock): boolean {
 }
 
 /** Waits for a busy node until the validity ends, since a second request would only queue behind this one (C3). */
-export function extensionPoll(
+function extensionPoll(
   { nodeTimeoutMs, horizonMs = Infinity }: ClientContext["rules"],
   remainingMs: number,
 ): Poll {

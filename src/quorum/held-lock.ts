@@ -263,7 +263,7 @@ export class VotedLock implements Extended {
   /** A round has counted. It moves the end no further than `endsBy`. */
   setValidity(t0: Instant, ttlMs: number, validUntil: Instant, endsBy: Instant = Infinity): void {
     assert(validUntil >= this.validUntil, "a promised validity would shrink");
-    this.confirmedAt = t0;
+    this.confirmedAt = Math.max(this.confirmedAt, t0); // Its repeat may have counted first (K3).
     this.validUntil = validUntil;
     const endsAt = Math.min(t0 + validityMs(ttlMs, this.context.rules), endsBy);
     if (endsAt <= this.endsAt) return;

@@ -122,7 +122,7 @@ test.each([1_000, 1_700])("steps of %i ms cost no lease on servers that need man
 
 test("steps that leave no time for a mandate cost the lease, and blame no server", async () => {
   for (const phaseMs of PHASES_MS)
-    expect(await holdUnderMandates(2_500, phaseMs)).toEqual([expect.stringContaining("LeaseLostError"), []]);
+    expect(await holdUnderMandates(3_000, phaseMs)).toEqual([expect.stringContaining("LeaseLostError"), []]);
 });
 
 /** Restarts n1 this many times, and returns all that `nodes()` has said of it. */
@@ -208,4 +208,42 @@ test.each([
     return "held";
   });
   expect(await simulation.run(holding.catch(String))).toBe("held");
+});
+
+/** On a busy machine, a turn of the event loop can run the due timers, then the program's next step, and only then read a reply. */
+test.each([
+  { late: "Sentinels", calls: [{}] },
+  { late: "Sentinels", calls: [{}, {}, {}] },
+  { late: "servers", calls: [{}] },
+  { late: "servers", calls: [{}, {}, { maxHoldMs: 600_000 }] },
+])("leases of $calls outlive steps of a quarter TTL, if replies of the $late wait for two", async (row) => {
+  const [ttlMs, stepMs] = [16_000, 4_000];
+  const simulation = new Simulation({ seed: "busy", nodes: 2 });
+  const { sentinels } = new SimReplicaSet(simulation);
+  const failures: HoldfastEvent[] = [];
+  const observer = (event: HoldfastEvent) => event.type === "extension-failed" && failures.push(event);
+  const knows = [SimReplicaSet.BY_SENTINEL];
+  const { locker, process } = simulation.start("busy", { mode: "single", ttlMs, knows, observer });
+  await simulation.run(locker.init());
+  const leases = await simulation.run(
+    Promise.all(row.calls.map((call, key) => locker.acquire(`k${key}`, { ...call, autoExtend: true }))),
+  );
+  const step = () => {
+    process.stop(stepMs);
+    for (const lease of leases) lease.assertHeld();
+  };
+  const work = async () => {
+    step();
+    for (const { name } of row.late === "servers" ? simulation.servers : sentinels)
+      simulation.network.path(name, "busy").delayMs = stepMs - 20;
+    for (let pair = 0; pair < 20; pair++) {
+      await process.sleep(YIELD_MS);
+      const aheadOfReplies = process.sleep(stepMs - 50);
+      step();
+      await aheadOfReplies;
+      step();
+    }
+    return "held";
+  };
+  expect([await simulation.run(work().catch(String)), failures]).toEqual(["held", []]);
 });
