@@ -52,15 +52,19 @@ export class Shard {
   async opened(deadline: Instant = Infinity, signal?: AbortSignal): Promise<void> {
     const { clock, closing } = this.#context;
     const until = Math.max(clock.now() + this.#contactMs, deadline);
-    const contact = new Latch(clock, Infinity, [signal]);
-    this.#callers.push(contact);
-    if (this.#callers.length === 1) void this.#awaitContact();
-    await contact.settled;
+    await this.#contact(signal);
     if (this.isOpen) return;
     await within(clock, Math.max(0, until - clock.now()), this.fleet.opened(), [signal, closing]);
     const fault = this.fleet.misconfigured();
     if (fault !== undefined) throw fault;
     this.#checkStates();
+  }
+
+  #contact(signal: AbortSignal | undefined): Promise<unknown> {
+    const contact = new Latch(this.#context.clock, Infinity, [signal]);
+    this.#callers.push(contact);
+    if (this.#callers.length === 1) void this.#awaitContact();
+    return contact.settled;
   }
 
   /** One wait for all callers, of which there may be 100,000; they resume in order. */
@@ -91,6 +95,7 @@ export class Shard {
     // It is how a program waits for its servers, so it goes on however old an outage is.
     const deadlineNow = () => startOf(wait, this.fleet.pause, settings) + wait.waitMs;
     let deadline = -Infinity;
+    if (!this.isOpen) void this.#contact(signal); // Warns of what it waits for, as a call does.
     while (deadlineNow() > deadline) {
       deadline = deadlineNow();
       if (await this.fleet.ready(deadline, signal)) return this.opened(deadline, signal);

@@ -61,6 +61,14 @@ describe.each(SET_UPS)("%s", (mode, size) => {
     );
   });
 
+  test("ready() says so too", async () => {
+    const { options } = await serversOf(mode, size);
+    const ready = `await createLocker(${JSON.stringify({ ...options, restartGuard: "strict" })}).ready();`;
+    expect(await program(ready, { exits: true })).toMatch(
+      /^HOLDFAST_QUARANTINE the first lock waits \d{3} s/,
+    );
+  });
+
   test("both ways that it names skip the wait, also after a flush", async () => {
     const { options, flush } = await serversOf(mode, size);
     expect(await program(locking(options), { guard: "trust" })).toBe("locked\n");
