@@ -17,7 +17,11 @@ const OLD_LOCK = {
 const CAPPED_TTL = { "Math.min(_wanted, _.maxTtlMs)": "roundTtl", "_.hasNoLease": "false" };
 const REPEAT = {
   in: "repeat(context, extension)",
-  where: { ...CLOCK, extension: "{ locks: [], request: {}, countsFromUs: [], ttlAt: () => roundTtl }" },
+  where: {
+    ...CLOCK,
+    "_.filter()": "[{}]",
+    extension: "{ request: {}, countsFromUs: [], ttlAt: () => roundTtl }",
+  },
 };
 
 export const LEASES: Model = {

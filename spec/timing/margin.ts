@@ -77,8 +77,8 @@ export const MARGIN: Model = {
       in: "repeat(context, extension)",
       value: "new Tally(_, _, _, _, it)",
       where: {
-        extension:
-          "{ locks: [], countsFromUs: isBatch ? polledBatch.countsFromUs : polledExtension.countsFromUs }",
+        "_.filter()": "[{}]",
+        extension: "{ countsFromUs: isBatch ? polledBatch.countsFromUs : polledExtension.countsFromUs }",
       },
     },
     /** The token has the lease's fence, and the largest of its proposals. */

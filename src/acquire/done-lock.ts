@@ -33,7 +33,7 @@ export class DoneLock {
   /** Resolves once a quorum has the lock's end, so that the process may exit, or the lock has expired without that. */
   async store(lock: HeldLock): Promise<ReleaseReport> {
     if (this.#leftMs <= 0) return lock.release();
-    if (lock.extendedAt + lock.ttlMs > this.#until) return this.#shorten(lock);
+    if (lock.askedUntil > this.#until) return this.#shorten(lock);
     const last = await this.#lengthen(lock);
     // A lock that is gone was released by force, or has had another holder.
     if (last.kind === "lost" && last.cause === "expired") void this.#extending.during(this.#retake(lock));

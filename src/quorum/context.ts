@@ -2,7 +2,7 @@
  * Everything that the kernel takes from outside. Types only.
  * Kernel: mutual exclusion (S1) depends on this file, which limits what other code can do to a vote (spec/audit.md).
  */
-import type { Clock, Entropy, Instant } from "../clock/clock.ts";
+import type { Clock, Entropy, Instant, Timer } from "../clock/clock.ts";
 import type { HorizonRules } from "../clock/validity.ts";
 import type { Configured } from "../node/configuration.ts";
 import type { Faulted, LockNode, NodeSnapshot } from "../node/lock-node.ts";
@@ -53,6 +53,8 @@ export interface KernelContext extends ClientContext {
     extend: () => Promise<T>,
     weight?: number,
   ): Promise<T>;
+  /** Runs after each pause of this process that is longer than about `ms` (L12). */
+  afterEachPause(ms: number, run: () => void): Timer;
   release(lock: HeldLock, beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport>;
   /** Reads the keys on all nodes, until `onReply` returns true or the node timeout expires. */
   readAll(

@@ -4,7 +4,6 @@
  */
 import { assert } from "../support/assert.ts";
 import type { Instant } from "../clock/clock.ts";
-import { afterEachPause } from "../clock/running-time.ts";
 import { reliableMs, ttlForValidityMs } from "../clock/validity.ts";
 import type { AcquireRequest, ExtendRequest, Request, Vote } from "../node/lock-node.ts";
 import type { ClientContext, KernelContext, Poll } from "./context.ts";
@@ -73,23 +72,24 @@ export async function pollExtension(
   remainingMs: number,
   extension: Extension,
 ): Promise<void> {
-  const { clock, rules, voters } = context;
+  const { rules, voters } = context;
   const voting = voters.poll(tally, extensionPoll(rules, remainingMs));
   const pauseMs = PAUSE_FRACTION * reliableMs(extension.request.ttlMs, rules);
-  const pauses = afterEachPause(clock, pauseMs, () => repeat(context, extension));
+  const pauses = context.afterEachPause(pauseMs, () => repeat(context, extension));
   await voting;
   pauses.cancel();
 }
 
-/** A repeat restores no lock and passes no quarantine. Its votes count like late ones. */
+/** A repeat serves only valid leases. It restores no lock and passes no quarantine, and its grants count like late ones. */
 function repeat(context: KernelContext, { locks, request, countsFromUs, endsBy, ttlAt }: Extension): void {
   const t0 = context.clock.now();
-  if (locks.some(({ validUntil }) => validUntil <= t0)) return;
+  const valid = locks.filter((lock) => t0 < lock.validUntil && lock.lease?.isOpenAt(t0) === true);
+  if (valid.length === 0) return;
   const [ttlMs, tauUs] = [ttlAt(t0), context.nodeTime.estimateUs(t0)];
-  const requests = toHolders({ ...request, ttlMs, tauUs, validUntil: undefined }, countsFromUs);
-  const tally = new Tally(context, t0, tauUs, requests, countsFromUs);
-  tally.askAll(() => locks.forEach((lock, place) => renewLate(lock, tally.part(place), ttlMs, endsBy)));
-  for (const lock of locks) lock.record(tally, ttlMs);
+  const again = { ...request, ttlMs, tauUs, validUntil: undefined, others: request.others && valid };
+  const tally = new Tally(context, t0, tauUs, toHolders(again, countsFromUs), countsFromUs);
+  tally.askAll(() => valid.forEach((lock, place) => renewLate(lock, tally.part(place), ttlMs, endsBy)));
+  for (const lock of valid) lock.record(tally, ttlMs);
 }
 
 /** Leaves out the nodes whose grant would not count. */

@@ -82,6 +82,8 @@ export class VotedLock implements Extended {
   /** Whether a node notified a waiter of the release (Q6). */
   hasNotifiedWaiter = false;
   wire: Extended["wire"];
+  /** The latest end that any request has asked for, whether or not it has counted. */
+  askedUntil: Instant = -Infinity;
   /** The latest t0 and the longest ttl of any request, whichever replies were lost. */
   #askedAt: Instant = -Infinity;
   #longestTtlMs = 0;
@@ -241,6 +243,7 @@ export class VotedLock implements Extended {
   record({ t0, votes, asked }: Tally, ttlMs: number): void {
     this.#askedAt = Math.max(this.#askedAt, t0);
     this.#longestTtlMs = Math.max(this.#longestTtlMs, ttlMs);
+    this.askedUntil = Math.max(this.askedUntil, t0 + ttlMs);
     for (let index = 0; index < votes.length; index++)
       if (asked[index] === true) this.#recordVote(votes[index], index);
   }

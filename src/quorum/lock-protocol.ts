@@ -3,7 +3,8 @@
  * Trusted: the kernel relies on this file to report each node's reply to a read once, and as that node's, since an adoption relies on
  * it (spec/audit.md).
  */
-import type { Instant } from "../clock/clock.ts";
+import type { Instant, Timer } from "../clock/clock.ts";
+import { afterEachPause } from "../clock/running-time.ts";
 import { reliableMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";
 import type { Waiter } from "../node/lock-node.ts";
@@ -68,6 +69,10 @@ export class VotingProtocol implements LockProtocol, KernelContext {
 
   release(lock: HeldLock, beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport> {
     return new Release(this, lock, beganAt, endsAt).report;
+  }
+
+  afterEachPause(ms: number, run: () => void): Timer {
+    return afterEachPause(this.clock, ms, run);
   }
 
   async limitExtension<T extends { readonly tally?: Tally | undefined }>(

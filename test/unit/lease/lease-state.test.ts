@@ -185,8 +185,11 @@ test.each([true, false])(
     const at = vi.spyOn(nodes.clock as Clock, "at");
     lease({ mayBeDropped });
     await nodes.clock.advance(TTL_MS / 4);
+    const before = at.mock.calls.slice();
     await nodes.round(lock.extend(2 * TTL_MS), "g g g");
+    at.mockClear(); // The round's own timer has ended with it.
     await nodes.clock.advance(TTL_MS);
-    expect(at.mock.calls.map(([, , unref = false]) => unref)).toEqual([false, false, mayBeDropped]);
+    const unrefs = [...before, ...at.mock.calls].map(([, , unref = false]) => unref);
+    expect(unrefs).toEqual([false, false, mayBeDropped]);
   },
 );

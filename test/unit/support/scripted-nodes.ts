@@ -1,4 +1,5 @@
 /** The kernel on three nodes that reply only when the test says so. A validity is 2 ms less than its ttl, and τ is the client's time. */
+import { afterEachPause } from "../../../src/clock/running-time.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { type DetectedLoss, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
@@ -43,6 +44,7 @@ export class ScriptedNodes {
       nodeTime: { estimateUs: (now) => now * 1_000 },
       proposals: { next: () => ++proposal, learn: (_, fence) => void this.learned.push(fence) },
       limitExtension: (extend) => extend(),
+      afterEachPause: (ms, run) => afterEachPause(this.clock, ms, run),
       release: () => Promise.reject(new Error("not part of the kernel")),
       readAll: (_, onReply) => {
         const replyOf = (holders: string) =>
