@@ -20,7 +20,7 @@ app.post("/wallets/:id/deposit", async ({ params: { id } }, response) => {
   }
 });
 
-await locker.ready(); // Rejects if Redis can't grant locks.
+await locker.ready(); // Waits through a quarantine. Rejects if Redis can't grant locks.
 const server = app.listen(process.env["PORT"] ?? 3000);
 process.once("SIGTERM", () => server.close(() => void locker.close()));
 

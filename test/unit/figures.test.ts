@@ -8,6 +8,7 @@ import { HAND_OVERS_MAX, HELD_MS_MAX } from "../../src/acquire/hand-over.ts";
 import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
 import { TTL_MS as RUN_TTL_MS } from "../../cli/commands/run.ts";
 import { EXIT } from "../../cli/exit.ts";
+import { planGrace } from "../../cli/job/grace.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
 import { INCARNATION_CHECK_MS } from "../../src/fleet/guard/node-guard.ts";
 import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
@@ -157,9 +158,12 @@ const HOUR_MS = 3_600_000;
 const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`);
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
-  "cli.md": () => [`, such as ${RUN_TTL_MS.toLocaleString("en-US")}`],
+  "cli.md": () => {
+    const { ttlMs } = planGrace({ mode: "single", nodes }, { graceMs: 60_000, isExplicit: true }, RUN_TTL_MS);
+    return [`a restart grows to ${RUN_TTL_MS / 1_000} s`, `to about ${Math.round(ttlMs / 1_000)} s with`];
+  },
   "jobs.md": () => [
-    `${100 * EARLY}% of its length before`,
+    `opens ${100 * EARLY}% early`,
     `${PERIODS_MAX} periods or ${MAX_HOLD_MS_MIN / HOUR_MS} hours`,
     `blocks the others for ${days(MAX_HOLD_MS_MIN)}`,
   ],
