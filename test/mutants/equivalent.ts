@@ -75,8 +75,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   ],
   voteCall: [[3, "A batch of one is then joined, which gives the same bytes"]],
   HEADS: [[2, "The size of a cache"]],
-  TIME_PART: [[1, "Splitting a number elsewhere gives the same digits"]],
-  TIME_MIN: [[1, "`String` gives the same digits, more slowly"]],
+  LEAD_US: [[1, "Without a window, the lead is that of a window of 1,000 ms"]],
   hasHashTag: [[1, "The character at `open` is `{`"]],
   rendezvous: [
     [3, "A shortcut: one shard has the highest score"],
