@@ -40,13 +40,15 @@ export function demoClient({ owner, openLocker, resource, now }: Surroundings): 
         return { code: error.code, nodes: error.nodes, tookMs: now() - began };
       }
     },
-    status: () =>
-      Promise.resolve({
-        isHeld: lease?.isHeld() ?? false,
-        remainingMs: lease?.remainingMs() ?? 0,
+    status() {
+      const [isHeld, remainingMs] = [lease?.isHeld() ?? false, lease?.remainingMs() ?? 0];
+      return Promise.resolve({
+        isHeld,
+        remainingMs,
         extensions,
-        loss,
-      }),
+        loss: lease?.signal.aborted ? loss : undefined,
+      });
+    },
     states: () => Promise.resolve(locker.nodes().map(({ state }) => state)),
     write: () => resource.write({ op: owner, key: KEY, fence: lease?.fence ?? 0 }),
     release: async () => {

@@ -8,6 +8,8 @@ import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { TTL_MS } from "../../lab/demo/stage.ts";
+import { guardMs } from "../../src/clock/validity.ts";
 import { childrenOf, isRunning } from "./processes.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 
@@ -46,6 +48,7 @@ describe("without a server", () => {
     const { stdout } = await promisify(execFile)(process.execPath, args, { env });
     const lines = stdout.trimEnd().split("\n");
     expect(lines[0]).toContain("are simulated");
+    expect(stdout).toContain(`aborts (expired), ${guardMs(TTL_MS)} ms before its validity ends`);
     expect(lines.slice(-2)).toEqual([
       "7 claims, every one held.",
       "This ran on simulated servers, without the failover, which needs real ones.",
