@@ -7,7 +7,7 @@ import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../src/options/default
 import { asVariable, respelled, type Spelling } from "../src/options/respelled.ts";
 import { UNITS } from "../lab/usage.ts";
 import { leastFenceTtlMs } from "../src/options/safety-terms.ts";
-import { resolveOptions } from "../src/options/settings.ts";
+import { checkTtl, resolveOptions } from "../src/options/settings.ts";
 import { checkNames } from "../src/options/variable-names.ts";
 import { addressesIn } from "../src/redis/address/redis-url.ts";
 import { variable, type Variables } from "../src/support/variables.ts";
@@ -84,21 +84,18 @@ export function lockerOptions(flags: NodeFlags): LockerOptions {
   return withTtl(configuredBy(flags));
 }
 
-/**
- * Keeps a --ttl beyond the quarantine out of the options, for use as a call's TTL (K13). As the locker's, it would lengthen every client's
- * pause after a restart. It stays the locker's on a quorum, or if the user has chosen a guard.
- */
-export function splitLongTtl(flags: NodeFlags): {
-  readonly options: LockerOptions;
-  readonly longTtlMs?: number;
-} {
-  const configured = configuredBy(flags);
-  const { options, ttlMs = 0 } = configured;
-  const { quarantineTtlMs } = resolveOptions(options);
-  if (ttlMs <= quarantineTtlMs || options.mode === "quorum" || "restartGuard" in options)
-    return { options: withTtl(configured) };
-  const uncapped = options.maxTtlMs !== undefined && { maxTtlMs: undefined, quarantineTtlMs };
-  return { options: { ...options, ...uncapped }, longTtlMs: ttlMs };
+/** For a command that holds a lock: --ttl is its call's. As the locker's, it would set a quarantine that other clients don't share (K13). */
+export function splitTtl(flags: NodeFlags): Configured {
+  const { options, ttlMs } = configuredBy(flags);
+  if (ttlMs !== undefined) checkTtl(resolveOptions(allowingTtl(options, ttlMs)), ttlMs);
+  return { options, ttlMs };
+}
+
+/** Lifts a `maxTtlMs` that is below this ttl, and keeps the quarantine that it implies. */
+export function allowingTtl(options: LockerOptions, ttlMs = 0): LockerOptions {
+  const { maxTtlMs, quarantineTtlMs } = resolveOptions(options);
+  const lifted = ttlMs > maxTtlMs && { maxTtlMs: undefined, quarantineTtlMs };
+  return { ...options, ...lifted };
 }
 
 /** The options, and the --ttl that is not applied to them yet. */

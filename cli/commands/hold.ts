@@ -6,7 +6,7 @@ import { whenStopped } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { messageOf, printableJson, shown } from "../../src/support/text.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { parseDuration, NODE_FLAGS, parsedFlags, openLocker, splitLongTtl } from "../flags.ts";
+import { parseDuration, NODE_FLAGS, parsedFlags, openLocker, allowingTtl, splitTtl } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import { type Remarks, remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -59,10 +59,10 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
   if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${shown(values.max)}`);
   const { remark, complain } = remarksTo(out, values.quiet);
-  const { options: lockerOptions, longTtlMs: ttlMs } = splitLongTtl(values);
+  const { options: lockerOptions, ttlMs } = splitTtl(values);
   const stop = new StopRequest();
   try {
-    await using locker = openLocker(lockerOptions);
+    await using locker = openLocker(allowingTtl(lockerOptions, ttlMs));
     const { owner, shared } = values;
     const options = { ttlMs, waitMs, owner, shared, autoExtend: true, signal: stop.signal };
     const acquiring = locker.acquire(keys, options);

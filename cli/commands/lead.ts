@@ -33,8 +33,8 @@ ttl. If the leader loses its lock, it stops your command and waits again.
                   name and process id). holdfast inspect KEY shows it
   --grace 5s      time between SIGTERM and SIGKILL (default 5s; 2.6s on one
                   server or a cluster, or less with a short ttl). If yours does
-                  not fit into the ttl, holdfast raises the ttl, or shortens the
-                  grace where a ttl is set or implied
+                  not fit into the ttl, holdfast raises the ttl within
+                  quarantineTtlMs, or else shortens the grace
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
                   10s; up to 13.4s with a longer quarantineTtlMs or no guard).
                   For more than 10s, raise quarantineTtlMs in all clients
@@ -76,9 +76,9 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   if (others.length > 0) throw new UsageError("an election has one key: give --key once");
   const [program, ...programArgs] = requireCommand(positionals, command);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { options, graceMs, ttlMs, notice } = planJob(values, grace);
+  const { options, graceMs, ttlMs, notices } = planJob(values, grace);
   const { remark, complain } = remarksTo(out, values.quiet);
-  if (notice !== undefined) remark(notice);
+  for (const notice of notices) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();

@@ -30,14 +30,13 @@ const HELP = `usage: holdfast run --key KEY [options] -- COMMAND [ARGS]
 Acquires the lock, runs your command, extends the lock meanwhile, and releases
 it afterwards. If the lock cannot be extended, because too few nodes answer, the
 command gets SIGTERM, and SIGKILL after the grace, both before the lock expires.
-With the defaults on a quorum, or with restartGuard "strict" in your config, the
-servers may be silent for 2.6 s before that. If the lock was deleted, the
-command gets SIGKILL at once.
+With the defaults on a quorum, the servers may be silent for 2.6 s before that.
+If the lock was deleted, the command gets SIGKILL at once.
 
-With the defaults on one server or a cluster, the command is paused instead when
-the server has been silent for about 8 s. It goes on if the server answers again
-without a restart, flush or failover, and otherwise gets SIGKILL after 18 s.
-Windows can't pause it, and stops it after 5 s.
+With a ttl above 10 s, as by default on one server or a cluster, the command is
+paused instead after about 8 s of silence. It goes on if the servers answer again
+without a restart, flush or failover, and otherwise gets SIGKILL with no grace,
+by default after 18 s. Windows can't pause it, and stops it after 5 s.
 
   --key KEY       the key to lock. Several (--key A --key B) are locked
                   together, or none of them
@@ -47,12 +46,12 @@ Windows can't pause it, and stops it after 5 s.
                   waits for no holder, only for a short outage or a quarantine
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl, or shortens the grace where a ttl is set or implied
+                  the ttl, or else shortens the grace
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
-                  ttlMs, or 21s within quarantineTtlMs; 10s on a quorum, on
-                  Windows, or with restartGuard "strict" in your config). Leave
-                  it, however long the command takes. To outlast longer outages,
-                  raise quarantineTtlMs in all clients
+                  ttlMs, or 21s within quarantineTtlMs; 10s on a quorum or on
+                  Windows). Leave it, however long the command takes. To outlast
+                  longer outages, or for a grace in them, raise quarantineTtlMs
+                  in all clients, which also replaces the 10 s above
   --max 10m       stop the command after this time
   --once-per day  run the command once in each minute, hour, day, or duration
                   such as 15m, so that a crontab on many machines runs it once.
@@ -116,9 +115,9 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
   const periodMs = periodMsIn(values["once-per"], values.key, flags);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { options: lockerOptions, notice, ...times } = planJob(values, grace, TTL_MS);
+  const { options: lockerOptions, notices, ...times } = planJob(values, grace, TTL_MS);
   const { remark, complain } = remarksTo(out, values.quiet);
-  if (notice !== undefined) remark(notice);
+  for (const notice of notices) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();

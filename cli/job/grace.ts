@@ -1,27 +1,35 @@
 /**
  * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
  * period in a row. The command runs only while its lease is valid, which is for at most a quarantine after an extension (K13). So the
- * ttl stays within the quarantine, or the command is paused beyond it (E6). Only the user's own grace lengthens the quarantine.
+ * ttl stays within the quarantine, or the command is paused beyond it (E6). No flag changes the quarantine, which all clients share.
  */
-import { guardMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
+import { guardMs, storedTtlMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
-import { leastFenceTtlMs } from "../../src/options/safety-terms.ts";
 import { resolveOptions, type Settings } from "../../src/options/settings.ts";
-import { formatDuration, lockerOptions, type NodeFlags, splitLongTtl } from "../flags.ts";
+import { allowingTtl, formatDuration, type NodeFlags, splitTtl } from "../flags.ts";
 
 export interface GracePlan {
   readonly graceMs: number;
   readonly ttlMs: number;
-  /** Options that let the command's locker take this ttl. */
-  readonly limits: Partial<Pick<Settings, "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">>;
-  /** A message for the user, if the plan differs from --grace or --ttl. */
-  readonly notice: string | undefined;
+  /** Messages for the user, if the plan differs from --grace or --ttl. */
+  readonly notices: readonly string[];
 }
 
 export interface WantedGrace {
   readonly graceMs: number;
   /** False for the default of --grace, which is shortened without a notice. */
   readonly isExplicit: boolean;
+  /** --ttl */
+  readonly ttlMs?: number | undefined;
+}
+
+/** The ttl that a command would get, and the bounds within which its grace period may change that. */
+interface Ttls {
+  readonly askedMs: number;
+  readonly usualMs: number;
+  readonly longestMs: number;
+  /** The quarantine has cut the ttl, although the user has not bounded it. */
+  readonly isCut: boolean;
 }
 
 /** A command survives an outage of this fraction of the requested ttl, if the ttl may grow enough. */
@@ -35,28 +43,22 @@ const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS_PER_TTL = 10;
 
-/** The plan for a command line, and the options of its locker. A command that must get its --grace relies on all of its --ttl. */
+const RAISE_QUARANTINE = "raise quarantineTtlMs, and any maxTtlMs,";
+
+/** The plan for a command line, and the options of its locker. */
 export function planJob(
   flags: NodeFlags,
   wanted: WantedGrace,
   defaultTtlMs?: number,
-): Omit<GracePlan, "limits"> & { readonly options: LockerOptions } {
-  const { options, longTtlMs } = wanted.isExplicit ? { options: lockerOptions(flags) } : splitLongTtl(flags);
-  const { limits, ...plan } = planGrace(options, wanted, defaultTtlMs);
-  const job = { ...plan, options: { ...options, ...limits } };
-  if (longTtlMs === undefined) return job;
-  if (canPause(defaultTtlMs, process.platform)) return { ...job, ttlMs: longTtlMs };
-  const remedy = "raise quarantineTtlMs, and any maxTtlMs, in all clients";
-  const notice = `--ttl ${flags.ttl} is beyond the quarantine, so the ttl is ${formatDuration(plan.ttlMs)}: ${remedy}`;
-  return { ...job, notice };
+): GracePlan & { readonly options: LockerOptions } {
+  const { options, ttlMs } = splitTtl(flags);
+  const plan = planGrace(options, { ...wanted, ttlMs }, defaultTtlMs);
+  const cut = `--ttl ${flags.ttl} is beyond the quarantine, so the ttl is ${formatDuration(plan.ttlMs)}: ${RAISE_QUARANTINE} in all clients`;
+  const notices = plan.ttlMs < (ttlMs ?? 0) ? [cut, ...plan.notices] : plan.notices;
+  return { ...plan, notices, options: allowingTtl(options, plan.ttlMs) };
 }
 
-/** A command with a default ttl of its own is paused in doubt, except on Windows, which can't do that. */
-function canPause(defaultTtlMs: number | undefined, platform: NodeJS.Platform): boolean {
-  return defaultTtlMs !== undefined && platform !== "win32";
-}
-
-/** `defaultTtlMs` applies if the options have no ttl. */
+/** Only `run` has a `defaultTtlMs`, for options without a ttl. It can pause its command, except on Windows. */
 export function planGrace(
   options: LockerOptions,
   wanted: WantedGrace,
@@ -64,64 +66,61 @@ export function planGrace(
   platform: NodeJS.Platform = process.platform,
 ): GracePlan {
   const settings = resolveOptions(options);
-  const askedTtlMs = options.ttlMs ?? defaultTtlMs ?? settings.ttlMs;
-  const idealTtlMs = ttlCovering(() => wanted.graceMs + OUTAGE_FRACTION * askedTtlMs, askedTtlMs, settings);
-  const ideal = { graceMs: wanted.graceMs, ttlMs: idealTtlMs, limits: {}, notice: undefined };
-  if (isBounded(options, settings)) return withinQuarantine(wanted, askedTtlMs, idealTtlMs, settings);
-  if (settings.restartGuard === "trust" || wanted.isExplicit)
-    return { ...ideal, limits: limitsFor(idealTtlMs, settings) };
-  if (canPause(defaultTtlMs, platform)) return ideal;
-  // The default grace period gives way to the outage.
-  const { ttlMs } = settings;
-  const spareMs = Math.floor(survivableOutageMs(ttlMs, settings) - OUTAGE_FRACTION * ttlMs);
-  if (spareMs <= 0) return withinQuarantine(wanted, ttlMs, ttlMs, settings);
-  return { ...ideal, ttlMs, graceMs: Math.min(wanted.graceMs, spareMs) };
+  const canPause = defaultTtlMs !== undefined && platform !== "win32";
+  const ttls = ttlsOf(options, wanted, options.ttlMs ?? defaultTtlMs ?? settings.ttlMs, canPause);
+  return (wanted.isExplicit ? withGrace : withDefaultGrace)(wanted.graceMs, ttls, settings);
 }
 
-function withinQuarantine(
-  wanted: WantedGrace,
-  askedTtlMs: number,
-  idealTtlMs: number,
-  settings: Settings,
-): GracePlan {
-  const { graceMs } = wanted;
-  const plan = (ttlMs: number) => ({ graceMs, ttlMs, limits: limitsFor(ttlMs, settings), notice: undefined });
-  const ttlMs = Math.min(idealTtlMs, settings.quarantineTtlMs);
-  const availableMs = survivableOutageMs(ttlMs, settings);
-  const roomyGraceMs = Math.max(
-    0,
-    Math.floor(availableMs - OUTAGE_FRACTION_MIN * Math.min(ttlMs, askedTtlMs)),
-  );
-  if (graceMs <= roomyGraceMs) return plan(ttlMs);
-  if (!wanted.isExplicit)
-    return { ...plan(ttlMs), graceMs: Math.min(roomyGraceMs, Math.floor(GRACE_FRACTION * availableMs)) };
-
-  const misfit = `--grace ${formatDuration(graceMs)} does not fit into a ttl of ${formatDuration(ttlMs)}`;
-  if (settings.restartGuard === "trust")
-    return { ...plan(idealTtlMs), notice: `${misfit}, so the ttl is ${formatDuration(idealTtlMs)}` };
-  // With less to spare, one late extension would stop the command.
-  const maxGraceMs = Math.max(roomyGraceMs, Math.floor(availableMs - extensionPauseMs(ttlMs)));
-  if (graceMs <= maxGraceMs) return plan(ttlMs);
-  const neededMs = ttlCovering((longerMs) => graceMs + OUTAGE_FRACTION_MIN * longerMs, ttlMs, settings);
-  const neededS = Math.ceil(neededMs / 1_000);
-  const remedy = `give --ttl ${neededS}s, and a maxTtlMs of ${neededS * 1_000} to the programs that share the key`;
-  const notice = `${misfit}, so the grace is ${formatDuration(roomyGraceMs)}: ${remedy}`;
-  return { ...plan(ttlMs), graceMs: roomyGraceMs, notice };
+function ttlsOf(options: LockerOptions, wanted: WantedGrace, defaultMs: number, canPause: boolean): Ttls {
+  const settings = resolveOptions(options);
+  const { quarantineTtlMs, horizonMs } = settings;
+  const flagMs = wanted.ttlMs === undefined ? undefined : storedTtlMs(wanted.ttlMs, settings);
+  const askedMs = flagMs ?? defaultMs;
+  const idealMs = ttlCovering(() => wanted.graceMs + OUTAGE_FRACTION * askedMs, askedMs, settings);
+  const isBounded = flagMs === undefined ? hasBound(options, settings) : flagMs <= quarantineTtlMs;
+  const longestMs = canPause && !isBounded ? idealMs : Math.min(idealMs, horizonMs);
+  const usualMs = Math.min(flagMs ?? (isBounded ? quarantineTtlMs : Infinity), longestMs);
+  return { askedMs, usualMs, longestMs, isCut: !isBounded && usualMs === horizonMs };
 }
 
 /** Whether the options or a quorum limit the ttl to the quarantine. */
-function isBounded(options: LockerOptions, { mode, restartGuard }: Settings): boolean {
-  if (restartGuard !== "trust" && (mode === "quorum" || "restartGuard" in options)) return true;
+function hasBound(options: LockerOptions, { mode, restartGuard }: Settings): boolean {
+  if (restartGuard !== "trust" && mode === "quorum") return true;
   const given: Partial<Record<string, unknown>> = { ...options };
   return ["ttlMs", "maxTtlMs", "quarantineTtlMs"].some((name) => given[name] !== undefined);
 }
 
-function limitsFor(ttlMs: number, settings: Settings): GracePlan["limits"] {
-  // `quarantineTtlMs` would follow `maxTtlMs`, and other clients would report `mixed-options`.
-  if (ttlMs > settings.maxTtlMs) return { maxTtlMs: ttlMs, quarantineTtlMs: settings.quarantineTtlMs };
-  if (ttlMs <= settings.horizonMs) return {};
-  const fenceTtlMs = Math.max(settings.fenceTtlMs, leastFenceTtlMs(ttlMs));
-  return { quarantineTtlMs: ttlMs, ...(settings.hasFenceTtl && { fenceTtlMs }) };
+/** The default grace period gives way to the outage: to the whole of it if the ttl is cut. */
+function withDefaultGrace(graceMs: number, ttls: Ttls, rules: ValidityRules): GracePlan {
+  const { askedMs, usualMs: ttlMs, isCut } = ttls;
+  const plan = (longestMs: number) => ({ ttlMs, graceMs: Math.min(graceMs, longestMs), notices: [] });
+  const spareMs = graceBeside(OUTAGE_FRACTION, ttlMs, askedMs, rules);
+  if (isCut && spareMs > 0) return plan(spareMs);
+  const roomyMs = graceBeside(OUTAGE_FRACTION_MIN, ttlMs, askedMs, rules);
+  if (graceMs <= roomyMs) return plan(graceMs);
+  return plan(Math.min(roomyMs, Math.floor(GRACE_FRACTION * survivableOutageMs(ttlMs, rules))));
+}
+
+/** The user's grace period raises the ttl if that makes it fit, and is shortened otherwise. */
+function withGrace(graceMs: number, { askedMs, usualMs, longestMs }: Ttls, rules: ValidityRules): GracePlan {
+  const roomyMs = (ttlMs: number) => graceBeside(OUTAGE_FRACTION_MIN, ttlMs, askedMs, rules);
+  if (graceMs <= roomyMs(usualMs)) return { ttlMs: usualMs, graceMs, notices: [] };
+  const misfit = `--grace ${formatDuration(graceMs)} does not fit into a ttl of ${formatDuration(usualMs)}`;
+  // With less to spare, one late extension would stop the command.
+  const tightMs = survivableOutageMs(longestMs, rules) - extensionPauseMs(longestMs);
+  if (graceMs <= Math.max(roomyMs(longestMs), tightMs)) {
+    const notices = longestMs > usualMs ? [`${misfit}, so the ttl is ${formatDuration(longestMs)}`] : [];
+    return { ttlMs: longestMs, graceMs, notices };
+  }
+  const neededMs = ttlCovering((longerMs) => graceMs + OUTAGE_FRACTION_MIN * longerMs, usualMs, rules);
+  const remedy = `${RAISE_QUARANTINE} to ${Math.ceil(neededMs / 1_000) * 1_000} in all clients`;
+  const notice = `${misfit}, so the grace is ${formatDuration(roomyMs(usualMs))}: ${remedy}`;
+  return { ttlMs: usualMs, graceMs: roomyMs(usualMs), notices: [notice] };
+}
+
+/** The grace period that is left after an outage of this fraction of the ttl. */
+function graceBeside(fraction: number, ttlMs: number, askedMs: number, rules: ValidityRules): number {
+  return Math.max(0, Math.floor(survivableOutageMs(ttlMs, rules) - fraction * Math.min(ttlMs, askedMs)));
 }
 
 /** Raises `minTtlMs` until a command has `neededMs(ttlMs)` between the start of an outage and SIGKILL. */

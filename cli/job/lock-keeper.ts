@@ -52,11 +52,11 @@ export function deadlinesOf(lease: Lease, ttlMs: number): Deadlines {
   return { leftMs, runsMs: lease.remainingMs() - killMarginMs(reliedMs(lease, ttlMs)) };
 }
 
-/** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
+/** Whether the lease still covers the grace period, and a run until its first extension. This process may have been suspended since the acquire. */
 export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeeperOptions): Promise<boolean> {
   const isEnough = (): boolean => {
-    const { leftMs, runsMs = leftMs } = deadlinesOf(lease, ttlMs);
-    return runsMs > graceMs;
+    const { leftMs, runsMs = Infinity } = deadlinesOf(lease, ttlMs);
+    return leftMs > graceMs && runsMs > extensionPauseMs(reliedMs(lease, ttlMs));
   };
   if (!isEnough()) await lease.extend(ttlMs).catch(() => {});
   return isEnough();

@@ -370,6 +370,7 @@ const THREE: World = { size: 3, losses: 2, rounds: 2 };
 const THREE_FOR_LONGER: World = { size: 3, losses: 1, rounds: 3 };
 const BESIDE_TRUST: World = { size: 1, losses: 1, rounds: 4, isBobUnguarded: true };
 const RUN: World = { size: 1, losses: 2, rounds: 4, hasCommand: true };
+const RUN_ON_THREE: World = { ...THREE_FOR_LONGER, hasCommand: true };
 
 describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts after another holder", () => {
   test.each([
@@ -378,6 +379,7 @@ describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts afte
     ["on three nodes, with a top-up that comes late", THREE_FOR_LONGER, ["revived"]],
     ["beside a client without a guard, which one restart lets in", BESIDE_TRUST, ["reclaimed", "revived"]],
     ["nor does the command of `holdfast run`", RUN, ["reclaimed", "resumed", "revived"]],
+    ["nor on three nodes", RUN_ON_THREE, ["resumed", "revived"]],
   ])("%s", (_, world, reached) => {
     const model = new Model(world);
     expect(model.search()).toBeUndefined();
@@ -393,6 +395,7 @@ describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts afte
     [WEAKENINGS[4], RUN, LATE_WORK],
     [WEAKENINGS[5], RUN, LATE_WORK],
     [WEAKENINGS[6], RUN, LATE_WORK],
+    [WEAKENINGS[6], RUN_ON_THREE, LATE_WORK],
     [WEAKENINGS[7], RUN, LATE_WORK],
   ])("fails if %s", (weakening, world, fault) => {
     expect(new Model(world, weakening).search()).toBe(fault);

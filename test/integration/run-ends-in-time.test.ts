@@ -206,35 +206,55 @@ test.concurrent(
   },
 );
 
-test.concurrent.each(["is cut off", "is frozen"])(
-  "by default, the command of a run that %s does no work once its one server grants the key after a data loss",
-  async (fault) => {
-    const cluster = await startFleet(1);
+test.concurrent.each([
+  ["is cut off", "run", 1],
+  ["is frozen", "run", 1],
+  ["is cut off", "run --grace 1s", 1],
+  ["is frozen", "run --grace 30s", 1],
+  ["is cut off", "run --ttl 30s", 3],
+  ["is cut off", "lead --grace 30s", 1],
+])(
+  "if holdfast %s in `%s` on %i servers, the command does no work once they grant the key after a data loss",
+  async (fault, words, size) => {
+    const cluster = await startFleet(size);
     cleanUp(() => cluster.stop());
-    const [proxy] = await proxied(cluster);
-    cleanUp(() => proxy?.close());
+    const proxies = await proxied(cluster);
+    for (const proxy of proxies) cleanUp(() => proxy.close());
     const script = 'trap "" TERM; while :; do echo $$; sleep 0.02; done';
-    const cli = startCli(cleanUp, [
-      "run",
-      "--key",
-      "job",
-      "--nodes",
-      proxy?.url ?? "",
-      "--",
-      "sh",
-      "-c",
-      script,
-    ]);
+    const flags = ["--key", "job", "--nodes", proxies.map(({ url }) => url).join()];
+    const cli = startCli(cleanUp, [...words.split(" "), ...flags, "--", "sh", "-c", script]);
     await waitFor(() => cli.out !== "", { what: "the command runs" });
     if (fault === "is frozen") cli.child.kill("SIGSTOP");
-    proxy?.blackhole(true);
-    await cluster.nodes[0]?.cli("FLUSHALL");
-    await using application = createLocker({ mode: "single", nodes: cluster.urls });
+    for (const proxy of proxies) proxy.blackhole(true);
+    await Promise.all(cluster.nodes.map((node) => node.cli("FLUSHALL")));
+    await using application = createLocker({ mode: size === 1 ? "single" : "quorum", nodes: cluster.urls });
     await using _lease = await application.acquire("job", { waitMs: 60_000 });
     const written = cli.out;
     await sleep(1_000);
     cli.child.kill("SIGCONT");
-    expect(await cli.end()).toMatchObject({ code: 74, out: written });
+    await waitFor(() => /killing sh|stopping sh|was stopped/.test(cli.err), {
+      what: "the command is ended",
+      timeoutMs: 120_000,
+    });
+    // `lead` would stand for election again.
+    if (words.startsWith("lead")) cli.child.kill("SIGTERM");
+    expect(await cli.end()).toMatchObject({ code: words.startsWith("lead") ? 128 + 15 : 74, out: written });
+  },
+);
+
+test.concurrent(
+  "a short --ttl doesn't shorten the quarantine that protects an application's lease",
+  async () => {
+    await using cluster = await startFleet(1);
+    await using proxy = await startProxy(cluster.nodes[0]?.port ?? 0);
+    const application = createLocker({ mode: "single", nodes: [proxy.url] });
+    cleanUp(() => application.close({ withinMs: 0 }));
+    const lease = await application.acquire("job");
+    proxy.blackhole(true);
+    await cluster.nodes[0]?.cli("FLUSHALL");
+    const flags = ["--key", "job", "--ttl", "3s", "--wait", "60s", "--nodes", ...cluster.urls];
+    expect(await runCli(["run", ...flags, "--", "true"])).toMatchObject({ code: 0 });
+    expect(lease.isHeld()).toBe(false);
   },
 );
 
@@ -400,8 +420,8 @@ test.concurrent.each(["run", "lead"])(
 );
 
 test.concurrent.each([
-  ["by default, run shortens the grace", "grace", {}],
-  ["under trust, run raises the TTL", "ttl", { HOLDFAST_RESTART_GUARD: "trust" }],
+  ["run raises the TTL", "ttl", {}],
+  ["with a short quarantine, run shortens the grace", "grace", { HOLDFAST_TTL_MS: "5000" }],
 ])(
   "%s if --grace doesn't fit into --ttl, and the command stops before the lock expires",
   async (_, changed, env) => {
@@ -422,14 +442,25 @@ test.concurrent.each([
   },
 );
 
-test.concurrent.each(["run", "lead"])(
-  "with restartGuard strict in its config, %s shortens a --grace that would outlast the quarantine, and runs the command",
-  async (command) => {
-    await using fleet = await startFleet(1);
-    const flags = ["--key", "job", "--grace", "20s", "--nodes", ...fleet.urls];
-    const ended = await runCli([command, ...flags, "--", "echo", "ran"], {
-      HOLDFAST_RESTART_GUARD: "strict",
-    });
+test.concurrent("run --max gives all of a --grace that is longer than the quarantine", async () => {
+  await using fleet = await startFleet(1);
+  const flags = ["--key", "job", "--max", "2s", "--grace", "2m", "--nodes", ...fleet.urls];
+  const script = 'trap "sleep 12; echo tidied up; exit" TERM; echo begins; while :; do sleep 0.1; done';
+  expect(await runCli(["run", ...flags, "--", "sh", "-c", script])).toMatchObject({
+    code: 74,
+    out: "begins\ntidied up\n",
+  });
+});
+
+test.concurrent.each([
+  ["run", 3],
+  ["lead", 1],
+])(
+  "%s on %i servers shortens a --grace that would outlast the quarantine, and runs the command",
+  async (command, size) => {
+    await using fleet = await startFleet(size);
+    const flags = ["--key", "job", "--grace", "20s", "--nodes", fleet.urls.join()];
+    const ended = await runCli([command, ...flags, "--", "echo", "ran"]);
     expect(ended).toMatchObject({
       code: 0,
       out: "ran\n",

@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { formatDuration, lockerOptions } from "../../../../cli/flags.ts";
+import { allowingTtl, formatDuration, lockerOptions } from "../../../../cli/flags.ts";
 import {
   extensionPauseMs,
   planGrace,
@@ -29,22 +29,20 @@ function termsOf(options: object, askedMs?: number): GracePlan {
 
 const MODES = ["single", "quorum", "cluster"] as const;
 
-test.each(MODES)(
-  "with a restart guard, %s mode defaults to the library's TTL and a 5 s grace period",
-  (mode) => {
-    expect(termsOf({ mode, restartGuard: "strict" })).toMatchObject({
-      ttlMs: 10_000,
-      graceMs: 5_000,
-      limits: {},
-    });
-  },
-);
+test("a quorum defaults to the library's TTL and a 5 s grace period", () => {
+  expect(termsOf({})).toEqual({ ttlMs: 10_000, graceMs: 5_000, notices: [] });
+});
+
+test.each(MODES)("in %s mode, naming the default guard changes nothing", (mode) => {
+  for (const askedMs of [undefined, 1_000, 60_000])
+    expect(termsOf({ mode, restartGuard: "strict" }, askedMs)).toEqual(termsOf({ mode }, askedMs));
+});
 
 test.each(MODES)(
   "without a restart guard, %s mode defaults to a TTL of 21 s, within the user's limits",
   (mode) => {
     const trust = { mode, restartGuard: "trust" };
-    expect(termsOf(trust)).toMatchObject({ ttlMs: 21_000, graceMs: 5_000, notice: undefined });
+    expect(termsOf(trust)).toMatchObject({ ttlMs: 21_000, graceMs: 5_000, notices: [] });
     for (const limit of ["ttlMs", "maxTtlMs", "quarantineTtlMs"])
       expect(termsOf({ ...trust, [limit]: 10_000 })).toMatchObject({ ttlMs: 10_000, graceMs: 5_000 });
   },
@@ -53,9 +51,9 @@ test.each(MODES)(
 test.each(["single", "cluster"])(
   "by default, %s mode has a TTL of 21 s, and the usual quarantine (K13)",
   (mode) => {
-    expect(termsOf({ mode })).toEqual({ ttlMs: 21_000, graceMs: 5_000, limits: {} });
-    expect(termsOf({ mode }, 5_000).limits).toEqual({ quarantineTtlMs: 21_000 });
-    expect(termsOf({ mode, quarantineTtlMs: 10_000 })).toMatchObject({ ttlMs: 10_000, limits: {} });
+    expect(termsOf({ mode })).toEqual({ ttlMs: 21_000, graceMs: 5_000, notices: [] });
+    expect(termsOf({ mode }, 5_000)).toEqual(termsOf({ mode }));
+    expect(termsOf({ mode, quarantineTtlMs: 10_000 })).toMatchObject({ ttlMs: 10_000 });
   },
 );
 
@@ -63,8 +61,8 @@ test.each(["single", "cluster"])(
   "in %s mode, lead relies on no more than a default locker's quarantine (K13)",
   (mode) => {
     const planOf = (options: object) => planGrace(optionsOf(options), { graceMs: 5_000, isExplicit: false });
-    const { ttlMs, graceMs, limits } = planOf({ mode });
-    expect([ttlMs, formatDuration(graceMs), limits]).toEqual([10_000, "2.6 s", {}]);
+    const { ttlMs, graceMs } = planOf({ mode });
+    expect([ttlMs, formatDuration(graceMs)]).toEqual([10_000, "2.6 s"]);
     expect(formatDuration(planOf({ mode, restartGuard: "trust" }).ttlMs)).toBe("13.4 s");
   },
 );
@@ -73,7 +71,7 @@ test.each(MODES)("in %s mode, a command that can't be paused has no TTL beyond t
   const grace = { graceMs: 5_000, isExplicit: false };
   for (const options of [optionsOf({ mode }), optionsOf({ mode, clockWindowMs: 1_500 })]) {
     const ofLead = planGrace(options, grace);
-    expect([ofLead.ttlMs, ofLead.limits]).toEqual([10_000, {}]);
+    expect(ofLead.ttlMs).toBe(10_000);
     expect(planGrace(options, grace, 21_000, "win32")).toEqual(ofLead);
   }
 });
@@ -81,20 +79,24 @@ test.each(MODES)("in %s mode, a command that can't be paused has no TTL beyond t
 test("a larger maxTtlMs raises the default TTL, up to quarantineTtlMs", () => {
   expect(termsOf({ maxTtlMs: 60_000 }).ttlMs).toBe(21_000);
   expect(termsOf({ maxTtlMs: 60_000, quarantineTtlMs: 12_000 }).ttlMs).toBe(12_000);
-  expect(termsOf({ maxTtlMs: 60_000 }, 30_000)).toMatchObject({ graceMs: 30_000, notice: undefined });
+  expect(termsOf({ maxTtlMs: 60_000 }, 30_000)).toMatchObject({ graceMs: 30_000, notices: [] });
 });
 
 test("the default grace period shrinks to fit a short TTL", () => {
   expect(termsOf({ mode: "single", ttlMs: 2_000 })).toMatchObject({ ttlMs: 2_000, graceMs: 459 });
 });
 
-test("without a restart guard, an explicit grace period raises the TTL", () => {
-  expect(termsOf({ mode: "single" }, 20_000)).toMatchObject({ graceMs: 20_000, notice: undefined });
-  expect(termsOf({ mode: "single", restartGuard: "trust", ttlMs: 5_000 }, 5_000)).toMatchObject({
-    graceMs: 5_000,
-    notice: expect.stringMatching(
-      /^--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is \d+\.\d s$/,
-    ),
+test("an explicit grace period raises the TTL, beyond the quarantine only for a command that is paused there", () => {
+  expect(termsOf({ mode: "single" }, 20_000)).toMatchObject({ graceMs: 20_000, notices: [] });
+  const raised = /^--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is \d+\.\d s$/;
+  const planOf = (graceMs: number) =>
+    planGrace(optionsOf({ mode: "single" }), { graceMs, isExplicit: true, ttlMs: 5_000 }, 21_000, "linux");
+  for (const plan of [planOf(5_000), termsOf({ mode: "single", restartGuard: "trust", ttlMs: 5_000 }, 5_000)])
+    expect(plan).toMatchObject({ graceMs: 5_000, notices: [expect.stringMatching(raised)] });
+  expect(planOf(5_000).ttlMs).toBeLessThanOrEqual(10_000);
+  expect(planOf(20_000)).toMatchObject({
+    ttlMs: 5_000,
+    notices: [expect.stringContaining("so the grace is")],
   });
 });
 
@@ -111,36 +113,35 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
       return undefined;
     }
   };
-  const property = fc.property(configurations, fc.option(ms, { nil: undefined }), (options, askedMs) => {
+  const flag = fc.option(ms, { nil: undefined });
+  const command = fc.constantFrom(21_000, undefined);
+  const property = fc.property(configurations, flag, flag, command, (options, askedMs, flagMs, runTtlMs) => {
     const settings = settingsOf(options);
-    fc.pre(settings !== undefined);
-    const { ttlMs, graceMs, limits: raised, notice = "" } = termsOf(options, askedMs);
+    fc.pre(settings !== undefined && (flagMs === undefined || validityMs(flagMs, settings) >= flagMs / 2));
+    const wanted = { graceMs: askedMs ?? 5_000, isExplicit: askedMs !== undefined, ttlMs: flagMs };
+    const { ttlMs, graceMs, notices } = planGrace(optionsOf(options), wanted, runTtlMs, "linux");
     if (askedMs !== undefined && graceMs !== askedMs) {
-      expect(settings.restartGuard).not.toBe("trust");
       expect(graceMs).toBeLessThan(askedMs);
-      expect(notice).toContain(`so the grace is ${formatDuration(graceMs)}`);
-      const longMs = Number(/maxTtlMs of (\d+)/.exec(notice)?.[1]);
-      const longer = {
-        ...options,
-        ttlMs: longMs,
-        maxTtlMs: longMs,
-        quarantineTtlMs: longMs,
-        fenceTtlMs: undefined,
-      };
-      if (settingsOf(longer) !== undefined) expect(termsOf(longer, askedMs).graceMs).toBe(askedMs);
+      expect(notices[0]).toContain(`so the grace is ${formatDuration(graceMs)}`);
+      const longMs = Number(/to (\d+) in all clients/.exec(notices[0] ?? "")?.[1]);
+      const maxTtlMs = options.maxTtlMs && Math.max(options.maxTtlMs, longMs);
+      const longer = { ...options, maxTtlMs, quarantineTtlMs: longMs, fenceTtlMs: undefined };
+      if (settingsOf(longer) !== undefined)
+        expect(planGrace(optionsOf(longer), wanted, runTtlMs, "linux").graceMs).toBe(askedMs);
     }
-    const own = resolveOptions(optionsOf({ ...options, ...raised }));
+    const own = resolveOptions(allowingTtl(optionsOf(options), ttlMs));
     checkTtl(own, ttlMs);
+    expect(own.horizonMs).toBe(settings.horizonMs);
     const isShared =
       options.mode === "quorum" || (options.quarantineTtlMs ?? options.maxTtlMs ?? options.ttlMs);
-    if (isShared || askedMs !== undefined) expect(ttlMs).toBeLessThanOrEqual(own.horizonMs);
-    if (isShared) expect(ttlMs).toBeLessThanOrEqual(settings.quarantineTtlMs);
+    if (runTtlMs === undefined || (isShared && flagMs === undefined))
+      expect(ttlMs).toBeLessThanOrEqual(settings.horizonMs);
     expect(graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs)).toBeLessThan(validityMs(ttlMs, settings));
   });
-  await fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
 
-test("--ttl raises the configured limits that it exceeds", () => {
+test("for a command that holds no lock, --ttl raises the configured limits that it exceeds", () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
   vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "10000");
@@ -150,43 +151,30 @@ test("--ttl raises the configured limits that it exceeds", () => {
   expect(limitsWith("5s")).toMatchObject({ ttlMs: 5_000, maxTtlMs: 20_000, quarantineTtlMs: 10_000 });
 });
 
-test.each(["single", "cluster"])("in %s mode, a long --ttl lengthens no quarantine (K13)", (mode) => {
-  const grace = { graceMs: 5_000, isExplicit: false };
-  const planOf = (ttl: string, defaultTtlMs?: number) => {
-    const { options, ttlMs, notice } = planJob({ nodes: "redis://a", mode, ttl }, grace, defaultTtlMs);
-    const { quarantineTtlMs } = resolveOptions(options);
+test.each(MODES)("in %s mode, neither --ttl nor --grace changes the quarantine (K13)", (mode) => {
+  const planOf = (ttl: string | undefined, defaultTtlMs?: number, graceMs?: number) => {
+    const grace = { graceMs: graceMs ?? 5_000, isExplicit: graceMs !== undefined };
+    const { options, ttlMs, notices } = planJob({ nodes: "redis://a", mode, ttl }, grace, defaultTtlMs);
     checkTtl(resolveOptions(options), ttlMs);
-    return { quarantineTtlMs, ttlMs, notice };
+    return { horizonMs: resolveOptions(options).horizonMs, ttlMs, notices };
   };
-  expect(planOf("1h", 21_000)).toEqual({ quarantineTtlMs: 10_000, ttlMs: 3_600_000 });
-  expect(planOf("12s", 21_000)).toEqual({ quarantineTtlMs: 10_000, ttlMs: 12_000 });
-  expect(planOf("5s", 21_000)).toEqual({ quarantineTtlMs: 5_000, ttlMs: 5_000 });
+  for (const ttl of [undefined, "1s", "10s", "1h"])
+    for (const graceMs of [undefined, 0, 1_000, 60_000])
+      for (const defaultTtlMs of [21_000, undefined])
+        expect(planOf(ttl, defaultTtlMs, graceMs).horizonMs).toBe(10_000);
+  expect(["1h", "12s", "5s"].map((ttl) => planOf(ttl, 21_000).ttlMs)).toEqual([3_600_000, 12_000, 5_000]);
   // `lead` can't pause its command.
-  expect(planOf("1m")).toEqual({
-    quarantineTtlMs: 10_000,
+  expect(planOf("1m")).toMatchObject({
     ttlMs: 10_000,
-    notice:
+    notices: [
       "--ttl 1m is beyond the quarantine, so the ttl is 10.0 s: raise quarantineTtlMs, and any maxTtlMs, in all clients",
+    ],
   });
+  expect(() => planOf("0")).toThrow("ttlMs");
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
-  expect(planOf("1h", 21_000)).toEqual({ quarantineTtlMs: 20_000, ttlMs: 3_600_000 });
+  expect(planOf("1h", 21_000)).toEqual({ horizonMs: 20_000, ttlMs: 3_600_000, notices: [] });
   vi.stubEnv("HOLDFAST_MAX_TTL_MS", "60000");
-  vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "60000");
   for (const defaultTtlMs of [21_000, undefined])
-    expect(planOf("1m", defaultTtlMs)).toEqual({ quarantineTtlMs: 60_000, ttlMs: 60_000 });
-});
-
-test("a command relies on all of its --ttl on a quorum, or if it must get its --grace", () => {
-  for (const [mode, isExplicit] of [
-    ["quorum", false],
-    ["single", true],
-  ] as const) {
-    const { options, ttlMs } = planJob(
-      { nodes: "redis://a", mode, ttl: "1m" },
-      { graceMs: 5_000, isExplicit },
-      21_000,
-    );
-    expect([ttlMs, resolveOptions(options).horizonMs]).toEqual([60_000, 60_000]);
-  }
+    expect(planOf("1m", defaultTtlMs)).toEqual({ horizonMs: 60_000, ttlMs: 60_000, notices: [] });
 });
