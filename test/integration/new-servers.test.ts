@@ -144,7 +144,7 @@ test("a command names its own variable, and obeys HOLDFAST_DEFAULT_GUARD", async
     );
   expect(await run("5s")).toMatchObject({
     code: 0,
-    err: expect.stringMatching(/the first lock waits \d s .*HOLDFAST_RESTART_GUARD=trust, or .*\n/),
+    err: expect.stringMatching(/the first lock waits \d+ s .*HOLDFAST_RESTART_GUARD=trust, or .*\n/),
   });
   await flush();
   expect(await run("10m", { HOLDFAST_DEFAULT_GUARD: "trust" })).toMatchObject({
