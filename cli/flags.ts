@@ -188,7 +188,7 @@ export function parseDuration(flag: string, text: string): number {
   if (text === "0") return 0;
   if (number === undefined || unit === undefined)
     throw new UsageError(`${flag} must be a duration such as 500ms, 30s or 5m, got ${shown(text)}`);
-  return Number(number) * (UNITS[unit] ?? 1);
+  return Math.round(Number(number) * (UNITS[unit] ?? 1));
 }
 
 /** Formats a duration: 2.7 s rather than 2707 ms. */

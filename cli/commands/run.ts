@@ -45,8 +45,8 @@ by default after 18 s. Windows can't pause it, and stops it after 5 s.
   --wait 30s      longest wait for the lock. With the default of 0, holdfast
                   waits for no holder, only for a short outage or a quarantine
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
-                  short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl, or else shortens the grace
+                  short ttl). If yours does not fit into a ttl of up to 10 s,
+                  holdfast raises the ttl that far, or else shortens the grace
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
                   ttlMs, or 21s within quarantineTtlMs; 10s on a quorum or on
                   Windows). Leave it, however long the command takes. To outlast

@@ -1,9 +1,15 @@
 /**
- * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
- * period in a row. The command runs only while its lease is valid, which is for at most a quarantine after an extension (K13). So the
- * ttl stays within the quarantine, or the command is paused beyond it (E6). No flag changes the quarantine, which all clients share.
+ * Chooses the ttl and the grace period for a command's lock. The command runs only while its lease is valid, which is for at most a
+ * quarantine after an extension (K13). No flag changes the quarantine, which all clients share. So either the command is paused beyond
+ * it (E6), or the ttl stays within it, and covers the extension interval, a server outage and the grace period in a row.
  */
-import { guardMs, storedTtlMs, validityMs, type ValidityRules } from "../../src/clock/validity.ts";
+import {
+  guardMs,
+  QUARANTINE_TTL_MS_MAX,
+  storedTtlMs,
+  validityMs,
+  type ValidityRules,
+} from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import { resolveOptions, type Settings } from "../../src/options/settings.ts";
 import { allowingTtl, formatDuration, type NodeFlags, splitTtl } from "../flags.ts";
@@ -26,6 +32,8 @@ export interface WantedGrace {
 /** The ttl that a command would get, and the bounds within which its grace period may change that. */
 interface Ttls {
   readonly askedMs: number;
+  /** Covers the whole outage and the grace period. */
+  readonly idealMs: number;
   readonly usualMs: number;
   readonly longestMs: number;
   /** The quarantine has cut the ttl, although the user has not bounded it. */
@@ -58,7 +66,7 @@ export function planJob(
   return { ...plan, notices, options: allowingTtl(options, plan.ttlMs) };
 }
 
-/** Only `run` has a `defaultTtlMs`, for options without a ttl. It can pause its command, except on Windows. */
+/** `defaultTtlMs` applies if neither --ttl nor the options give a ttl. */
 export function planGrace(
   options: LockerOptions,
   wanted: WantedGrace,
@@ -66,21 +74,27 @@ export function planGrace(
   platform: NodeJS.Platform = process.platform,
 ): GracePlan {
   const settings = resolveOptions(options);
-  const canPause = defaultTtlMs !== undefined && platform !== "win32";
-  const ttls = ttlsOf(options, wanted, options.ttlMs ?? defaultTtlMs ?? settings.ttlMs, canPause);
-  return (wanted.isExplicit ? withGrace : withDefaultGrace)(wanted.graceMs, ttls, settings);
+  const flagMs = wanted.ttlMs === undefined ? undefined : storedTtlMs(wanted.ttlMs, settings);
+  const askedMs = flagMs ?? options.ttlMs ?? defaultTtlMs ?? settings.ttlMs;
+  const { graceMs, isExplicit } = wanted;
+  const ttls = ttlsOf(options, graceMs, askedMs, flagMs);
+  if (ttls.isCut && canPause(defaultTtlMs, platform)) return { ttlMs: askedMs, graceMs, notices: [] };
+  return (isExplicit ? withGrace : withDefaultGrace)(graceMs, ttls, settings);
 }
 
-function ttlsOf(options: LockerOptions, wanted: WantedGrace, defaultMs: number, canPause: boolean): Ttls {
+/** Only `run` has a default ttl of its own, and pauses its command. Windows can't do that. */
+function canPause(defaultTtlMs: number | undefined, platform: NodeJS.Platform): boolean {
+  return defaultTtlMs !== undefined && platform !== "win32";
+}
+
+function ttlsOf(options: LockerOptions, graceMs: number, askedMs: number, flagMs: number | undefined): Ttls {
   const settings = resolveOptions(options);
   const { quarantineTtlMs, horizonMs } = settings;
-  const flagMs = wanted.ttlMs === undefined ? undefined : storedTtlMs(wanted.ttlMs, settings);
-  const askedMs = flagMs ?? defaultMs;
-  const idealMs = ttlCovering(() => wanted.graceMs + OUTAGE_FRACTION * askedMs, askedMs, settings);
+  const idealMs = ttlCovering(graceMs + OUTAGE_FRACTION * askedMs, askedMs, settings);
   const isBounded = flagMs === undefined ? hasBound(options, settings) : flagMs <= quarantineTtlMs;
-  const longestMs = canPause && !isBounded ? idealMs : Math.min(idealMs, horizonMs);
+  const longestMs = Math.min(idealMs, horizonMs);
   const usualMs = Math.min(flagMs ?? (isBounded ? quarantineTtlMs : Infinity), longestMs);
-  return { askedMs, usualMs, longestMs, isCut: !isBounded && usualMs === horizonMs };
+  return { askedMs, idealMs, usualMs, longestMs, isCut: !isBounded && usualMs === horizonMs };
 }
 
 /** Whether the options or a quorum limit the ttl to the quarantine. */
@@ -102,7 +116,8 @@ function withDefaultGrace(graceMs: number, ttls: Ttls, rules: ValidityRules): Gr
 }
 
 /** The user's grace period raises the ttl if that makes it fit, and is shortened otherwise. */
-function withGrace(graceMs: number, { askedMs, usualMs, longestMs }: Ttls, rules: ValidityRules): GracePlan {
+function withGrace(graceMs: number, ttls: Ttls, rules: ValidityRules): GracePlan {
+  const { askedMs, idealMs, usualMs, longestMs } = ttls;
   const roomyMs = (ttlMs: number) => graceBeside(OUTAGE_FRACTION_MIN, ttlMs, askedMs, rules);
   if (graceMs <= roomyMs(usualMs)) return { ttlMs: usualMs, graceMs, notices: [] };
   const misfit = `--grace ${formatDuration(graceMs)} does not fit into a ttl of ${formatDuration(usualMs)}`;
@@ -112,8 +127,10 @@ function withGrace(graceMs: number, { askedMs, usualMs, longestMs }: Ttls, rules
     const notices = longestMs > usualMs ? [`${misfit}, so the ttl is ${formatDuration(longestMs)}`] : [];
     return { ttlMs: longestMs, graceMs, notices };
   }
-  const neededMs = ttlCovering((longerMs) => graceMs + OUTAGE_FRACTION_MIN * longerMs, usualMs, rules);
-  const remedy = `${RAISE_QUARANTINE} to ${Math.ceil(neededMs / 1_000) * 1_000} in all clients`;
+  const remedy =
+    idealMs > QUARANTINE_TTL_MS_MAX
+      ? "no quarantine is long enough for it"
+      : `${RAISE_QUARANTINE} to ${Math.ceil(idealMs / 1_000) * 1_000} in all clients`;
   const notice = `${misfit}, so the grace is ${formatDuration(roomyMs(usualMs))}: ${remedy}`;
   return { ttlMs: usualMs, graceMs: roomyMs(usualMs), notices: [notice] };
 }
@@ -123,10 +140,10 @@ function graceBeside(fraction: number, ttlMs: number, askedMs: number, rules: Va
   return Math.max(0, Math.floor(survivableOutageMs(ttlMs, rules) - fraction * Math.min(ttlMs, askedMs)));
 }
 
-/** Raises `minTtlMs` until a command has `neededMs(ttlMs)` between the start of an outage and SIGKILL. */
-function ttlCovering(neededMs: (ttlMs: number) => number, minTtlMs: number, rules: ValidityRules): number {
+/** Raises `minTtlMs` until a command has `neededMs` between the start of an outage and SIGKILL. */
+function ttlCovering(neededMs: number, minTtlMs: number, rules: ValidityRules): number {
   let ttlMs = minTtlMs;
-  while (survivableOutageMs(ttlMs, rules) < neededMs(ttlMs)) ttlMs = Math.ceil(ttlMs * TTL_GROWTH_FACTOR);
+  while (survivableOutageMs(ttlMs, rules) < neededMs) ttlMs = Math.ceil(ttlMs * TTL_GROWTH_FACTOR);
   return ttlMs;
 }
 

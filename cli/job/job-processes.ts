@@ -33,6 +33,9 @@ export interface JobIdentity {
   readonly holder: string;
 }
 
+/** A process that has got one of these starts no other. */
+type Halting = "SIGSTOP" | "SIGKILL";
+
 interface ProcessInfo {
   readonly pid: number;
   readonly parent: number;
@@ -84,24 +87,29 @@ export class JobProcesses {
     for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
   }
 
-  kill(): void {
-    this.send("SIGKILL");
-    killAll(() => this.living().map(({ pid }) => pid));
+  /** Pauses or kills every process. */
+  halt(signal: Halting): void {
+    this.send(signal);
+    haltAll(() => this.living().map(({ pid }) => pid), signal);
   }
 
   killLeftBehind(): void {
-    killAll(() => this.leftBehind());
+    haltAll(() => this.leftBehind(), "SIGKILL");
   }
 
   /** The processes that count as the command's work once it has exited: all but those that were exempted. */
   leftBehind(): readonly number[] {
-    const find = () => this.living().flatMap(({ pid }) => (isExempt(pid) ? [] : pid));
+    return this.living((pid) => !isExempt(pid)).map(({ pid }) => pid);
+  }
+
+  living(counts: (pid: number) => boolean = () => true): readonly ProcessInfo[] {
+    const find = () => this.#scan().filter(({ pid }) => counts(pid));
     const found = find();
     // A scan misses a process that starts another and exits meanwhile.
     return found.length > 0 ? found : find();
   }
 
-  living(): readonly ProcessInfo[] {
+  #scan(): readonly ProcessInfo[] {
     const all = processTable();
     const children = new Map<number, ProcessInfo[]>();
     for (const info of all) children.set(info.parent, [...(children.get(info.parent) ?? []), info]);
@@ -136,15 +144,15 @@ function readEnvironment(pid: number): string {
   }
 }
 
-/** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
-function killAll(find: () => readonly number[]): void {
-  const killed = new Set<number>();
+/** Repeats until no new process appears. A halted process may stay listed, but runs no more code. */
+function haltAll(find: () => readonly number[], signal: Halting): void {
+  const halted = new Set<number>();
   for (;;) {
-    const others = find().filter((pid) => !killed.has(pid));
+    const others = find().filter((pid) => !halted.has(pid));
     if (others.length === 0) return;
     for (const pid of others) {
-      killed.add(pid);
-      sendTo(pid, "SIGKILL");
+      halted.add(pid);
+      sendTo(pid, signal);
     }
   }
 }
@@ -166,12 +174,26 @@ function readControlGroup(pid: number): string | undefined {
 }
 
 function processTable(): readonly ProcessInfo[] {
-  if (process.platform === "linux") return readdirSync("/proc").flatMap((name) => readProcess(Number(name)));
+  if (process.platform === "linux") return readProcesses();
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], { encoding: "utf8" });
   return (stdout ?? "").split("\n").flatMap((line) => {
     const [pid = 0, parent = 0, group = 0] = line.trim().split(/\s+/).map(Number);
     return pid > 0 ? [{ pid, parent, group, session: 0, started: 0, isZombie: /Z\S*$/.test(line) }] : [];
   });
+}
+
+/** So that a machine that keeps starting processes can't delay a signal. */
+const LISTINGS_MAX = 8;
+
+/** Lists /proc again until it has nothing new, since a process that was gone when its turn came may have left a child. */
+function readProcesses(): readonly ProcessInfo[] {
+  const byName = new Map<string, readonly ProcessInfo[]>();
+  for (let listings = 0; listings < LISTINGS_MAX; listings++) {
+    const names = readdirSync("/proc").filter((name) => !byName.has(name));
+    if (names.length === 0) break;
+    for (const name of names) byName.set(name, readProcess(Number(name)));
+  }
+  return [...byName.values()].flat();
 }
 
 /** The index of `starttime` in /proc/PID/stat, counted after the program name. */

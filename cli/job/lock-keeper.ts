@@ -4,7 +4,7 @@
  * while the lease is in doubt, and the lease alone decides whether it goes on (E6).
  */
 import { messageOf, printableJson } from "../../src/support/text.ts";
-import { type Lease, QuorumUnreachableError } from "../../src/index.ts";
+import type { Lease } from "../../src/index.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { formatDuration } from "../flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
@@ -52,11 +52,11 @@ export function deadlinesOf(lease: Lease, ttlMs: number): Deadlines {
   return { leftMs, runsMs: lease.remainingMs() - killMarginMs(reliedMs(lease, ttlMs)) };
 }
 
-/** Whether the lease still covers the grace period, and a run until its first extension. This process may have been suspended since the acquire. */
+/** Whether the lease still covers the grace period, or for a command that can be paused its first extension. This process may have been suspended since the acquire. */
 export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeeperOptions): Promise<boolean> {
   const isEnough = (): boolean => {
-    const { leftMs, runsMs = Infinity } = deadlinesOf(lease, ttlMs);
-    return leftMs > graceMs && runsMs > extensionPauseMs(reliedMs(lease, ttlMs));
+    const { leftMs, runsMs } = deadlinesOf(lease, ttlMs);
+    return runsMs === undefined ? leftMs > graceMs : runsMs > extensionPauseMs(reliedMs(lease, ttlMs));
   };
   if (!isEnough()) await lease.extend(ttlMs).catch(() => {});
   return isEnough();
@@ -71,7 +71,6 @@ export class LockKeeper {
   #checkTimer: NodeJS.Timeout | undefined;
   #extendTimer: NodeJS.Timeout | undefined;
   #lastFailure = "";
-  #killAt = Infinity;
   #signal: AbortSignal | undefined;
   #isTerminating = false;
   #isStopped = false;
@@ -115,15 +114,15 @@ export class LockKeeper {
     if (this.#isStopped) return;
     clearTimeout(this.#checkTimer);
     const loss = controlOf(this.#lease).loss();
-    const { leftMs: lastsMs, runsMs } = deadlinesOf(this.#lease, this.#options.ttlMs);
-    const leftMs = Math.min(lastsMs, this.#killAt - performance.now());
+    const { leftMs, runsMs } = deadlinesOf(this.#lease, this.#options.ttlMs);
     if (loss !== undefined) return this.kill(messageOf(loss));
     if (leftMs <= 0) return this.kill(this.#describeExpiry(leftMs));
     this.#control.allow({ leftMs, runsMs });
     const isPaused = runsMs !== undefined && runsMs <= 0;
     if (isPaused !== this.isPaused) this.#control.pause((this.isPaused = isPaused));
     if (isPaused && this.#allowedMs <= 0) return this.kill(TIME_LIMIT);
-    const nextMs = isPaused ? leftMs : Math.min(runsMs ?? Infinity, this.#terminateIfDue(leftMs));
+    const graceEndsMs = runsMs === undefined ? leftMs : Infinity;
+    const nextMs = isPaused ? leftMs : Math.min(runsMs ?? leftMs, this.#terminateIfDue(graceEndsMs));
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
     this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
   };
@@ -164,18 +163,7 @@ export class LockKeeper {
       const { isInDoubt, lock } = controlOf(this.#lease);
       if (isInDoubt && lock.failure?.won === true) return this.kill(NOT_VOUCHED);
       this.#lastFailure = `: ${messageOf(error)}`;
-      if (hasLostItsQuorum(error))
-        this.#killAt = Math.min(this.#killAt, performance.now() + this.#options.graceMs);
     }
     if (!this.#isStopped) this.check();
   }
-}
-
-/**
- * G3: if a majority has lost its data, no marker may be left with this command's long ttl, and other clients wait only for their own
- * quarantine. The grace period must then begin at once.
- */
-function hasLostItsQuorum(error: unknown): boolean {
-  if (!(error instanceof QuorumUnreachableError) || error.nodes.length <= 1) return false;
-  return error.nodes.filter(({ reason }) => reason !== "quarantined").length < error.quorum;
 }

@@ -41,7 +41,7 @@ export class Termination {
     clearTimeout(this.#timer);
     if (this.#isKilled) return;
     this.#isKilled = true;
-    this.#processes.kill();
+    this.#processes.halt("SIGKILL");
   }
 
   /** Resolves once all processes of the command have exited or been killed. */

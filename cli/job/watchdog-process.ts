@@ -27,6 +27,8 @@ for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGU
   process.on(signal, () => {});
 
 const START_MS = 1_000;
+/** A pause is repeated, since anybody can end it with SIGCONT. */
+const REPEAT_MS = 250;
 
 class Watch {
   readonly #isStarting: boolean;
@@ -34,7 +36,9 @@ class Watch {
   readonly #processes: JobProcesses;
   readonly #graceMs: number;
   #isPaused = false;
-  #timers: readonly Timer[] = [];
+  /** For the grace period or the pause, and for the kill. */
+  #stopTimer: Timer | undefined;
+  #killTimer: Timer | undefined;
   #end: Instant = Infinity;
   #pauseAt: Instant | undefined;
 
@@ -50,13 +54,12 @@ class Watch {
     this.stop();
     this.#end = end;
     this.#pauseAt = pauseAt;
-    if (pauseAt !== undefined && clock.now() < pauseAt) this.#pause(false);
-    this.#timers = [
+    if (pauseAt !== undefined && clock.now() < pauseAt) this.#resume();
+    this.#stopTimer =
       pauseAt === undefined
         ? clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate()))
-        : clock.at(pauseAt, () => this.#pause(true)),
-      clock.at(end, () => this.#act(() => this.#termination.kill())),
-    ];
+        : clock.at(pauseAt, () => this.#pause());
+    this.#killTimer = clock.at(end, () => this.#act(() => this.#termination.kill()));
   }
 
   /** Passes the deadline to a watch that also knows the command's pid. */
@@ -66,13 +69,19 @@ class Watch {
   }
 
   stop(): void {
-    for (const timer of this.#timers) timer.cancel();
+    this.#stopTimer?.cancel();
+    this.#killTimer?.cancel();
   }
 
-  #pause(isPaused: boolean): void {
-    // Repeated with each deadline, for a child that began during the last signal.
-    if (isPaused || this.#isPaused) this.#processes.sendToAll(isPaused ? "SIGSTOP" : "SIGCONT");
-    this.#isPaused = isPaused;
+  #pause(): void {
+    this.#isPaused = true;
+    this.#processes.halt("SIGSTOP");
+    this.#stopTimer = clock.at(clock.now() + REPEAT_MS, () => this.#pause());
+  }
+
+  #resume(): void {
+    if (this.#isPaused) this.#processes.sendToAll("SIGCONT");
+    this.#isPaused = false;
   }
 
   /** Notifies holdfast first, so that it sends no second SIGTERM if it resumes. */
@@ -89,7 +98,10 @@ class Watch {
   async onParentExit(): Promise<void> {
     // A forked process shows the command's environment only after its exec.
     if (this.#isStarting) await sleep(START_MS);
-    if (this.#isPaused) this.#termination.kill();
+    // Nobody could end a pause, so the command is killed instead.
+    const end = Math.min(this.#end, this.#pauseAt ?? Infinity);
+    this.setDeadline(end, undefined);
+    if (clock.now() >= end) this.#termination.kill();
     else this.#termination.terminate();
     await this.#termination.finished();
   }

@@ -159,8 +159,15 @@ const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "cli.md": () => {
-    const { ttlMs } = planGrace({ mode: "single", nodes }, { graceMs: 60_000, isExplicit: true }, RUN_TTL_MS);
-    return [`a restart grows to ${RUN_TTL_MS / 1_000} s`, `${Math.round(ttlMs / 1_000) * 1_000} for`];
+    const { notices } = planGrace(
+      { mode: "quorum", nodes },
+      { graceMs: 60_000, isExplicit: true },
+      RUN_TTL_MS,
+    );
+    return [
+      `a restart grows to ${RUN_TTL_MS / 1_000} s`,
+      `${/\d+(?= in all clients)/.exec(notices.join())?.[0]} for`,
+    ];
   },
   "jobs.md": () => [
     `opens ${100 * EARLY}% early`,

@@ -86,8 +86,8 @@ test("the default grace period shrinks to fit a short TTL", () => {
   expect(termsOf({ mode: "single", ttlMs: 2_000 })).toMatchObject({ ttlMs: 2_000, graceMs: 459 });
 });
 
-test("an explicit grace period raises the TTL, beyond the quarantine only for a command that is paused there", () => {
-  expect(termsOf({ mode: "single" }, 20_000)).toMatchObject({ graceMs: 20_000, notices: [] });
+test("an explicit grace period raises the TTL within the quarantine, unless the command is paused instead", () => {
+  expect(termsOf({ mode: "single" }, 20_000)).toEqual({ ttlMs: 21_000, graceMs: 20_000, notices: [] });
   const raised = /^--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is \d+\.\d s$/;
   const planOf = (graceMs: number) =>
     planGrace(optionsOf({ mode: "single" }), { graceMs, isExplicit: true, ttlMs: 5_000 }, 21_000, "linux");
@@ -126,8 +126,8 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
       const longMs = Number(/to (\d+) in all clients/.exec(notices[0] ?? "")?.[1]);
       const maxTtlMs = options.maxTtlMs && Math.max(options.maxTtlMs, longMs);
       const longer = { ...options, maxTtlMs, quarantineTtlMs: longMs, fenceTtlMs: undefined };
-      if (settingsOf(longer) !== undefined)
-        expect(planGrace(optionsOf(longer), wanted, runTtlMs, "linux").graceMs).toBe(askedMs);
+      if (Number.isNaN(longMs)) expect(notices[0]).toContain("no quarantine is long enough");
+      else expect(planGrace(optionsOf(longer), wanted, runTtlMs, "linux").graceMs).toBe(askedMs);
     }
     const own = resolveOptions(allowingTtl(optionsOf(options), ttlMs));
     checkTtl(own, ttlMs);
@@ -136,7 +136,8 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
       options.mode === "quorum" || (options.quarantineTtlMs ?? options.maxTtlMs ?? options.ttlMs);
     if (runTtlMs === undefined || (isShared && flagMs === undefined))
       expect(ttlMs).toBeLessThanOrEqual(settings.horizonMs);
-    expect(graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs)).toBeLessThan(validityMs(ttlMs, settings));
+    const neededMs = graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs);
+    if (ttlMs <= settings.horizonMs) expect(neededMs).toBeLessThan(validityMs(ttlMs, settings));
   });
   await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
@@ -170,6 +171,7 @@ test.each(MODES)("in %s mode, neither --ttl nor --grace changes the quarantine (
       "--ttl 1m is beyond the quarantine, so the ttl is 10.0 s: raise quarantineTtlMs, and any maxTtlMs, in all clients",
     ],
   });
+  expect(planOf("16.1s", 21_000).ttlMs).toBe(16_100);
   expect(() => planOf("0")).toThrow("ttlMs");
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");

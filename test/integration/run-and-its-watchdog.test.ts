@@ -1,0 +1,94 @@
+/** What the command of `holdfast run` can do while holdfast is dead or suspended. */
+import { expect, test } from "vitest";
+
+import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { createLocker } from "../../src/index.ts";
+import { isRunning, isStopped } from "../chaos/processes.ts";
+import { startCli } from "../harness/cli.ts";
+import { afterAllTests } from "../harness/concurrent.ts";
+import { startFleet } from "../harness/fleet.ts";
+import { skipFor, withoutLinux } from "../harness/system.ts";
+
+const cleanUp = afterAllTests();
+/** It ends by itself, in case nothing stops it. */
+const WORKS = "for i in $(seq 3000); do echo works; sleep 0.02; done";
+
+/** The script's first line of output is its pid. */
+async function start(script: string, ...flags: string[]) {
+  skipFor(withoutLinux);
+  const fleet = await startFleet(1);
+  cleanUp(() => fleet.stop());
+  const command = ["--", "bash", "-c", script];
+  const cli = startCli(cleanUp, ["run", "--key", "job", ...flags, "--nodes", ...fleet.urls, ...command]);
+  await waitFor(() => cli.out !== "", { what: "the command runs" });
+  const pid = Number.parseInt(cli.out);
+  /** Loses the server's data, and returns what the command writes once a rival has the key. */
+  const workBesideRival = async () => {
+    await fleet.nodes[0]?.cli("FLUSHALL");
+    await using rival = createLocker({ mode: "single", nodes: fleet.urls });
+    await using _lease = await rival.acquire("job", { waitMs: 60_000 });
+    const { length } = cli.out;
+    await sleep(2_000);
+    return cli.out.slice(length);
+  };
+  return { cli, pid, workBesideRival, node: fleet.nodes[0]! };
+}
+
+test.concurrent.each([1, 2, 3, 4])(
+  "if holdfast is killed, the watchdog stops a child that the command starts as it exits (%i)",
+  async () => {
+    const { cli, workBesideRival } = await start(`trap '(${WORKS}) & exit' TERM; echo $$; sleep 600 & wait`);
+    cli.child.kill("SIGKILL");
+    await waitFor(() => cli.out.includes("works"), { what: "the child works" });
+    expect(await workBesideRival()).toBe("");
+  },
+);
+
+test.concurrent("if holdfast is killed, a long grace period ends with the lease's validity", async () => {
+  const { cli, pid, workBesideRival } = await start(`trap "" TERM; echo $$; ${WORKS}`, "--grace", "5m");
+  cli.child.kill("SIGKILL");
+  expect(await workBesideRival()).toBe("");
+  expect(isRunning(pid)).toBe(false);
+});
+
+test.concurrent("the watchdog pauses the children that start while it looks for them", async () => {
+  const starts = "while :; do timeout 600 sh -c 'sleep 2; echo works' & sleep 0.04; done";
+  const { cli, workBesideRival } = await start(`echo $$; ${starts}`);
+  cli.child.kill("SIGSTOP");
+  const work = await workBesideRival();
+  cli.child.kill("SIGCONT");
+  expect([work, (await cli.end()).code]).toEqual(["", 74]);
+});
+
+test.concurrent("the watchdog pauses the command again after a SIGCONT from outside", async () => {
+  const { cli, pid, node } = await start("echo $$; exec sleep 600", "--ttl", "1h");
+  cli.child.kill("SIGSTOP");
+  await waitFor(() => isStopped(pid), { what: "the command is paused" });
+  process.kill(pid, "SIGCONT");
+  await waitFor(() => isStopped(pid), { what: "the command is paused again" });
+  await node.cli("DEL", "job");
+  cli.child.kill("SIGCONT");
+  expect((await cli.end()).code).toBe(74);
+});
+
+test.concurrent("after Ctrl-Z and fg in a grace period, the command goes on", async () => {
+  const script = `trap 'echo tidies' TERM; trap 'echo done; exit' USR1; echo $$; ${WORKS}`;
+  const { cli, pid } = await start(script, "--max", "2s", "--grace", "1h");
+  await waitFor(() => cli.out.includes("tidies"), { what: "the grace period begins" });
+  cli.child.kill("SIGTSTP");
+  await waitFor(() => isStopped(pid) && isStopped(cli.child.pid!), { what: "both are suspended" });
+  cli.child.kill("SIGCONT");
+  process.kill(pid, "SIGUSR1");
+  expect(await cli.end()).toMatchObject({ code: 74, out: expect.stringMatching(/done\n$/) });
+});
+
+test.concurrent(
+  "with a TTL just beyond the quarantine, an outage pauses the command without a SIGTERM",
+  async () => {
+    const { cli, node } = await start("echo $$; exec sleep 600", "--ttl", "14s");
+    node.pause();
+    const { code, err } = await cli.end();
+    node.resume();
+    expect([code, err.match(/\w+ing bash/g)]).toEqual([74, ["pausing bash", "killing bash"]]);
+  },
+);
