@@ -33,9 +33,6 @@ export interface JobIdentity {
   readonly holder: string;
 }
 
-/** A process that has got one of these starts no other. */
-type Halting = "SIGSTOP" | "SIGKILL";
-
 interface ProcessInfo {
   readonly pid: number;
   readonly parent: number;
@@ -70,15 +67,13 @@ export class JobProcesses {
     if (pid !== undefined) sendTo(this.#job.hasOwnGroup ? -pid : pid, signal);
   }
 
-  /** Sends the signals in order, once to each process. */
-  sendToAll(...signals: readonly NodeJS.Signals[]): void {
+  /** Sends the signal once to each process. */
+  sendToAll(signal: NodeJS.Signals): void {
     const { pid, hasOwnGroup } = this.#job;
     const others = this.living().filter((info) => info.pid !== pid && !(hasOwnGroup && info.group === pid));
-    if (signals.includes("SIGTERM")) for (const info of others) this.#terminated.set(info.pid, info.started);
-    for (const signal of signals) {
-      this.send(signal);
-      for (const other of others) sendTo(other.pid, signal);
-    }
+    if (signal === "SIGTERM") for (const info of others) this.#terminated.set(info.pid, info.started);
+    this.send(signal);
+    for (const other of others) sendTo(other.pid, signal);
   }
 
   /** A service manager signals one control group, which a process may have left (`systemd-run --scope`, `su -l`). */
@@ -87,10 +82,22 @@ export class JobProcesses {
     for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
   }
 
-  /** Pauses or kills every process. */
-  halt(signal: Halting): void {
-    this.send(signal);
-    haltAll(() => this.living().map(({ pid }) => pid), signal);
+  pause(): void {
+    this.send("SIGSTOP");
+    haltAll(() => this.living().map(({ pid }) => pid), "SIGSTOP");
+  }
+
+  /** Leaves the command of a nested `holdfast run` to that, which first checks its own lock. */
+  resume(): void {
+    for (const { pid } of this.living()) if (!this.#isNested(readEnvironment(pid))) sendTo(pid, "SIGCONT");
+  }
+
+  /** Kills the youngest first: the kernel continues a stopped process group once its parent is dead. The pause hides their end from the others. */
+  kill(): void {
+    this.pause();
+    const youngestFirst = () => this.living().toSorted((a, b) => b.started - a.started || b.pid - a.pid);
+    haltAll(() => youngestFirst().map(({ pid }) => pid), "SIGKILL");
+    this.send("SIGKILL");
   }
 
   killLeftBehind(): void {
@@ -125,8 +132,11 @@ export class JobProcesses {
     if (started < this.#started) return false;
     if (started > 0 && this.#terminated.get(pid) === started) return true;
     const environment = readEnvironment(pid);
-    if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
-    return environment.includes("HOLDFAST_HOLDER=") && environment.includes(`${holder}${OUTER_END}`);
+    return environment.includes(`HOLDFAST_HOLDER=${holder}\0`) || this.#isNested(environment);
+  }
+
+  #isNested(environment: string): boolean {
+    return environment.includes("HOLDFAST_HOLDER=") && environment.includes(this.#job.holder + OUTER_END);
   }
 }
 
@@ -145,7 +155,7 @@ function readEnvironment(pid: number): string {
 }
 
 /** Repeats until no new process appears. A halted process may stay listed, but runs no more code. */
-function haltAll(find: () => readonly number[], signal: Halting): void {
+function haltAll(find: () => readonly number[], signal: "SIGSTOP" | "SIGKILL"): void {
   const halted = new Set<number>();
   for (;;) {
     const others = find().filter((pid) => !halted.has(pid));

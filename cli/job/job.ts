@@ -147,8 +147,8 @@ export class Job {
       },
       pause: (isPaused) => {
         // The watchdog does so too, but it may be gone, or too new to know that the command is stopped.
-        if (isPaused) processes.halt("SIGSTOP");
-        else processes.sendToAll("SIGCONT");
+        if (isPaused) processes.pause();
+        else processes.resume();
         remark(
           isPaused
             ? `pausing ${program} until the lock is extended`
@@ -159,11 +159,11 @@ export class Job {
     });
     const wasStopped = this.#forwardSignals(processes, termination, canary, keeper);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
-    pauses.pause = () => (this.#hasOwnGroup ? processes.halt("SIGSTOP") : processes.sendToAll("SIGTSTP"));
+    pauses.pause = () => (this.#hasOwnGroup ? processes.pause() : processes.sendToAll("SIGTSTP"));
     pauses.resume = () =>
       void setImmediate(() => {
         keeper.check();
-        if (!keeper.isPaused) processes.sendToAll("SIGCONT");
+        if (!keeper.isPaused) processes.resume();
       });
     keeper.start();
     try {

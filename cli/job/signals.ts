@@ -40,17 +40,12 @@ export class Signals {
 export class Pauses {
   pause: () => void = () => {};
   resume: () => void = () => {};
-  #isPaused = false;
   readonly #stop = (): void => {
-    this.#isPaused = true;
     this.pause();
     // The kernel ignores SIGTSTP for a process whose parent is in another session.
     process.kill(process.pid, "SIGSTOP");
   };
-  readonly #continue = (): void => {
-    if (this.#isPaused) this.resume();
-    this.#isPaused = false;
-  };
+  readonly #continue = (): void => this.resume();
 
   constructor() {
     for (const signal of SUSPEND_SIGNALS) process.on(signal, this.#stop);

@@ -26,8 +26,9 @@ export class Termination {
   terminate(): void {
     if (this.hasBegun) return;
     this.startGrace();
-    // A suspended command needs SIGCONT to handle SIGTERM.
-    this.#processes.sendToAll("SIGTERM", "SIGCONT");
+    this.#processes.sendToAll("SIGTERM");
+    // A suspended command could not handle it.
+    this.#processes.resume();
   }
 
   /** Starts the grace period of a command that has already received SIGTERM. */
@@ -41,7 +42,7 @@ export class Termination {
     clearTimeout(this.#timer);
     if (this.#isKilled) return;
     this.#isKilled = true;
-    this.#processes.halt("SIGKILL");
+    this.#processes.kill();
   }
 
   /** Resolves once all processes of the command have exited or been killed. */

@@ -57,9 +57,9 @@ class Watch {
     if (pauseAt !== undefined && clock.now() < pauseAt) this.#resume();
     this.#stopTimer =
       pauseAt === undefined
-        ? clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate()))
+        ? clock.at(end - this.#graceMs, () => this.#act())
         : clock.at(pauseAt, () => this.#pause());
-    this.#killTimer = clock.at(end, () => this.#act(() => this.#termination.kill()));
+    this.#killTimer = clock.at(end, () => this.#act());
   }
 
   /** Passes the deadline to a watch that also knows the command's pid. */
@@ -75,19 +75,22 @@ class Watch {
 
   #pause(): void {
     this.#isPaused = true;
-    this.#processes.halt("SIGSTOP");
+    this.#processes.pause();
     this.#stopTimer = clock.at(clock.now() + REPEAT_MS, () => this.#pause());
   }
 
   #resume(): void {
-    if (this.#isPaused) this.#processes.sendToAll("SIGCONT");
+    if (this.#isPaused) this.#processes.resume();
     this.#isPaused = false;
   }
 
-  /** Notifies holdfast first, so that it sends no second SIGTERM if it resumes. */
-  #act(act: () => void): void {
+  /** Begins the grace period, or kills the command if it is too late for one. */
+  #act(): void {
+    // First, so that holdfast sends no second SIGTERM if it resumes.
     if (!this.#termination.hasBegun) send("acted");
-    act();
+    if (clock.now() < this.#end) return this.#termination.terminate();
+    this.stop();
+    this.#termination.kill();
   }
 
   noteSigterm(): void {
@@ -99,10 +102,8 @@ class Watch {
     // A forked process shows the command's environment only after its exec.
     if (this.#isStarting) await sleep(START_MS);
     // Nobody could end a pause, so the command is killed instead.
-    const end = Math.min(this.#end, this.#pauseAt ?? Infinity);
-    this.setDeadline(end, undefined);
-    if (clock.now() >= end) this.#termination.kill();
-    else this.#termination.terminate();
+    this.setDeadline(Math.min(this.#end, this.#pauseAt ?? Infinity), undefined);
+    this.#act();
     await this.#termination.finished();
   }
 }

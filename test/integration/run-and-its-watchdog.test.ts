@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { isRunning, isStopped } from "../chaos/processes.ts";
-import { startCli } from "../harness/cli.ts";
+import { CLI_MAIN, startCli } from "../harness/cli.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
@@ -19,7 +19,9 @@ async function start(script: string, ...flags: string[]) {
   const fleet = await startFleet(1);
   cleanUp(() => fleet.stop());
   const command = ["--", "bash", "-c", script];
-  const cli = startCli(cleanUp, ["run", "--key", "job", ...flags, "--nodes", ...fleet.urls, ...command]);
+  const cli = startCli(cleanUp, ["run", "--key", "job", ...flags, "--nodes", ...fleet.urls, ...command], {
+    HOLDFAST_NODES: fleet.urls.join(),
+  });
   await waitFor(() => cli.out !== "", { what: "the command runs" });
   const pid = Number.parseInt(cli.out);
   /** Loses the server's data, and returns what the command writes once a rival has the key. */
@@ -92,3 +94,31 @@ test.concurrent(
     expect([code, err.match(/\w+ing bash/g)]).toEqual([74, ["pausing bash", "killing bash"]]);
   },
 );
+
+test.concurrent("killing a paused command wakes no child that has its own process group", async () => {
+  const child = `timeout 600 bash -c 'trap "echo tidies" EXIT; echo $$; while :; do sleep 0.02; done'; true`;
+  const { cli, pid, workBesideRival } = await start(child);
+  cli.child.kill("SIGSTOP");
+  await workBesideRival();
+  await waitFor(() => !isRunning(pid), { what: "the watchdog kills the command", timeoutMs: 60_000 });
+  cli.child.kill("SIGCONT");
+  expect(await cli.end()).toMatchObject({ code: 74, out: `${pid}\n` });
+});
+
+test.concurrent.each([
+  ["is valid", false],
+  ["has ended", true],
+])("after Ctrl-Z, a nested run decides whether its command goes on, if its lease %s", async (_, hasEnded) => {
+  const ttl = hasEnded ? "10s" : "1h";
+  const inner = `bash -c 'trap "echo continued" CONT; echo $$; while :; do sleep 600 & wait; done'`;
+  const nested = `${process.execPath} ${CLI_MAIN} run --key inner --ttl ${ttl} -- ${inner}`;
+  const { cli, pid } = await start(nested, "--ttl", "1h");
+  cli.child.kill("SIGTSTP");
+  await waitFor(() => isStopped(pid) && isStopped(cli.child.pid!), { what: "both are suspended" });
+  if (hasEnded) await sleep(10_000);
+  cli.child.kill("SIGCONT");
+  await waitFor(() => !isStopped(pid), { what: "the inner command goes on or is killed" });
+  if (!hasEnded) cli.child.kill("SIGTERM");
+  const { code, out } = await cli.end();
+  expect(hasEnded ? [code, out] : code).toEqual(hasEnded ? [74, `${pid}\n`] : 128 + 15);
+});
