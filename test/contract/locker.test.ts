@@ -256,10 +256,10 @@ describe.skipIf(why !== undefined)(why === undefined ? "a locker" : `not run: ${
       giveUp.abort(new Error("not needed any more"));
       await expect(waiting).rejects.toThrow("not needed any more");
       const last = locker.acquire(key);
-      const closed = expect(last).rejects.toThrow(LockerClosedError);
+      const closed = failure(last);
       lease.signal.addEventListener("abort", () => void lease.release());
       await locker.close();
-      await closed;
+      expect(await closed).toBeInstanceOf(LockerClosedError);
       expect([lease.isHeld(), locker.leases()]).toEqual([false, []]);
       const codes = ["ACQUIRE_TIMEOUT", "CONTENDED", "QUEUE_FULL", "ABORTED", "LOCKER_CLOSED"];
       expect(told).toEqual(codes);
