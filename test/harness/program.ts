@@ -63,7 +63,8 @@ export async function runModules(modules: Readonly<Record<string, string>>): Pro
   });
 }
 
-const TSC = join(root, "node_modules", ".bin", "tsc");
+/** Three installed packages compete for node_modules/.bin/tsc. */
+export const TSC = join(root, "node_modules", "@typescript", "native", "bin", "tsc");
 
 /** Strips the types without checking them. */
 export async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {

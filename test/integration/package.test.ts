@@ -313,8 +313,7 @@ describe("at run time", () => {
     copyFileSync(join(bare, "bare.js"), join(bare, "bare.ts"));
     const types = ["--strict", "--noEmit", "--module", "nodenext", "--types", "node"];
     const typeRoots = ["--typeRoots", join(root, "node_modules", "@types")];
-    const tsc = join(root, "node_modules", ".bin", "tsc");
-    const checked = await run(process.execPath, [tsc, ...types, ...typeRoots, "bare.ts"], {
+    const checked = await run(process.execPath, [TSC, ...types, ...typeRoots, "bare.ts"], {
       cwd: bare,
     }).catch((error: { stdout: string }) => error);
     expect(checked.stdout).toBe("");
@@ -417,8 +416,7 @@ describe("types", () => {
   }
 
   test.each(settings)("the published types compile with TypeScript 7 (%s)", async (...setting) => {
-    const tsc = join(root, "node_modules", ".bin", "tsc");
-    const outcome = await run(process.execPath, [tsc, "-p", configOf(...setting)]).catch(
+    const outcome = await run(process.execPath, [TSC, "-p", configOf(...setting)]).catch(
       (error: { stdout: string }) => error,
     );
     expect(outcome.stdout).toBe("");
