@@ -48,7 +48,9 @@ describe("without a server", () => {
     const { stdout } = await promisify(execFile)(process.execPath, args, { env });
     const lines = stdout.trimEnd().split("\n");
     expect(lines[0]).toContain("are simulated");
-    expect(stdout).toContain(`aborts (expired), ${guardMs(TTL_MS)} ms before its validity ends`);
+    // The clock rounds its alarms up to a whole ms.
+    const leadMs = Number(/aborts \(expired\), (\d+) ms before/.exec(stdout)?.[1]);
+    expect(guardMs(TTL_MS) - leadMs).toBeOneOf([0, 1]);
     expect(lines.slice(-2)).toEqual([
       "7 claims, every one held.",
       "This ran on simulated servers, without the failover, which needs real ones.",

@@ -21,6 +21,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { kernelFiles } from "../../scripts/kernel.mjs";
 import { filesIn as sourceFilesIn } from "../../scripts/sources.mjs";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { TSC } from "../harness/program.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
