@@ -86,16 +86,18 @@ export function lockerOptions(flags: NodeFlags): LockerOptions {
 
 /** For a command that holds a lock: --ttl is its call's. As the locker's, it would set a quarantine that other clients don't share (K13). */
 export function splitTtl(flags: NodeFlags): Configured {
-  const { options, ttlMs } = configuredBy(flags);
-  if (ttlMs !== undefined) checkTtl(resolveOptions(allowingTtl(options, ttlMs)), ttlMs);
+  const { options: configured, ttlMs } = configuredBy(flags);
+  if (ttlMs === undefined) return { options: configured, ttlMs };
+  const options = withLimitFor(ttlMs, configured);
+  checkTtl(resolveOptions(options), ttlMs);
   return { options, ttlMs };
 }
 
-/** Lifts a `maxTtlMs` that is below this ttl, and keeps the quarantine that it implies. */
-export function allowingTtl(options: LockerOptions, ttlMs = 0): LockerOptions {
-  const { maxTtlMs, quarantineTtlMs } = resolveOptions(options);
-  const lifted = ttlMs > maxTtlMs && { maxTtlMs: undefined, quarantineTtlMs };
-  return { ...options, ...lifted };
+/** Raises `maxTtlMs` to a ttl beyond all that the options name. A quorum waits that out if no node can tell what was forgotten (G3). */
+export function withLimitFor(ttlMs: number, options: LockerOptions): LockerOptions {
+  const { namedTtlMs, quarantineTtlMs } = resolveOptions(options);
+  const raised = ttlMs > Math.max(namedTtlMs, quarantineTtlMs) && { maxTtlMs: ttlMs, quarantineTtlMs };
+  return { ...options, ...raised };
 }
 
 /** The options, and the --ttl that is not applied to them yet. */

@@ -6,7 +6,7 @@ import { whenStopped } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { messageOf, printableJson, shown } from "../../src/support/text.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { parseDuration, NODE_FLAGS, parsedFlags, openLocker, allowingTtl, splitTtl } from "../flags.ts";
+import { parseDuration, NODE_FLAGS, parsedFlags, openLocker, splitTtl } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import { type Remarks, remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -62,7 +62,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const { options: lockerOptions, ttlMs } = splitTtl(values);
   const stop = new StopRequest();
   try {
-    await using locker = openLocker(allowingTtl(lockerOptions, ttlMs));
+    await using locker = openLocker(lockerOptions);
     const { owner, shared } = values;
     const options = { ttlMs, waitMs, owner, shared, autoExtend: true, signal: stop.signal };
     const acquiring = locker.acquire(keys, options);

@@ -33,10 +33,11 @@ command gets SIGTERM, and SIGKILL after the grace, both before the lock expires.
 With the defaults on a quorum, the servers may be silent for 2.6 s before that.
 If the lock was deleted, the command gets SIGKILL at once.
 
-With a ttl above 10 s, as by default on one server or a cluster, the command is
-paused instead after about 8 s of silence. It goes on if a majority answers
-again without a restart, flush or failover. Otherwise it gets SIGKILL with no
-grace, by default after 18 s. Windows can't pause it, and stops it after 5 s.
+With a restart guard and a ttl above 10 s, as by default on one server or a
+cluster, the command is paused instead after about 8 s of silence. It goes on if
+a majority answers again without a restart, flush or failover. Otherwise it gets
+SIGKILL with no grace, by default after 18 s. Windows can't pause it, and stops
+it after 5 s.
 
   --key KEY       the key to lock. Several (--key A --key B) are locked
                   together, or none of them

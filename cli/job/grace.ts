@@ -1,6 +1,6 @@
 /**
  * Chooses the ttl and the grace period for a command's lock. The command runs only while its lease is valid, which is for at most a
- * quarantine after an extension (K13). No flag changes the quarantine, which all clients share. So either the command is paused beyond
+ * quarantine after an extension (K13). No flag changes that time, which all clients share. So either the command is paused beyond
  * it (E6), or the ttl stays within it, and covers the extension interval, a server outage and the grace period in a row.
  */
 import {
@@ -12,7 +12,7 @@ import {
 } from "../../src/clock/validity.ts";
 import type { LockerOptions } from "../../src/index.ts";
 import { resolveOptions, type Settings } from "../../src/options/settings.ts";
-import { allowingTtl, formatDuration, type NodeFlags, splitTtl } from "../flags.ts";
+import { formatDuration, type NodeFlags, splitTtl, withLimitFor } from "../flags.ts";
 
 export interface GracePlan {
   readonly graceMs: number;
@@ -63,7 +63,12 @@ export function planJob(
   const plan = planGrace(options, { ...wanted, ttlMs }, defaultTtlMs);
   const cut = `--ttl ${flags.ttl} is beyond the quarantine, so the ttl is ${formatDuration(plan.ttlMs)}: ${RAISE_QUARANTINE} in all clients`;
   const notices = plan.ttlMs < (ttlMs ?? 0) ? [cut, ...plan.notices] : plan.notices;
-  return { ...plan, notices, options: allowingTtl(options, plan.ttlMs) };
+  // Under `trust`, the grace period may raise the ttl above the limit.
+  return {
+    ...plan,
+    notices,
+    options: options.maxTtlMs === undefined ? options : withLimitFor(plan.ttlMs, options),
+  };
 }
 
 /** `defaultTtlMs` applies if neither --ttl nor the options give a ttl. */
@@ -77,7 +82,8 @@ export function planGrace(
   const flagMs = wanted.ttlMs === undefined ? undefined : storedTtlMs(wanted.ttlMs, settings);
   const askedMs = flagMs ?? options.ttlMs ?? defaultTtlMs ?? settings.ttlMs;
   const { graceMs, isExplicit } = wanted;
-  const ttls = ttlsOf(options, graceMs, askedMs, flagMs);
+  const isBounded = flagMs === undefined ? hasBound(options, settings) : flagMs <= settings.quarantineTtlMs;
+  const ttls = ttlsOf({ graceMs, askedMs, flagMs, isBounded }, settings);
   if (ttls.isCut && canPause(defaultTtlMs, platform)) return { ttlMs: askedMs, graceMs, notices: [] };
   return (isExplicit ? withGrace : withDefaultGrace)(graceMs, ttls, settings);
 }
@@ -87,11 +93,13 @@ function canPause(defaultTtlMs: number | undefined, platform: NodeJS.Platform): 
   return defaultTtlMs !== undefined && platform !== "win32";
 }
 
-function ttlsOf(options: LockerOptions, graceMs: number, askedMs: number, flagMs: number | undefined): Ttls {
-  const settings = resolveOptions(options);
+function ttlsOf(
+  wanted: { graceMs: number; askedMs: number; flagMs: number | undefined; isBounded: boolean },
+  settings: Settings,
+): Ttls {
+  const { graceMs, askedMs, flagMs, isBounded } = wanted;
   const { quarantineTtlMs, horizonMs } = settings;
   const idealMs = ttlCovering(graceMs + OUTAGE_FRACTION * askedMs, askedMs, settings);
-  const isBounded = flagMs === undefined ? hasBound(options, settings) : flagMs <= quarantineTtlMs;
   const longestMs = Math.min(idealMs, horizonMs);
   const usualMs = Math.min(flagMs ?? (isBounded ? quarantineTtlMs : Infinity), longestMs);
   return { askedMs, idealMs, usualMs, longestMs, isCut: !isBounded && usualMs === horizonMs };

@@ -421,6 +421,7 @@ test.concurrent.each(["run", "lead"])(
 
 test.concurrent.each([
   ["run raises the TTL", "ttl", {}],
+  ["under trust, run raises the TTL", "ttl", { HOLDFAST_RESTART_GUARD: "trust" }],
   ["with a short quarantine, run shortens the grace", "grace", { HOLDFAST_TTL_MS: "5000" }],
 ])(
   "%s if --grace doesn't fit into --ttl, and the command stops before the lock expires",
@@ -439,6 +440,25 @@ test.concurrent.each([
       out: "tidied up\n",
       err: expect.stringContaining(`--grace 5.0 s does not fit into a ttl of 5.0 s, so the ${changed} is`),
     });
+  },
+);
+
+test.concurrent(
+  "a job with a long --ttl lengthens no quarantine of one server of a quorum (G3)",
+  async () => {
+    await using fleet = await startFleet(3);
+    const flags = ["--key", "job", "--ttl", "1h", "--nodes", fleet.urls.join()];
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+    await waitFor(() => cli.out !== "", { what: "the command runs" });
+    await fleet.nodes[0]?.cli("FLUSHALL");
+    await using application = createLocker({ mode: "quorum", nodes: fleet.urls });
+    await application.ready();
+    await waitFor(() => application.nodes().every(({ state }) => state === "admitted"), {
+      what: "the emptied server votes again",
+      timeoutMs: 120_000,
+    });
+    cli.child.kill("SIGTERM");
+    expect((await cli.end()).code).toBe(128 + 15);
   },
 );
 

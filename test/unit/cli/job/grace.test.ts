@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { allowingTtl, formatDuration, lockerOptions } from "../../../../cli/flags.ts";
+import { formatDuration, lockerOptions, withLimitFor } from "../../../../cli/flags.ts";
 import {
   extensionPauseMs,
   planGrace,
@@ -105,7 +105,10 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
   const mode = fc.constantFrom("single", "quorum", "cluster");
   const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms, fenceTtlMs: ms };
   const clocks = { clockWindowMs: fc.nat(2_000), driftFactor: fc.nat(25).map((percent) => percent / 100) };
-  const configurations = fc.record({ mode, ...limits, ...clocks }, { requiredKeys: ["mode"] });
+  const configurations = fc.record(
+    { mode, restartGuard: fc.constantFrom("strict", "trust"), ...limits, ...clocks },
+    { requiredKeys: ["mode"] },
+  );
   const settingsOf = (options: object): Settings | undefined => {
     try {
       return resolveOptions(optionsOf(options));
@@ -121,6 +124,7 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
     const wanted = { graceMs: askedMs ?? 5_000, isExplicit: askedMs !== undefined, ttlMs: flagMs };
     const { ttlMs, graceMs, notices } = planGrace(optionsOf(options), wanted, runTtlMs, "linux");
     if (askedMs !== undefined && graceMs !== askedMs) {
+      expect(settings.restartGuard).not.toBe("trust");
       expect(graceMs).toBeLessThan(askedMs);
       expect(notices[0]).toContain(`so the grace is ${formatDuration(graceMs)}`);
       const longMs = Number(/to (\d+) in all clients/.exec(notices[0] ?? "")?.[1]);
@@ -129,7 +133,7 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
       if (Number.isNaN(longMs)) expect(notices[0]).toContain("no quarantine is long enough");
       else expect(planGrace(optionsOf(longer), wanted, runTtlMs, "linux").graceMs).toBe(askedMs);
     }
-    const own = resolveOptions(allowingTtl(optionsOf(options), ttlMs));
+    const own = resolveOptions(withLimitFor(ttlMs, optionsOf(options)));
     checkTtl(own, ttlMs);
     expect(own.horizonMs).toBe(settings.horizonMs);
     const isShared =
@@ -152,7 +156,7 @@ test("for a command that holds no lock, --ttl raises the configured limits that 
   expect(limitsWith("5s")).toMatchObject({ ttlMs: 5_000, maxTtlMs: 20_000, quarantineTtlMs: 10_000 });
 });
 
-test.each(MODES)("in %s mode, neither --ttl nor --grace changes the quarantine (K13)", (mode) => {
+test.each(MODES)("in %s mode, neither --ttl nor --grace changes the horizon (K13)", (mode) => {
   const planOf = (ttl: string | undefined, defaultTtlMs?: number, graceMs?: number) => {
     const grace = { graceMs: graceMs ?? 5_000, isExplicit: graceMs !== undefined };
     const { options, ttlMs, notices } = planJob({ nodes: "redis://a", mode, ttl }, grace, defaultTtlMs);
