@@ -33,7 +33,7 @@ ttl. If the leader loses its lock, it stops your command and waits again.
                   name and process id). holdfast inspect KEY shows it
   --grace 5s      time between SIGTERM and SIGKILL (default 5s; 2.6s on one
                   server or a cluster, or less with a short ttl). If yours does
-                  not fit into the ttl, holdfast raises the ttl within
+                  not fit into the ttl, holdfast raises the ttl within --ttl and
                   quarantineTtlMs, or else shortens the grace
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
                   10s; up to 13.4s with a longer quarantineTtlMs or no guard).

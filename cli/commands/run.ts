@@ -47,7 +47,7 @@ it after 5 s.
                   waits for no holder, only for a short outage or a quarantine
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into a ttl of up to 10 s,
-                  holdfast raises the ttl that far, or else shortens the grace
+                  holdfast shortens it. Without a guard, it raises the ttl
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
                   ttlMs, or 21s within quarantineTtlMs; 10s on a quorum or on
                   Windows). Leave it, however long the command takes. To outlast

@@ -32,6 +32,8 @@ export interface WantedGrace {
 /** The ttl that a command would get, and the bounds within which its grace period may change that. */
 interface Ttls {
   readonly askedMs: number;
+  /** --ttl */
+  readonly flagMs: number | undefined;
   /** Covers the whole outage and the grace period. */
   readonly idealMs: number;
   readonly usualMs: number;
@@ -100,9 +102,10 @@ function ttlsOf(
   const { graceMs, askedMs, flagMs, isBounded } = wanted;
   const { quarantineTtlMs, horizonMs } = settings;
   const idealMs = ttlCovering(graceMs + OUTAGE_FRACTION * askedMs, askedMs, settings);
-  const longestMs = Math.min(idealMs, horizonMs);
+  // A guarded command keeps to its --ttl, which is the quarantine of 0.7.0's same command.
+  const longestMs = horizonMs === Infinity ? idealMs : Math.min(flagMs ?? idealMs, horizonMs);
   const usualMs = Math.min(flagMs ?? (isBounded ? quarantineTtlMs : Infinity), longestMs);
-  return { askedMs, idealMs, usualMs, longestMs, isCut: !isBounded && usualMs === horizonMs };
+  return { askedMs, flagMs, idealMs, usualMs, longestMs, isCut: !isBounded && usualMs === horizonMs };
 }
 
 /** Whether the options or a quorum limit the ttl to the quarantine. */
@@ -125,7 +128,7 @@ function withDefaultGrace(graceMs: number, ttls: Ttls, rules: ValidityRules): Gr
 
 /** The user's grace period raises the ttl if that makes it fit, and is shortened otherwise. */
 function withGrace(graceMs: number, ttls: Ttls, rules: ValidityRules): GracePlan {
-  const { askedMs, idealMs, usualMs, longestMs } = ttls;
+  const { askedMs, usualMs, longestMs } = ttls;
   const roomyMs = (ttlMs: number) => graceBeside(OUTAGE_FRACTION_MIN, ttlMs, askedMs, rules);
   if (graceMs <= roomyMs(usualMs)) return { ttlMs: usualMs, graceMs, notices: [] };
   const misfit = `--grace ${formatDuration(graceMs)} does not fit into a ttl of ${formatDuration(usualMs)}`;
@@ -135,12 +138,14 @@ function withGrace(graceMs: number, ttls: Ttls, rules: ValidityRules): GracePlan
     const notices = longestMs > usualMs ? [`${misfit}, so the ttl is ${formatDuration(longestMs)}`] : [];
     return { ttlMs: longestMs, graceMs, notices };
   }
-  const remedy =
-    idealMs > QUARANTINE_TTL_MS_MAX
-      ? "no quarantine is long enough for it"
-      : `${RAISE_QUARANTINE} to ${Math.ceil(idealMs / 1_000) * 1_000} in all clients`;
-  const notice = `${misfit}, so the grace is ${formatDuration(roomyMs(usualMs))}: ${remedy}`;
+  const notice = `${misfit}, so the grace is ${formatDuration(roomyMs(usualMs))}: ${remedyFor(ttls)}`;
   return { ttlMs: usualMs, graceMs: roomyMs(usualMs), notices: [notice] };
+}
+
+function remedyFor({ flagMs, idealMs }: Ttls): string {
+  if (idealMs > QUARANTINE_TTL_MS_MAX) return "no quarantine is long enough for it";
+  const raise = `${RAISE_QUARANTINE} to ${Math.ceil(idealMs / 1_000) * 1_000} in all clients`;
+  return flagMs === undefined ? raise : "leave out --ttl";
 }
 
 /** The grace period that is left after an outage of this fraction of the ttl. */

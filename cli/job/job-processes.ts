@@ -9,6 +9,9 @@ import { readdirSync, readFileSync } from "node:fs";
 
 import type { Variables } from "../../src/support/variables.ts";
 
+/** Only a watchdog has it in its environment. */
+export const WATCHDOG_VARIABLE = "HOLDFAST_WATCHDOG";
+
 /** Terminates each entry of HOLDFAST_OUTER_HOLDERS. */
 const OUTER_END = "\n";
 
@@ -27,6 +30,8 @@ export function holderVariables(
 export interface JobIdentity {
   /** Undefined while the command is being started. */
   readonly pid?: number;
+  /** Until then, the pid of holdfast. Only its command is a child of it that is younger than the watchdog. */
+  readonly parent?: number;
   /** Whether the command leads its own session and process group. */
   readonly hasOwnGroup: boolean;
   /** The command's HOLDFAST_HOLDER, which is unique. */
@@ -45,13 +50,14 @@ interface ProcessInfo {
 
 export class JobProcesses {
   readonly #job: JobIdentity;
+  /** The start time of the command, or without its pid of the watchdog. */
   readonly #started: number;
   /** The start time by pid of each process that got SIGTERM. Its parent may exit first, and leave no other trace of it. */
   readonly #terminated = new Map<number, number>();
 
   constructor(job: JobIdentity) {
     this.#job = job;
-    this.#started = job.pid === undefined ? 0 : (readProcess(job.pid)[0]?.started ?? 0);
+    this.#started = readProcess(job.pid ?? process.pid)[0]?.started ?? 0;
   }
 
   /** Undefined once another process has that pid, as it may while the command's children go on. */
@@ -82,14 +88,14 @@ export class JobProcesses {
     for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
   }
 
+  /** The watchdog of a nested `holdfast run` goes on, since that lease can end during the pause. */
   pause(): void {
     this.send("SIGSTOP");
-    haltAll(() => this.living().map(({ pid }) => pid), "SIGSTOP");
+    haltAll(() => this.living((pid) => !isWatchdog(pid)).map(({ pid }) => pid), "SIGSTOP");
   }
 
-  /** Leaves the command of a nested `holdfast run` to that, which first checks its own lock. */
   resume(): void {
-    for (const { pid } of this.living()) if (!this.#isNested(readEnvironment(pid))) sendTo(pid, "SIGCONT");
+    this.sendToAll("SIGCONT");
   }
 
   /** Kills the youngest first: the kernel continues a stopped process group once its parent is dead. The pause hides their end from the others. */
@@ -126,17 +132,15 @@ export class JobProcesses {
     return [...found].filter(({ isZombie }) => !isZombie);
   }
 
-  #isOurs({ pid, group, session, started }: ProcessInfo, first: number | undefined): boolean {
+  #isOurs({ pid, parent, group, session, started }: ProcessInfo, first: number | undefined): boolean {
     const { hasOwnGroup, holder } = this.#job;
     if (pid === first || (hasOwnGroup && (group === first || session === first))) return true;
     if (started < this.#started) return false;
+    if (started > this.#started && parent === this.#job.parent) return true;
     if (started > 0 && this.#terminated.get(pid) === started) return true;
     const environment = readEnvironment(pid);
-    return environment.includes(`HOLDFAST_HOLDER=${holder}\0`) || this.#isNested(environment);
-  }
-
-  #isNested(environment: string): boolean {
-    return environment.includes("HOLDFAST_HOLDER=") && environment.includes(this.#job.holder + OUTER_END);
+    if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
+    return environment.includes("HOLDFAST_HOLDER=") && environment.includes(`${holder}${OUTER_END}`);
   }
 }
 
@@ -144,6 +148,10 @@ export class JobProcesses {
 function isExempt(pid: number): boolean {
   const environment = readEnvironment(pid);
   return environment.includes("HOLDFAST_FENCE=") && !environment.includes("HOLDFAST_HOLDER=");
+}
+
+function isWatchdog(pid: number): boolean {
+  return readEnvironment(pid).split("\0").includes(`${WATCHDOG_VARIABLE}=1`);
 }
 
 function readEnvironment(pid: number): string {

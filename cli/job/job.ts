@@ -108,7 +108,7 @@ export class Job {
     const hasOwnGroup = this.#hasOwnGroup;
     const env = { ...process.env, ...lock, ...extraEnv };
     // Arm the watchdog first: this process may be suspended or killed right after the spawn.
-    guards.watchdog.watch({ hasOwnGroup, holder });
+    guards.watchdog.watch({ parent: process.pid, hasOwnGroup, holder });
     guards.watchdog.allow(deadlinesOf(this.#lease, this.#options.ttlMs));
     const child = spawn(program, args, {
       stdio: "inherit",

@@ -40,12 +40,19 @@ export class Signals {
 export class Pauses {
   pause: () => void = () => {};
   resume: () => void = () => {};
+  #isPaused = false;
   readonly #stop = (): void => {
+    // A nested `holdfast run` gets Ctrl-Z from the terminal and from the outer one, and reads the second only when it is continued.
+    this.#isPaused = !this.#isPaused;
+    if (!this.#isPaused) return;
     this.pause();
     // The kernel ignores SIGTSTP for a process whose parent is in another session.
     process.kill(process.pid, "SIGSTOP");
   };
-  readonly #continue = (): void => this.resume();
+  readonly #continue = (): void => {
+    this.#isPaused = false;
+    this.resume();
+  };
 
   constructor() {
     for (const signal of SUSPEND_SIGNALS) process.on(signal, this.#stop);

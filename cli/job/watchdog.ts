@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
-import type { JobIdentity } from "./job-processes.ts";
+import { type JobIdentity, WATCHDOG_VARIABLE } from "./job-processes.ts";
 import type { Deadlines } from "./lock-keeper.ts";
 
 export type ToWatchdog =
@@ -75,7 +75,7 @@ export class Watchdog {
     const started = spawn(process.execPath, [SCRIPT_PATH], {
       detached: true,
       // Omit HOLDFAST_HOLDER, or the watchdog would count as part of an outer command.
-      env: { PATH, SystemRoot },
+      env: { PATH, SystemRoot, [WATCHDOG_VARIABLE]: "1" },
       stdio: ["ignore", "ignore", "ignore", "ipc"],
       windowsHide: true,
     });

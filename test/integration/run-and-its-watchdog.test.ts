@@ -105,20 +105,59 @@ test.concurrent("killing a paused command wakes no child that has its own proces
   expect(await cli.end()).toMatchObject({ code: 74, out: `${pid}\n` });
 });
 
-test.concurrent.each([
-  ["is valid", false],
-  ["has ended", true],
-])("after Ctrl-Z, a nested run decides whether its command goes on, if its lease %s", async (_, hasEnded) => {
-  const ttl = hasEnded ? "10s" : "1h";
-  const inner = `bash -c 'trap "echo continued" CONT; echo $$; while :; do sleep 600 & wait; done'`;
-  const nested = `${process.execPath} ${CLI_MAIN} run --key inner --ttl ${ttl} -- ${inner}`;
-  const { cli, pid } = await start(nested, "--ttl", "1h");
+const TITLED = `perl -e '$0 = "worker"; $SIG{TERM} = "IGNORE"; $| = 1; print "$$\\n"; sleep 600'`;
+const nested = (ttl: string, command: string) =>
+  `${process.execPath} ${CLI_MAIN} run --key inner --ttl ${ttl} -- ${command}`;
+
+async function startSuspended(script: string) {
+  const scene = await start(script, "--ttl", "1h");
+  const { cli, pid } = scene;
   cli.child.kill("SIGTSTP");
   await waitFor(() => isStopped(pid) && isStopped(cli.child.pid!), { what: "both are suspended" });
-  if (hasEnded) await sleep(10_000);
+  return scene;
+}
+
+test.concurrent("after Ctrl-Z and fg, the command of a nested run goes on", async () => {
+  const { cli, pid } = await startSuspended(nested("1h", "sh -c 'echo $$; exec sleep 600'"));
   cli.child.kill("SIGCONT");
-  await waitFor(() => !isStopped(pid), { what: "the inner command goes on or is killed" });
-  if (!hasEnded) cli.child.kill("SIGTERM");
-  const { code, out } = await cli.end();
-  expect(hasEnded ? [code, out] : code).toEqual(hasEnded ? [74, `${pid}\n`] : 128 + 15);
+  await waitFor(() => !isStopped(pid), { what: "the inner command goes on" });
+  cli.child.kill("SIGTERM");
+  expect((await cli.end()).code).toBe(128 + 15);
 });
+
+test.concurrent.each([
+  ["a plain command", `sh -c 'trap "" TERM; echo $$; exec sleep 600'`],
+  ["one with a process title", TITLED],
+])("during Ctrl-Z, the watchdog of a nested run kills %s whose lease ends", async (_, command) => {
+  const { cli, pid } = await startSuspended(nested("10s", command));
+  await waitFor(() => !isRunning(pid), { what: "the inner command is killed", timeoutMs: 60_000 });
+  cli.child.kill("SIGCONT");
+  expect((await cli.end()).code).toBe(74);
+});
+
+test.concurrent("if a nested run is killed during Ctrl-Z, the outer one still ends", async () => {
+  const { cli } = await startSuspended(nested("1h", "sh -c 'echo $$ $PPID; exec sleep 600'"));
+  process.kill(Number(cli.out.split(" ")[1]), "SIGKILL");
+  cli.child.kill("SIGCONT");
+  expect((await cli.end()).code).toBe(128 + 9);
+});
+
+/** Freezes holdfast as soon as it has started perl. */
+const FROZEN_AT_SPAWN = `import { ChildProcess } from "node:child_process";
+  const { spawn } = ChildProcess.prototype;
+  ChildProcess.prototype.spawn = function (options) {
+    const result = spawn.call(this, options);
+    if (options.file === "perl") process.kill(process.pid, "SIGSTOP");
+    return result;
+  };`;
+
+test.concurrent(
+  "the watchdog kills a command with a process title before it has been told its pid",
+  async () => {
+    const frozen = `NODE_OPTIONS="--import=data:text/javascript,${encodeURIComponent(FROZEN_AT_SPAWN)}"`;
+    const { cli, pid } = await start(`${frozen} ${nested("10s", TITLED)}`, "--ttl", "1h");
+    await waitFor(() => !isRunning(pid), { what: "the command is killed", timeoutMs: 60_000 });
+    cli.child.kill("SIGCONT");
+    expect((await cli.end()).code).toBe(74);
+  },
+);

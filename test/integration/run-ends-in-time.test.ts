@@ -420,9 +420,8 @@ test.concurrent.each(["run", "lead"])(
 );
 
 test.concurrent.each([
-  ["run raises the TTL", "ttl", {}],
+  ["by default, run shortens the grace", "grace", {}],
   ["under trust, run raises the TTL", "ttl", { HOLDFAST_RESTART_GUARD: "trust" }],
-  ["with a short quarantine, run shortens the grace", "grace", { HOLDFAST_TTL_MS: "5000" }],
 ])(
   "%s if --grace doesn't fit into --ttl, and the command stops before the lock expires",
   async (_, changed, env) => {

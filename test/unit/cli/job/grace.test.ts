@@ -10,7 +10,7 @@ import {
   type GracePlan,
   killMarginMs,
 } from "../../../../cli/job/grace.ts";
-import { validityMs } from "../../../../src/clock/validity.ts";
+import { storedTtlMs, validityMs } from "../../../../src/clock/validity.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";
 
@@ -86,18 +86,19 @@ test("the default grace period shrinks to fit a short TTL", () => {
   expect(termsOf({ mode: "single", ttlMs: 2_000 })).toMatchObject({ ttlMs: 2_000, graceMs: 459 });
 });
 
-test("an explicit grace period raises the TTL within the quarantine, unless the command is paused instead", () => {
+test("an explicit grace period raises a --ttl only under trust", () => {
   expect(termsOf({ mode: "single" }, 20_000)).toEqual({ ttlMs: 21_000, graceMs: 20_000, notices: [] });
+  const wanted = { graceMs: 5_000, isExplicit: true, ttlMs: 5_000 };
+  const planOf = (options: object) => planGrace(optionsOf(options), wanted, 21_000, "linux");
   const raised = /^--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is \d+\.\d s$/;
-  const planOf = (graceMs: number) =>
-    planGrace(optionsOf({ mode: "single" }), { graceMs, isExplicit: true, ttlMs: 5_000 }, 21_000, "linux");
-  for (const plan of [planOf(5_000), termsOf({ mode: "single", restartGuard: "trust", ttlMs: 5_000 }, 5_000)])
+  const trust = { mode: "single", restartGuard: "trust" };
+  for (const plan of [planOf(trust), termsOf({ ...trust, ttlMs: 5_000 }, 5_000)])
     expect(plan).toMatchObject({ graceMs: 5_000, notices: [expect.stringMatching(raised)] });
-  expect(planOf(5_000).ttlMs).toBeLessThanOrEqual(10_000);
-  expect(planOf(20_000)).toMatchObject({
-    ttlMs: 5_000,
-    notices: [expect.stringContaining("so the grace is")],
-  });
+  for (const mode of MODES)
+    expect(planOf({ mode })).toMatchObject({
+      ttlMs: 5_000,
+      notices: [expect.stringMatching(/so the grace is .*: leave out --ttl$/)],
+    });
 });
 
 test("an explicit grace period is obeyed within an allowed TTL, or shortened with a remedy that works", async () => {
@@ -130,9 +131,12 @@ test("an explicit grace period is obeyed within an allowed TTL, or shortened wit
       const longMs = Number(/to (\d+) in all clients/.exec(notices[0] ?? "")?.[1]);
       const maxTtlMs = options.maxTtlMs && Math.max(options.maxTtlMs, longMs);
       const longer = { ...options, maxTtlMs, quarantineTtlMs: longMs, fenceTtlMs: undefined };
-      if (Number.isNaN(longMs)) expect(notices[0]).toContain("no quarantine is long enough");
+      if (flagMs !== undefined) expect(notices[0]).toMatch(/leave out --ttl|no quarantine is long enough/);
+      else if (Number.isNaN(longMs)) expect(notices[0]).toContain("no quarantine is long enough");
       else expect(planGrace(optionsOf(longer), wanted, runTtlMs, "linux").graceMs).toBe(askedMs);
     }
+    if (flagMs !== undefined && settings.restartGuard !== "trust")
+      expect(ttlMs).toBeLessThanOrEqual(storedTtlMs(flagMs, settings));
     const own = resolveOptions(withLimitFor(ttlMs, optionsOf(options)));
     checkTtl(own, ttlMs);
     expect(own.horizonMs).toBe(settings.horizonMs);
