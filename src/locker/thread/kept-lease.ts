@@ -101,8 +101,6 @@ function serve(control: LeaseControl, request: Request): unknown {
       return control.lose(request.loss.cause, request.loss.isWarning);
     case "confirm":
       return control.resolveDoubt()?.then(() => {});
-    case "drop":
-      return control.extender.end();
     case "refresh":
     case "downgrade":
     case "detach":

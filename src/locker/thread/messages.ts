@@ -21,7 +21,7 @@ export type Request =
   | { readonly op: "extend"; readonly ttlMs: number | undefined }
   | { readonly op: "release"; readonly work: Work; readonly doneForMs: number | undefined }
   | { readonly op: "lose"; readonly loss: Loss }
-  | { readonly op: "confirm" | "refresh" | "downgrade" | "detach" | "drop" };
+  | { readonly op: "confirm" | "refresh" | "downgrade" | "detach" };
 
 export interface Keep {
   readonly type: "keep";

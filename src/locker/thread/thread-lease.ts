@@ -6,7 +6,6 @@
 import type { Acquisition } from "../../acquire/acquirer.ts";
 import { type Instant, nextMicrotask } from "../../clock/clock.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
-import { warnOfDropped } from "../../lease/handle.ts";
 import { LeaseControl } from "../../lease/lease-control.ts";
 import type { DetectedLoss } from "../../lease/lease-state.ts";
 import type { Explanation } from "../../lease/loss-texts.ts";
@@ -21,7 +20,6 @@ export class ThreadLease extends LeaseControl {
   readonly #acquisition: Acquisition;
   readonly #id: number;
   #standing: Partial<Standing> = {};
-  #wasDropped = false;
 
   constructor(grant: Grant, acquisition: Acquisition, link: ThreadLink) {
     super(grant, acquisition);
@@ -48,13 +46,6 @@ export class ThreadLease extends LeaseControl {
     nextMicrotask(() => {
       if (this.loss() === undefined && this.isOpen) this.noteWaiters();
     });
-  }
-
-  noticeIfDropped(): void {
-    if (this.#wasDropped || !this.isOpen || !this.isDropped) return;
-    this.#wasDropped = true;
-    warnOfDropped(this.lease.keys, this.terms.home);
-    void this.#link.ask(this.#id, { op: "drop" });
   }
 
   override get endsAt(): Instant {
@@ -91,7 +82,6 @@ export class ThreadLease extends LeaseControl {
   override explain(cause: DetectedLoss): Explanation {
     const { explanation } = this.#standing;
     if (cause !== "expired" && cause !== "gone") return { nodes: [] };
-    if (this.#wasDropped) return { nodes: [] };
     return explanation?.what !== undefined || explanation?.nodes.length ? explanation : super.explain(cause);
   }
 
