@@ -194,7 +194,7 @@ function blockingOf(options: AcquireOptions, settings: Settings) {
   throw new OptionRangeError("maxBlockMs", rule, maxBlockMs);
 }
 
-/** A lease renews unless its call chose a time limit. If nothing asked for that, it does so only while the program has it (K15). */
+/** A lease renews unless its call chose a time limit. If nothing asked for that, it warns when the program drops it (K15). */
 export function renewalOf(
   { autoExtend, ttlMs, maxBlockMs = 0 }: AcquireOptions,
   runsBody: boolean,

@@ -9,7 +9,6 @@ import { reportsOfTally } from "../quorum/report.ts";
 import type { Tally } from "../quorum/tally.ts";
 import { quoted } from "../support/text.ts";
 import { AT_ONCE, type Beat } from "./beats.ts";
-import { warnOfDropped } from "./handle.ts";
 import type { LeaseControl } from "./lease-control.ts";
 import { prospectOfRestoring, prospectOfWinning } from "./prospect.ts";
 import type { Goal, Job, Prospect } from "./round-step.ts";
@@ -114,7 +113,7 @@ export class Extender extends Rounds<Result> {
   schedule(): void {
     const { endsAt, lock, terms } = this.control;
     if (this.hasEnded || this.isPaused || !(terms.call.autoExtend || lock.validUntil < endsAt)) return;
-    if (this.control.isDropped) return warnOfDropped(terms.call.asked.keys, this.home);
+    this.control.warnIfDropped();
     const ttlMs = Math.min(lock.ttlMs - terms.call.lockDelayMs, lock.horizonMs);
     this.home.beats.remove(this);
     // After a slow round the next may be as slow, so it begins before a busy process can pause again (L12).

@@ -3,7 +3,6 @@
  * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
-import { OwnAbort } from "../support/callbacks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { afterRunning } from "../clock/running-time.ts";
@@ -96,13 +95,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     return this.#handle?.lease ?? this.lease;
   }
 
-  get isDropped(): boolean {
-    return this.#handle !== undefined && this.#handle.lease === undefined;
-  }
-
-  signalOf(lease: Lease): AbortSignal {
-    const signal = this.signal(OwnAbort);
-    return lease === this.lease || !this.isOpen ? signal : (this.#handle?.signalOf(signal) ?? signal);
+  warnIfDropped(): void {
+    this.#handle?.warnIfDropped(this.asked.keys, this.terms.home);
   }
 
   /** After the lease's end: settles once no round is in flight, which could put the lock back after its release (K5). */
@@ -179,7 +173,6 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.isReleased = true;
     this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();
-    if (this.#handle !== undefined) void this.#report.then(() => this.#handle?.end());
     return this.#report;
   }
 
@@ -227,7 +220,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const nodes = reportsOfTally(failure, nodeKeys);
     if (cause !== "expired") return { nodes };
     const isUnconfirmed = validUntil < this.endsAt && this.clock.now() < this.endsAt;
-    const renews = isUnconfirmed || (this.terms.call.autoExtend && !this.isDropped);
+    const renews = isUnconfirmed || this.terms.call.autoExtend;
     const stallsMs = renews ? (this.terms.home.clock.stallsAfter?.(confirmedAt) ?? []) : [];
     const what = isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined;
     const isStalled = stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs);
@@ -269,7 +262,6 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   protected onAborted(): void {
     this.terms.home.queue.leave(this.terms);
     this.terms.home.held.remove(this.terms);
-    this.#handle?.end();
     this.onEnding?.();
   }
 

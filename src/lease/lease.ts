@@ -4,6 +4,7 @@
  * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (spec/audit.md).
  */
 import { assert } from "../support/assert.ts";
+import { OwnAbort } from "../support/callbacks.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
 import type { ReleaseReport } from "../quorum/held-lock.ts";
@@ -23,11 +24,10 @@ export function ownLease(lease: Lease, call: Pick<LeaseLimits, "asked">): Lease 
 /**
  * A lock that was acquired. Made by `acquire`, `tryAcquire`, `using` and `tryUsing`.
  *
- * Unless its call named `ttlMs` or `autoExtend`, it is extended for as long as the program keeps the lease, its `signal` or its `release`.
+ * Unless its call named `ttlMs` or `autoExtend`, it is extended until its release.
  */
 export class Lease implements AsyncDisposable {
   readonly #control: LeaseControl;
-  #signal: AbortSignal | undefined;
 
   static {
     controlOf = (lease) => lease.#control;
@@ -121,7 +121,7 @@ export class Lease implements AsyncDisposable {
    * });
    */
   get signal(): AbortSignal {
-    return (this.#signal ??= this.#control.signalOf(this));
+    return this.#control.signal(OwnAbort);
   }
 
   /**

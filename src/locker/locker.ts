@@ -103,7 +103,7 @@ export class Locker implements AsyncDisposable {
    * Waits for the lock on one key or several, and returns a lease that you must release. Prefer `using` if the work fits in a function.
    *
    * The lease is extended until its release, unless the call names a `ttlMs` or `autoExtend: false`. One that is garbage-collected without a
-   * release expires, with a warning. Rejects with `AcquireTimeoutError` after `waitMs`, `QuorumUnreachableError` if too few nodes can vote,
+   * release stays locked, with a warning. Rejects with `AcquireTimeoutError` after `waitMs`, `QuorumUnreachableError` if too few nodes can vote,
    * `QueueFullError` if too many calls are waiting, or the reason of `options.signal`.
    *
    * @example

@@ -16,16 +16,17 @@ const outputOf = (code: string) =>
     const gc = runInNewContext("gc");
     const warned = [];
     process.removeAllListeners("warning").on("warning", ({ code, message }) => warned.push(code + " " + message));
-    const locker = createLocker({ mode: "memory", ttlMs: 4_000 });
+    let extended = 0;
+    const locker = createLocker({ mode: "memory", ttlMs: 4_000, observer: ({ type }) => (extended += type === "extended") });
     const isWarnedOf = (key) => warned.some((text) => text.startsWith("HOLDFAST_DROPPED_LEASE") && text.split('"')[1].includes(key));
     async function collectUntil(isDone) {
-      while (!isDone()) await sleep(100).then(gc);
+      while (!isDone()) await sleep(100).then(() => gc());
     }
     ${code}
     await locker.close({ withinMs: 0 });
   `);
 
-test.concurrent("a dropped lease warns and expires, whichever call made it", async () => {
+test.concurrent("a dropped lease warns once and stays locked, whichever call made it", async () => {
   const output = await outputOf(`
     const pool = locker.semaphore("permit", { permits: 1 });
     const waiting = locker.semaphore("waited", { permits: 1 });
@@ -45,21 +46,21 @@ test.concurrent("a dropped lease warns and expires, whichever call made it", asy
       checked: async () => sleep(1, 0, { signal: (await locker.acquire("checked")).signal }),
     };
     await Promise.all(Object.values(calls).map((call) => call().then(() => {})));
-    await collectUntil(() => locker.leases().length === 0);
-    console.log(Object.keys(calls).filter((key) => !isWarnedOf(key)), warned.length);
-    await (await pool.acquire()).release();
+    await collectUntil(() => Object.keys(calls).every(isWarnedOf));
+    const extensions = extended;
+    await collectUntil(() => extended >= extensions + 9 * 4);
+    console.log(warned.length, locker.leases().length, await pool.tryAcquire(), await locker.tryAcquire("acquire"));
+    await Promise.all(locker.leases().map((lease) => lease.release()));
     await locker.using("acquire", () => {});
   `);
-  expect(output).toBe("[] 9\n");
+  expect(output).toBe("9 9 undefined undefined\n");
 });
 
-test.concurrent("a program that keeps any way to a lease has not dropped it", async () => {
+test.concurrent("a program that keeps a way to release a lease has not dropped it", async () => {
   const output = await outputOf(`
     const named = locker.lock("named");
     const ways = {
       lease: (lease) => lease,
-      signal: ({ signal }) => signal,
-      listener: ({ signal }) => signal.addEventListener("abort", () => {}),
       destructured: ({ release }) => release,
       bound: (lease) => lease.release.bind(lease),
     };
@@ -68,20 +69,44 @@ test.concurrent("a program that keeps any way to a lease has not dropped it", as
     await named.acquire().then(() => {});
     await locker.acquire("explicit", { autoExtend: true }).then(() => {});
     await locker.acquire("witness").then(() => {});
-    await collectUntil(() => locker.leases().every(({ key }) => key !== "witness"));
-    console.log(locker.leases().map(({ key }) => key).sort().join(), warned.length, named.isHeld());
+    await collectUntil(() => isWarnedOf("witness"));
+    console.log(warned.length, named.isHeld());
     console.log(locker.leases().includes(kept.lease), (await kept.destructured.call()).outcome);
   `);
-  expect(output).toBe("bound,destructured,explicit,lease,listener,named,signal 1 true\ntrue released\n");
+  expect(output).toBe("1 true\ntrue released\n");
 });
 
-test.concurrent("a signal derived from that of a dropped lease still aborts", async () => {
-  const output = await outputOf(`
-    const derived = await locker.acquire("derived").then(({ signal }) => AbortSignal.any([signal]));
-    await collectUntil(() => locker.leases().length === 0);
-    console.log(derived.reason.code);
+test.concurrent(
+  "a dropped lease still ends at maxHoldMs or the locker's end, and tells its listeners",
+  async () => {
+    const output = await outputOf(`
+    const heard = [];
+    const listen = ({ key, signal }) => {
+      signal.addEventListener("abort", () => heard.push(key + " " + signal.reason.lossCause));
+      return AbortSignal.any([signal]);
+    };
+    const derived = [await locker.acquire("a", { maxHoldMs: 3_000 }).then(listen), await locker.acquire("b").then(listen)];
+    await collectUntil(() => isWarnedOf("b") && derived[0].aborted);
+    await locker.close({ withinMs: 0 });
+    console.log(heard.join(), derived[1].aborted);
   `);
-  expect(output).toBe("LEASE_LOST\n");
+    expect(output).toBe("a max-hold,b closed true\n");
+  },
+);
+
+test.concurrent("a dropped lease that the thread renews warns, and stays locked", async () => {
+  await using fleet = await startFleet(1);
+  const output = await outputOf(`
+    let rounds = 0;
+    const options = { mode: "single", nodes: ["${fleet.urls[0]}"], restartGuard: "trust", ttlMs: 6_000 };
+    await using holder = createLocker({ ...options, observer: ({ type }) => (rounds += type === "extended") });
+    await holder.acquire("threaded", { maxBlockMs: 60_000 }).then(() => {});
+    await collectUntil(() => isWarnedOf("threaded"));
+    const seen = rounds;
+    await collectUntil(() => rounds >= seen + 4 || holder.leases().length === 0);
+    console.log(warned.length, (await holder.leases()[0]?.release())?.outcome);
+  `);
+  expect(output).toBe("1 released\n");
 });
 
 test.concurrent("a listener keeps no released lease in memory", async () => {
@@ -92,7 +117,7 @@ test.concurrent("a listener keeps no released lease in memory", async () => {
       return new WeakRef(lease);
     });
     // V8 needs up to four collections.
-    for (let round = 0; round < 8; round++) await sleep(10).then(gc);
+    for (let round = 0; round < 8; round++) await sleep(10).then(() => gc());
     console.log(reference.deref());
   `);
   expect(output).toBe("undefined\n");

@@ -128,7 +128,10 @@ export class ThreadLink implements LeaseThread {
     this.#watchTurn();
     const repeat = (): void => {
       this.#isPulsePlanned = false;
-      for (const [id, lease] of this.#leases) if (!lease.isOpen && !lease.isLive) this.#leases.delete(id);
+      for (const [id, lease] of this.#leases) {
+        if (lease.isOpen) lease.warnIfDropped();
+        else if (!lease.isLive) this.#leases.delete(id);
+      }
       if (this.#leases.size > 0) this.#sendPulse();
     };
     if (!this.#isPulsePlanned) this.#clock.at(this.#clock.coarseNow() + PULSE_MS, repeat, true);
