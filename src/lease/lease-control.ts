@@ -227,7 +227,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     return isStalled ? withStalls({ nodes, what }, stallsMs) : { nodes, what };
   }
 
-  protected reasonFor(cause: DetectedLoss): LeaseLostError {
+  protected reasonFor(cause: DetectedLoss | "released"): LeaseLostError {
+    if (cause === "released") return new LeaseLostError(this.lease, cause);
     const { nodes, what } = this.explain(cause);
     return new LeaseLostError(this.lease, cause, nodes, undefined, what);
   }

@@ -48,6 +48,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   /** `until` freezes the validity, so that a later extension cannot restore the lease (K3). */
   #loss: { readonly cause: DetectedLoss; readonly reason: Reason; readonly until: Instant } | undefined;
   #hasEnded = false;
+  #endReason: Reason | undefined;
   #allowsReaders = false;
   #abort: AbortController | undefined;
   #timer: Timer;
@@ -66,7 +67,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   abstract onLateExtension(tally: Tally): void;
-  protected abstract reasonFor(cause: DetectedLoss): Reason;
+  protected abstract reasonFor(cause: DetectedLoss | "released"): Reason;
   /** Called once, if the lease outlives its youth. */
   protected abstract onWatched(): void;
   /** Called before and after the signal aborts. */
@@ -156,19 +157,23 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   /** The controller is made on demand, since most holders never read the signal. */
-  signal(Controller: new (update: () => void) => AbortController): AbortSignal {
+  signal(Controller: new (check: () => Reason | undefined) => AbortController): AbortSignal {
     const wasUnheard = this.#isUnheard;
-    this.#abort ??= new Controller(() => this.#updateSignal());
+    this.#abort ??= new Controller(() => this.#checkSignal());
     if (wasUnheard && this.isOpen) this.watch();
     if (this.#loss !== undefined) this.#abort.abort(this.#loss.reason);
     return this.#abort.signal;
   }
 
-  /** Runs at each check of the signal, since a busy process runs no timer (K2). A holder that is told keeps no lease in doubt (E6). */
-  #updateSignal(): void {
-    if (!this.isOpen) return;
+  /**
+   * Runs at each check of the signal, since a busy process runs no timer. After a release, the check fails although the signal has not
+   * fired (K2). A holder that is told keeps no lease in doubt (E6).
+   */
+  #checkSignal(): Reason | undefined {
+    if (this.#hasEnded) return (this.#endReason ??= this.reasonFor("released"));
     if (this.clock.now() >= this.endsAt - this.#warningMs) this.#expire();
     else if (!this.isHeld()) this.lose("expired");
+    return undefined;
   }
 
   /** `isWarning`: the holder may finish its work until the lease ends, and a confirmation then still counts (K2, K10). */

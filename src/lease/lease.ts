@@ -108,11 +108,12 @@ export class Lease implements AsyncDisposable {
 
   /**
    * Aborts with a `LeaseLostError` when the lease is about to end and was not extended: `max(50 ms, 5 % of the ttl)` (at most a quarter of the ttl)
-   * before the validity ends. Aborts at once when a quorum of nodes reports that the lock is gone, or the locker closes. `release()` aborts it
-   * only while a nested `using` still runs. Listeners run in the async context in which the signal was first read.
+   * before the validity ends. Aborts at once when a quorum of nodes reports that the lock is gone, or the locker closes. Listeners run in
+   * the async context in which the signal was first read.
    *
-   * `aborted` and `throwIfAborted()` read the clock, so they also stop a loop that gives timers no turn. A signal that `AbortSignal.any`
-   * derives from this one does not.
+   * `aborted` and `throwIfAborted()` read the clock, so they also stop a loop that gives timers no turn. After the release they fail too,
+   * although a release runs listeners only while a nested `using` still runs. A signal that `AbortSignal.any` has derived from this one
+   * earlier does neither.
    *
    * @example
    * await locker.using("report", async ({ signal }) => {

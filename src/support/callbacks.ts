@@ -20,14 +20,31 @@ export function outside<T>(run: () => T): T {
   return EMPTY_CONTEXT.runInAsyncScope(run);
 }
 
+/** Runs when a signal's state is read. It may abort the signal, or return a reason with which it reads as aborted although no listener runs. */
+export type SignalCheck = () => unknown;
+
 /** An `AbortController` whose listeners run in its creator's async context. */
 export class OwnAbort extends SavedContext {
   readonly #controller = new AbortController();
+  #check: SignalCheck | undefined;
+  #reason: unknown;
 
-  /** `update` runs whenever the signal's state is read, and may abort it. */
-  constructor(update?: () => void) {
+  /** With `check`, the signal also answers rightly in a busy process, which runs no timer. It stays the platform's own object. */
+  constructor(check: SignalCheck) {
     super("HOLDFAST_ABORT");
-    if (update !== undefined) updatedBy(this.signal, update);
+    this.#check = check;
+    const { signal } = this;
+    const reason = () => this.#check?.() ?? this.#reason;
+    Object.defineProperties(Object.defineProperty(signal, REASON, { value: reason }), CHECKED);
+    // Node's `AbortSignal.any` reads these fields instead, and would derive a live signal from a lease that has ended.
+    let isAborted = false;
+    for (const field of Object.getOwnPropertySymbols(signal))
+      if (field.description === "kReason") Object.defineProperty(signal, field, { get: reason, set() {} });
+      else if (field.description === "kAborted")
+        Object.defineProperty(signal, field, {
+          get: () => this.#check?.() !== undefined || isAborted,
+          set: (value: boolean) => (isAborted = value),
+        });
   }
 
   get signal(): AbortSignal {
@@ -35,71 +52,38 @@ export class OwnAbort extends SavedContext {
   }
 
   abort(reason: unknown): void {
+    this.#check = undefined;
+    this.#reason ??= reason;
     this.runInAsyncScope(() => this.#controller.abort(reason));
   }
 }
 
-const UPDATE = Symbol("holdfast.update");
+const REASON = Symbol("holdfast.reason");
 
-type Updated = AbortSignal & { readonly [UPDATE]: () => void };
-
-function updated(signal: Updated, name: "aborted" | "reason"): unknown {
-  signal[UPDATE]();
-  return Reflect.get(Object.getPrototypeOf(signal) as object, name, signal);
-}
+type Checked = AbortSignal & { readonly [REASON]: () => unknown };
 
 /** Shared, so that all these signals have one shape. */
-const UPDATED: PropertyDescriptorMap & ThisType<Updated> = {
+const CHECKED: PropertyDescriptorMap = {
   aborted: {
     configurable: true,
-    get(this: Updated) {
-      return updated(this, "aborted");
+    get(this: Checked) {
+      return this[REASON]() !== undefined;
     },
   },
   reason: {
     configurable: true,
-    get(this: Updated) {
-      return updated(this, "reason");
+    get(this: Checked) {
+      return this[REASON]();
     },
   },
   throwIfAborted: {
     configurable: true,
     writable: true,
-    value(this: Updated) {
+    value(this: Checked) {
       if (this.aborted) throw this.reason;
     },
   },
 };
-
-/** Makes a signal call `update` before it answers, since a busy process runs no timer. It stays the platform's own object. */
-export function updatedBy(signal: AbortSignal, update: () => void): AbortSignal {
-  updateFieldOf(signal, update);
-  return Object.defineProperties(Object.defineProperty(signal, UPDATE, { value: update }), UPDATED);
-}
-
-/** Node's `AbortSignal.any` reads this field instead of `aborted`, and would derive a live signal from an expired lease. */
-function updateFieldOf(signal: AbortSignal, update: () => void): void {
-  const field = Object.getOwnPropertySymbols(signal).find(({ description }) => description === "kAborted");
-  if (field === undefined) return;
-  let isAborted = signal.aborted;
-  // An abort by `update` reads the field too.
-  let isUpdating = false;
-  Object.defineProperty(signal, field, {
-    set(value: boolean) {
-      isAborted = value;
-    },
-    get() {
-      if (isAborted || isUpdating) return isAborted;
-      isUpdating = true;
-      try {
-        update();
-      } finally {
-        isUpdating = false;
-      }
-      return isAborted;
-    },
-  });
-}
 
 /** Passes a user function's exception or rejection to `onError`: an unhandled rejection would end the process. */
 export function callGuarded<T>(call: () => T, onError: (error: unknown) => void): T | undefined {

@@ -63,7 +63,7 @@ describe.each(Object.entries(CALLS))("%s", (_, call) => {
   });
 });
 
-test("a release hides no expiry from the signal, and is none itself", async () => {
+test("a release hides no expiry from the signal", async () => {
   const site = new Site(1, SINGLE);
   const alice = await site.open("alice");
   const signals = [];
@@ -73,5 +73,40 @@ test("a release hides no expiry from the signal, and is none itself", async () =
     alice.process.stop(workMs);
     await site.simulation.run(lease.release());
   }
-  expect(signals.map(({ aborted }) => aborted)).toEqual([false, true]);
+  expect(signals.map(({ reason }) => reason.lossCause)).toEqual(["released", "expired"]);
+});
+
+const ENDS: Readonly<
+  Record<string, (locker: Locker, keep: (signal: AbortSignal) => void) => Promise<unknown>>
+> = {
+  using: (locker, keep) => locker.using(KEY, ({ signal }) => keep(signal)),
+  tryUsing: (locker, keep) => locker.tryUsing(KEY, ({ signal }) => keep(signal)),
+  oncePer: (locker, keep) => locker.oncePer("day", KEY, ({ signal }) => keep(signal)),
+  lead: (locker, keep) => locker.lead(KEY, ({ signal }) => keep(signal)),
+  computeOnce: (locker, keep) =>
+    locker.computeOnce(KEY, { read: () => undefined, compute: ({ signal }) => keep(signal) }),
+  "a permit": (locker, keep) => locker.semaphore(KEY, { permits: 2 }).using(({ signal }) => keep(signal)),
+  release: (locker, keep) => locker.acquire(KEY).then((lease) => (keep(lease.signal), lease.release())),
+  detach: (locker, keep) => locker.acquire(KEY).then((lease) => (keep(lease.signal), lease.detach())),
+  "a release before the signal is read": (locker, keep) =>
+    locker.acquire(KEY).then((lease) => lease.release().then(() => keep(lease.signal))),
+};
+
+test.each(Object.entries(ENDS))("after %s, every check fails and no listener runs", async (_, call) => {
+  const site = new Site(1, SINGLE);
+  const { locker } = await site.open("alice");
+  const [signals, events]: [AbortSignal[], Event[]] = [[], []];
+  const keep = (signal: AbortSignal) => {
+    signals.push(signal);
+    for (const each of [signal, AbortSignal.any([signal])])
+      each.addEventListener("abort", (event) => events.push(event));
+  };
+  await site.simulation.run(call(locker, keep));
+  const [signal] = signals as [AbortSignal];
+  expect(Object.values(CHECKS).map((passes) => passes(signal))).toEqual([false, false, false]);
+  expect(signal.reason).toMatchObject({ code: "LEASE_LOST", lossCause: "released" });
+  expect(AbortSignal.any([signal]).reason).toBe(signal.reason);
+  await site.simulation.pass(10_000);
+  await site.simulation.run(locker.close());
+  expect(events).toEqual([]);
 });

@@ -67,7 +67,7 @@ async function serve<T>(
   body: (term: Term) => T | Promise<T>,
   ends: Ends,
 ): Promise<{ readonly value: T } | undefined> {
-  const resignation = new OwnAbort(() => lease.signal.aborted);
+  const resignation = new OwnAbort(() => lease.signal.reason);
   const sources = [lease.signal, ...ends];
   const resign = (): void => resignation.abort(sources.find((source) => source?.aborted)?.reason);
   for (const source of sources) source?.addEventListener("abort", resign);

@@ -292,7 +292,7 @@ test("a release waits for the extension in flight, runs only once and leaves no 
   expect(lock.releases).toBe(1);
   expect(clock.pending).toBe(0);
   expect(lease.isHeld()).toBe(false);
-  expect(lease.signal.aborted).toBe(false);
+  expect(lease.signal.reason).toMatchObject({ lossCause: "released" });
 });
 
 describe("a lease whose locker closes", () => {

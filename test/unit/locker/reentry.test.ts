@@ -200,11 +200,13 @@ describe("a nested body never runs without the lock unnoticed", () => {
     },
   );
 
-  test("a release after the nested body has ended doesn't abort the signal", async () => {
+  test("a release after the nested body has ended runs no listener", async () => {
     await using locker = createTestLocker();
     const lease = await locker.acquire("k", { autoExtend: true });
     await locker.using("k", { within: lease }, () => {});
+    let events = 0;
+    lease.signal.addEventListener("abort", () => events++);
     await lease.release();
-    expect(lease.signal.aborted).toBe(false);
+    expect(events).toBe(0);
   });
 });
