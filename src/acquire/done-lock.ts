@@ -33,12 +33,13 @@ export class DoneLock {
   /** Resolves once a quorum has the lock's end, so that the process may exit, or the lock has expired without that. */
   async store(lock: HeldLock): Promise<ReleaseReport> {
     if (this.#leftMs <= 0) return lock.release();
-    if (lock.askedUntil > this.#until) return this.#shorten(lock);
+    const endsLate = lock.askedUntil > this.#until;
     const last = await this.#lengthen(lock);
     // A lock that is gone was released by force, or has had another holder.
     if (last.kind === "lost" && last.cause === "expired") void this.#extending.during(this.#retake(lock));
     if (last.kind !== "renewed") return lock.report(this.#parts.clock.now(), false);
-    void this.#extending.during(this.#restore(lock));
+    if (endsLate) await this.#shorten(lock);
+    else void this.#extending.during(this.#restore(lock));
     void this.#releaseAfterEnd(lock);
     return DETACHED;
   }
@@ -52,14 +53,12 @@ export class DoneLock {
   }
 
   /** No extension can bring an end nearer (E3). */
-  async #shorten(lock: HeldLock): Promise<ReleaseReport> {
+  async #shorten(lock: HeldLock): Promise<void> {
     const { owner, note } = this.#acquisition.call;
     const copies = await Promise.all(lock.nodeKeys.map((nodeKey) => readCopies(this.#parts, nodeKey)));
     const own = copies.flat().filter(({ holder }) => holder === lock.holder);
     const tauUs = lock.nodeTime.estimateUs(this.#parts.clock.now());
     await overwrite(this.#parts, own, tauUs, { owner, note, ttlMs: Math.max(1, this.#leftMs) });
-    void this.#releaseAfterEnd(lock);
-    return DETACHED;
   }
 
   /** For a node that has missed the exchange, or has executed an extension late and so ends the lock late. */

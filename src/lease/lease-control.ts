@@ -28,6 +28,12 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   readonly grant: Grant;
   /** Released or detached; not set by the automatic release at the end of `maxHoldMs`. */
   isReleased = false;
+  /** What the release said of the work. */
+  work: Work | undefined;
+  /** The loss that has left the work undone, if the holder knew of it and did not say otherwise (K10). */
+  stoppedBy: LeaseLostError | undefined;
+  /** Whether a check or a call of the lease has shown the holder a loss. */
+  wasTold = false;
   /** Whether the observer knows of the present waiters (Q7). */
   isWanted = false;
   /** How many extensions have succeeded. */
@@ -119,6 +125,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** Throws if the lease is lost or released. */
   throwIfEnded(): void {
     const loss = this.loss();
+    this.wasTold ||= loss !== undefined;
     if (loss !== undefined) throw withCallersStack(loss);
     if (this.isReleased) throw new LeaseLostError(this.lease, "released");
   }
@@ -167,9 +174,13 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.isWanted = waiters > 0;
   }
 
-  release(work: Work): Promise<ReleaseReport> {
-    if (this.hasSignal) this.loss(); // A release must not hide an expiry from the signal (K2).
+  /** Without `said`, the work is done unless its holder was told to stop: it may then have returned early (K10). */
+  release(said?: Work): Promise<ReleaseReport> {
+    // This check also keeps a release from hiding an expiry from the signal (K2).
+    const loss = this.hasSignal || this.wasTold ? this.loss() : undefined;
     if (this.#report !== undefined) return this.#report;
+    if (said === undefined) this.stoppedBy = loss;
+    const work = (this.work = said ?? (loss === undefined ? "done" : "undone"));
     this.isReleased = true;
     this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();

@@ -163,7 +163,10 @@ export class Lease implements AsyncDisposable {
 
   /** Asks the nodes: a quorum of them (or the clock) proves `held` and `lost`; any other outcome is `unknown`. Changes nothing. */
   async verify(): Promise<"held" | "lost" | "unknown"> {
-    const isValid = () => this.#control.isOpen && this.isHeld() && !this.#control.lock.isExposed;
+    const isValid = () => {
+      this.#control.wasTold ||= !this.#control.isOpen;
+      return this.#control.isOpen && this.isHeld() && !this.#control.lock.isExposed;
+    };
     if (this.#control.isOpen && this.#control.isInDoubt) await this.#control.resolveDoubt();
     if (!isValid()) return "lost";
     const { grantedUntil, lock, terms } = this.#control;
@@ -229,7 +232,8 @@ export class Lease implements AsyncDisposable {
    */
   release(options?: ReleaseOptions): Promise<ReleaseReport> {
     warnOfUnknownOptions("release", options, ["done"]);
-    return this.#control.release((options?.done ?? true) ? "done" : "undone");
+    const done = options?.done ?? undefined;
+    return this.#control.release(done === undefined ? undefined : done ? "done" : "undone");
   }
 
   /**

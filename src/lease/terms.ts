@@ -77,8 +77,9 @@ export interface LeaseToken {
 /** Options of `lease.release`. */
 export interface ReleaseOptions {
   /**
-   * Whether the work under the lease is done. With false, `holdAtLeastMs` does not keep the lock: it is free at once, so that another client can do
-   * the work. A permit stays in any case, since a rate limit counts calls, not their success. Default true; false if the lease was lost.
+   * Whether the work under the lease is done. With false, `oncePer` and `holdAtLeastMs` do not keep the lock: it is free at once, so that another
+   * client can do the work. A permit stays in any case, since a rate limit counts calls, not their success. Default true, unless the holder was
+   * told to stop, as by its signal. A lost lease keeps no lock.
    */
   readonly done?: boolean | undefined;
 }

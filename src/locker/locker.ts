@@ -306,6 +306,10 @@ export class Locker implements AsyncDisposable {
    * schedule, and two runs can then be close together. A job that throws counts as run; `lease.release({ done: false })` lets the next
    * caller repeat it.
    *
+   * A job that was told to stop, as by its signal when the locker closes, is not done: the call rejects with `LeaseLostError`, and the next
+   * caller repeats it. If it has finished all the same, it says so with `lease.release({ done: true })`. If the servers don't confirm that they
+   * remember a run, the process warns and the result has `remembered: false`.
+   *
    * If the process dies during the job, the next caller repeats it after `ttlMs` (capped at half the period, but not below 2 s). If a second
    * run is harmful, send `lease.fence` with every write and record the period in the same transaction.
    *

@@ -12,7 +12,6 @@ import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeEr
 import { type LeaseControl, withCallersStack } from "../lease/lease-control.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
 import { assertCovers } from "../lease/lock-keys.ts";
-import type { Work } from "../lease/terms.ts";
 import { isShared } from "../node/format/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
@@ -98,7 +97,7 @@ function endNested(control: LeaseControl): LeaseLostError | undefined {
 
 function release(control: LeaseControl, outcome: Outcome<unknown>, ending: Ending): Promise<unknown> {
   // A body that fails while its locker closes was interrupted, so its work does not count as done (K10).
-  const work: Work = "error" in outcome && !control.isOpen ? "undone" : "done";
+  const work = "error" in outcome && !control.isOpen ? "undone" : undefined;
   if (ending === "confirmed") return control.release(work);
   // If the release cannot be written to a quorum's sockets, its report ends the wait.
   return new Promise<void>((resolve) => {

@@ -1,5 +1,5 @@
 /** O1, O2: the servers remember that a job is done, and when it is due. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 
 import { type Client, type SimLockerOptions, Simulation } from "../../lab/sim/index.ts";
 import type { Lease } from "../../src/index.ts";
@@ -91,6 +91,63 @@ describe.each([
       expect(await script(60_000, DAY_MS)).toBe(false);
     }
   });
+
+  /** Each returns once it learns that the locker is closing. */
+  const STOPS: Record<string, (lease: Lease) => unknown> = {
+    "checks its signal": ({ signal }) => signal.aborted,
+    "catches assertHeld": (lease) => Promise.try(() => lease.assertHeld()).catch(() => {}),
+    "catches extend": (lease) => lease.extend().catch(() => {}),
+    "asks verify": (lease) => lease.verify(),
+    "checks its signal, and releases": (lease) => lease.signal.aborted && lease.release(),
+  };
+  const FINISHES: Record<string, (lease: Lease) => unknown> = {
+    "knows of no signal": () => {},
+    "says that it is done": (lease) => lease.signal.aborted && lease.release({ done: true }),
+  };
+  /** The first call's outcome, and whether the next call runs the job. */
+  async function deployDuring(job: (lease: Lease) => unknown, periodMs: number) {
+    const { simulation, start, script } = await site();
+    const { locker } = start();
+    const call = locker.oncePer(periodMs, "job", (lease) => (void locker.close(), job(lease)));
+    const outcome = await simulation.run(call.catch((error) => error.lossCause));
+    return [outcome.ran ?? outcome, outcome.remembered, await script(1_000, periodMs)];
+  }
+
+  describe.each([5_000, DAY_MS])("K10: when the locker closes, with a period of %d ms", (periodMs) => {
+    test.each(Object.entries(STOPS))("a job that %s is not done", async (_, job) => {
+      expect(await deployDuring(job, periodMs)).toEqual(["closed", undefined, true]);
+    });
+
+    test.each(Object.entries(FINISHES))("a job that %s is done", async (_, job) => {
+      expect(await deployDuring(job, periodMs)).toEqual([true, undefined, false]);
+    });
+  });
+
+  test.each([10_000, DAY_MS])(
+    "O1: a run is remembered for %d ms, or its call says that it isn't",
+    async (periodMs) => {
+      const outcomes = [];
+      for (const fault of ["none", "cut", "restart", "cut and restart", "forced release"]) {
+        const { simulation, start, script, cut, restart } = await site();
+        const [client, operator] = [start(), start()];
+        const warnings = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+        const job = async () => {
+          if (fault.includes("cut")) cut(client.name, 60_000);
+          if (fault.includes("restart")) for (let index = 0; index < nodes; index++) restart(index);
+          if (fault === "forced release") await operator.locker.forceRelease("job");
+        };
+        const { remembered = true } = await simulation.run(client.locker.oncePer(periodMs, "job", job));
+        const codes = warnings.mock.calls.map(([, { code }]) => code);
+        warnings.mockRestore();
+        client.crash();
+        expect(codes.includes("HOLDFAST_JOB_UNRECORDED"), fault).toBe(!remembered);
+        if (remembered && (periodMs === DAY_MS || fault === "none"))
+          expect(await script(0.8 * periodMs, periodMs), fault).toBe(false);
+        outcomes.push(remembered);
+      }
+      expect(outcomes).toEqual([true, false, true, false, false]);
+    },
+  );
 
   test("a job stays done if its process is back just before its old lock expires", async () => {
     const repeated = [];

@@ -1,9 +1,12 @@
 /** `oncePer`: the first caller of a period keeps the lock until that period ends, however short its job, so later callers find it taken. */
 import { maxBlockMsOf } from "../../acquire/call.ts";
 import { OptionRangeError } from "../../errors.ts";
+import { type LeaseControl, withCallersStack } from "../../lease/lease-control.ts";
 import { controlOf, Lease, ownLease } from "../../lease/lease.ts";
 import { AT_LEAST_1, namedOptions, number } from "../../options/checks.ts";
 import type { Period, UsingOptions } from "../../options/options.ts";
+import { warn } from "../../support/callbacks.ts";
+import { quoted } from "../../support/text.ts";
 import { checkBody } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
 import type { RunResult } from "../try-using.ts";
@@ -12,7 +15,10 @@ import { EARLY, POLLED } from "./period-rule.ts";
 import { noteRefusal, noteRun } from "./stored-schedule.ts";
 
 /** Whether the job of `oncePer` ran in this process, and its result. */
-export type OncePer<T> = RunResult<T>;
+export type OncePer<T> = RunResult<T> & {
+  /** Only present if the job has run, but the servers have not confirmed that they remember it. It may then run again in this period. */
+  readonly remembered?: false;
+};
 
 /** Options of `oncePer`. */
 export interface OncePerOptions {
@@ -69,7 +75,26 @@ export async function oncePer<T>(
   const terms = { ttlMs: Math.min(parts.settings.ttlMs, mostMs), maxHoldMs, maxBlockMs, signal };
   const lease = await claimPeriod(parts, periodMs, key, terms, !(NO_SCHEDULE in options));
   if (lease === undefined) return { ran: false };
-  return { ran: true, value: await workUnder(lease, controlOf(lease).lock.nodeKeys, job) };
+  const control = controlOf(lease);
+  let isForgotten = false;
+  const value = await workUnder(lease, control.lock.nodeKeys, job).finally(async () => {
+    isForgotten = await warnIfForgotten(control);
+  });
+  if (control.stoppedBy !== undefined) throw withCallersStack(control.stoppedBy);
+  return isForgotten ? { ran: true, value, remembered: false } : { ran: true, value };
+}
+
+/** Whether the run counts as done, but too few servers have confirmed that (O1). Callers such as a scheduler ignore the result. */
+async function warnIfForgotten(control: LeaseControl): Promise<boolean> {
+  const { clock, lease, terms, work } = control;
+  const { outcome } = await control.release();
+  if (work !== "done" || outcome === "detached" || clock.now() >= (terms.doneUntil ?? -Infinity))
+    return false;
+  warn(
+    `the job ${quoted(lease.keys)} has run, but the servers have not confirmed that they remember it, so it may run again in this period`,
+    "HOLDFAST_JOB_UNRECORDED",
+  );
+  return true;
 }
 
 /** A lease whose release, if its work is done, keeps the key for the rest of the period. Undefined if the key is held. */
