@@ -22,10 +22,11 @@ import {
   type Version,
 } from "./errors.ts";
 import { Lock, origins } from "./lock.ts";
+import { OfflineWatch } from "./offline.ts";
 import type { Redlock } from "./redlock.ts";
 import { keysOf, listOf } from "./resources.ts";
 import { contextOf, type Routine, signalOf } from "./routine.ts";
-import { attemptCountOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
+import { attemptCountOf, retriesMsOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
 import type { SharedLocker } from "./shared-locker.ts";
 import { statsOf, type VoteOf, votesInError, votesIn, votesOnRelease } from "./votes.ts";
 import { warnOfRejectedServers } from "./warnings.ts";
@@ -48,12 +49,14 @@ export class Operations {
   /** The client of each node. */
   readonly #voters: readonly Client[];
   readonly #isMock: boolean;
+  readonly #offline: OfflineWatch;
   #hasQuit = false;
 
   constructor(redlock: Redlock, voters: readonly Client[], shared: SharedLocker) {
     this.#redlock = redlock;
     this.#shared = shared;
     this.#voters = voters;
+    this.#offline = new OfflineWatch(voters);
     this.#isMock = voters.every(isMock);
   }
 
@@ -61,7 +64,9 @@ export class Operations {
     const ttlMs = ttlOf(duration);
     const call = this.#callOf(version, resources, settings);
     const lease = await this.#withLocker(call, "lock", (locker, keys) =>
-      locker.acquire(keys, { ttlMs, ...waitingOf(call) }),
+      this.#offline.during(locker, keys, retriesMsOf(call), (signal) =>
+        locker.acquire(keys, { ttlMs, ...waitingOf(call), signal }),
+      ),
     );
     return this.#handOut(lease, duration, call);
   }
@@ -83,9 +88,18 @@ export class Operations {
       const run = async (): Promise<T> => routine(signal, context);
       [outcome] = await Promise.allSettled([run()]);
     };
-    await this.#withLocker(call, "lock", (locker, keys) =>
-      this.#shared.routines.during(locker.using(keys, options, body)),
-    ).catch((error: unknown) => {
+    await this.#withLocker(call, "lock", async (locker, keys) => {
+      // An outage ends only the wait for the lock. From then on, the lease decides.
+      const began = Promise.withResolvers<void>();
+      let used: Promise<void> | undefined;
+      await this.#offline.during(locker, keys, retriesMsOf(call), (signal) => {
+        used = this.#shared.routines.during(
+          locker.using(keys, { ...options, signal }, (lease) => (began.resolve(), body(lease))),
+        );
+        return Promise.race([began.promise, used]);
+      });
+      await used;
+    }).catch((error: unknown) => {
       // The routine's own error takes precedence.
       if (outcome?.status !== "rejected") throw error;
     });
@@ -102,7 +116,7 @@ export class Operations {
     const control = controlOf(lease);
     cancelEnd(lease);
     const wasReleased = control.isReleased;
-    const report = await this.#shared.keepOpenDuring(() => this.#release(lease));
+    const report = await this.#shared.keepOpenDuring(() => this.#releaseUnlessOffline(lease, call));
     const outcome = wasReleased ? "expired" : report.outcome;
     const votes = votesOnRelease({ ...report, outcome }, control.lock.nodes, call.resources.length);
     const stats = statsOf(this.#voters, votes);
@@ -154,16 +168,27 @@ export class Operations {
     const fence = fenceIn(holder) ?? 0;
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
-      return (
-        locker.leases().find(isSame) ??
-        locker.adopt({ keys, holder, fence, proposal: fence, ttlMs }, { ttlMs })
-      );
+      const adopt = (signal?: AbortSignal) =>
+        locker.adopt({ keys, holder, fence, proposal: fence, ttlMs }, { ttlMs, signal });
+      return locker.leases().find(isSame) ?? this.#offline.during(locker, keys, retriesMsOf(call), adopt);
     };
     return this.#withLocker(call, step, find);
   }
 
+  async #releaseUnlessOffline(lease: Lease, call: Call): Promise<ReleaseReport> {
+    const { lock, clock } = controlOf(lease);
+    try {
+      return await this.#offline.during(this.#shared.openLocker, lease.keys, retriesMsOf(call), (signal) =>
+        this.#release(lease, signal),
+      );
+    } catch (error) {
+      if (!isLockFailure(error)) throw error;
+      return lock.report(clock.now(), false);
+    }
+  }
+
   /** redlock waits for the confirmation of a release that timed out, which the locker keeps sending. */
-  async #release(lease: Lease): Promise<ReleaseReport> {
+  async #release(lease: Lease, signal?: AbortSignal): Promise<ReleaseReport> {
     const remainingMs = lease.remainingMs();
     const report = await lease.release();
     if (report.outcome !== "uncertain" || remainingMs === 0) return report;
@@ -176,6 +201,7 @@ export class Operations {
       withinMs: remainingMs,
       ask,
       isDecided,
+      signal,
     });
     return isDecided(last) ? last : report;
   }
@@ -185,7 +211,7 @@ export class Operations {
     const failed: ExecutionStats[] = [];
     for (let left = call.retryCount; ; left--) {
       try {
-        await lease.extend(ttlMs);
+        await this.#offline.during(this.#shared.openLocker, lease.keys, 0, () => lease.extend(ttlMs));
         return failed;
       } catch (error) {
         if (!isLockFailure(error)) throw error;
@@ -210,7 +236,8 @@ export class Operations {
         return await ask(this.#shared.locker, keys);
       } catch (error) {
         if (!isLockFailure(error)) throw error;
-        await untilUndone(this.#shared.openLocker, keys);
+        const locker = this.#shared.openLocker;
+        await this.#offline.during(locker, keys, 0, () => untilUndone(locker, keys)).catch(() => {});
         warnOfRejectedServers(error);
         const stats = this.#emitFaults(this.#statsOfError(error, call));
         throw this.#errorOf(call, step, error, Array<ExecutionStats>(attemptCountOf(call)).fill(stats));

@@ -122,10 +122,14 @@ export function ttlOf(duration: number): number {
 }
 
 /** Waits as long as redlock's retries would take. */
-export function waitingOf({ retryCount, retryDelay, retryJitter }: Settings): AcquireOptions {
-  // Each of redlock's retries takes at least one timer tick.
-  const waitMs = isEndless(retryCount) ? Infinity : retryCount * Math.max(1, retryDelay + retryJitter / 2);
-  return { waitMs, retry: { retryCount: -1, retryDelay, retryJitter } };
+export function waitingOf(settings: Settings): AcquireOptions {
+  const { retryDelay, retryJitter } = settings;
+  return { waitMs: retriesMsOf(settings), retry: { retryCount: -1, retryDelay, retryJitter } };
+}
+
+/** Each of redlock's retries takes at least one timer tick. */
+export function retriesMsOf({ retryCount, retryDelay, retryJitter }: Settings): number {
+  return isEndless(retryCount) ? Infinity : retryCount * Math.max(1, retryDelay + retryJitter / 2);
 }
 
 /** Bounds the memory of an error when a huge `retryCount` stands for "forever". */
