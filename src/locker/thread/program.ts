@@ -8,20 +8,23 @@ import { machine } from "../environment.ts";
 import { Locker } from "../locker.ts";
 import { Keeper } from "./keeper.ts";
 import type { ToThread } from "./messages.ts";
+import { setNetworkDefaults } from "./network.ts";
 import type { NewNodes, Opening } from "./worker.ts";
 
 /** The main thread's locker has the same servers, and warns and logs already. */
 const environment = { ...machine, warn: () => {}, debugging: () => undefined };
 
-parentPort?.on("message", ({ port, options }: Opening) => {
+parentPort?.on("message", ({ port, options, network }: Opening) => {
+  setNetworkDefaults(network);
   const keeper = new Keeper(
     (observer) => new Locker({ ...options, observer }, environment),
     monotonicMs,
     (message) => port.postMessage(message),
   );
   port.on("message", (message: ToThread | NewNodes) => {
-    if (message.type === "nodes") update(options, message.nodes);
-    else keeper.on(message);
+    if (message.type !== "nodes") return keeper.on(message);
+    update(options, message.nodes);
+    if (message.network !== undefined) setNetworkDefaults(message.network);
   });
   port.postMessage("ready");
 });

@@ -1,5 +1,6 @@
 /** The one worker thread of a process's lockers. It runs while a locker has a port to it, and never keeps the process alive by itself. */
 import { once } from "node:events";
+import { isDeepStrictEqual } from "node:util";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 
 import { unrefImmediate } from "../../clock/machine-clocks.ts";
@@ -7,18 +8,23 @@ import { ConfigError } from "../../errors.ts";
 import type { LockerOptions } from "../../options/options.ts";
 import type { ShardSettings } from "../../options/shard-settings.ts";
 import { messageOf } from "../../support/text.ts";
+import { variable } from "../../support/variables.ts";
 import type { FromThread, ThreadPort } from "./messages.ts";
+import { type NetworkDefaults, networkDefaults } from "./network.ts";
 import { portableNode, portableOptions } from "./portable.ts";
 import { threadCode } from "./thread-code.ts";
 
 export interface Opening {
   readonly port: MessagePort;
   readonly options: LockerOptions;
+  readonly network: NetworkDefaults;
 }
 
 export interface NewNodes {
   readonly type: "nodes";
   readonly nodes: readonly unknown[];
+  /** Only if they have changed: the certificates take 200 KB. */
+  readonly network: NetworkDefaults | undefined;
 }
 
 interface Thread {
@@ -34,6 +40,7 @@ export async function openThread(
   shards: readonly ShardSettings[],
 ): Promise<ThreadPort> {
   const options = portableOptions(given, shards);
+  let sent = networkDefaults();
   const thread = (running ??= start());
   const { port1: port, port2 } = new MessageChannel();
   await new Promise((resolve, reject) => {
@@ -41,12 +48,17 @@ export async function openThread(
     port.once("message", resolve);
     // An open port lets the process exit once the thread has ended, before the reason is known.
     thread.worker.ref();
-    thread.worker.postMessage({ port: port2, options } satisfies Opening, [port2]);
+    thread.worker.postMessage({ port: port2, options, network: sent } satisfies Opening, [port2]);
   });
   thread.worker.unref();
   const nodes = shards.flatMap((shard) => shard.nodes);
   return {
-    prepare: () => port.postMessage({ type: "nodes", nodes: nodes.map(portableNode) } satisfies NewNodes),
+    prepare() {
+      const present = networkDefaults();
+      const network = isDeepStrictEqual(present, sent) ? undefined : present;
+      port.postMessage({ type: "nodes", nodes: nodes.map(portableNode), network } satisfies NewNodes);
+      sent = present;
+    },
     post: (message) => port.postMessage(message),
     take: () => receiveMessageOnPort(port)?.message as FromThread | undefined,
     listen(heard, ended) {
@@ -71,8 +83,9 @@ export async function openThread(
 function start(): Thread {
   let worker: Worker;
   try {
-    // Without the program's flags, which would load its hooks and agents again.
-    worker = new Worker(threadCode(), { eval: true, execArgv: [], name: "holdfast" });
+    // Without the program's flags and variables, which would load its hooks and agents again. The main thread prints Node's warnings.
+    const env = { NODE_EXTRA_CA_CERTS: variable("NODE_EXTRA_CA_CERTS") ?? "", NODE_NO_WARNINGS: "1" };
+    worker = new Worker(threadCode(), { eval: true, execArgv: [], env, name: "holdfast" });
   } catch (error) {
     throw refusal(messageOf(error));
   }
