@@ -1,7 +1,7 @@
 /** Turns a call into a lease: a ticket in the local queue, its turn, and attempts until one is granted. */
 import { assert } from "../support/assert.ts";
 import type { Clock, Entropy, Instant, Paced } from "../clock/clock.ts";
-import { sleep, within } from "../clock/latch.ts";
+import { hasAborted, sleep, within } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { LeaseLostError, LockerClosedError, QueueFullError, QuorumUnreachableError } from "../errors.ts";
@@ -53,10 +53,20 @@ export interface AcquirerContext {
 /** The thread that renews the leases of calls with `maxBlockMs` (H2). */
 export interface LeaseThread {
   ready(): Promise<void>;
-  keep(grant: Grant, acquisition: Acquisition): LeaseControl;
+  /** Resolves to a lease once the thread has extended the lock. `otherwise`: what the thread does with a lock that it has got too late. */
+  keep(
+    grant: Grant,
+    acquisition: Acquisition,
+    otherwise: "release" | "detach",
+  ): Promise<LeaseControl | Refusal>;
 }
 
-export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;
+/** The lock is still the caller's. */
+export interface Refusal {
+  readonly error: unknown;
+}
+
+export type AcquireResult = Lease | AcquireFailure | Promise<Lease | AcquireFailure>;
 
 /** What the calls and leases of one shard share. */
 export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition> {
@@ -234,8 +244,28 @@ export class Acquirer {
     if (outcome.kind !== "granted") return this.#fail(acquisition, outcome);
     if (closing.aborted || acquisition.call.signal?.aborted === true)
       return this.#decline(acquisition, outcome);
+    if (acquisition.call.inThread) return this.#entrust(acquisition, outcome);
     open.end();
     return this.#handOut(acquisition, outcome);
+  }
+
+  /** No lease before the thread has extended the lock. If the servers are at fault and not the thread, the call goes on (H2). */
+  async #entrust(acquisition: Acquisition, grant: Grant): Promise<Lease | AcquireFailure> {
+    const { clock, closing, fleet, open, thread } = this.#parts;
+    const { call } = acquisition;
+    const kept = await thread.keep(grant, acquisition, "release");
+    if (kept instanceof LeaseControl) {
+      open.end();
+      return this.#handOut(acquisition, grant, kept);
+    }
+    const ends = [call.signal, closing];
+    const finding = await within(clock, Infinity, grant.lock.verify(), ends);
+    if (hasAborted(ends)) return this.#decline(acquisition, grant);
+    await grant.lock.release();
+    const failure = this.#fail(acquisition, { kind: "given-up", error: kept.error });
+    const goesOn =
+      finding !== "held" && !hasAborted(ends) && clock.now() < deadlineOf(call, fleet, this.#parts);
+    return goesOn ? this.acquire(call) : failure;
   }
 
   #fail(acquisition: Acquisition, failure: AcquireFailure): AcquireFailure {
@@ -254,15 +284,13 @@ export class Acquirer {
     return this.#fail(acquisition, { kind: "given-up", error });
   }
 
-  #handOut(acquisition: Acquisition, grant: Grant): Lease {
-    const { clock, events, queue, pace, thread } = this.#parts;
+  #handOut(acquisition: Acquisition, grant: Grant, kept?: LeaseControl): Lease {
+    const { clock, events, queue, pace } = this.#parts;
     assert(acquisition.lease === undefined, "a call would get a second lease");
     const now = clock.coarseNow();
     if (acquisition.handOvers === 0) acquisition.heldSince = now;
     if (acquisition.call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
-    const control = acquisition.call.inThread
-      ? thread.keep(grant, acquisition)
-      : new LeaseControl(grant, acquisition);
+    const control = kept ?? new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
     this.held.add(acquisition);
     if (acquisition.isAlone) acquisition.hasLock = true;
@@ -305,7 +333,17 @@ export class Acquirer {
         outcome?.kind === "slow" ? "adopted with too little validity left" : "adoption not confirmed";
       throw new QuorumUnreachableError(what, quorum, nodes());
     }
+    const kept = acquisition.call.inThread ? await this.#entrustAdopted(acquisition, outcome) : undefined;
     queue.joinIfIdle(acquisition);
-    return this.#handOut(acquisition, outcome);
+    return this.#handOut(acquisition, outcome, kept);
+  }
+
+  /** After a refusal, the lock stays with its token. */
+  async #entrustAdopted(acquisition: Acquisition, grant: Grant): Promise<LeaseControl> {
+    const { closing, thread } = this.#parts;
+    const kept = await thread.keep(grant, acquisition, "detach");
+    if (kept instanceof LeaseControl) return kept;
+    acquisition.call.signal?.throwIfAborted();
+    throw closing.aborted ? new LockerClosedError() : kept.error;
   }
 }

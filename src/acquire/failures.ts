@@ -51,7 +51,7 @@ export type AcquireFailure =
   | Denied
   /** The deadline came before the call's turn. */
   | { readonly kind: "queued"; readonly before: readonly Acquisition[]; readonly attempts: 0 }
-  /** The caller's signal aborted (`error` is its reason), the locker closed, or the local queue was full. */
+  /** The caller's signal aborted (`error` is its reason), the locker closed, the local queue was full, or the thread refused (H2). */
   | { readonly kind: "given-up"; readonly error: unknown };
 
 /** How long an error waits for late votes, on top of two round trips. */
@@ -77,8 +77,11 @@ export class Failures {
   async error(failure: AcquireFailure, call: AcquireCall): Promise<unknown> {
     if (failure.kind === "given-up") {
       const { error } = failure;
-      const isOurs = error instanceof LockerClosedError || error instanceof QueueFullError;
-      this.#emit(call, isOurs ? error.code : "ABORTED", 0, []);
+      const isOurs =
+        error instanceof LockerClosedError ||
+        error instanceof QueueFullError ||
+        error instanceof QuorumUnreachableError;
+      this.#emit(call, isOurs ? error.code : "ABORTED", 0, isOurs && "nodes" in error ? error.nodes : []);
       return error;
     }
     if (failure.kind === "denied") await this.#awaitStragglers(failure.denial);

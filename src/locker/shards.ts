@@ -186,9 +186,9 @@ export class Shards {
 
   /** The thread's start doesn't count towards `waitMs`, like the first connections. */
   async #withThread<T>(call: AcquireCall, shard: Shard, make: (call: AcquireCall) => Promise<T>): Promise<T> {
-    const { clock, thread } = this.#context;
+    const { clock, closing, thread } = this.#context;
     const askedAt = clock.coarseNow();
-    await thread.ready();
+    await within(clock, Infinity, thread.ready(), [call.signal, closing]);
     const later = { ...call, began: call.began + (clock.coarseNow() - askedAt) };
     return this.#whenOpen(later, shard, () => make(later));
   }

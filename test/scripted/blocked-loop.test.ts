@@ -1,20 +1,20 @@
 /** H2–H4: with `maxBlockMs`, a thread renews a lease while the event loop is blocked. */
 import * as fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 
 import type { HostOptions } from "../../lab/sim/simulation.ts";
-import type { HoldfastEvent, Lease, LeaseLostError } from "../../src/index.ts";
+import type { HoldfastEvent, Lease, LeaseLostError, Locker } from "../../src/index.ts";
 import { KEY, Site } from "./support/site.ts";
 import { startWithThread } from "./support/threads.ts";
 
 const TTL_MS = 10_000;
 const BLOCKS = { maxBlockMs: 20_000 };
 
-async function scene(nodes = 3, more: HostOptions = {}) {
+async function scene(nodes = 3, more: HostOptions = {}, threadsHost = "alice") {
   const options = { mode: nodes === 1 ? "single" : "quorum", ...more } as const;
   const site = new Site(nodes, options);
   const rival = await site.open("rival", { observer: undefined });
-  const alice = startWithThread(site.simulation, "alice", options);
+  const alice = startWithThread(site.simulation, "alice", options, threadsHost);
   const { simulation } = site;
   /** Resolves to the time at which the rival has got the key. */
   const rivalsTurn = () => site.ask(rival, { waitMs: Infinity }).then(() => simulation.clock.now());
@@ -97,13 +97,115 @@ test("a blocked holder learns at once that its lock is gone", async () => {
   expect([lease.isHeld(), lossOf(lease)?.lossCause]).toEqual([false, "gone"]);
 });
 
-test("H2: a failed adoption releases nothing, since the main thread may not have heard of it", async () => {
-  const { simulation, alice, rival } = await scene();
-  const flush = () => simulation.servers.slice(0, 2).forEach((server) => server.flush());
-  const lease = await simulation.run(alice.locker.acquire(KEY, BLOCKS).finally(flush));
-  await alice.block(3_000);
-  expect(lossOf(lease)?.lossCause).toBe("gone");
-  expect(JSON.stringify(await simulation.run(rival.locker.inspect(KEY)))).toContain(lease.holder);
+const WAYS: Record<string, (locker: Locker, body: () => void) => Promise<unknown>> = {
+  using: (locker, body) => locker.using(KEY, BLOCKS, body),
+  tryUsing: (locker, body) => locker.tryUsing(KEY, BLOCKS, body),
+  acquire: (locker, body) => locker.acquire(KEY, BLOCKS).then((lease) => (body(), lease.release())),
+  tryAcquire: (locker, body) =>
+    locker.tryAcquire(KEY, BLOCKS).then((lease) => lease && (body(), lease.release())),
+  oncePer: (locker, body) => locker.oncePer("day", KEY, BLOCKS, body),
+  lead: (locker, body) => locker.lead(KEY, BLOCKS, body),
+  "a permit": (locker, body) => locker.semaphore(KEY, { permits: 1 }).using(BLOCKS, body),
+  "two permits": (locker, body) =>
+    locker.semaphore(KEY, { permits: 2 }).using({ ...BLOCKS, permits: 2 }, body),
+};
+
+describe("H2: no lease before the thread has extended its lock", () => {
+  test.each(Object.entries(WAYS))(
+    "%s is refused while the thread is cut off, and keeps no lock",
+    async (_, call) => {
+      const { site, simulation, alice, rival } = await scene(3, {}, "alice's thread");
+      const body = vi.fn<() => void>();
+      await simulation.run(alice.locker.using("first", BLOCKS, () => {}));
+      site.cut("alice's thread", ...simulation.servers);
+      await expect(simulation.run(call(alice.locker, body))).rejects.toThrow(
+        /thread for maxBlockMs.*QUORUM_UNREACHABLE/s,
+      );
+      expect(body).not.toHaveBeenCalled();
+      const { locker } = rival;
+      const locks = await simulation.run(
+        Promise.all([locker.inspect(KEY), locker.semaphore(KEY, { permits: 2 }).inspect()]),
+      );
+      expect(locks).toMatchObject([{ state: "free" }, { free: 2 }]);
+      site.heal("alice's thread", ...simulation.servers);
+      await simulation.pass(2 * TTL_MS);
+      await simulation.run(call(alice.locker, body));
+      expect(body).toHaveBeenCalledOnce();
+    },
+  );
+
+  test("a quorum is enough for the thread", async () => {
+    const { site, simulation, alice, take } = await scene(3, {}, "alice's thread");
+    site.cut("alice's thread", ...simulation.servers.slice(0, 1));
+    const lease = await take();
+    await alice.block(15_000);
+    expect(lease.isHeld()).toBe(true);
+  });
+
+  test("a refused adopt leaves the lock to its token", async () => {
+    const { site, simulation, alice, rival } = await scene(3, {}, "alice's thread");
+    const token = await simulation.run(rival.locker.acquire(KEY).then((lease) => lease.detach()));
+    site.cut("alice's thread", ...simulation.servers);
+    await expect(simulation.run(alice.locker.adopt(token, BLOCKS))).rejects.toThrow(/thread for maxBlockMs/);
+    expect((await simulation.run(rival.locker.adopt(token))).fence).toBe(token.fence);
+  });
+
+  test.each(["signal", "close"])(
+    "%s ends the wait, and the thread keeps nothing that it gets later",
+    async (end) => {
+      const { simulation, alice, rival } = await scene();
+      await simulation.run(alice.locker.using("first", BLOCKS, () => {}));
+      alice.thread.stop(1_000);
+      const stop = new AbortController();
+      const call = alice.locker.acquire(KEY, { ...BLOCKS, signal: stop.signal }).catch(String);
+      await simulation.pass(100);
+      if (end === "signal") stop.abort("stopped");
+      else void alice.locker.close();
+      const endedAt = simulation.clock.now();
+      expect(await simulation.run(call)).toMatch(end === "signal" ? "stopped" : "LOCKER_CLOSED");
+      expect(simulation.clock.now() - endedAt).toBeLessThan(100);
+      await simulation.pass(2_000);
+      expect(await simulation.run(rival.locker.inspect(KEY))).toMatchObject({ state: "free" });
+    },
+  );
+
+  test.each(["lose the lock", "are away"])(
+    "a call goes on if the servers %s just after its grant",
+    async (fault) => {
+      const { site, simulation, alice } = await scene();
+      await simulation.run(alice.locker.using("first", BLOCKS, () => {}));
+      alice.thread.stop(200);
+      const led = alice.locker.lead(KEY, BLOCKS, ({ lease }) => lease.verify());
+      await simulation.pass(100);
+      if (fault === "are away") site.cut("alice", ...simulation.servers);
+      else for (const server of simulation.servers) server.flush();
+      await simulation.pass(3 * TTL_MS);
+      site.heal("alice", ...simulation.servers);
+      expect(await simulation.run(led)).toBe("held");
+    },
+  );
+
+  test("a call succeeds if its thread is the last to reconnect after a long outage", async () => {
+    const { site, simulation, alice } = await scene(1, {}, "alice's thread");
+    await simulation.run(alice.locker.using("first", BLOCKS, () => {}));
+    site.cut("alice's thread", ...simulation.servers);
+    await expect(simulation.run(alice.locker.acquire(KEY, BLOCKS))).rejects.toThrow(/thread for maxBlockMs/);
+    await simulation.pass(3 * TTL_MS);
+    const work = alice.locker.using(KEY, BLOCKS, (lease) => lease.verify());
+    await simulation.pass(100);
+    site.heal("alice's thread", ...simulation.servers);
+    expect(await simulation.run(work)).toBe("held");
+  });
+
+  test("a block between the grant and the lease costs nothing", async () => {
+    const { simulation, alice } = await scene();
+    await simulation.run(alice.locker.using("first", BLOCKS, () => {}));
+    alice.thread.stop(200);
+    const work = alice.locker.using(KEY, BLOCKS, (lease) => lease.verify());
+    await simulation.pass(100);
+    await alice.block(15_000);
+    expect(await simulation.run(work)).toBe("held");
+  });
 });
 
 test("an outage in a block is blamed on the servers", async () => {

@@ -3,13 +3,20 @@
  * Trusted: the kernel relies on this file to give each report to its own lease (spec/audit.md).
  */
 import type { Instant, Timer } from "../../clock/clock.ts";
+import { Latch, sleep } from "../../clock/latch.ts";
 import { leadAfter, otherInstant } from "../../clock/other-clock.ts";
-import { QuorumUnreachableError } from "../../errors.ts";
+import { afterRunning } from "../../clock/running-time.ts";
+import { LeaseLostError, QuorumUnreachableError } from "../../errors.ts";
 import type { HoldfastEvent, Observer } from "../../events.ts";
+import type { Lease } from "../../lease/lease.ts";
 import { IN_USE } from "../../lease/terms.ts";
+import { votersOf } from "../../node/fleet.ts";
+import { retryMs } from "../../node/patience.ts";
+import { reportsOfStates } from "../../quorum/report.ts";
+import { messageOf } from "../../support/text.ts";
 import { type Locker, partsIn } from "../locker.ts";
 import { KeptLease } from "./kept-lease.ts";
-import { type FromThread, type Keep, PULSE_MS, type ToThread } from "./messages.ts";
+import { type FromThread, type Keep, PULSE_MS, type Reply, type ToThread } from "./messages.ts";
 
 /** A longer time between two looks means that this thread stood still too, which is no fault of the main thread. */
 const LOOK_MS_MAX = 4 * PULSE_MS;
@@ -40,7 +47,12 @@ export class Keeper {
 
   on(message: ToThread): void {
     if (message.type === "pulse") return this.#onPulse(message.now);
-    if (message.type === "keep") return this.#keep(message);
+    if (message.type === "keep") return void this.#keep(message);
+    if (message.type === "open")
+      return this.#reply(
+        message.id,
+        Promise.all(partsIn(this.#locker).shards.all.map((shard) => shard.opened())),
+      );
     if (message.type === "close")
       return this.#reply(message.id, this.#locker.close({ withinMs: message.withinMs }));
     const { id, lease, request } = message;
@@ -50,14 +62,11 @@ export class Keeper {
     this.#reply(id, isLast ? served.finally(() => this.#forget(lease)) : served);
   }
 
-  #keep({ lease, token, options, maxBlockMs, isHeard }: Keep): void {
-    this.#isHeard = isHeard;
+  async #keep(keep: Keep): Promise<void> {
+    const { id: lease, token, maxBlockMs, nodeKeys, withinMs } = keep;
+    this.#isHeard = keep.isHeard;
     const kept = new KeptLease(
-      this.#locker.adopt(Object.assign(token, { [IN_USE]: true }), {
-        ...options,
-        autoExtend: true,
-        minValidityMs: 0,
-      }),
+      (signal) => this.#adopt(keep, signal),
       maxBlockMs,
       (instant) => this.#onMainClock(instant),
       (standing) => this.#post({ type: "standing", lease, standing }),
@@ -67,6 +76,35 @@ export class Keeper {
     this.#names.set(lease, name);
     this.#named.set(name, (this.#named.get(name) ?? new Set()).add(kept));
     if (this.#nextLook === undefined) this.#look();
+    const timeout = new Latch(partsIn(this.#locker).clock, withinMs, [], afterRunning);
+    const refusal = await Promise.race([
+      kept.adopted.catch((error: unknown) => this.#refusal(nodeKeys, error)),
+      timeout.settled.then(() => this.#refusal(nodeKeys)),
+    ]);
+    timeout.settle();
+    this.#post({ type: "reply", id: lease, ...refusal });
+  }
+
+  /** `adopt` fails at once in an old outage, although the main thread has just seen its end and the next dial will too. */
+  async #adopt({ token, options }: Keep, signal: AbortSignal): Promise<Lease> {
+    const inUse = { ...token, [IN_USE]: true };
+    for (let repeats = 0; ; repeats++) {
+      try {
+        return await this.#locker.adopt(inUse, { ...options, autoExtend: true, signal });
+      } catch (error) {
+        if (!(error instanceof QuorumUnreachableError)) throw error;
+      }
+      await sleep(partsIn(this.#locker).clock, retryMs(repeats), [signal]);
+    }
+  }
+
+  /** A round that could ask no node names no cause, but the state of the connections does. */
+  #refusal(nodeKeys: readonly string[], error?: unknown): Pick<Reply, "nodes" | "why"> {
+    if (error instanceof LeaseLostError)
+      return { nodes: error.nodes, why: "its servers don't have the lock" };
+    const { fleet } = partsIn(this.#locker).shards.of(nodeKeys);
+    const nodes = reportsOfStates(votersOf(fleet, nodeKeys).state());
+    return { nodes, why: error === undefined ? undefined : messageOf(error) };
   }
 
   #forget(lease: number): void {

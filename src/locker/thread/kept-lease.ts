@@ -3,23 +3,23 @@
  * Trusted: the kernel relies on this file to report the lease's own validity and loss (spec/audit.md).
  */
 import type { Instant } from "../../clock/clock.ts";
-import { LeaseLostError } from "../../errors.ts";
 import type { LeaseControl } from "../../lease/lease-control.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
-import { messageOf } from "../../support/text.ts";
 import { PULSE_MS, type Request, type Standing } from "./messages.ts";
 
 export class KeptLease {
+  /** Resolves after the first report, or rejects with the error of the adoption. */
+  readonly adopted: Promise<void>;
   readonly #maxBlockMs: number;
   readonly #report: (standing: Partial<Standing>) => void;
   readonly #onMainClock: (instant: Instant) => Instant;
-  readonly #adopted: Promise<void>;
+  readonly #abandoned = new AbortController();
   /** Undefined until the adoption, and if that has failed. */
   #control: LeaseControl | undefined;
   #hasFailed = false;
 
   constructor(
-    adoption: Promise<Lease>,
+    adopt: (signal: AbortSignal) => Promise<Lease>,
     maxBlockMs: number,
     onMainClock: (instant: Instant) => Instant,
     report: (standing: Partial<Standing>) => void,
@@ -27,14 +27,14 @@ export class KeptLease {
     this.#maxBlockMs = maxBlockMs;
     this.#onMainClock = onMainClock;
     this.#report = report;
-    this.#adopted = adoption.then(
+    this.adopted = adopt(this.#abandoned.signal).then(
       (lease) => {
         this.#control = controlOf(lease);
         this.report();
       },
       (error: unknown) => {
         this.#hasFailed = true;
-        report(failedAdoption(error));
+        throw error;
       },
     );
   }
@@ -78,8 +78,12 @@ export class KeptLease {
     });
   }
 
+  /** A request before the adoption can only be that of a call that was refused or has given up. */
   async serve(request: Request): Promise<unknown> {
-    if (this.#control === undefined) await this.#adopted;
+    if (this.#control === undefined) {
+      this.#abandoned.abort();
+      await this.adopted;
+    }
     if (this.#control === undefined) throw new Error("the lease was never adopted");
     try {
       return await serve(this.#control, request);
@@ -106,14 +110,6 @@ function serve(control: LeaseControl, request: Request): unknown {
     case "detach":
       return lease[request.op]();
   }
-}
-
-/** Unless the lock is gone, the validity of its grant still stands. */
-function failedAdoption(error: unknown): Partial<Standing> {
-  if (error instanceof LeaseLostError)
-    return { loss: { cause: "gone", isWarning: false }, explanation: { nodes: error.nodes } };
-  const what = `lost: the thread for maxBlockMs could not take it over (${messageOf(error)})`;
-  return { loss: { cause: "expired", isWarning: true }, explanation: { nodes: [], what } };
 }
 
 function hung(maxBlockMs: number): Standing["explanation"] {

@@ -23,18 +23,24 @@ export type Request =
   | { readonly op: "lose"; readonly loss: Loss }
   | { readonly op: "confirm" | "refresh" | "downgrade" | "detach" };
 
+/** Its reply says whether the thread has extended the lock. */
 export interface Keep {
   readonly type: "keep";
-  readonly lease: number;
+  /** Of the reply, and from then on of the lease. */
+  readonly id: number;
   readonly token: LeaseToken;
-  readonly options: Pick<AcquireOptions, "maxHoldMs" | "holdAtLeastMs" | "lockDelayMs" | "note">;
+  readonly options: Pick<AcquireOptions, "maxHoldMs" | "holdAtLeastMs" | "lockDelayMs" | "minValidityMs">;
   readonly maxBlockMs: number;
+  readonly nodeKeys: readonly string[];
+  /** The time that the thread has for its reply. */
+  readonly withinMs: number;
   /** Whether the locker has an observer. */
   readonly isHeard: boolean;
 }
 
 export type ToThread =
   | Keep
+  | { readonly type: "open"; readonly id: number }
   | { readonly type: "pulse"; readonly now: Instant }
   | { readonly type: "request"; readonly lease: number; readonly id: number; readonly request: Request }
   | { readonly type: "close"; readonly id: number; readonly withinMs: number };
@@ -55,6 +61,8 @@ export interface Reply {
   readonly value?: unknown;
   /** Set if the request has failed. */
   readonly nodes?: readonly NodeReport[];
+  /** The reason for a failure that the nodes don't explain. */
+  readonly why?: string | undefined;
 }
 
 export type FromThread =
@@ -64,7 +72,7 @@ export type FromThread =
 
 /** A locker's end of its channel to the thread. */
 export interface ThreadPort {
-  /** Call before each lock. Passes on the clients' present options, and throws if a thread can't have them. */
+  /** Call before each lock. Passes on the present options of the clients and the process, and throws if a thread can't have them. */
   prepare(): void;
   post(message: ToThread): void;
   /** The next message, without waiting for the event loop. */

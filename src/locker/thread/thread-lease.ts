@@ -21,21 +21,12 @@ export class ThreadLease extends LeaseControl {
   readonly #id: number;
   #standing: Partial<Standing> = {};
 
-  constructor(grant: Grant, acquisition: Acquisition, link: ThreadLink) {
+  constructor(grant: Grant, acquisition: Acquisition, link: ThreadLink, id: number) {
     super(grant, acquisition);
     this.#link = link;
     this.#acquisition = acquisition;
+    this.#id = id;
     this.lock.entrust();
-    const {
-      askedTtlMs = this.lock.ttlMs,
-      maxBlockMs,
-      maxHoldMs,
-      holdAtLeastMs,
-      lockDelayMs,
-      note,
-    } = acquisition.call;
-    const options = { maxHoldMs, holdAtLeastMs, lockDelayMs, note };
-    this.#id = link.add(this, { token: this.token(askedTtlMs), options, maxBlockMs });
   }
 
   /** Takes a report of the thread. A check may be in progress, so what follows from it comes later. */

@@ -2,12 +2,15 @@
  * A locker's side of the thread that renews its leases with `maxBlockMs` (H2). It starts at the first such call.
  * Trusted: the kernel relies on this file to give each report to its own lease (spec/audit.md).
  */
-import type { Acquisition, LeaseThread } from "../../acquire/acquirer.ts";
+import type { Acquisition, LeaseThread, Refusal } from "../../acquire/acquirer.ts";
 import { type Clock, nextMicrotask } from "../../clock/clock.ts";
-import { sleep } from "../../clock/latch.ts";
+import { hasAborted, sleep, within } from "../../clock/latch.ts";
+import { QuorumUnreachableError } from "../../errors.ts";
 import type { Events } from "../../events.ts";
+import { contactMsOf } from "../../node/patience.ts";
 import type { Grant } from "../../quorum/held-lock.ts";
 import { outside } from "../../support/callbacks.ts";
+import { quoted } from "../../support/text.ts";
 import {
   type FromThread,
   type Keep,
@@ -20,7 +23,7 @@ import {
 import { ThreadLease } from "./thread-lease.ts";
 
 /** What a request gets that no thread will serve. */
-const NO_REPLY: Omit<Reply, "id"> = { type: "reply", nodes: [] };
+const NO_REPLY: Omit<Reply, "id"> = { type: "reply", nodes: [], why: "it has ended" };
 
 export class ThreadLink implements LeaseThread {
   readonly #start: () => Promise<ThreadPort>;
@@ -28,8 +31,11 @@ export class ThreadLink implements LeaseThread {
   readonly #events: Events;
   /** Those that may still hear from the thread. */
   readonly #leases = new Map<number, ThreadLease>();
+  /** The last report on each lock that has no lease yet. */
+  readonly #offered = new Map<number, Partial<Standing>>();
   readonly #replies = new Map<number, (reply: Omit<Reply, "id">) => void>();
   #starting: Promise<ThreadPort> | undefined;
+  #opened: Promise<unknown> | undefined;
   #port: ThreadPort | undefined;
   #isPulsePlanned = false;
   #isTurnWatched = false;
@@ -42,23 +48,58 @@ export class ThreadLink implements LeaseThread {
     this.#events = events;
   }
 
-  /** Rejects with `ConfigError` if no thread can renew this locker's leases. */
+  /** Waits for the thread's first connections. Rejects with `ConfigError` if no thread can renew this locker's leases. */
   async ready(): Promise<void> {
     (await (this.#starting ??= outside(() => this.#connect()))).prepare();
+    if (this.#port !== undefined)
+      await (this.#opened ??= this.#send((id) => this.#port?.post({ type: "open", id })));
   }
 
-  keep(grant: Grant, acquisition: Acquisition): ThreadLease {
-    return new ThreadLease(grant, acquisition, this);
-  }
-
-  /** Returns the lease's number. */
-  add(lease: ThreadLease, terms: Omit<Keep, "type" | "lease" | "isHeard">): number {
+  async keep(
+    grant: Grant,
+    acquisition: Acquisition,
+    otherwise: "release" | "detach",
+  ): Promise<ThreadLease | Refusal> {
+    const { call, home } = acquisition;
+    const ends = [call.signal, home.closing];
+    try {
+      // The thread may have ended while the call waited.
+      if (this.#opened === undefined) await within(this.#clock, Infinity, this.ready(), ends);
+    } catch (error) {
+      return { error };
+    }
     const id = ++this.#lastId;
-    this.#leases.set(id, lease);
+    const keep = { type: "keep", id, ...termsOf(grant, acquisition), isHeard: this.#events.isHeard } as const;
+    this.#offered.set(id, {});
     this.#sendPulse();
-    this.#port?.post({ type: "keep", lease: id, ...terms, isHeard: this.#events.isHeard });
-    if (this.#port === undefined) lease.note(ended("it was not running at the grant"));
-    return id;
+    const reply = await within(
+      this.#clock,
+      Infinity,
+      this.#send(() => this.#port?.post(keep), id),
+      ends,
+    );
+    const standing = this.#offered.get(id);
+    this.#offered.delete(id);
+    const { nodes, why } = standing === undefined ? NO_REPLY : (reply ?? NO_REPLY);
+    if (standing !== undefined && nodes === undefined && !hasAborted(ends)) {
+      const lease = new ThreadLease(grant, acquisition, this, id);
+      this.#leases.set(id, lease);
+      lease.note(standing);
+      this.#sendPulse();
+      return lease;
+    }
+    void this.ask(
+      id,
+      otherwise === "detach" ? { op: "detach" } : { op: "release", work: "unused", doneForMs: undefined },
+    );
+    const what = `the thread for maxBlockMs, which has its own connections, could not extend ${quoted(call.keys)}`;
+    return {
+      error: new QuorumUnreachableError(
+        why === undefined ? what : `${what} (${why})`,
+        home.quorum,
+        nodes ?? [],
+      ),
+    };
   }
 
   remove(lease: number): void {
@@ -104,17 +145,20 @@ export class ThreadLink implements LeaseThread {
     }
   }
 
-  #send(post: (id: number) => void): Promise<Omit<Reply, "id">> {
+  #send(post: (id: number) => void, id: number = ++this.#lastId): Promise<Omit<Reply, "id">> {
     if (this.#port === undefined) return Promise.resolve(NO_REPLY);
     this.#port.hold(true);
     return new Promise((resolve) => {
-      this.#replies.set(++this.#lastId, resolve);
-      post(this.#lastId);
+      this.#replies.set(id, resolve);
+      post(id);
     });
   }
 
   #on(message: FromThread): void {
-    if (message.type === "standing") return this.#leases.get(message.lease)?.note(message.standing);
+    if (message.type === "standing") {
+      if (this.#offered.has(message.lease)) this.#offered.set(message.lease, message.standing);
+      return this.#leases.get(message.lease)?.note(message.standing);
+    }
     if (message.type === "event") return nextMicrotask(() => this.#events.emit(() => message.event));
     this.#replies.get(message.id)?.(message);
     this.#replies.delete(message.id);
@@ -153,12 +197,35 @@ export class ThreadLink implements LeaseThread {
 
   /** The validity that was last reported still stands. The next call starts another thread. */
   #onEnd(why: string): void {
-    this.#port = this.#starting = undefined;
+    this.#port = this.#starting = this.#opened = undefined;
     for (const lease of this.#leases.values()) lease.note(ended(why));
     for (const resolve of this.#replies.values()) resolve(NO_REPLY);
     this.#leases.clear();
+    this.#offered.clear();
     this.#replies.clear();
   }
+}
+
+function termsOf({ lock }: Grant, { call, home }: Acquisition): Omit<Keep, "type" | "id" | "isHeard"> {
+  const { holder, fence, nodeKeys, sharedKeys } = lock;
+  const { keys, askedTtlMs = lock.ttlMs, maxBlockMs, maxHoldMs, holdAtLeastMs, lockDelayMs } = call;
+  const shared = keys.filter((_, index) => sharedKeys?.includes(call.nodeKeys[index] ?? ""));
+  const token = {
+    keys,
+    holder,
+    fence,
+    proposal: Math.max(lock.largestProposal, lock.provenFence),
+    ttlMs: askedTtlMs,
+  };
+  const minValidityMs = Math.max(0, call.minValidityMs - call.reserveMs);
+  return {
+    token: shared.length > 0 ? { ...token, shared } : token,
+    options: { maxHoldMs, holdAtLeastMs, lockDelayMs, minValidityMs },
+    maxBlockMs,
+    nodeKeys,
+    // The other half is for the main thread, to see whether its own connections fare better.
+    withinMs: Math.min(contactMsOf(home.settings), (lock.validUntil - home.clock.now()) / 2),
+  };
 }
 
 function ended(why: string): Partial<Standing> {

@@ -4,10 +4,16 @@ import type { HostOptions, Simulation } from "../../../lab/sim/simulation.ts";
 import { Keeper } from "../../../src/locker/thread/keeper.ts";
 import type { FromThread, ThreadPort } from "../../../src/locker/thread/messages.ts";
 
-export function startWithThread(simulation: Simulation, name: string, options: HostOptions) {
+/** With a `threadsHost` of its own, the thread can be cut off alone. */
+export function startWithThread(
+  simulation: Simulation,
+  name: string,
+  options: HostOptions,
+  threadsHost: string = name,
+) {
   const main = simulation.startHost(name);
   // The same name and time would draw the same random numbers.
-  const thread = simulation.startHost(name, 1, "thread");
+  const thread = simulation.startHost(threadsHost, 1, "thread");
   let end = (_why: string): void => {};
   const later = (process: SimProcess, run: () => void) =>
     simulation.clock.at(simulation.clock.now(), () => process.deliver(run));
