@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import Redlock, { ExecutionError } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
-import { fleetsFor, startServers } from "../harness/fleet.ts";
+import { fleetsFor, startServers, untilAllGrant } from "../harness/fleet.ts";
 
 const require = createRequire(import.meta.url);
 const { default: Redlock5 } = require("redlock") as { default: typeof Redlock };
@@ -55,6 +55,7 @@ test.each([
     const { nodes } = await servers(size);
     const clients = await connected(nodes, options);
     const callsOf = async (redlock: Redlock, name: string) => {
+      await untilAllGrant(redlock);
       const lock = await redlock.acquire([name], HOUR);
       return [
         () => redlock.acquire(["a"], HOUR),
