@@ -21,6 +21,7 @@ delete process.env["NODE_EXTRA_CA_CERTS"];
 const FOLDERS = {
   contract: ["test/contract"],
   integration: ["test/integration"],
+  internals: ["test/internals"],
   releases: ["test/releases", "test/stored"],
   chaos: ["test/chaos"],
   tools: ["test/tools", "test/judge"],
