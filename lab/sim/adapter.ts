@@ -111,7 +111,7 @@ class SimSession implements Session, ServerSide {
   }
 
   send([command = "", ...args]: readonly string[]): Promise<unknown> {
-    return this.#ask((server) => server.execute(command, args));
+    return this.#ask((server) => server.execute(command, args, this.#place.process.name));
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {

@@ -36,7 +36,7 @@ export class SimSentinel extends SimServer {
     this.publish("+switch-master", `${PRIMARY_NAME} ${primary.name} ${PORT}`);
   }
 
-  override execute(command: string, args: readonly (string | number)[]): Reply {
+  override execute(command: string, args: readonly (string | number)[], client?: string): Reply {
     if (command !== "SENTINEL") return { error: `ERR unknown command '${command}'` };
     return { value: this.#reply(String(args[0])) };
   }

@@ -78,6 +78,17 @@ class Facts implements ServerFacts {
 /** A reply as a client library returns it; an error has the server's text. */
 export type Reply = { readonly value: unknown } | { readonly error: string };
 
+/** A command that a server has executed, as MONITOR would show it, with its reply. */
+export interface ObservedCommand {
+  /** The name of the process that sent it. */
+  readonly client: string;
+  /** The command and its arguments. */
+  readonly words: readonly string[];
+  /** The commands that its script ran, in order, with their names in upper case. */
+  readonly calls: readonly (readonly string[])[];
+  readonly reply: Reply;
+}
+
 /** @internal A client's connection, as its server sees it. */
 export interface ServerSide {
   /** When the last message passed, in either direction. */
@@ -99,6 +110,8 @@ export interface ClusterRole {
 export class SimServer {
   readonly name: string;
   state: ServerState = "up";
+  /** Called after each command, before its reply is sent. */
+  onCommand: ((command: ObservedCommand) => void) | undefined;
   /** Called with every request of a script, right after its execution. */
   executed: (execution: Execution) => void = UNOBSERVED;
   /** @internal G6: called when a client begins a new incarnation, because it heard from another one `agoMs` ago. */
@@ -208,6 +221,11 @@ export class SimServer {
   /** How far the server's wall clock is ahead of the true time, in ms. */
   get skewMs(): number {
     return this.nowUs() / 1_000 - EPOCH_MS - this.#clock.now();
+  }
+
+  /** The value of a key, if it is a string. Looking changes nothing. */
+  get(key: string): string | undefined {
+    return this.#data.textOf(key, this.nowUs());
   }
 
   /** The holder of the key on this server now. */
@@ -427,7 +445,15 @@ export class SimServer {
     }
   }
 
-  execute(command: string, args: readonly (string | number)[]): Reply {
+  /** Executes a command at once, whatever the server's state. */
+  execute(command: string, args: readonly (string | number)[], client = ""): Reply {
+    const calls: (readonly string[])[] = [];
+    const reply = this.#execute(command, args, calls);
+    this.onCommand?.({ client, words: [command, ...args.map(String)], calls, reply });
+    return reply;
+  }
+
+  #execute(command: string, args: readonly (string | number)[], calls: (readonly string[])[]): Reply {
     switch (command) {
       case "TIME":
         return { value: [String(Math.floor(this.nowUs() / 1e6)), String(this.nowUs() % 1e6)] };
@@ -449,7 +475,7 @@ export class SimServer {
       case "SCRIPT":
         return { value: this.#askForScript(String(args[0]), String(args[1])) };
       default:
-        return this.#onKeys(command, args.map(String));
+        return this.#onKeys(command, args.map(String), calls);
     }
   }
 
@@ -468,13 +494,13 @@ export class SimServer {
     return sha;
   }
 
-  #onKeys(command: string, [first = "", ...words]: string[]): Reply {
+  #onKeys(command: string, [first = "", ...words]: string[], calls: (readonly string[])[]): Reply {
     const script = this.#scripts.get(command === "EVAL" ? this.#load(first) : first);
     if (command === "EVALSHA" && script === undefined)
       return { error: "NOSCRIPT No matching script. Please use EVAL." };
     const error = this.cluster?.refusalOf(script === undefined ? first : (words[1] ?? ""));
     if (error !== undefined) return { error };
-    const commands = new Commands(this.#data, this.#surroundings(), this.nowUs());
+    const commands = new Commands(this.#data, this.#surroundings(), this.nowUs(), calls);
     const value =
       script === undefined
         ? commands.run([command, first, ...words])

@@ -35,10 +35,12 @@ export class Commands {
   readonly #server: Surroundings;
   readonly #nowUs: number;
   readonly #nowMs: number;
+  readonly #calls: Words[];
   /** At maxmemory, Redis rejects a write only if it is the script's first. */
   #hasWritten = false;
 
-  constructor(data: Keyspace, server: Surroundings, nowUs: number) {
+  constructor(data: Keyspace, server: Surroundings, nowUs: number, calls: Words[] = []) {
+    this.#calls = calls;
     this.#data = data;
     this.#server = server;
     this.#nowUs = nowUs;
@@ -48,7 +50,10 @@ export class Commands {
   /** `words` are those of EVAL after the script: the number of keys, the keys and the arguments. */
   evaluate(script: string, words: Words): Value {
     const end = 1 + Number(words[0]);
-    return runScript(script, words.slice(1, end), words.slice(end), (command) => this.run(command));
+    return runScript(script, words.slice(1, end), words.slice(end), (command) => {
+      this.#calls.push(command);
+      return this.run(command);
+    });
   }
 
   run(words: Words): Value {
