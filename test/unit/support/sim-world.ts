@@ -1,53 +1,30 @@
-/** Simulated clients and servers on a virtual clock, with a constant network delay, for tests of waiting. */
-import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
+/** The world of the scripted tests, with a count of what its servers were asked. */
+import type { SimLockerOptions } from "../../../lab/sim/index.ts";
+import { world as plainWorld, type World as PlainWorld } from "../../scripted/support/sim-world.ts";
 
-export const TTL_MS = 2_000;
-export const ONE_WAY_MS = 0.2;
-export const ROUND_TRIP_MS = 2 * ONE_WAY_MS;
-export const NODE_TIMEOUT_MS = TTL_MS / 20;
+export {
+  client,
+  NODE_TIMEOUT_MS,
+  ONE_WAY_MS,
+  reasonOf,
+  ROUND_TRIP_MS,
+  timed,
+  TTL_MS,
+} from "../../scripted/support/sim-world.ts";
 
-export interface World {
-  readonly simulation: Simulation;
-  readonly clients: readonly Client[];
+export interface World extends PlainWorld {
   /** Counts the requests that the servers executed, by operation and outcome. */
   readonly votes: Map<string, number>;
-  now(): number;
 }
 
-/** Starts a ready client for each of the space-separated names. */
 export async function world(names: string, options: SimLockerOptions = {}, nodes = 5): Promise<World> {
-  const simulation = new Simulation({ seed: names, nodes });
-  simulation.network.weather = { delayMsMin: ONE_WAY_MS, delayMsMax: ONE_WAY_MS, stormChance: 0, stormMs: 0 };
-  const clients = names.split(" ").map((name) => simulation.start(name, { ttlMs: TTL_MS, ...options }));
-  const [first] = clients;
-  if (first !== undefined) await simulation.run(first.locker.init());
-  await simulation.run(Promise.all(clients.map(({ locker }) => locker.ready())));
+  const plain = await plainWorld(names, options, nodes);
   const votes = new Map<string, number>();
-  for (const server of simulation.servers) {
+  for (const server of plain.simulation.servers) {
     server.executed = ({ request, vote }) => {
       const word = `${request.op} ${vote.kind === "refused" ? vote.reason : vote.kind}`;
       votes.set(word, (votes.get(word) ?? 0) + 1);
     };
   }
-  return { simulation, clients, votes, now: () => simulation.clock.now() };
-}
-
-export function client({ clients }: World, index: number): Client {
-  const found = clients[index];
-  if (found === undefined) throw new RangeError(`there is no client ${index}`);
-  return found;
-}
-
-export async function timed<T>(simWorld: World, work: Promise<T>): Promise<{ value: T; tookMs: number }> {
-  const began = simWorld.now();
-  const value = await simWorld.simulation.run(work);
-  // To the ns: the difference of two floating-point instants can be 999.9999999999999.
-  return { value, tookMs: Math.round((simWorld.now() - began) * 1e6) / 1e6 };
-}
-
-export function reasonOf(work: Promise<unknown>): Promise<unknown> {
-  return work.then(
-    () => undefined,
-    (error: unknown) => error,
-  );
+  return { ...plain, votes };
 }

@@ -36,6 +36,17 @@ async function stateSoon(here: Here): Promise<string | undefined> {
 }
 
 describe("a simulated server", () => {
+  test("shows who sent each command, what its script ran, and the value of a key", async () => {
+    const { simulation, server, a } = await holding("observed");
+    const writers: string[] = [];
+    server.onCommand = ({ client, calls }) => {
+      if (calls.some(([name, key]) => name === "SET" && key === "j")) writers.push(client);
+    };
+    const lease = await simulation.run(a.locker.acquire("j"));
+    expect(writers).toEqual(["a"]);
+    expect(server.get("j")).toBe(lease.holder);
+  });
+
   test("a simulated server stays admitted and keeps its locks when only its replication ID changes", async () => {
     const here = await holding("attach");
     here.server.renewReplicationId();
