@@ -114,6 +114,9 @@ function touching(spans: readonly Span[], { from, to }: Span): Span[] {
     .filter((span) => span.to >= from);
 }
 
+/** A call that is granted this soon has not waited for a recovery. */
+const PROMPT_MS = 250;
+
 /**
  * From the healing until every client that asked for a lock has had one. A client that got none counts until the end of its
  * last call. NaN without a healing, or a call after it.
@@ -121,7 +124,14 @@ function touching(spans: readonly Span[], { from, to }: Span): Span[] {
 export function recoveryMs(history: History, end: number): number {
   const healedAt = eventsOf(history, "healed")[0]?.at ?? Infinity;
   const later = waitsOf(history, end).filter(({ to }) => to >= healedAt);
-  const times = [...groupedBy(later, ({ client }) => client).values()].map((own) => {
+  // Chaos confirms the recovery when the scenario ends, so a prompt grant to an idle client only shows the scenario's length.
+  const confirming = new Set(
+    eventsOf(history, "acquiring").flatMap(({ op, mustSucceed }) => (mustSucceed ? op : [])),
+  );
+  const hasAsked = (wait: Wait) =>
+    !confirming.has(wait.op) || wait.refusedWith !== undefined || lengthOf(wait) > PROMPT_MS;
+  const clients = [...groupedBy(later, ({ client }) => client).values()].filter((own) => own.some(hasAsked));
+  const times = clients.map((own) => {
     const granted = own.filter(({ refusedWith }) => refusedWith === undefined);
     const at =
       granted.length > 0 ? Math.min(...granted.map(({ to }) => to)) : Math.max(...own.map(({ to }) => to));

@@ -117,7 +117,7 @@ export function inTurns(turn: Turn, history: { readonly locks: number }, terms: 
       done.abort();
       if (hasFailed || history.locks > before) return turns;
       throw new Error(
-        `${name} got no lock within ${Math.round(waitMs)} ms after everything was repaired${lastError}`,
+        `${name} got no lock for ${Math.round(waitMs)} ms after everything was repaired${lastError}`,
       );
     },
   };

@@ -5,7 +5,7 @@ import type { Outcome, Scenario } from "../definition/scenario.ts";
 
 export interface Progress {
   readonly scenario: Scenario;
-  /** The history up to the healing. */
+  /** The history before chaos confirms the recovery. */
   readonly history: History;
   /** When each step had happened. */
   readonly stepsAt: readonly number[];

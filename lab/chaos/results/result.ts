@@ -130,6 +130,6 @@ export interface Figures {
   readonly acquireMs: { readonly p50: number; readonly p99: number; readonly max: number };
   /** The longest time in which running clients waited for a key, or were refused it again and again, while it had no holder. */
   readonly unavailableMs: number;
-  /** From the healing to the last client's first lease, or to the end of its last call if it got none. */
+  /** From the last repair to the last client's first lease, or to the end of its last call if it got none. */
   readonly recoveryMs: number;
 }

@@ -94,7 +94,7 @@ export function summaryLines(sums: RunSummary): string[] {
     `leases ${sums.leases} of ${sums.acquires} acquires, ${sums.extensions} extensions, ${sums.losses} losses`,
     `overlap ${sums.overlapMs.toFixed(1)} ms${namesInParentheses(sums.overlaps)}`,
     `writes ${sums.writes}, ${sums.staleWrites} of them after a larger fence was granted: ${sums.staleWritesRefused} refused, ${sums.staleWrites - sums.staleWritesRefused} before it was used; ${sums.lostUpdates} unfenced updates lost`,
-    `least margin of a loss signal ${sums.leastSignalMarginMs?.toFixed(1) ?? "–"} ms, worst unavailability ${seconds(sums.worstUnavailableMs)}, longest recovery after healing ${seconds(sums.longestRecoveryMs)}`,
+    `least margin of a loss signal ${sums.leastSignalMarginMs?.toFixed(1) ?? "–"} ms, worst unavailability ${seconds(sums.worstUnavailableMs)}, longest recovery after the repair ${seconds(sums.longestRecoveryMs)}`,
     `${count} faults and repairs${count > 0 ? ": " : ""}${faults.map(([fault, times]) => `${fault} ${times}`).join(", ")}`,
   ];
 }

@@ -35,8 +35,8 @@ export interface Conduct {
   readonly begin?: (play: Play) => Promise<void>;
   /** The timeout for a cue. */
   readonly cueMs: (play: Play) => number;
-  /** Sees the subject recover after the healing, and ends its work. */
-  readonly finish: (play: Play, healedAt: number) => Promise<void>;
+  /** Sees that the subject still locks after `playedAt`, when the scenario is over and all is repaired, and ends its work. */
+  readonly finish: (play: Play, playedAt: number) => Promise<void>;
 }
 
 /** The least timeout for a cue. */
@@ -113,15 +113,15 @@ async function awaitApplication({ world, locks }: Play): Promise<void> {
 }
 
 /** An application may have no work left, so only a refusal shows that it has not recovered. */
-async function finishApplication(play: Play, healedAt: number): Promise<void> {
+async function finishApplication(play: Play, playedAt: number): Promise<void> {
   const { world, locks, findings, placed } = play;
   const ms = Math.round(recoveryMs(play, locks.longestMs));
   // After an error that needs an operator, a program may rightly wait for its restart.
   const remarks = placed.some(({ fault }) => needsOperator(fault)) ? findings.notes : findings.warnings;
-  if (await until(world, ms, () => locks.grantedAt > healedAt)) await world.sleep(USER_WORK_MS);
-  else if (locks.refusedAt > healedAt + ms / 2)
-    findings.failures.push(`no client got a lock within ${ms} ms after everything was repaired`);
-  else remarks.add("it took no lock after the repair, so its recovery was not tested");
+  if (await until(world, ms, () => locks.grantedAt > playedAt)) await world.sleep(USER_WORK_MS);
+  else if (locks.refusedAt > playedAt + ms / 2)
+    findings.failures.push(`no client got a lock for ${ms} ms after everything was repaired`);
+  else remarks.add(`it took no lock for ${ms} ms after the repair, so its recovery was not tested`);
   // A turn that waits for a lock without a limit never ends.
   await Promise.race([world.rest(), world.sleep(SHUTDOWN_MS)]);
 }

@@ -42,7 +42,10 @@ export class Steps implements Course {
   readonly #placed: { readonly fault: Fault; readonly from: number; to: number }[] = [];
   #pendingRepairs: Promise<void>[] = [];
   #startedAt: number;
-  #healedAt = Infinity;
+  /** When the last fault had been repaired, had passed, or had struck if it needs no repair. */
+  #healedAt: number | undefined;
+  /** When the steps and the work after them had ended. */
+  #playedAt = Infinity;
   /** In a Redis Cluster: the slot of the first lock that was caught. */
   #slot: number | undefined;
 
@@ -78,7 +81,7 @@ export class Steps implements Course {
     );
     await world.passed();
     await this.#heal();
-    await this.#conduct.finish(this.#play, this.#healedAt);
+    await this.#conduct.finish(this.#play, this.#playedAt);
   }
 
   #progress(history: History): Progress {
@@ -90,7 +93,7 @@ export class Steps implements Course {
     if (timeout !== undefined) findings.failures.push(timeout);
     correctGuesses(world.journal);
     const history = world.journal.history();
-    const course = this.#progress(history.filter(({ at }) => at < this.#healedAt));
+    const course = this.#progress(history.filter(({ at }) => at < this.#playedAt));
     const isStarved = this.#wasStarvedByChance(course);
     const played = { scenario: this.#scenario, history, faults: this.#placed, unplaced, isStarved };
     const {
@@ -123,7 +126,7 @@ export class Steps implements Course {
   /** Few locks are fair, so one client may get no turn by chance. */
   #wasStarvedByChance(course: Progress): boolean {
     if (this.#play.findings.failures.length > 0) return this.#cues.isUnlucky;
-    const free = longestFree(course.history, this.#healedAt);
+    const free = longestFree(course.history, this.#playedAt);
     const isStarved = free === undefined || free.to - free.from >= STARVED_MS;
     const unlucky = unmet(course, dependsOnFairness).length;
     return !isStarved && unlucky > 0 && unlucky === unmet(course).length;
@@ -265,9 +268,10 @@ export class Steps implements Course {
   }
 
   async #inflict(fault: Fault): Promise<void> {
-    const from = this.#world.now();
-    await this.#world.inflict(fault);
-    const now = this.#world.now();
+    const world = this.#world;
+    const [from, place] = [world.now(), world.journal.length];
+    await world.inflict(fault);
+    const now = world.now();
     const repaired = [...this.#activeFaults].filter(
       (other) => repairOf(other)?.do === fault.do && covers(fault, other),
     );
@@ -275,11 +279,29 @@ export class Steps implements Course {
       this.#activeFaults.delete(other);
       for (const placed of this.#placed) if (placed.fault === other) placed.to = now;
     }
+    this.#noteChange(fault, repaired, place);
     const lasts = repairOf(fault) !== undefined;
     if (lasts) this.#activeFaults.add(fault);
     if (repaired.length > 0 || REPAIRS.has(fault.do)) return;
     const ms = factsOf(fault).passes && "ms" in fault ? (fault.ms ?? 0) : 0;
     this.#placed.push({ fault, from, to: lasts ? Infinity : now + ms + INSTANT_FAULT_MS });
+  }
+
+  /** `place`: the length of the journal before the fault. */
+  #noteChange(fault: Fault, repaired: readonly Fault[], place: number): void {
+    const world = this.#world;
+    // A repair may find nothing left to do, as when a paused node was restarted meanwhile.
+    const isNeedless =
+      REPAIRS.has(fault.do) &&
+      repaired.every((other) => factsOf(other).condition !== undefined) &&
+      world.journal.countSince(place, ({ type }) => type === "condition") === 0;
+    if (!isNeedless) this.#healedAt = world.now();
+    // `play` awaits this too, and reports its rejection.
+    if (factsOf(fault).passes)
+      world.passed().then(
+        () => (this.#healedAt = world.now()),
+        () => {},
+      );
   }
 
   async #repairLater(fault: Fault, repair: Fault, ms: number): Promise<void> {
@@ -292,8 +314,8 @@ export class Steps implements Course {
       const repair = repairOf(fault);
       if (repair !== undefined && this.#activeFaults.has(fault)) await this.#inflict(repair);
     }
-    this.#healedAt = this.#world.now();
-    this.#world.journal.add({ at: this.#healedAt, type: "healed" });
+    this.#playedAt = this.#world.now();
+    if (this.#healedAt !== undefined) this.#world.journal.add({ at: this.#healedAt, type: "healed" });
   }
 }
 

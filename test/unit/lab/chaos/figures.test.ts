@@ -292,6 +292,19 @@ test("a client has recovered at its first lease, and one that never does counts 
   expect(figures(lucky).recoveryMs).toBeNaN();
 });
 
+test.for([
+  [5, 100],
+  [2_000, 10_900],
+])(
+  "chaos's own call for an idle client counts in the recovery only if it waits (%i ms)",
+  ([waitMs = 0, ms]) => {
+    const own = eventsOf({ from: 9_000, to: 9_000 + waitMs, heldUntil: 20_000 }, 7).map((event) =>
+      event.type === "acquiring" ? { ...event, mustSucceed: true } : event,
+    );
+    expect(figures([{ from: 0, to: 200, heldUntil: 201 }], [healed(100), ...own]).recoveryMs).toBe(ms);
+  },
+);
+
 test("a pause or a clock jump excuses a late signal only for the lease that it met", () => {
   const calls = [0, 1_000].map((from) => ({
     client: "c",
