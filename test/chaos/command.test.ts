@@ -127,9 +127,7 @@ describe("a chaos run", () => {
       expect(chaos(...what, ...args).status).toBe(1);
       const read = (name: string) => readFileSync(join(folder, name), "utf8");
       expect(read("junit.xml")).toMatch(new RegExp(`<failure message="[^>]*${words}`));
-      expect(read("report.html")).toMatch(
-        new RegExp(`<h1[^>]*>FAILED: [^<]*</h1><ul class="reasons"><li>[^<]*${words}`),
-      );
+      expect(read("report.html")).toMatch(new RegExp(`<h1[^>]*>FAILED: [^<]*${words}`));
       expect(JSON.parse(read("summary.json"))).toMatchObject({
         verdict: "failed",
         headline: expect.stringContaining(words) as string,

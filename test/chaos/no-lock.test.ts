@@ -52,7 +52,7 @@ test.concurrent(
     expect([code, said]).toEqual([
       0,
       expect.stringMatching(
-        /Passed: no key had two holders 1 passed, 0 failed the program met a refusal(,| and) an outage/,
+        /Passed: no key had two holders 1 passed, 0 failed the program had to handle a call that failed on a held key(,| and) a call that failed in an outage/,
       ),
     ]);
   },
@@ -84,7 +84,7 @@ const leader = (condition: string) =>
 
 test.concurrent.for([
   ["ignores", "true", 1, /FAILED: .*beyond the limit "warnings > 0": .* ignores its signal/],
-  ["obeys", "!signal.aborted", 0, /the program met .*a lost lease/],
+  ["obeys", "!signal.aborted", 0, /the program had to handle .*a lost lease/],
 ] as const)(
   "the limit on warnings judges a leader that %s its signal",
   async ([, condition, exit, words]) => {

@@ -91,6 +91,7 @@ for CI
   --fail-if LIMIT     fail if this condition holds, such as "overlap > 0 ms" or
                       "warnings > 0"; can be given several times. The figures:
 ${folded(`                      ${LIMIT_NAMES.join(", ")}`, " ".repeat(22))}
+                      (acquire p50 and p99 leave out refused calls)
   --baseline RUN      fail if a scenario is worse than in this earlier run
   --json              print the summary as JSON, for programs
   --out FOLDER        for report.html, summary.json, junit.xml and the histories

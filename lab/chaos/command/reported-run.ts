@@ -177,9 +177,16 @@ export class ReportedRun implements Disposable {
     );
   }
 
+  /** A long run keeps only some of its results. */
+  #cautionsOn(results: readonly ScenarioResult[]): string[] {
+    const [shown, all] = [results.length, this.records.length];
+    const part = `The tables and pictures cover ${shown} of ${counted(all, "scenario")}; summary.json has all.`;
+    return [...(this.#terms.cautions ?? []), ...(shown < all ? [part] : [])];
+  }
+
   #textOf(results: readonly ScenarioResult[]): string {
     const doubt = this.records.some(isDoubtful) ? [DOUBT_NOTE] : [];
-    const lines = [...doubt, ...(this.#terms.cautions ?? []), ...summaryLines(summaryOf(this.records))];
+    const lines = [...doubt, ...this.#cautionsOn(results), ...summaryLines(summaryOf(this.records))];
     return [
       this.#terms.table?.(this.records) ?? renderTable(results),
       "",
@@ -224,7 +231,7 @@ export class ReportedRun implements Disposable {
     for (const [name, content] of Object.entries(files)) folder.write(name, content);
     const page = shown
       ? comparisonReportOf(pictured, about, verdict(), shown)
-      : reportOf(pictured, { ...about, verdicts: cautions }, verdict());
+      : reportOf(pictured, { ...about, verdicts: this.#cautionsOn(pictured) }, verdict());
     const report = folder.write("report.html", page);
     folder.write("junit.xml", junitOf(this.records, about, verdict().checks));
     folder.write("summary.json", `${JSON.stringify(summary(), undefined, 2)}\n`);
@@ -281,7 +288,7 @@ function remarksOn({ remedy, warning, finding, evidence }: ScenarioRecord): stri
     remedy && `likely remedy: ${remedy}`,
     warning && `warning: ${warning}${finding ? "" : " (no finding)"}`,
     evidence?.faults && describeEvidence(evidence),
-    evidence?.met?.length && `the program met ${listFailures(evidence.met)}`,
+    evidence?.met?.length && `the program had to handle ${listFailures(evidence.met)}`,
   ].flatMap((words) => words || []);
 }
 

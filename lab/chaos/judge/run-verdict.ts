@@ -6,7 +6,7 @@ import type { Limit } from "./limits.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { totalEvidence } from "../results/run-summary.ts";
 import { describeMet, describeUsed, duration, tally } from "../report/words.ts";
-import { twoHoldersIn } from "./two-holders.ts";
+import { failsByOverlap, twoHoldersIn, worstFirst } from "./two-holders.ts";
 
 /** A condition on the whole run. */
 export interface RunCheck {
@@ -17,9 +17,9 @@ export interface RunCheck {
 
 export interface RunVerdict {
   readonly verdict: "passed" | "failed";
-  /** The verdict, and whether a key had two holders. */
+  /** The verdict, and what failed or is missing. After a pass: whether a key had two holders. */
   readonly lead: string;
-  /** Whose they were, what failed, the counts and the settings. */
+  /** What else failed, who had two holders, the counts and the settings. */
   readonly details: readonly string[];
   /** Both, on one line. */
   readonly headline: string;
@@ -52,8 +52,8 @@ export function runVerdictOf(records: readonly ScenarioRecord[], criteria: Crite
       check(`limit ${text}`, `beyond the limit "${text}"`, exceededIn(records)),
     ),
     ...(baseline ? [check("earlier run", "worse than the earlier run", regressions(baseline, records))] : []),
-    ...gaps,
     ...(trouble ? [check("complete report", "the report is incomplete", trouble)] : []),
+    ...gaps,
   ];
   const failures = checks.flatMap(({ failure }) => failure ?? []);
   const wrong = failures.length + records.filter(({ verdict }) => verdict === "failed").length;
@@ -63,9 +63,9 @@ export function runVerdictOf(records: readonly ScenarioRecord[], criteria: Crite
       : wrong === gaps.length && testsUsersCode(records, criteria)
         ? "NOT JUDGED"
         : "FAILED";
-  const [answer, ...whose] = twoHoldersIn(records, criteria.lockOf);
-  const lead = `${word}: ${answer}`;
-  const details = [...whose, ...failures, ...contextOf(records, criteria, wrong === 0)];
+  const [what, ...others] = findingsIn(records, failures, criteria);
+  const lead = `${word}: ${what}`;
+  const details = [...others, ...contextOf(records, criteria, wrong === 0)];
   return {
     verdict: wrong === 0 ? "passed" : "failed",
     lead,
@@ -73,6 +73,29 @@ export function runVerdictOf(records: readonly ScenarioRecord[], criteria: Crite
     headline: [lead, ...details].join("; "),
     checks,
   };
+}
+
+/** How many failed scenarios a verdict quotes, and how much of each reason. The report has the rest. */
+const QUOTED = { scenarios: 3, characters: 200 };
+
+/** The first is for the lead. `unmet`: the failed conditions on the whole run. */
+function findingsIn(
+  records: readonly ScenarioRecord[],
+  unmet: readonly string[],
+  { lockOf }: Criteria,
+): string[] {
+  const { answer, hasFailed, whose } = twoHoldersIn(records, lockOf);
+  const reasons = records
+    .filter((each) => each.verdict === "failed" && !(failsByOverlap(each) && each.reasons[0] === each.worst))
+    .sort(worstFirst)
+    .slice(0, QUOTED.scenarios)
+    .map(({ name, reasons: [first = "a scenario failed"] }) => {
+      const words = first.trim().replaceAll(/\s+/g, " ");
+      return `${words.slice(0, QUOTED.characters)}${words.length > QUOTED.characters ? "…" : ""} (in ${name})`;
+    });
+  const causes = [...reasons, ...unmet];
+  if (hasFailed) return [[answer, ...causes.slice(0, 1)].join("; "), ...causes.slice(1), ...whose];
+  return [...causes, answer, ...whose];
 }
 
 function contextOf(
@@ -110,8 +133,8 @@ function gapsIn(
   const gap = missingVerdicts(records, needsEveryVerdict);
   return [
     { name: "complete run", failure: gap === undefined ? whyIncomplete(records, mayBeCut) : undefined },
-    check("every scenario judged", "no verdict on", gap),
-    check("every lock judged", "no verdict on", open?.join(", ")),
+    { name: "every scenario judged", failure: gap && `no verdict on ${gap}` },
+    { name: "every lock judged", failure: open?.[0] && `no verdict on ${open.join(", ")}` },
   ].filter(({ failure }) => failure !== undefined);
 }
 

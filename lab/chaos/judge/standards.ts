@@ -58,7 +58,7 @@ export const WORKER_STANDARD: Standard = {
   ...BUILT_IN_STANDARD,
   coverage: workerCoverage,
   permittedOverlap: (time, assumption) =>
-    `two holders for ${time}, since the lock assumes that ${assumption}`,
+    `two holders for ${time}, where an assumption is broken on purpose: ${assumption}`,
 };
 
 export const APPLICATION_STANDARD: Standard = {

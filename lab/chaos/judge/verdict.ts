@@ -64,7 +64,9 @@ export function judge(world: Observations, observed: Observed): Judged {
   const overrun = overrunMoment(certain ?? overruns.find(({ excessMs }) => excessMs > 0));
   const worked = overrun.map(({ words }) => words);
   const waits = [...observed.waits, ...world.troubles];
-  const failures = [...worked, ...waits, ...world.defects, ...unmet];
+  // A worker that has crashed also causes timeouts, and leaves the lock free.
+  const failures = [...worked, ...world.defects, ...waits, ...unmet];
+  const unexplained = world.defects.length > 0 ? [] : waits;
   const defects = certain === undefined ? world.defects : worked;
   const isWrong = run.violations.length + failures.length > 0;
   const stall = isWrong ? explainingStall({ ...run, stalls, waits, defects }) : undefined;
@@ -79,7 +81,7 @@ export function judge(world: Observations, observed: Observed): Judged {
     clients: world.clients,
     failures,
     figures: figuresOf(history, endedAt),
-    worst: worstMomentOf({ ...run, failures: waits }, stalls, mistake) ?? overrun[0],
+    worst: worstMomentOf({ ...run, failures: unexplained }, stalls, mistake) ?? overrun[0],
   };
   return {
     ...result,

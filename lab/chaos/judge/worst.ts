@@ -30,7 +30,8 @@ function starvation({ history, failures, violations, endedAt }: Run): Moment | u
   // The nearest fault may come after the last known lease: a client can die with a grant that it never read.
   const [fault] = faultsIn(history).sort((a, b) => Math.abs(a.at - free.from) - Math.abs(b.at - free.from));
   const span = { from: Math.max(free.from, fault?.at ?? 0), to: free.to };
-  const cause = fault?.fault === "kill a client" ? "left a lock that does not expire: " : "";
+  const isStuck = fault?.fault === "kill a client" && free.to >= endedAt;
+  const cause = isStuck ? "left a lock that does not expire: " : "";
   const words = `${cause}no client got the lock for ${duration(lengthOf(span))} ${after(fault)}`;
   return lengthOf(span) < STARVED_MS ? undefined : { ...span, words };
 }

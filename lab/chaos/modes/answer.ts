@@ -28,10 +28,15 @@ export function rowsOf(
     const under = (fault: { readonly name: string }) =>
       finished.filter(({ name }) => name === trialName(fault, lock));
     const trials = faults.flatMap(under);
+    // Two holders also count in a trial that did not reach its end.
+    const begun = records.filter(
+      ({ name, measured }) => measured && faults.some((fault) => name === trialName(fault, lock)),
+    );
     const calm = (figure: string) => Number(under({ name: CALM })[0]?.measured?.[figure]);
     return {
       ...lock,
       ...totalsOf(trials),
+      twoHoldersMs: totalsOf(begun).twoHoldersMs,
       trials,
       calm: {
         p50Ms: calm("acquire p50 ms"),

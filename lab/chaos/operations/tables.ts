@@ -71,7 +71,7 @@ function cellsOf({ measured = {}, verdict }: ScenarioRecord): string[] {
   if (measured["calls"] === undefined) return [verdict];
   const seconds = (name: string) => {
     const ms = Number(measured[name]);
-    return ms === 0 ? "0" : `${(ms / 1_000).toFixed(ms < 100 ? 2 : 1)} s`;
+    return ms === 0 ? "0" : `${(ms / 1_000).toFixed(ms < 10 ? 3 : ms < 100 ? 2 : 1)} s`;
   };
   return [
     String(measured["failed calls"]),

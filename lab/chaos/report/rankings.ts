@@ -28,7 +28,8 @@ const RANKINGS: readonly Ranking[] = [
   },
   {
     title: "Waiting for a lock",
-    about: "99th percentile of the calls that got it, in milliseconds; lower is better",
+    about:
+      "99th percentile of the calls that got it, without refused calls, in milliseconds; lower is better",
     valueOf: ({ figures }) => figures.acquireMs.p99,
     barOf: ({ figures }) => ({
       text: `${ms(figures.acquireMs.p99)} ms`,

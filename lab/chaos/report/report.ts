@@ -15,6 +15,7 @@ import { faultsInWords, outputPanes, timeIn } from "./story.ts";
 import { totalEvidence } from "../results/run-summary.ts";
 import { describeEvidence, describeOutcome, duration, listFailures } from "./words.ts";
 import type { RunVerdict } from "../judge/run-verdict.ts";
+import { worstFirst } from "../judge/two-holders.ts";
 
 export interface ReportAbout {
   readonly title: string;
@@ -88,8 +89,8 @@ export function reportOf(
 export function comparisonReportOf(
   results: readonly ScenarioResult[],
   about: ReportAbout,
-  { headline }: RunVerdict,
-  { heading, opening, details }: Presentation,
+  { verdict, lead, headline }: RunVerdict,
+  { heading, opening, details, locks }: Presentation,
 ): string {
   const finished = results.filter((result): result is PlayedScenario => result.verdict !== "not run");
   const drawn = finished.map((result) => ({ result, timeline: timelineOf(result) }));
@@ -114,7 +115,9 @@ export function comparisonReportOf(
       drawn.map(({ result, timeline }) => renderScenario(result, timeline)),
     ),
   ];
-  const header = tag("header", {}, tag("h1", { class: "answer" }, heading), opening);
+  // A heading names the locks that broke or got no verdict, but no other failure.
+  const isNamed = verdict === "passed" || locks?.some((lock) => lock.verdict !== "holds");
+  const header = tag("header", {}, tag("h1", { class: "answer" }, isNamed ? heading : lead), opening);
   return pageOf(`${headline} (${about.title})`, STYLE, header, tag("main", {}, main));
 }
 
@@ -136,20 +139,27 @@ function isExplained({ verdict, evidence }: PlayedScenario): boolean {
   return verdict === "failed" || evidence !== undefined;
 }
 
-/** The worst moment of any failure, or else the longest unavailability. */
+/** The worst failure, or else the longest overlap, or else the longest unavailability. */
 function renderWorstMoment(finished: readonly PlayedScenario[]): Content {
-  const failed = finished.filter(({ verdict }) => verdict === "failed");
-  const [result] =
-    failed.length > 0
-      ? failed.toSorted((a, b) => b.figures.overlapMs - a.figures.overlapMs)
-      : finished.toSorted((a, b) => b.figures.unavailableMs - a.figures.unavailableMs);
+  if (finished.length === 1 && finished[0]?.verdict !== "failed") return undefined;
+  const figure = (result: PlayedScenario, label: string, words: string | undefined) => {
+    const caption = tag("figcaption", {}, `${label}, in `, linkTo(result.scenario.name), `: ${words}`);
+    return tag("figure", { class: "chart" }, caption, timelineOf(result));
+  };
+  const [worst] = finished
+    .filter(({ verdict, figures }) => verdict === "failed" || figures.overlapMs > 0)
+    .map((result) => ({ ...recordOf(result), result }))
+    .sort(worstFirst);
+  if (worst !== undefined)
+    return figure(worst.result, "Worst moment", worst.verdict === "failed" ? worst.reasons[0] : worst.worst);
+  const [longest] = finished.toSorted((a, b) => b.figures.unavailableMs - a.figures.unavailableMs);
   // The longest wait in an application is for the expiry of a killed holder's lock, which is no finding.
-  if (result === undefined || (failed.length === 0 && (finished.length === 1 || result.evidence)))
-    return undefined;
-  const [words = `the lock was unavailable for ${duration(result.figures.unavailableMs)}`] =
-    recordOf(result).reasons;
-  const caption = tag("figcaption", {}, "Worst moment, in ", linkTo(result.scenario.name), `: ${words}`);
-  return tag("figure", { class: "chart" }, caption, timelineOf(result));
+  if (longest === undefined || longest.evidence) return undefined;
+  return figure(
+    longest,
+    "Longest outage",
+    `the lock was unavailable for ${duration(longest.figures.unavailableMs)}`,
+  );
 }
 
 function renderFailedList(results: readonly ScenarioResult[]): Content {
@@ -208,7 +218,9 @@ function renderFindings({ remedy, warning, evidence }: PlayedScenario): Content 
   return [
     remedy && tag("p", {}, `Likely remedy: ${remedy}.`),
     warning && tag("p", { class: "warning" }, `Warning: ${warning}.`),
-    evidence?.met?.length ? tag("p", {}, `The program met ${listFailures(evidence.met)}.`) : undefined,
+    evidence?.met?.length
+      ? tag("p", {}, `The program had to handle ${listFailures(evidence.met)}.`)
+      : undefined,
   ];
 }
 

@@ -13,7 +13,7 @@ const SIGNAL: Column = ["loss signal before expiry, ms", ({ figures }) => ms(fig
 const UNAVAILABLE: Column = ["lock unavailable, s", ({ figures }) => seconds(figures.unavailableMs)];
 const RECOVERY: Column = ["recovery after the repair, s", ({ figures }) => seconds(figures.recoveryMs)];
 const WAIT: Column = [
-  "wait for a lock, p50 / p99 ms",
+  "wait of the calls that got a lock, p50 / p99 ms",
   ({ figures }) => `${ms(figures.acquireMs.p50)} / ${ms(figures.acquireMs.p99)}`,
 ];
 /** The percentiles are those of the other calls, so this column follows them. */
@@ -56,7 +56,7 @@ export const APPLICATION_COLUMNS: readonly Column[] = [
 const NARROW: readonly (readonly [column: Column, width: number, above: string, below: string])[] = [
   [LEASES, 7, "", "leases"],
   [OVERLAP, 8, "overlap", "ms"],
-  [SIGNAL, 9, "signal", "ms early"],
+  [SIGNAL, 9, "ms left", "at loss"],
   [UNAVAILABLE, 9, "unavail.", "s"],
   [RECOVERY, 9, "recovery", "s"],
 ];

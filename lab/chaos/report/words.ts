@@ -47,13 +47,13 @@ export function describeEvidence({ faults, faultsAtWork, faultsContended, rivalC
 }
 
 const FAILURE_WORDS: Readonly<Record<LockFailure, string>> = {
-  refusal: "a refusal",
-  outage: "an outage",
+  refusal: "a call that failed on a held key",
+  outage: "a call that failed in an outage",
   "lost lease": "a lost lease",
 };
 export const LOCK_FAILURES = Object.keys(FAILURE_WORDS) as readonly LockFailure[];
 
-/** `a refusal and an outage`. */
+/** `a call that failed in an outage and a lost lease`. */
 export function listFailures(
   failures: readonly LockFailure[],
   type: Intl.ListFormatType = "conjunction",
@@ -67,7 +67,7 @@ export function describeMet(met: readonly LockFailure[]): string {
   if (met.length === 0)
     return "no call failed and no lease was lost, so the program's error handling was not tested";
   const untested = `, but its error handling was not tested with ${listFailures(missing, "disjunction")}`;
-  return `the program met ${listFailures(met)}${missing.length === 0 ? "" : untested}`;
+  return `the program had to handle ${listFailures(met)}${missing.length === 0 ? "" : untested}`;
 }
 
 /** Undefined if no scenario has seen a lock. */

@@ -75,13 +75,17 @@ function remarksOf({ warning, finding, remedy, isStalled }: PlayedScenario): Par
 }
 
 function reasonsOf(result: PlayedScenario, worst: string | undefined): string[] {
-  const { verdict, failures, violations } = result;
+  const { verdict, failures, violations, figures } = result;
+  const moment = verdict === "failed" && worst !== undefined ? [worst] : [];
+  // An overlap that breaks no promise is the worst moment, but not why the scenario failed.
+  const isExcused = figures.overlapMs > 0 && !violations.some(({ property }) => property === "S1");
   const reasons = new Set([
     ...(result.verdict === "not judged" ? [result.reason] : []),
     ...(result.hasFailedCheck ? failures.slice(0, 1) : []),
-    ...(verdict === "failed" && worst !== undefined ? [worst] : []),
+    ...(isExcused ? [] : moment),
     ...failures,
     ...violations.map(({ property, detail }) => `${property} violated: ${detail}`),
+    ...moment,
   ]);
   return [...reasons];
 }

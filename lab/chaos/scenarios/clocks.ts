@@ -60,7 +60,7 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
     work: { kind: "register", sectionMs: [100, 600] },
     steps: [{ afterMs: 300, fault: { do: "swing the clock", nodes: [1, 2], ms: 1_500 } }],
     afterMs: 2_000,
-    expect: { breaks: "more than f node clocks off by more than clockWindowMs" },
+    expect: { breaks: "at most f node clocks are off by more than clockWindowMs" },
   },
   {
     name: "clock-rates",

@@ -263,6 +263,6 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
       { afterMs: 600, fault: { do: "restart empty", nodes: [1] } },
     ],
     afterMs: 800,
-    expect: { breaks: "restartGuard is trust: a node that lost its memory votes at once" },
+    expect: { breaks: 'its servers keep their data (restartGuard "trust")' },
   },
 ];

@@ -64,8 +64,16 @@ test.for([
 test("the run's verdict says whose the overlaps were before it counts no failure", () => {
   const results = forgedModes();
   expect(runVerdictOf(results.map(recordOf), presentModes(PLAN, results)).headline).toMatch(
-    /^Passed: two holders with 3 locks; "single, trust", redlock on 1 and redis-semaphore on 1 had two holders for up to 8.0 s, which is no failure: .*; 42 passed, 0 failed; ttlMs 10.0 s/,
+    /^Passed: the only overlaps, with 3 locks, were expected; "single, trust", redlock on 1 and redis-semaphore on 1 had two holders for up to 8.0 s, where an assumption is broken on purpose: .*; 42 passed, 0 failed; ttlMs 10.0 s/,
   );
+});
+
+test("two holders count in a trial that did not reach its end", () => {
+  const measured = { "overlap ms": 700, outcome: "failed: a timeout" };
+  const results = forgedModes({}).map((each) =>
+    each.scenario.name === "failover/quorum" ? { ...each, measured } : each,
+  );
+  expect(said(results)).toContain("Two holders: quorum (700 ms).");
 });
 
 test("stalls distort a measurement by the time that they cover, not by their number", () => {

@@ -17,16 +17,17 @@ import type { HistoryEvent } from "../../../../lab/history/history.ts";
 import { junitOf } from "../../../../lab/chaos/report/junit.ts";
 import { sideBySide } from "../../../../lab/chaos/report/side-by-side.ts";
 import { summaryIn } from "../../../../lab/chaos/results/stored-summary.ts";
-import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
+import { type Criteria, runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
 
 function record(name: string, overlapMs: number, more: Partial<ScenarioRecord> = {}): ScenarioRecord {
   const figures = { ...figuresOf([]), leases: 2, overlapMs };
   return { name, title: "", verdict: "passed", reasons: [], seed: `7/${name}`, ms: 1_500, figures, ...more };
 }
 
+const OVERLAP = "<b>two</b>\u0007 holders";
 const RECORDS = [
   record("one", 0),
-  record("two", 12, { verdict: "failed", reasons: ["<b>two</b>\u0007 holders"] }),
+  record("two", 12, { verdict: "failed", reasons: [OVERLAP], worst: OVERLAP }),
   record("on-purpose", 900, { breaks: "servers keep their data" }),
   record("spoilt", 50, { verdict: "not judged", reasons: ["this machine stalled for 480 ms"] }),
 ];
@@ -40,13 +41,13 @@ test("a --fail-if limit names the scenarios that exceed it, except those that de
   expect(limitIn("recovery > 0 s").exceededIn(RECORDS)).toBeUndefined();
 });
 
-test("a verdict says first whether a key had two holders, then whose they were, and names the settings", () => {
+test("a verdict names the overlap that failed, then every overlap with its excuse, and names the settings", () => {
   const used = { library: "holdfast", ttlsMs: [10_000], restartGuards: ["trust"] } as const;
   expect(runVerdictOf([...RECORDS, record("mine", 0, { used })], {})).toMatchObject({
-    lead: "FAILED: two holders in 3 scenarios",
+    lead: "FAILED: two holders in two",
     details: [
       "two had two holders for 12 ms",
-      "on-purpose had two holders for 900 ms, which is no failure: the lock assumes that servers keep their data",
+      "on-purpose had two holders for 900 ms, where an assumption is broken on purpose: servers keep their data",
       "spoilt had two holders for 50 ms, in a run that could not be judged",
       "3 passed, 1 failed, 1 not judged",
       "it locked with holdfast, TTL 10.0 s, restartGuard trust",
@@ -54,10 +55,43 @@ test("a verdict says first whether a key had two holders, then whose they were, 
   });
   const other = record("theirs", 480, { used: { ...used, library: "other" } });
   expect(runVerdictOf([other], {}).details[0]).toContain("by the servers' replies, which is only a warning");
-  expect(runVerdictOf(RECORDS.slice(2, 3), {}).lead).toBe("Passed: two holders in on-purpose");
+  expect(runVerdictOf(RECORDS.slice(2, 3), {}).lead).toBe(
+    "Passed: the only overlaps, in on-purpose, were expected",
+  );
+  expect(runVerdictOf([other], {}).lead).toBe("Passed: the only overlaps, in theirs, were unproven");
   expect(runVerdictOf([record("idle", 0, { figures: figuresOf([]) })], {}).lead).toMatch(
     /: no lock was taken$/,
   );
+});
+
+const failing = (reason: string, overlapMs = 0, more: Partial<ScenarioRecord> = {}) =>
+  record("bad", overlapMs, { verdict: "failed", reasons: [reason], ...more });
+
+test.for<[string, ScenarioRecord, Criteria?]>([
+  ["FAILED: the check a.mjs failed: sold twice (in bad)", failing("the check a.mjs failed:\n  sold twice")],
+  [
+    "FAILED: the check failed (in bad)",
+    failing("the check failed", 5, { breaks: "servers keep their data" }),
+  ],
+  ["FAILED: two holders in bad; the check failed (in bad)", failing("the check failed", 5)],
+  [`FAILED: ${"x".repeat(200)}… (in bad)`, failing("x".repeat(1_000))],
+  [
+    'FAILED: beyond the limit "leases > 2": many has 3',
+    record("many", 0, { figures: { ...figuresOf([]), leases: 3 } }),
+    { limits: [limitIn("leases > 2")] },
+  ],
+  ["FAILED: the report is incomplete: disk full", record("fine", 0), { trouble: "disk full" }],
+  [
+    "FAILED: time was over before 1 scenario had ended",
+    record("late", 0, { verdict: "not run", reasons: ["time was over"], isCut: true }),
+  ],
+  [
+    "NOT JUDGED: no verdict on calm: no rival",
+    record("calm", 0, { verdict: "not judged", reasons: ["no rival"], isUntested: true }),
+  ],
+])("beside an expected overlap, the first line is: %s", ([lead, other, criteria = {}]) => {
+  const expected = record("on-purpose", 900, { breaks: "servers keep their data" });
+  expect(runVerdictOf([expected, other], criteria).lead).toBe(lead);
 });
 
 test("the limit on warnings counts the findings of every scenario, and no other remark", () => {
@@ -159,7 +193,7 @@ test("a run fails against its baseline if a scenario no longer passes or unavail
   expect(headline({})).toBe("Passed: no key had two holders; 2 passed, 0 failed");
   expect(headline({ verdict: "not judged" })).toMatch(/^Passed/);
   expect(headline({ verdict: "not run" })).toContain(
-    "FAILED: no key had two holders; worse than the earlier run: one: passed → not run",
+    "FAILED: worse than the earlier run: one: passed → not run",
   );
   expect(headline({ figures: { ...figuresOf([]), unavailableMs: 9_000 } })).toContain(
     "unavailable for 0 ms → 9.0 s",

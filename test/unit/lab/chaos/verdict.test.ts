@@ -5,7 +5,9 @@ import { doubt } from "../../../../lab/chaos/judge/doubt.ts";
 import { runVerdictOf } from "../../../../lab/chaos/judge/run-verdict.ts";
 import { checked } from "../../../../lab/chaos/judge/user-check.ts";
 import { recordOf } from "../../../../lab/chaos/results/record.ts";
+import type { PlayedScenario } from "../../../../lab/chaos/results/result.ts";
 import type { HistoryEvent } from "../../../../lab/history/history.ts";
+import { renderReport } from "../../../harness/chaos-report.ts";
 import { forgedRun } from "./forged-run.ts";
 
 const fault = (at: number, name: string, target: string): HistoryEvent => ({
@@ -28,6 +30,35 @@ test("reports two holders with the suspected cause, the duration and the precedi
     "failed",
     "forgot: two holders for 3.9 s after a node restarted empty",
   ]);
+});
+
+test("an expected overlap is the worst moment of a run that passes, but never the reason of a failure", () => {
+  const named = (run: PlayedScenario, name: string, breaks?: string) => ({
+    ...run,
+    scenario: { ...run.scenario, name, expect: breaks === undefined ? {} : { breaks } },
+  });
+  const expected = named(forgedRun({ ...TWO, promises: [] }), "expected", "servers keep their data");
+  const slow = named(forgedRun({ claims: [["c1", 9_000, 9_100, { askedAt: 0 }]] }), "slow");
+  const unmet = named(forgedRun({ claims: [FIRST], unmet: ["c1 never got a loss signal"] }), "unmet");
+  const about = { title: "", startedAt: "", seed: "", command: "", environment: {} };
+  const caption = (...runs: PlayedScenario[]) =>
+    /<figcaption>(.*?)<\/figcaption>/.exec(renderReport(runs, about))?.[1]?.replaceAll(/<.*?>/g, "");
+  expect(caption(slow, expected)).toMatch(/^Worst moment, in expected: .*two holders for 3.9 s/);
+  expect(caption(expected, unmet)).toBe("Worst moment, in unmet: c1 never got a loss signal");
+  expect(caption(slow, slow)).toBe("Longest outage, in slow: the lock was unavailable for 9.0 s");
+  const both = forgedRun({ ...TWO, promises: [], unmet: ["c1 never got a loss signal"] });
+  expect(recordOf(both).reasons[0]).toBe("c1 never got a loss signal");
+});
+
+test("a killed holder's lock that another client has taken since is not said to last for ever", () => {
+  const words = (...later: [string, number, number][]) =>
+    forgedRun({
+      claims: [["c1", 10, 110], ...later],
+      events: [fault(100, "kill a client", "c1")],
+      waits: ["too few leases"],
+    }).worst?.words;
+  expect(words()).toContain("does not expire");
+  expect(words(["c2", 15_000, 21_000])).toBe("no client got the lock for 14.9 s after c1 was killed");
 });
 
 test("tolerates an overlap within the reply latency at expiry, but not in the middle of a lease", () => {
