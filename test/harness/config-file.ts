@@ -1,8 +1,7 @@
 /** Why `loadConfig` refuses a file. */
 import { expect } from "vitest";
 
-import { ConfigError } from "../../src/index.ts";
-import { loadConfig } from "../../src/options/load-config.ts";
+import { ConfigError, loadConfig } from "../../src/index.ts";
 
 export function refusalOf(file: string): string {
   try {

@@ -1,29 +1,33 @@
 /** The release notices of waiting calls. */
-import { vi } from "vitest";
+import { expect } from "vitest";
 
-import { NoticeSubscription } from "../../src/acquire/release-notices.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
+import type { Lease, Locker } from "../../src/index.ts";
+import { untilWaitedFor } from "./modes.ts";
 
-// oxlint-disable-next-line typescript/unbound-method -- It is called on a subscription.
-const { sleep } = NoticeSubscription.prototype;
+/** A notified call needs a few. One that waits for a timer needs hundreds. */
+const ROUND_TRIPS_MAX = 25;
 
 /**
- * A waiting call also rechecks its key on a timer (Q5), which would hide a lost notice. Resolves once this many calls of this process
- * are queued and asleep without that timer. Unless a notice wakes them, the test times out. Not for concurrent tests.
+ * Releases the lease once a call is queued for it, and expects a notice to end that call's wait. The call also rechecks its key on a
+ * timer, which would hide a lost notice. So the wait is bounded in round trips of the call's locker, which a busy machine slows alike.
  */
-export async function untilOnlyNoticesWake(calls = 1): Promise<void> {
-  const timerless = new Set<NoticeSubscription>();
-  const spy = vi.spyOn(NoticeSubscription.prototype, "sleep");
-  spy.mockImplementation(function (this: NoticeSubscription, ms, signal) {
-    if (this.hasJoined) timerless.add(this);
-    return sleep.call(this, this.hasJoined ? Infinity : ms, signal);
-  });
-  const areAsleep = () => [...timerless].filter(({ latch }) => latch !== undefined).length >= calls;
-  await waitFor(areAsleep, { what: "the calls wait for a notice" }).finally(() => spy.mockRestore());
+export async function releaseToWaiter<T>(lease: Lease, waiter: Locker, waiting: Promise<T>): Promise<T> {
+  let hasEnded = false;
+  const end = () => (hasEnded = true);
+  void waiting.then(end, end);
+  await untilWaitedFor(lease);
+  // One node's count is enough for that. These replies follow those to the waiter's attempt on every node.
+  await waiter.inspect(lease.key);
+  expect(hasEnded, "the call has ended before the release").toBe(false);
+  await lease.release();
+  for (let trips = 0; trips < ROUND_TRIPS_MAX && !hasEnded; trips++) await waiter.inspect(lease.key);
+  expect(hasEnded, `the call has ended within ${ROUND_TRIPS_MAX} round trips of the release`).toBe(true);
+  return waiting;
 }
 
 export async function untilRefusedToSubscribe(node: ServerNode): Promise<void> {
-  const isLogged = async () => String(await node.cli("ACL", "LOG")).includes("holdfast:wake:");
+  const isLogged = async () => /\bcmd=[ps]?subscribe\b/.test(String(await node.cli("ACL", "LOG")));
   await waitFor(isLogged, { what: "the ACL has refused SUBSCRIBE" });
 }

@@ -5,7 +5,6 @@ import { Redis } from "ioredis";
 
 import type { Lease, Locker } from "../../src/index.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
-import { messageOf } from "../../src/support/text.ts";
 
 export interface Cost {
   readonly failedCalls: readonly string[];
@@ -104,4 +103,8 @@ class Repeating {
     await Promise.all(this.#loops);
     return this.#failures;
   }
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
 }

@@ -3,8 +3,10 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 
+/** Every channel with a subscriber, except that of the Sentinels. */
 export async function waiterChannels(node: ServerNode): Promise<string[]> {
-  return (await node.cli("PUBSUB", "CHANNELS", "holdfast:wake:*")) as string[];
+  const channels = (await node.cli("PUBSUB", "CHANNELS")) as string[];
+  return channels.filter((channel) => !channel.startsWith("__sentinel__"));
 }
 
 /** Resolves once every node has a subscriber. */

@@ -12,7 +12,7 @@ import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilOnlyNoticesWake } from "../harness/notices.ts";
+import { releaseToWaiter } from "../harness/notices.ts";
 
 const cleanUp = afterEachTest();
 const servers = fleetsFor(cleanUp);
@@ -111,9 +111,7 @@ test("a release notification reaches a waiter whose owner contains special chara
     ...PATIENT,
   });
   const waiting = waiter.acquire("k", { waitMs: Infinity });
-  await untilOnlyNoticesWake();
-  await lease.release();
-  expect((await waiting).owner).toBe("Müller * ? [a-z] \\ 🔒");
+  expect((await releaseToWaiter(lease, waiter, waiting)).owner).toBe("Müller * ? [a-z] \\ 🔒");
 });
 
 test("works without permission for CLIENT SETNAME, and doesn't retry it on every reconnect", async () => {

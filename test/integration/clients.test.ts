@@ -29,7 +29,7 @@ import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilOnlyNoticesWake } from "../harness/notices.ts";
+import { releaseToWaiter } from "../harness/notices.ts";
 import { fleetsFor, initialize, untilAllVote } from "../harness/fleet.ts";
 
 /** GLIDE notices a broken connection only when a request times out, and a release waits that long for a hung node. */
@@ -117,9 +117,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const [mine, theirs] = [await client(nodesOf(cluster)), await client(nodesOf(cluster))];
     const lease = await mine.acquire("a");
     const waiting = theirs.acquire("a");
-    await untilOnlyNoticesWake();
-    await lease.release();
-    expect((await waiting).isHeld()).toBe(true);
+    expect((await releaseToWaiter(lease, theirs, waiting)).isHeld()).toBe(true);
   });
 
   test("keeps locking without a dead node, and uses it again after its restart", async () => {

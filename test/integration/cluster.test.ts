@@ -21,7 +21,7 @@ import { runCli } from "../harness/cli.ts";
 import { type Contest, startContest } from "../harness/contest.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilOnlyNoticesWake } from "../harness/notices.ts";
+import { releaseToWaiter } from "../harness/notices.ts";
 
 /** For contests, which wait out expiries and quarantines. A stall only costs them a turn. */
 const CONTENDER = { ttlMs: 1_500, nodeTimeoutMs: 300 } as const;
@@ -337,10 +337,7 @@ describe("cluster with restartGuard trust", () => {
     for (const key of KEYS) {
       const lease = await mine.acquire(key);
       const waiting = theirs.acquire(key);
-      await untilOnlyNoticesWake();
-      expect(await (await ownerOf(key)).cli("ZCARD", `{${key}}:line`)).toBe(1);
-      await lease.release();
-      await (await waiting).release();
+      await (await releaseToWaiter(lease, theirs, waiting)).release();
     }
   });
 

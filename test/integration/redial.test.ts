@@ -31,7 +31,7 @@ import { replicates, startSentinel } from "../harness/sentinel.ts";
 import { waiterChannels } from "../harness/waiters.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilOnlyNoticesWake, untilRefusedToSubscribe } from "../harness/notices.ts";
+import { releaseToWaiter, untilRefusedToSubscribe } from "../harness/notices.ts";
 import { fleetsFor, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
@@ -149,8 +149,7 @@ describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_
     await demote();
     moveName();
     await waitFor(async () => (await waiterChannels(after)).length > 0, { what: "a client waits there" });
-    await untilOnlyNoticesWake();
-    await lease.release();
+    await releaseToWaiter(lease, theirs, waiting);
     expect(await acquired(waiting)).toBe(true);
     await waitFor(async () => (await waiterChannels(before)).length === 0, { what: "no client waits here" });
   });

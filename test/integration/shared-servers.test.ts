@@ -13,7 +13,7 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { listeners, published, waiterChannels } from "../harness/waiters.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilOnlyNoticesWake } from "../harness/notices.ts";
+import { releaseToWaiter } from "../harness/notices.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -84,7 +84,8 @@ test("other lockers are still notified after the first locker closes or the shar
   const first = locker();
   const ended = waits(first, "a");
   await heard(node, 1);
-  const turns = keys.map((key) => waits(locker(), key));
+  const others = keys.map(() => locker());
+  const turns = keys.map((key, index) => waits(others[index]!, key));
   await heard(node, 3);
   await first.close();
   expect(await ended).toBe("LOCKER_CLOSED");
@@ -92,9 +93,8 @@ test("other lockers are still notified after the first locker closes or the shar
   await node.cli("CLIENT", "KILL", "TYPE", "pubsub");
   await waitFor(async () => (await listeners(cluster))[0] === 1, { what: "they are connected again" });
   await heard(node, 2);
-  await untilOnlyNoticesWake(2);
-  await Promise.all(leases.map((lease) => lease.release()));
-  expect(await Promise.all(turns)).toEqual(["released", "released"]);
+  for (const [index, lease] of leases.entries())
+    expect(await releaseToWaiter(lease, others[index]!, turns[index]!)).toBe("released");
   expect(await published(cluster)).toBe(2);
 });
 

@@ -4,12 +4,13 @@ import { expect, test } from "vitest";
 
 import { createLocker, type HoldfastEvent, type Locker, type QuorumOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import { listeners, published, untilSubscribed } from "../harness/waiters.ts";
+import { listeners, published, untilSubscribed, waiterChannels } from "../harness/waiters.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilOnlyNoticesWake, untilRefusedToSubscribe } from "../harness/notices.ts";
-import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { releaseToWaiter, untilRefusedToSubscribe } from "../harness/notices.ts";
+import { untilAllVote } from "../harness/fleet.ts";
+import { keysOn, scriptsRun } from "../harness/server-facts.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -37,12 +38,9 @@ test("a waiter subscribes once per node, is notified of the release, and leaves 
   expect(await listeners(cluster)).toEqual([0, 0, 0]);
   const waiting = waiter.acquire("k");
   const another = waiter.acquire("k");
-  await untilOnlyNoticesWake();
   await untilSubscribed(cluster);
-  await untilOnAllNodes(cluster, "{k}:line");
   expect(await listeners(cluster)).toEqual([1, 1, 1]);
-  await lease.release();
-  const next = await waiting;
+  const next = await releaseToWaiter(lease, waiter, waiting);
   expect(next.fence).toBeGreaterThan(lease.fence);
   await waitFor(async () => (await published(cluster)) >= 3, { what: "every node has the release" });
   expect(await published(cluster)).toBe(3);
@@ -57,7 +55,10 @@ test("a waiter subscribes once per node, is notified of the release, and leaves 
   await waitFor(async () => (await listeners(cluster)).every((count) => count === 0), {
     what: "no subscriber is left",
   });
-  expect(await cluster.nodes[0]?.cli("KEYS", "*")).toEqual(expect.not.arrayContaining(["{k}:line", "k"]));
+  expect(await cluster.nodes[0]?.cli("EXISTS", "k")).toBe(0);
+  const again = await holder.acquire("k");
+  await again.extend();
+  expect(again.waiters).toBe(0);
 });
 
 test("a waiter is notified of a release when the clients use a keyPrefix", async () => {
@@ -66,10 +67,7 @@ test("a waiter is notified of a release when the clients use a keyPrefix", async
   const [holder, waiter] = [await client(nodes), await client(nodes)];
   const lease = await holder.acquire("k");
   const waiting = waiter.acquire("k");
-  await untilOnlyNoticesWake();
-  expect(await cluster.nodes[0]?.cli("ZCARD", "{app:k}:line")).toBe(1);
-  await lease.release();
-  expect((await waiting).isHeld()).toBe(true);
+  expect((await releaseToWaiter(lease, waiter, waiting)).isHeld()).toBe(true);
   expect(await published(cluster)).toBe(1);
 });
 
@@ -79,7 +77,12 @@ test("polls for another library's lock, which sends no release notification", as
   const redis = redisOf(cluster);
   await Promise.all(redis.map((node) => node.set("k", "a value without a mark", "PX", PATIENT.ttlMs)));
   const waiting = locker.acquire("k");
-  await untilOnAllNodes(cluster, "holdfast:waiting"); // An attempt with a subscription has been refused.
+  await untilSubscribed(cluster);
+  // So an attempt with a subscription has been refused.
+  const asked = await scriptsRun(cluster.nodes[0]!);
+  await waitFor(async () => (await scriptsRun(cluster.nodes[0]!)) >= asked + 2, {
+    what: "it has asked again",
+  });
   await Promise.all(redis.map((node) => node.del("k")));
   const lease = await waiting;
   expect(lease.isHeld()).toBe(true);
@@ -113,8 +116,8 @@ test("unrelated or malformed notifications affect neither the holder nor the wai
   const waiting = waiter.acquire("k");
   await untilSubscribed(cluster);
   const redis = redisOf(cluster)[0] ?? new Redis();
-  const [channel] = (await redis.pubsub("CHANNELS", "holdfast:wake:*")) as string[];
-  const messages = ["unknown", "", "k\n", "x".repeat(65_536), "k", "{k}:fence", "holdfast:node"];
+  const [channel] = await waiterChannels(cluster.nodes[0]!);
+  const messages = ["unknown", "", "k\n", "x".repeat(65_536), "k", ...(await keysOn(cluster.nodes[0]!))];
   for (let round = 0; round < 50; round++)
     expect(await Promise.all(messages.map((message) => redis.publish(channel ?? "", message)))).toEqual(
       messages.map(() => 1),
