@@ -2,7 +2,7 @@
  * Short simulated runs in which three lockers in two processes compete for the same keys through one fault. Where they can, their quorums
  * share only n2, and the fault hits n2 or the holder. That finds two holders far sooner than `npm run sim` does.
  */
-import type { Client, SimLockerOptions, Simulation } from "../../../lab/sim/simulation.ts";
+import type { Client, SimLockerOptions, Simulation } from "../../../lab/sim/index.ts";
 import { type Stage, testStories } from "./stage.ts";
 import { type Caller, MAX_TTL_MS, probe, TTL_MS, USES } from "./uses.ts";
 

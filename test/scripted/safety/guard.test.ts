@@ -1,6 +1,6 @@
 /** Stories about the restart guard. A node loses a lock, and a rival tries to get that node's vote too early. */
 import type { Lease } from "../../../src/index.ts";
-import { type Role, type Stage, STRICT_SINGLE, testStories } from "./stage.ts";
+import { type Role, type Stage, STRICT_SINGLE, sweep, testStories } from "./stage.ts";
 
 const LONG_MS = 4_000;
 /** Assumes a long lock until it has read enough markers (G3). */
@@ -53,32 +53,59 @@ function voteInTransit(lateMs: number, aheadMs: number) {
   };
 }
 
-/** The other database has a marker that is old enough to vote. */
-function swappedDatabase(duringRenewal: boolean) {
-  return async (stage: Stage) => {
-    for (let databases = 0; databases < 2; databases++) {
-      await stage.init(STRICT_SINGLE);
-      stage.node("n2").swapDatabases();
-    }
-    const rival = await stage.start(STRICT_SINGLE);
-    const lease = await stage.take(await stage.start(STRICT_SINGLE));
-    await stage.meet(rival, "n2");
-    if (duringRenewal) {
-      rival.disconnect("n2");
-      await stage.untilMarkerIsRead("n2");
-    }
+/** The other database is old enough to vote. With `commands`, the swap comes that far into the rival's next connection. */
+async function swappedDatabase(stage: Stage, commands?: number): Promise<void> {
+  for (let databases = 0; databases < 2; databases++) {
+    await stage.init(STRICT_SINGLE);
     stage.node("n2").swapDatabases();
-    await stage.besiege(rival, lease, 100);
-  };
+  }
+  const rival = await stage.start(STRICT_SINGLE);
+  const lease = await stage.take(await stage.start(STRICT_SINGLE));
+  await stage.meet(rival, "n2");
+  if (commands !== undefined) {
+    rival.disconnect("n2");
+    await stage.afterCommands(rival, "n2", commands);
+  }
+  stage.node("n2").swapDatabases();
+  await stage.besiege(rival, lease, 100);
 }
+
+/** The late client stalls after so many commands to the flushed node, and another client gets there first. */
+async function admitsSecond(stage: Stage, commands: number): Promise<void> {
+  await stage.init();
+  const late = await stage.start(CAUTIOUS);
+  await stage.pass(300);
+  // Reads n1 and n3 after n2 has settled, but before the lock. Votes then keep their clocks fresh.
+  for (const node of ["n1", "n3"]) late.disconnect(node);
+  await stage.pass(300);
+  const lease = await longLock(stage);
+  await stage.tryOnce(late);
+  stage.node("n2").flush();
+  late.disconnect("n2");
+  await stage.afterCommands(late, "n2", commands);
+  const arrive = stage.delay(late, "n2");
+  await stage.visit(CAUTIOUS);
+  arrive();
+  await stage.pass(5);
+  late.crash();
+  await stage.besiege(await stage.start(CAUTIOUS), lease);
+}
+
+/** More than a client needs to connect to a server, read it and admit it. */
+const COMMANDS = [1, 2, 3, 4, 5, 6, 7, 8];
 
 testStories({
   promotion: promotion(false),
   "promotion, and the backlog is freed": promotion(true),
   "a vote is in transit at a restart": voteInTransit(70, 0),
   "a vote is long in transit at a restart": voteInTransit(900, 900),
-  "databases are swapped": swappedDatabase(false),
-  "databases are swapped during a renewal": swappedDatabase(true),
+  "databases are swapped": swappedDatabase,
+  ...sweep("databases are swapped during a renewal, after command %", COMMANDS, swappedDatabase),
+  ...sweep(
+    "a client with old readings admits a flushed node second, after command %",
+    COMMANDS,
+    admitsSecond,
+  ),
 
   async "a lock is evicted before the rival starts"(stage) {
     await stage.init(STRICT_SINGLE);
@@ -185,26 +212,6 @@ testStories({
       rival.disconnect(node);
     }
     await stage.besiege(rival, lease);
-  },
-
-  async "a client with old readings admits a flushed node second"(stage) {
-    await stage.init();
-    const late = await stage.start(CAUTIOUS);
-    await stage.pass(300);
-    // Reads n1 and n3 after n2 has settled, but before the lock. Votes then keep their clocks fresh.
-    for (const node of ["n1", "n3"]) late.disconnect(node);
-    await stage.pass(300);
-    const lease = await longLock(stage);
-    await stage.tryOnce(late);
-    stage.node("n2").flush();
-    late.disconnect("n2");
-    await stage.untilMarkerIsRead("n2");
-    const arrive = stage.delay(late, "n2");
-    await stage.visit(CAUTIOUS);
-    arrive();
-    await stage.pass(5);
-    late.crash();
-    await stage.besiege(await stage.start(CAUTIOUS), lease);
   },
 
   async "the rival first reads a restarted node while its clock is ahead"(stage) {

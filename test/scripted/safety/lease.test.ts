@@ -1,6 +1,6 @@
 /** Stories about one lease (S1): late messages, partitions, and clocks at the limits of the assumptions. */
 import type { Lease } from "../../../src/index.ts";
-import type { Client } from "../../../lab/sim/simulation.ts";
+import type { Client } from "../../../lab/sim/index.ts";
 import type { Wanted } from "./referee.ts";
 import { type Role, SINGLE, type Stage, testStories } from "./stage.ts";
 

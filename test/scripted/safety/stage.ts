@@ -1,10 +1,8 @@
 /** One simulated run: its world and referee, and the steps that stories are made of. */
 import { expect, test } from "vitest";
 
-import { HoldfastError } from "../../../src/errors.ts";
-import type { AcquireOptions, Lease } from "../../../src/index.ts";
-import type { SimServer } from "../../../lab/sim/server.ts";
-import { type Client, type SimLockerOptions, Simulation } from "../../../lab/sim/simulation.ts";
+import { type AcquireOptions, HoldfastError, type Lease } from "../../../src/index.ts";
+import { type Client, type SimLockerOptions, type SimServer, Simulation } from "../../../lab/sim/index.ts";
 import { SEED } from "../../harness/seed.ts";
 import { claimsLock, Referee } from "./referee.ts";
 import { PROBE_LEAD_MS, TTL_MS } from "./uses.ts";
@@ -109,11 +107,12 @@ export class Stage {
   /** An attempt that must reach this server. A story that is safe only once the client has met the server ends otherwise. */
   async meet(client: Client, name: string): Promise<void> {
     let hasMet = false;
-    this.node(name).executed = ({ request }) => {
-      hasMet ||= request.op === "acquire" && request.holder.startsWith(`${client.process.name}#`);
+    this.node(name).onCommand = ({ client: sender, words }) => {
+      hasMet ||= sender === client.process.name && words.includes("k");
     };
     await this.tryOnce(client);
     await this.pass(10, () => hasMet);
+    this.node(name).onCommand = undefined;
     if (!hasMet) throw new Error(`no request reached ${name}`);
   }
 
@@ -148,17 +147,14 @@ export class Stage {
     return () => path.heal();
   }
 
-  /** Lets time pass until a client has read the node's marker, and has not yet got the reply. */
-  async untilMarkerIsRead(name: string): Promise<void> {
-    const server = this.node(name);
-    const execute = server.execute.bind(server);
-    let isRead = false;
-    server.execute = (command, args) => {
-      isRead ||= command === "MGET";
-      return execute(command, args);
+  /** Lets time pass until the server has executed `count` more commands of this client, or for `ms`. The last reply is still on its way. */
+  async afterCommands(client: Client, name: string, count: number, ms = 300): Promise<void> {
+    let left = count;
+    this.node(name).onCommand = ({ client: sender }) => {
+      if (sender === client.process.name) left--;
     };
-    await this.pass(STEP_MS_MAX, () => isRead);
-    server.execute = execute;
+    await this.pass(ms, () => left <= 0);
+    this.node(name).onCommand = undefined;
   }
 }
 
@@ -168,8 +164,21 @@ function checked(ms: number): number {
   return ms;
 }
 
+export type Story = (stage: Stage) => Promise<void>;
+
+/** One story for each value, which replaces the `%` of the title. So a fault finds its moment, whatever steps a core takes. */
+export function sweep<T extends string | number>(
+  title: string,
+  values: readonly T[],
+  story: (stage: Stage, value: T) => Promise<void>,
+): Record<string, Story> {
+  return Object.fromEntries(
+    values.map((value) => [title.replace("%", String(value)), (stage: Stage) => story(stage, value)]),
+  );
+}
+
 /** Makes a test of each story. Correct code passes each with any seed. */
-export function testStories(stories: Readonly<Record<string, (stage: Stage) => Promise<void>>>): void {
+export function testStories(stories: Readonly<Record<string, Story>>): void {
   for (const [name, story] of Object.entries(stories))
     test(`one holder, and growing fences: ${name}`, async () => {
       const stage = new Stage(`${SEED} ${name}`);

@@ -1,8 +1,7 @@
 /** The ways in which the callers of a contest get, keep and give up a lease. */
 import type { AcquireOptions, Lease } from "../../../src/index.ts";
-import type { Prng } from "../../../lab/sim/prng.ts";
 import { semaphoreOf } from "../../../lab/sim/semaphores.ts";
-import type { Client } from "../../../lab/sim/simulation.ts";
+import type { Client, Prng } from "../../../lab/sim/index.ts";
 import { claimsLock, type Referee, type Wanted } from "./referee.ts";
 
 export const TTL_MS = 1_000;
