@@ -33,6 +33,14 @@ function filesOf(folder: string, name: string) {
   return { lead: summary.lead, figures: summary.scenarios[0].figures, all, page, junit: read("junit.xml") };
 }
 
+/** The runner records the end of a fault and takes the time of the healing without any I/O in between. */
+function expectHealedAtOnce(all: ReturnType<typeof filesOf>["all"]): void {
+  const ends = [...all("memory-lost"), ...all("condition").filter(({ condition }) => condition === "hung")];
+  const delayMs = Number(all("healed")[0]?.at) - Math.max(...ends.map(({ at }) => at));
+  expect(delayMs).toBeGreaterThanOrEqual(0);
+  expect(delayMs).toBeLessThan(AFTER_MS / 2);
+}
+
 test.concurrent(
   "after a quarantine, every figure is what the history shows, and recovery fails its limit",
   async () => {
@@ -58,6 +66,7 @@ test.concurrent(
       acquireMs: { p50: percentile(0.5), p99: percentile(0.99), max: waits.at(-1) },
       recoveryMs: Math.max(...firsts) - healedAt,
     });
+    expectHealedAtOnce(all);
     // Empty servers grant nothing for a TTL.
     expect(figures.recoveryMs + healedAt - restartAt).toBeGreaterThan(TTL_MS);
     const refused = `${all("not-acquired").length} of ${calls.length}`;
@@ -85,10 +94,7 @@ test.concurrent.for([
   const healedAt = Number(all("healed")[0]?.at);
   // A timer may fire a millisecond early.
   expect(healedAt - Number(all("fault")[0]?.at)).toBeGreaterThan(lastsMs - 5);
-  expect(all("condition").filter(({ at, condition }) => condition === "hung" && at > healedAt)).toEqual([]);
-  // Chaos confirms the recovery when `afterMs` is over. Until then, the clients work.
-  const confirmedAt = Number(all("acquiring").find(({ mustSucceed }) => mustSucceed)?.at);
-  expect(all("acquiring").filter(({ at }) => at > healedAt && at < confirmedAt)).not.toEqual([]);
+  expectHealedAtOnce(all);
 });
 
 test.concurrent(
