@@ -25,7 +25,6 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   ],
   "NodeTime.constructor": [[2, "A node that was never heard confirms nothing"]],
   noteCounted: [[1, "Every fence is later than the first ms of 1970"]],
-  "LeaseState.#updateSignal": [[2, "`lose` ignores a lease that has ended"]],
   "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
   openUptime: [[1, "The function returns undefined anyway"]],
   DAY_MS: [[1, "The timer is cancelled when the work settles"]],

@@ -16,7 +16,7 @@ const HELP = `npm run mutants -- [OPTIONS]
 
   --ask NAME    only this question; may be repeated
                   kernel   a test fails for each mutant of the kernel
-                  unsafe   the scripts show each unsafe kind of bug as two holders or a wrong fence
+                  unsafe   the scripts show each unsafe kind of bug as two holders, a wrong fence or a revived lease
                   outside  they show none for a sample of mutants outside the kernel
   --only TEXT   only the functions whose name or file contains the text; may be repeated
   --tests TEXT  only test files whose path contains the text; may be repeated
@@ -36,8 +36,8 @@ const flags = flagsOf(HELP, {
   verbose: { type: "boolean", default: false },
 });
 
-/** How a script reports two holders, or a fence that is smaller or repeated. */
-const VIOLATION = /\bS[123]: /;
+/** How a script reports two holders, a fence that is smaller or repeated, or a lease that goes on after another holder. */
+const VIOLATION = /\bS[1238]: /;
 /** A surviving mutant has to pass every test that reaches it, so longer ones are left out. */
 const QUICK_STEPS = 300_000;
 /** Enough for any script about safety. */
@@ -148,7 +148,7 @@ async function outside(): Promise<void> {
     if (violation === undefined) safe++;
     else fail(`unsafe outside the kernel, with HOLDFAST_SEED=${SEED}: ${site.name}: ${described(violation)}`);
   });
-  summarize(suite, sample, `outside: ${safe} of ${sample.length} mutants keep S1 to S3`);
+  summarize(suite, sample, `outside: ${safe} of ${sample.length} mutants keep S1 to S3 and S8`);
 }
 
 async function violationIn(failures: AsyncIterable<Failure>): Promise<Failure | undefined> {

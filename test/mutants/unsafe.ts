@@ -1,6 +1,7 @@
 /**
  * The unsafe kinds of bug, by the function of the kernel that prevents each. A mutant of that function must make a test in test/scripted
- * end with two holders, or with a fence that is smaller or repeated. `script` is a part of its title. The list is model-labelled.
+ * end with two holders, a fence that is smaller or repeated, or a lease that goes on after another holder.
+ * `script` is a part of its title. The list is model-labelled.
  */
 export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: string]>> = {
   // A node's locks
@@ -27,6 +28,13 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "a reservation forgets the readers that it replaces",
     "it reserves a key for a writer",
   ],
+  "extend.lua:extend": ["an extension leaves out a key", "the replies to an extension of two keys"],
+  "times.lua:times_for": ["a lock ends before its ttl", "the replies to an acquire take"],
+  "readers.lua:last_end_of": [
+    "a key is free before its last reader ends",
+    "a reader with a short ttl joins a long one",
+  ],
+  sharedKeysOf: ["a lock shares a key that its caller writes to", "a lock shares one of its two keys"],
   safetyValuesOf: [
     "Redis deletes a lock while its clock is ahead",
     "a third client asks while a clock is ahead",
@@ -137,7 +145,19 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
   rendezvous: ["clients disagree on the shard of a key", "shards, severalKeys, none"],
 
+  // A lease that was interrupted
+  counts: ["a round in doubt counts like any other", "on one server, a paused holder returns after a rival"],
+  vouches: ["a later incarnation vouches for a lock from its disk", "has long been back with the old lock"],
+  isVouchedFor: ["no quorum has to vouch", "on one server, a paused holder returns after a rival"],
+
   // Validity
+  renew: ["an extension needs no quorum", "an extension reaches one node of three"],
+  reliableMs: ["a validity outlasts the quarantine", "the server is flushed after an extension"],
+  "LeaseState.remainingMs": [
+    "a lease outlasts its validity",
+    "an expired lease is released under its successor",
+  ],
+  "RateWatch.#decide": ["a slow clock goes unnoticed", "15 percent slow, in single mode"],
   MARGIN_WINDOWS: ["the validity has no margin for the nodes' clocks", "clocks are at the limit"],
   validityMs: ["the validity allows for no drift", "the holder's clock is slewed"],
   prolong: ["an extension gives too long a validity", "a long lock is extended, and its server restarts"],

@@ -2,38 +2,36 @@
 import type { Lease } from "../../../src/index.ts";
 import type { Client } from "../../../lab/sim/index.ts";
 import type { Wanted } from "./referee.ts";
-import { type Role, SINGLE, type Stage, testStories } from "./stage.ts";
+import { type Bid, type Role, SINGLE, type Stage, testStories } from "./stage.ts";
 
 const PATIENT: Role = { ...SINGLE, nodeTimeoutMs: 900 };
 /** By default, a call would wait for silent servers until the lease of its story has ended. */
 const HASTY: Role = { nodeTimeoutMs: 50 };
 
-async function pair(stage: Stage, holder: Role, rival: Role = holder): Promise<[Client, Client]> {
-  await stage.init(rival);
-  return [await stage.start(holder), await stage.start(rival)];
-}
-
 /** The quorums share only n2. Its clock is `skewMs` behind for the holder and as far ahead for the rival; the others stay within W / 2. */
-function clocksAtTheLimit(skewMs: number, hasThirdClient = false) {
+function clocksAtTheLimit(skewMs: number, hasThirdClient = false, reader?: "holder" | "rivals") {
   return async (stage: Stage) => {
     await stage.init();
     const third = hasThirdClient ? await stage.start({ ...HASTY, cut: ["n1", "n3"] }, 1_100) : undefined;
     stage.setClocks({ n1: -48, n2: -skewMs, n3: -48 });
-    const lease = await stage.run(stage.bid(await stage.start({ cut: ["n3"] })));
+    const lease = await stage.run(
+      stage.bid(await stage.start({ cut: ["n3"] }), { isShared: reader === "holder" }),
+    );
     if (lease === undefined) return;
-    if (third !== undefined) await grantAtTheEnd(stage, third, lease);
+    const bid = { isShared: reader === "rivals" };
+    if (third !== undefined) await grantAtTheEnd(stage, third, lease, bid);
     stage.setClocks({ n1: 48, n2: skewMs, n3: 48 });
-    await stage.besiege(await stage.start({ cut: ["n1"] }), lease);
+    await stage.besiege(await stage.start({ cut: ["n1"] }), lease, 400, bid);
   };
 }
 
 /** N4: n2 thinks that the lock has just ended, and gets a proposal that is nearly W old. */
-async function grantAtTheEnd(stage: Stage, client: Client, lease: Lease): Promise<void> {
+async function grantAtTheEnd(stage: Stage, client: Client, lease: Lease, wanted: Bid): Promise<void> {
   // The validity is 312 ms shorter than the lock, which n2 counts from a time 144 ms behind.
   stage.setClocks({ n2: lease.remainingMs() + 312 - 144 - 90 });
   await stage.tryOnce(client, { key: "other" });
   const arrive = stage.delay(client, "n2");
-  const bid = stage.bid(client);
+  const bid = stage.bid(client, wanted);
   await stage.pass(95);
   arrive();
   await stage.run(bid);
@@ -43,7 +41,7 @@ async function grantAtTheEnd(stage: Stage, client: Client, lease: Lease): Promis
 /** K3: a long extension is confirmed late, after the node has executed a shorter request. */
 function lateConfirmation(downgrades: boolean) {
   return async (stage: Stage) => {
-    const [holder, rival] = await pair(stage, { ...SINGLE, ...HASTY, maxTtlMs: 3_000 });
+    const [holder, rival] = await stage.pair({ ...SINGLE, ...HASTY, maxTtlMs: 3_000 });
     const wanted: Wanted = { keys: ["k"] };
     const lease = await stage.run(
       holder.locker.acquire("k", { autoExtend: false }).then(stage.referee.expect(wanted)),
@@ -79,11 +77,14 @@ testStories({
   "clocks are at the limit": clocksAtTheLimit(144),
   "one clock is beyond the limit": clocksAtTheLimit(240),
   "a third client asks while a clock is ahead": clocksAtTheLimit(144, true),
+  // N4, J2, J3
+  "a third client asks for a reader's key while a clock is ahead": clocksAtTheLimit(144, true, "holder"),
+  "a third client asks to read while a clock is ahead": clocksAtTheLimit(144, true, "rivals"),
   "a short extension follows a long one": lateConfirmation(false),
   "a downgrade follows a long extension": lateConfirmation(true),
 
   async "a clock jumps ahead and back"(stage) {
-    const [holder, rival] = await pair(stage, { cut: ["n3"] }, { cut: ["n1"] });
+    const [holder, rival] = await stage.pair({ cut: ["n3"] }, { cut: ["n1"] });
     const lease = await stage.take(holder);
     stage.setClocks({ n2: 5_000 });
     stage.node("n2").expire();
@@ -101,12 +102,12 @@ testStories({
   },
 
   async "the holder's clock is slewed"(stage) {
-    const [holder, rival] = await pair(stage, { ...SINGLE, clockRate: 0.92 }, SINGLE);
+    const [holder, rival] = await stage.pair({ ...SINGLE, clockRate: 0.92 }, SINGLE);
     await stage.besiege(rival, await stage.take(holder));
   },
 
   async "the wall clock hides most of two suspends"(stage) {
-    const [holder, rival] = await pair(stage, SINGLE);
+    const [holder, rival] = await stage.pair(SINGLE);
     const { process } = holder;
     await stage.take(holder);
     // K6: the boot clock has steps of 10 ms, so the lease is asked at every phase.
@@ -124,7 +125,7 @@ testStories({
   },
 
   async "a grant is confirmed late"(stage) {
-    const [holder, rival] = await pair(stage, PATIENT);
+    const [holder, rival] = await stage.pair(PATIENT);
     const arrive = stage.delay("n2", holder);
     const bid = stage.bid(holder);
     await stage.pass(300);
@@ -134,7 +135,7 @@ testStories({
   },
 
   async "an extension is confirmed late"(stage) {
-    const [holder, rival] = await pair(stage, PATIENT);
+    const [holder, rival] = await stage.pair(PATIENT);
     const lease = await stage.take(holder);
     const arrive = stage.delay("n2", holder);
     const extension = lease.extend().catch(stage.tolerate);
@@ -145,7 +146,7 @@ testStories({
   },
 
   async "a long lock is extended, and its server restarts behind a partition"(stage) {
-    const [holder, rival] = await pair(stage, SINGLE);
+    const [holder, rival] = await stage.pair(SINGLE);
     const lease = await stage.take(holder, { ttlMs: 8_000 });
     await stage.pass(100);
     await stage.run(lease.extend());
@@ -155,7 +156,7 @@ testStories({
   },
 
   async "an expired lease is released under its successor"(stage) {
-    const [holder, rival] = await pair(stage, SINGLE);
+    const [holder, rival] = await stage.pair(SINGLE);
     const expired = await stage.take(holder);
     await stage.pass(1_100);
     const lease = await stage.take(holder);
@@ -164,7 +165,7 @@ testStories({
   },
 
   async "a hand-over arrives when the rival has the lock"(stage) {
-    const [holder, rival] = await pair(stage, { ...SINGLE, maxTtlMs: 4_000, nodeTimeoutMs: 900 });
+    const [holder, rival] = await stage.pair({ ...SINGLE, maxTtlMs: 4_000, nodeTimeoutMs: 900 });
     const lease = await stage.take(holder, { ttlMs: 500 });
     void holder.locker
       .acquire("k", { ttlMs: 4_000 })
@@ -179,7 +180,7 @@ testStories({
   },
 
   async "the holder returns to a node on which its lock has expired"(stage) {
-    const [holder, rival] = await pair(stage, {}, { cut: ["n1"] });
+    const [holder, rival] = await stage.pair({}, { cut: ["n1"] });
     await stage.take(holder, { autoExtend: true });
     await stage.pass(5);
     const arrive = stage.delay(holder, "n2");
@@ -191,7 +192,7 @@ testStories({
   },
 
   async "only one node extends a batch of leases"(stage) {
-    const [holder, rival] = await pair(stage, {});
+    const [holder, rival] = await stage.pair({});
     const bids = ["k", "l"].map((key) => stage.bid(holder, { key, autoExtend: true }));
     await stage.run(Promise.all(bids));
     await stage.pass(5);
@@ -204,7 +205,7 @@ testStories({
   },
 
   async "one call has a free key and a held one"(stage) {
-    const [holder, rival] = await pair(stage, SINGLE);
+    const [holder, rival] = await stage.pair(SINGLE);
     await stage.take(holder);
     // The first requests of a burst may leave alone, so the held key takes every place in turn.
     const places = [0, 1, 2, 3, 4, 5];
@@ -215,7 +216,7 @@ testStories({
   },
 
   async "readers and writers take turns"(stage) {
-    const [one, other] = await pair(stage, SINGLE);
+    const [one, other] = await stage.pair(SINGLE);
     const reader = await stage.take(one, { isShared: true });
     await stage.tryOnce(other, { isShared: true });
     await stage.tryOnce(other);

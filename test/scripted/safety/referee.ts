@@ -1,4 +1,4 @@
-/** Judges S1 to S3 by what callers asked for and what their leases say. It reads no events, since a mutant can falsify them. */
+/** Judges S1 to S3 and S8 by what callers asked for and what their leases say. It reads no events, since a mutant can falsify them. */
 import type { Lease } from "../../../src/index.ts";
 
 export interface Wanted {
@@ -14,10 +14,12 @@ export interface Wanted {
 interface Grant {
   readonly wanted: Wanted;
   readonly lease: Lease;
+  /** A conflicting lease has come after it. */
+  isSucceeded?: boolean;
 }
 
 export class Referee {
-  /** The first violation of S1, S2 or S3. */
+  /** The first violation of S1, S2, S3 or S8. */
   violation: string | undefined;
   /** The first wrong semaphore count (S12) or re-entry. Both rely on files outside the kernel. */
   breach: string | undefined;
@@ -26,6 +28,11 @@ export class Referee {
 
   get hasGrants(): boolean {
     return this.#grants.length > 0;
+  }
+
+  /** The leases that claim their lock now. */
+  get held(): Lease[] {
+    return this.#grants.map(({ lease }) => lease).filter(claimsLock);
   }
 
   /** Call before the acquire, and pass the lease to the returned function. */
@@ -39,6 +46,7 @@ export class Referee {
         if (!conflict(grant, other) || other.lease === wanted.continues) return;
         if (lease.fence === other.lease.fence) this.violation ??= "S3: the same fence twice";
         if (index < earlier && !(lease.fence > other.lease.fence)) this.violation ??= "S2: a smaller fence";
+        if (index < earlier) other.isSucceeded = true;
       });
       this.#grants.push(grant);
       this.onGrant(lease);
@@ -47,11 +55,19 @@ export class Referee {
     };
   }
 
+  /** Call before a downgrade. */
+  share(lease: Lease): void {
+    for (const { wanted } of this.#grants.filter((grant) => grant.lease === lease))
+      wanted.shared = wanted.keys;
+  }
+
   /** Asks released and lost leases, too: none may come back. */
   check(): void {
     const held = this.#grants.filter(({ lease }) => claimsLock(lease));
     if (held.some((one, index) => held.slice(0, index).some((other) => conflict(one, other))))
       this.violation ??= "S1: two holders";
+    if (held.some(({ isSucceeded }) => isSucceeded))
+      this.violation ??= "S8: a lease goes on after another holder";
     if (held.reduce((sum, { wanted }) => sum + (wanted.part ?? 0), 0) > 1)
       this.breach ??= "S12: more holders than permits";
   }

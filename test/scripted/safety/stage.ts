@@ -1,7 +1,7 @@
 /** One simulated run: its world and referee, and the steps that stories are made of. */
 import { expect, test } from "vitest";
 
-import { type AcquireOptions, HoldfastError, type Lease } from "../../../src/index.ts";
+import { type AcquireOptions, HoldfastError, type Lease, type LeaseToken } from "../../../src/index.ts";
 import { type Client, type SimLockerOptions, type SimServer, Simulation } from "../../../lab/sim/index.ts";
 import { SEED } from "../../harness/seed.ts";
 import { claimsLock, Referee } from "./referee.ts";
@@ -10,10 +10,16 @@ import { PROBE_LEAD_MS, TTL_MS } from "./uses.ts";
 /** `cut`: the nodes that the client cannot reach. */
 export type Role = SimLockerOptions & { readonly cut?: readonly string[] };
 
-type Bid = Omit<AcquireOptions, "shared"> & { readonly key?: string; readonly isShared?: boolean };
+/** `beside`: further keys of the same lock, which it doesn't share. */
+export type Bid = Omit<AcquireOptions, "shared"> & {
+  readonly key?: string;
+  readonly isShared?: boolean;
+  readonly beside?: readonly string[];
+};
 
 /** No step of a story takes longer in correct code. */
 const STEP_MS_MAX = 5_000;
+const WATCH_EVERY_MS = 25;
 
 export class Stage {
   readonly world: Simulation;
@@ -49,6 +55,14 @@ export class Stage {
     }
   }
 
+  /** Lets `ms` pass, while the referee looks at every lease. */
+  async watch(ms: number): Promise<void> {
+    for (let leftMs = ms; leftMs > 0; leftMs -= WATCH_EVERY_MS) {
+      await this.pass(Math.min(WATCH_EVERY_MS, leftMs));
+      this.referee.check();
+    }
+  }
+
   /** Undefined if the work fails or takes too long. */
   async run<T>(work: Promise<T>): Promise<T | undefined> {
     let result: { value: T | undefined } | undefined;
@@ -75,16 +89,28 @@ export class Stage {
     await this.pass(waitMs);
   }
 
+  /** Declares the nodes new, and starts two processes. */
+  async pair(holder: Role, rival: Role = holder): Promise<[Client, Client]> {
+    await this.init(rival);
+    return [await this.start(holder), await this.start(rival)];
+  }
+
   /** A process that reads the nodes, writes the markers that are due, and dies. */
   async visit(role: Role = {}, ms = 10): Promise<void> {
     (await this.start(role, ms)).crash();
   }
 
   /** One attempt, which the referee sees. It needs time to pass. */
-  async bid({ locker }: Client, { key = "k", isShared, ...options }: Bid = {}): Promise<Lease | undefined> {
+  async bid(
+    { locker }: Client,
+    { key = "k", isShared, beside = [], ...options }: Bid = {},
+  ): Promise<Lease | undefined> {
     const shared = isShared === true ? [key] : undefined;
-    const granted = this.referee.expect({ keys: [key], shared });
-    const attempt = await locker.attempt(key, { autoExtend: false, ...options, shared }).catch(this.tolerate);
+    const keys = [...beside, key];
+    const granted = this.referee.expect({ keys, shared });
+    const attempt = await locker
+      .attempt(keys, { autoExtend: false, ...options, shared })
+      .catch(this.tolerate);
     return attempt?.outcome === "acquired" ? granted(attempt.lease) : undefined;
   }
 
@@ -93,6 +119,23 @@ export class Stage {
     const lease = await this.run(this.bid(client, bid));
     if (lease === undefined) throw new Error("a free lock was not granted");
     return lease;
+  }
+
+  /** An attempt that correct code loses to a lock for which the referee has no lease. */
+  async expectHeld({ locker }: Client, key = "k"): Promise<void> {
+    const attempt = await this.run(locker.attempt(key));
+    expect(attempt?.outcome, `a try for ${key}`).toBe("held");
+  }
+
+  /** An adoption of the token of `continues`, which the referee sees. It needs time to pass. */
+  adopt(
+    { locker }: Client,
+    continues: Lease,
+    token: LeaseToken,
+    options: AcquireOptions = {},
+  ): Promise<Lease | undefined> {
+    const granted = this.referee.expect({ keys: token.keys, shared: token.shared, continues });
+    return locker.adopt(token, { autoExtend: false, ...options }).then(granted, this.tolerate);
   }
 
   /** An attempt that may fail. A lease is released at once. */
@@ -117,9 +160,9 @@ export class Stage {
   }
 
   /** Tries to take the key while the lease is valid, last just before the validity ends. */
-  async besiege(rival: Client, lease: Lease, everyMs = 400): Promise<void> {
+  async besiege(rival: Client, lease: Lease, everyMs = 400, bid?: Bid): Promise<void> {
     for (let tries = 0; tries < 30 && lease.isHeld(); tries++) {
-      await this.tryOnce(rival, { key: lease.key });
+      await this.tryOnce(rival, { key: lease.key, ...bid });
       const leftMs = lease.remainingMs() - PROBE_LEAD_MS;
       if (leftMs <= 0) return;
       await this.pass(Math.min(everyMs, leftMs));
@@ -145,6 +188,11 @@ export class Stage {
     const path = this.world.network.path(nameOf(from), nameOf(to));
     path.cut();
     return () => path.heal();
+  }
+
+  /** Buffers all messages between a client and the servers, for good. */
+  isolate({ process }: Client): void {
+    for (const { name } of this.world.servers) this.world.network.cut(process.name, name);
   }
 
   /** Lets time pass until the server has executed `count` more commands of this client, or for `ms`. The last reply is still on its way. */
