@@ -6,14 +6,14 @@ import { type Role, SINGLE, type Stage, sweep, testStories } from "./stage.ts";
 const HOUR_MS = 3_600_000;
 const QUORUM: Role = { quarantineTtlMs: 8_000, nodeTimeoutMs: 50 };
 
-/** A client locks and releases some keys on a server that is short of memory, and closes. */
+/** A client asks for a key while n2 is far beyond its memory limit, stays for `ms`, and closes. */
 async function makeRoom(stage: Stage, role: Role, ms: number): Promise<void> {
-  stage.node("n2").refuses = "growth";
+  Object.assign(stage.node("n2"), { refuses: "growth", maxMemory: 1_000 });
   const client = await stage.start(role);
   await stage.tryOnce(client, { key: "other" });
   await stage.pass(ms);
   await stage.run(client.locker.close());
-  stage.node("n2").refuses = undefined;
+  Object.assign(stage.node("n2"), { refuses: undefined, maxMemory: 0 });
 }
 
 testStories({
@@ -108,7 +108,7 @@ testStories({
     const role = { ...SINGLE, quarantineTtlMs: 20_000 };
     const [holder, rival] = await stage.pair(role);
     const lease = await stage.take(holder, { ttlMs: 20_000, isShared: kind === "reader" });
-    await makeRoom(stage, role, 11_000);
+    await makeRoom(stage, role, 3_000);
     await stage.besiege(rival, lease, 20_000);
   }),
 
