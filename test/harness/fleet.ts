@@ -2,7 +2,7 @@
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type Cluster, type ClusterOptions, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
-import { createLocker, type InitOptions, type Locker } from "../../src/index.ts";
+import { createLocker, type InitOptions, type Locker, type LockerOptions } from "../../src/index.ts";
 import type { Redlock } from "../../src/integrations/redlock/index.ts";
 import type { CleanUp } from "./clean-up.ts";
 
@@ -71,4 +71,20 @@ export async function untilOnAllNodes({ nodes }: Pick<Cluster, "nodes">, ...keys
   const haveAll = async () =>
     (await Promise.all(nodes.map((node) => node.cli("EXISTS", ...keys)))).every((n) => n === keys.length);
   await waitFor(haveAll, { what: `every node has ${keys.join(" and ")}` });
+}
+
+/** The state of each node for a client that has just started, and writes nothing. */
+export async function statesSeenAnew(options: LockerOptions, key = "any"): Promise<string[]> {
+  await using watcher = createLocker({ ...options, readOnly: true } as LockerOptions);
+  await untilAllContacted(watcher);
+  return (await watcher.inspect(key)).nodes.map(({ state }) => state);
+}
+
+/** Restarts the first server of a quorum empty. Resolves to the quarantine that a default locker gives it, once that exceeds `leastMs`. */
+export async function quarantineAfterRestart({ nodes, urls }: Cluster, leastMs: number): Promise<number> {
+  await nodes[0]?.restartEmpty();
+  await using locker = createLocker({ mode: "quorum", nodes: urls });
+  const remainingMs = () => locker.nodes()[0]?.quarantine?.remainingMs ?? 0;
+  await waitFor(() => remainingMs() > leastMs, { what: `a quarantine of more than ${leastMs} ms` });
+  return remainingMs();
 }

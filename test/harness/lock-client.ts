@@ -18,15 +18,23 @@ let jumpsMs = 0;
 let lease: Lease | undefined;
 let loss: LeaseState["loss"];
 
+const alarms: string[] = [];
+process.on("warning", ({ code, message }: Error & { code?: string }) => {
+  if (code === "HOLDFAST_NODES") alarms.push(message);
+});
+
 const locker = createLocker({
   ...options,
   observer: (event) => {
     if (event.type === "clock-jump") jumpsMs += event.jumpMs;
+    if (event.type === "mixed-options") alarms.push(event.others);
   },
 });
 
 serveClient({
-  ready: () => locker.ready(),
+  ready: () => locker.ready({ timeoutMs: Infinity }),
+  tryLock: async (key: unknown) =>
+    (await locker.tryUsing(String(key), { signal: AbortSignal.timeout(1_000) }, () => {})).ran,
 
   async acquire(key: unknown, acquireOptions: unknown): Promise<number> {
     const taken = await locker.acquire(String(key), { ...(acquireOptions as object) });
@@ -45,6 +53,7 @@ serveClient({
     loss,
   }),
 
+  alarms: () => alarms,
   jumpsMs: () => jumpsMs,
   wallMs: () => Date.now(),
   extend: () => lease?.extend(),

@@ -13,7 +13,12 @@ const ROUND_TRIPS_MAX = 25;
  * Releases the lease once a call is queued for it, and expects a notice to end that call's wait. The call also rechecks its key on a
  * timer, which would hide a lost notice. So the wait is bounded in round trips of the call's locker, which a busy machine slows alike.
  */
-export async function releaseToWaiter<T>(lease: Lease, waiter: Locker, waiting: Promise<T>): Promise<T> {
+export async function releaseToWaiter<T>(
+  lease: Lease,
+  waiter: Locker,
+  waiting: Promise<T>,
+  release: () => Promise<unknown> = () => lease.release(),
+): Promise<T> {
   let hasEnded = false;
   const end = () => (hasEnded = true);
   void waiting.then(end, end);
@@ -21,7 +26,7 @@ export async function releaseToWaiter<T>(lease: Lease, waiter: Locker, waiting: 
   // One node's count is enough for that. These replies follow those to the waiter's attempt on every node.
   await waiter.inspect(lease.key);
   expect(hasEnded, "the call has ended before the release").toBe(false);
-  await lease.release();
+  await release();
   for (let trips = 0; trips < ROUND_TRIPS_MAX && !hasEnded; trips++) await waiter.inspect(lease.key);
   expect(hasEnded, `the call has ended within ${ROUND_TRIPS_MAX} round trips of the release`).toBe(true);
   return waiting;
