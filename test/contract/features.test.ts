@@ -11,6 +11,7 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
 import { Gate } from "../harness/gate.ts";
 import { inEachMode, MODES, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
+import { ownKeyNames, prefixAndKeyOf } from "../harness/own-keys.ts";
 
 inEachMode(MODES, (test) => {
   describe("owners, attempts and refresh", () => {
@@ -177,19 +178,19 @@ inEachMode(MODES, (test) => {
       key,
     }) => {
       const plain = await client();
-      const prefixed = await client({ keyPrefix: "holdfast:" });
-      const fine = await prefixed.acquire(`orders:${key}`);
-      const names: [Locks, string][] = [
-        ...["holdfast:node", "holdfast:waiting", "holdfast:key:{x}", "{x}:fence", "x:line"].map(
-          (name): [Locks, string] => [plain, name],
-        ),
-        [prefixed, "node"],
-        [prefixed, "waiting"],
-        [plain.workspace("holdfast"), "waiting"],
-        [plain.workspace("holdfast"), "node"],
-        [plain.workspace("{x}"), "fence"],
-        [plain.workspace("x"), "line"],
-      ];
+      const fine = await (await client({ keyPrefix: "holdfast:" })).acquire(`orders:${key}`);
+      const token = await (await plain.acquire(key)).detach();
+      const names: [Locks, string][] = [];
+      for (const name of await ownKeyNames()) {
+        const [keyPrefix, rest] = prefixAndKeyOf(name);
+        const prefixed = await client({ keyPrefix });
+        names.push([plain, name], [prefixed, rest]);
+        if (keyPrefix.endsWith(":")) names.push([plain.workspace(keyPrefix.slice(0, -1)), rest]);
+        expect(await failure(prefixed.adopt({ ...token, keys: [rest] }))).toMatchObject({
+          code: "CONFIG_INVALID",
+          message: expect.stringContaining("own data") as string,
+        });
+      }
       for (const [locks, name] of names) {
         const calls = [
           () => locks.acquire(name),
@@ -198,12 +199,11 @@ inEachMode(MODES, (test) => {
           () => locks.using(name, () => {}),
           () => locks.inspect(name),
           async () => locks.lock(name).acquire(),
-          () => prefixed.adopt({ keys: ["node"], holder: "o#1", fence: 1, proposal: 1, ttlMs: 1_000 }),
         ];
         for (const call of calls) {
           const error = await failure(Promise.resolve(call()));
           expect(error).toBeInstanceOf(ConfigError);
-          expect(error.message).toMatch(/^key must not be holdfast:node .*own data, got "/);
+          expect(error.message).toMatch(/^key must not .*own data, got "/);
         }
       }
       expect(await fine.verify()).toBe("held");

@@ -5,14 +5,11 @@ import { proxied } from "../../lab/chaos/network/proxy.ts";
 import { createLocker, type Locker, type LockerOptions, QuorumUnreachableError } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
-import { DRIFT_FACTOR, validityMs } from "../../src/clock/validity.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { SLOW_MS, validityOfQuickGrant } from "../harness/validity.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
-const SLOW_MS = 300;
-/** Slow replies always leave less validity than this. */
-const TOO_MUCH_MS = validityMs(PATIENT.ttlMs, { ...PATIENT, driftFactor: DRIFT_FACTOR }) - SLOW_MS / 2;
 const ENOUGH_MS = PATIENT.ttlMs / 2;
 
 async function client(options: LockerOptions): Promise<Locker> {
@@ -33,12 +30,13 @@ test.each([
   const near = await client({ mode, nodes: cluster.urls, ...PATIENT });
   const far = await client({ mode, nodes: proxies.map(({ url }) => url), ...PATIENT });
   const others = await client({ mode, nodes: cluster.urls, ...PATIENT });
+  const tooMuchMs = await validityOfQuickGrant(near);
   const lease = await near.acquire("k");
   const token = await lease.detach();
 
   for (const proxy of proxies) proxy.delay(SLOW_MS, "down");
 
-  const error = await failure(far.adopt(token, { minValidityMs: TOO_MUCH_MS }));
+  const error = await failure(far.adopt(token, { minValidityMs: tooMuchMs }));
   expect(error).toBeInstanceOf(QuorumUnreachableError);
   expect(error.message).toContain("too little validity left");
   expect(await others.tryAcquire("k")).toBeUndefined();
@@ -55,13 +53,16 @@ test("adopt() respects the locker's minValidityMs and the call's abort signal", 
   cleanUp(() => proxy?.close());
   const near = await client({ mode: "single", nodes: cluster.urls, ...PATIENT });
   const options = { mode: "single", nodes: [proxy?.url ?? ""], ...PATIENT } as const;
-  const far = await client({ ...options, minValidityMs: TOO_MUCH_MS });
+  const far = await client({ ...options, minValidityMs: await validityOfQuickGrant(near) });
   const token = await (await near.acquire("k")).detach();
   proxy?.delay(SLOW_MS, "down");
   expect((await failure(far.adopt(token))).message).toContain("too little validity left");
 
   const isSent = new Promise<void>((caught) =>
-    proxy?.catchNext({ from: "client", mark: new RegExp(String(token.fence)), keeps: "down" }, caught),
+    proxy?.catchNext(
+      { from: "client", mark: new RegExp(RegExp.escape(token.holder)), keeps: "down" },
+      caught,
+    ),
   );
   const giver = new AbortController();
   const adopting = failure(far.adopt(token, { minValidityMs: 0, signal: giver.signal }));

@@ -146,7 +146,7 @@ test.concurrent("H4: setImmediate ends a block, also one that began with a reply
     `const { postMessage } = MessagePort.prototype;
     let pulses = 0;
     MessagePort.prototype.postMessage = function (message, transfer) {
-      if (message.type === "pulse") pulses++;
+      pulses++;
       postMessage.call(this, message, transfer);
     };
     await locker.using("export", { maxBlockMs: 1_000 }, async () => {

@@ -25,12 +25,12 @@ import {
 } from "../../src/index.ts";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
-import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { releaseToWaiter } from "../harness/notices.ts";
 import { fleetsFor, initialize, untilAllVote } from "../harness/fleet.ts";
+import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 
 /** GLIDE notices a broken connection only when a request times out, and a release waits that long for a hung node. */
 const HASTY = { nodeTimeoutMs: 500, connectTimeoutMs: 1_000 };
@@ -141,14 +141,20 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
   test("doesn't resend the Lua scripts after a reconnect", async () => {
     const { nodes, urls } = await servers(1);
     const [server] = nodes;
-    const received = async () =>
-      Number(/total_net_input_bytes:(\d+)/.exec(String(await server?.cli("INFO", "stats")))?.[1]);
-    const locker = await client(nodesOf({ urls }), HASTY);
+    const scripts: unknown[] = [];
+    const proxy = await startRewritingProxy(urls[0] ?? "", (command) => {
+      if (/^eval$/i.test(command[0] ?? "")) scripts.push(command[1]);
+      if (/^script load /i.test(command.join(" "))) scripts.push(command[2]);
+      return command;
+    });
+    cleanUp(() => proxy.stop());
+    const locker = await client(nodesOf({ urls: [proxy.url] }), HASTY);
     await (await locker.acquire("a")).release();
-    const before = await received();
+    const before = scripts.splice(0);
+    expect(before).not.toEqual([]);
     await server?.cli("CLIENT", "KILL", "TYPE", "normal");
     await waitFor(async () => (await locker.attempt("b")).outcome === "acquired", { what: "it is back" });
-    expect((await received()) - before).toBeLessThan(VOTE_SCRIPT.length);
+    expect(scripts.filter((script) => before.includes(script)).length).toBe(0);
   });
 
   test("a server restored from an old snapshot can't grant a held lock, even if the client was idle meanwhile", async () => {

@@ -9,10 +9,9 @@ import { createClient } from "redis5";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
-import { createLocker, type NodeInput } from "../../src/index.ts";
+import { createLocker, type NodeInput, type ClientAdapter } from "../../src/index.ts";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
-import type { ClientAdapter } from "../../src/redis/connection.ts";
 import { removeWhenWeExit } from "../../lab/chaos/machine/mortality.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";

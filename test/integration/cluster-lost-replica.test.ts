@@ -1,7 +1,7 @@
 /** G10, C9: in a cluster with `waitReplicas`, calls for a primary that lacks its replica sleep, so they cost the others nothing. */
+import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
-import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Observer } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";

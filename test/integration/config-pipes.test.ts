@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import { loadConfig } from "../../src/options/load-config.ts";
+import { loadConfig } from "../../src/index.ts";
 import { notRun, onWindows } from "../harness/system.ts";
 
 test.skipIf(onWindows)(`waits for the program that writes the config${notRun(onWindows)}`, () => {

@@ -37,7 +37,6 @@ import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { type Proxy, proxied } from "../../lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import { controlOf } from "../../src/lease/lease.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { stall } from "../harness/stall.ts";
 
@@ -93,18 +92,21 @@ async function untilFree(cluster: Cluster, key = KEY): Promise<void> {
   });
 }
 
-/** For the first attempt on a key. Without its fence, a node may be free only because that attempt has yet to arrive. */
+/** For the first attempt on a key. Until it knows a fence, a node may be free only because that attempt has yet to arrive. */
 async function untilUndone(cluster: Cluster): Promise<void> {
-  await untilOnAllNodes(cluster, `{${KEY}}:fence`);
+  const watcher = client(cluster.urls, { readOnly: true });
+  const haveAll = async () =>
+    (await watcher.inspect(KEY)).nodes.every(({ largestFence }) => largestFence > 0);
+  await waitFor(haveAll, { what: "the attempt has reached every node" });
   await untilFree(cluster);
 }
 
-/** The sorted lock keys of each node, without fences. */
+/** The sorted lock keys of each node. */
 function locksUnder(cluster: Cluster, pattern: string): Promise<string[][]> {
   return Promise.all(
     cluster.nodes.map(async (node) => {
       const keys = (await node.cli("KEYS", pattern)) as string[];
-      return keys.filter((key) => !key.endsWith(":fence")).sort();
+      return keys.sort();
     }),
   );
 }
@@ -149,14 +151,7 @@ describe("nodes that die or hang", () => {
       Array.from({ length: extent(3_000, 20_000) }, (_, index) => locker.acquire(`flood:${index}`)),
     );
     const ended = leases.filter((lease) => !lease.isHeld());
-    expect(
-      ended.map((lease) => [
-        lease.key,
-        controlOf(lease).loss()?.message,
-        controlOf(lease).isReleased,
-        controlOf(lease).lock.ttlMs,
-      ]),
-    ).toEqual([]);
+    expect(ended.map(({ key, signal }) => [key, String(signal.reason)])).toEqual([]);
     cluster.nodes[0]?.resume();
     const reports = await Promise.all(leases.map((lease) => lease.release()));
     expect(reports.filter(({ outcome }) => outcome !== "released").slice(0, 3)).toEqual([]);

@@ -42,21 +42,15 @@ async function knownServers(size: number): Promise<readonly ServerNode[]> {
 }
 
 /**
- * A proxy that lets a client have one batch of replies: it holds them until the marker is among them, and holds all later ones until
- * `open`. Whatever reaches the server by then has therefore waited for one round trip at most.
+ * A proxy that lets a connection have one batch of replies: it holds them until the server has answered all that the client sends
+ * unprompted, and holds all later ones until `open`. Whatever reaches the server by then has therefore waited for one round trip at most.
  */
 async function oneRoundTripTo(node: ServerNode): Promise<{ readonly url: string; open(): void }> {
-  const [, , incarnation = ""] = String(await read(node, "holdfast:node")).split("|");
   const opens: (() => void)[] = [];
   const sockets: Socket[] = [];
   const proxy = createServer((client) => {
     const server = connect(node.port, node.host);
     let held = "";
-    // The connection that only checks the address (G18) reads no marker. Its batch ends with the run id.
-    let awaited = incarnation.split(":")[0] ?? "";
-    client.on("data", (bytes) => {
-      if (bytes.includes("holdfast:node")) awaited = incarnation;
-    });
     let state: "first" | "later" | "open" = "first";
     const deliver = (next: typeof state): void => {
       client.write(held, "latin1");
@@ -65,8 +59,15 @@ async function oneRoundTripTo(node: ServerNode): Promise<{ readonly url: string;
     server.on("data", (bytes) => {
       held += bytes.toString("latin1");
       if (state === "open") deliver("open");
-      else if (state === "first" && held.includes(awaited) && held.endsWith("\r\n")) deliver("later");
     });
+    const deliverFirstBatch = async (): Promise<void> => {
+      // The server answers in order, so a PING follows its replies to all that has arrived.
+      for (let bytes = -1; bytes !== client.bytesRead + server.bytesRead; await node.cli("PING"))
+        bytes = client.bytesRead + server.bytesRead;
+      if (state === "first") deliver("later");
+    };
+    // The server may have been stopped.
+    server.once("data", () => void deliverFirstBatch().catch(() => {}));
     opens.push(() => deliver("open"));
     client.pipe(server);
     for (const socket of [client, server]) sockets.push(socket.on("error", () => {}));

@@ -1,7 +1,7 @@
 /** D1 in a real cluster: `release --force` must not begin the quarantine of a winner that some primaries haven't heard of. */
+import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
-import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";

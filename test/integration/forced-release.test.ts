@@ -1,10 +1,10 @@
 /** A forced release under the default guard, while the lock's servers are in quarantine. */
+import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";

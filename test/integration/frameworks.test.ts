@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 
 import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { noPassword, requirePassword } from "../../lab/chaos/servers/commands.ts";
-import type { LockerOptions } from "../../src/options/options.ts";
+import type { LockerOptions } from "../../src/index.ts";
 import { holdfast } from "../../src/integrations/plugins/fastify.ts";
 import { HoldfastModule, Locker } from "../../src/integrations/plugins/nestjs.ts";
 import { startFleet } from "../harness/fleet.ts";

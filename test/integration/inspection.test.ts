@@ -100,14 +100,12 @@ describe("the holder's fence", () => {
   });
 
   test("inspect shows no holder fence for another library's lock", async () => {
-    const { cluster } = await fleet();
+    const { cluster, holder } = await fleet();
+    const largestFence = await holder.using(KEY, ({ fence }) => fence);
     for (const value of ["1b5a97", "web#a7864fb6-b535-4d10-86fa-a6239376530f", "x#99999999999999999.a"]) {
-      for (const node of cluster.nodes) {
-        await node.cli("SET", KEY, value, "PX", 60_000);
-        await node.cli("SET", `{${KEY}}:fence`, "17");
-      }
+      for (const node of cluster.nodes) await node.cli("SET", KEY, value, "PX", 60_000);
       const told = await seen(cluster.urls);
-      expect(told).toMatchObject({ state: "held", holder: value, largestFence: 17, code: 0 });
+      expect(told).toMatchObject({ state: "held", holder: value, largestFence, code: 0 });
       expect(told.fence).toBeUndefined();
     }
   });

@@ -12,9 +12,10 @@ import { initialize } from "../harness/fleet.ts";
 
 /** So wide that a busy machine makes no request late. */
 const WINDOW_MS = 3_000;
-/** Marks the request under test on the wire. */
 const TTL_MS = 254_321;
-const REQUEST: Trigger = { mark: new RegExp(`\\b${TTL_MS}\\b`), from: "client", keeps: "up" };
+/** Marks the requests of the lease under test on the wire, as part of its holder. */
+const OWNER = { owner: "late-owner" };
+const REQUEST: Trigger = { mark: new RegExp(OWNER.owner), from: "client", keeps: "up" };
 const NO_SCRIPT: Trigger = { mark: /NOSCRIPT/, from: "node", keeps: "down" };
 
 const cleanUp = afterAllTests();
@@ -52,15 +53,15 @@ async function fleet(mode: "single" | "quorum") {
   return { cluster, locker, delay };
 }
 
-/** Each prepares a call that resolves to a lease with the marked TTL. */
+/** Each prepares a call that resolves to a lease with the longer TTL. */
 const CALLS = {
-  tryAcquire: async (locker: Locker) => () => locker.tryAcquire("late", { ttlMs: TTL_MS }),
+  tryAcquire: async (locker: Locker) => () => locker.tryAcquire("late", { ...OWNER, ttlMs: TTL_MS }),
   extend: async (locker: Locker) => {
-    const lease = await locker.acquire("late");
+    const lease = await locker.acquire("late", OWNER);
     return () => lease.extend(TTL_MS).then(() => lease);
   },
   adopt: async (locker: Locker) => {
-    const token = await (await locker.acquire("late")).detach();
+    const token = await (await locker.acquire("late", OWNER)).detach();
     return () => locker.adopt(token, { ttlMs: TTL_MS });
   },
 };
@@ -78,7 +79,7 @@ test.concurrent(
   "extend succeeds after one late request while most servers are in quarantine (E4)",
   async () => {
     const { cluster, locker, delay } = await fleet("quorum");
-    const lease = await locker.acquire("late");
+    const lease = await locker.acquire("late", OWNER);
     for (const [index, node] of cluster.nodes.slice(0, 2).entries()) {
       await node.restartEmpty();
       const isBack = async () =>
@@ -106,7 +107,7 @@ test.concurrent.each(["its signal aborts", "its locker closes"])(
   "adopt doesn't retry once %s",
   async (end) => {
     const { cluster, locker, delay } = await fleet("quorum");
-    const token = await (await locker.acquire("late")).detach();
+    const token = await (await locker.acquire("late", OWNER)).detach();
     const giveUp = new AbortController();
     const aborts = end === "its signal aborts";
     const [, error] = await Promise.all([

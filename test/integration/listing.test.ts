@@ -1,11 +1,11 @@
 /** Listing through other Redis clients, on an idle locker, and while a cluster changes. */
+import slotOf from "cluster-key-slot";
 import { GlideClient } from "@valkey/valkey-glide";
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
-import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker, type NodeInput } from "../../src/index.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { valkeyGlide } from "../../src/integrations/clients/valkey-glide.ts";

@@ -14,7 +14,6 @@ import {
   type Locker,
   type QuorumOptions,
 } from "../../src/index.ts";
-import { controlOf } from "../../src/lease/lease.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { PATIENT } from "../harness/patient.ts";
 
@@ -44,8 +43,9 @@ function client(cluster: Cluster, more: Partial<QuorumOptions> = {}): Locker {
 async function heldEverywhere(locker: Locker, options?: AcquireOptions): Promise<Lease> {
   for (;;) {
     const lease = await locker.acquire(KEY, options);
-    const reports = await controlOf(lease).allReports();
-    if (reports.every(({ verdict }) => verdict === "granted")) return lease;
+    // Its replies follow those to the acquire.
+    const { nodes } = await locker.inspect(KEY);
+    if (nodes.every(({ holder }) => holder === lease.holder)) return lease;
     await lease.release();
   }
 }

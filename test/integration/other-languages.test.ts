@@ -8,7 +8,6 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { AdapterProcess } from "../../lab/chaos/adapters/adapter-process.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
-import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
 import { failure } from "../harness/failure.ts";
 import { startFleet } from "../harness/fleet.ts";
 
@@ -56,7 +55,10 @@ describe.each(["single", "quorum"] as const)("in %s mode", (mode) => {
   ])("a %s under the key is a held lock, which stays until it expires", async (type, command, args) => {
     await using locker = lockerFor(mode);
     await onAll(mode, command, type, ...args);
-    expect(await locker.inspect(type)).toMatchObject({ holder: OTHER_TYPE, remainingMs: Infinity });
+    expect(await locker.inspect(type)).toMatchObject({
+      holder: expect.stringContaining("the key is not a string"),
+      remainingMs: Infinity,
+    });
     const timeout = await failure(locker.acquire(type, { waitMs: 50 }));
     expect(String(timeout)).not.toMatch(/delete/i);
     await expectHeldUntil(locker, type, async () => {

@@ -3,14 +3,14 @@ import { expect, test } from "vitest";
 
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../lab/chaos/network/proxy.ts";
-import type { Terminal } from "../../cli/output/terminal.ts";
-import { reportingWait } from "../../cli/waiting.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
 import { hasTmux, openScreen } from "../harness/screen.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
-import { initialize, startFleet, untilOnAllNodes } from "../harness/fleet.ts";
+import { initialize, startFleet } from "../harness/fleet.ts";
+import { untilWaitedFor } from "../harness/modes.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -30,15 +30,15 @@ async function busyFleet() {
 const RUN = ["run", "--key", "job", "--wait", "4m"];
 
 test("hold --wait prints who holds the lock, unless --quiet is given", async () => {
-  const { urls, nodes, lease } = await busyFleet();
+  const { urls, lease } = await busyFleet();
   const hold = ["hold", "job", "--wait", "4m", "--max", "1ms"];
   // It waits for longer than the other, so it would report first.
   const quiet = start(urls, ...hold, "--quiet");
-  await untilOnAllNodes({ nodes }, "{job}:line");
+  await untilWaitedFor(lease);
   const loud = start(urls, ...hold);
   await waitFor(() => loud.err.includes("\n"), { what: "it says what it waits for" });
   expect(loud.err).toMatch(
-    /^holdfast: waits for job \(.* of 4\.0 min\): held by billing-7#\d+\.\S+ for \d+\.\d min more\n$/,
+    /^holdfast: waits for job \(.* of 4\.0 min\): held by billing-7#\S+ for \d+\.\d min more\n$/,
   );
   await lease.release();
   expect((await loud.end()).code).toBe(0);
@@ -46,34 +46,30 @@ test("hold --wait prints who holds the lock, unless --quiet is given", async () 
 });
 
 test("the first report names the holder if the server's replies take 400 ms", async () => {
-  const { urls, nodes } = await servers(1);
+  const cluster = await servers(1);
+  const { urls, nodes } = cluster;
   const holder = createLocker({ mode: "single", nodes: urls, ttlMs: 600_000, owner: "billing-7" });
   cleanUp(() => holder.close({ withinMs: 0 }));
   await initialize(holder);
   await holder.acquire("job");
   const proxy = await startProxy(nodes[0]!.port);
   cleanUp(() => proxy.close());
-  const locker = createLocker({ mode: "single", nodes: [proxy.url], nodeTimeoutMs: 5_000, ttlMs: 60_000 });
-  cleanUp(() => locker.close({ withinMs: 0 }));
-  await locker.ready();
-  await locker.inspect("job");
+  const cli = start([proxy.url], ...RUN, "--", "true");
+  await untilSubscribed(cluster);
   proxy.delay(400, "down");
-
-  let update!: (text: string) => void;
-  const firstLine = new Promise<string>((resolve) => (update = resolve));
-  const out = { progress: () => ({ isLive: true, update, close() {} }) } as unknown as Terminal;
-  expect(await reportingWait(firstLine, { locker, keys: ["job"], out })).toContain("held by billing-7");
+  await waitFor(() => cli.err.includes("\n"), { what: "it says what it waits for" });
+  expect(cli.err).toContain("held by billing-7");
 });
 
 test("run --wait prints once who holds the lock, unless --quiet is given", async () => {
-  const { urls, nodes, lease } = await busyFleet();
+  const { urls, lease } = await busyFleet();
   // It waits for longer than the other, so it would report first.
   const quiet = start(urls, ...RUN, "--quiet", "--", "true");
-  await untilOnAllNodes({ nodes }, "{job}:line");
+  await untilWaitedFor(lease);
   const loud = start(urls, ...RUN, "--", "true");
   await waitFor(() => loud.err.includes("\n"), { what: "it says what it waits for" });
   expect(loud.err).toMatch(
-    /^holdfast: waits for job \(.* of 4\.0 min\): held by billing-7#\d+\.\S+ for \d+\.\d min more\n$/,
+    /^holdfast: waits for job \(.* of 4\.0 min\): held by billing-7#\S+ for \d+\.\d min more\n$/,
   );
   await sleep(2_000); // A report is renewed every second.
   expect([loud.err.trim().split("\n").length, quiet.err]).toEqual([1, ""]);

@@ -12,6 +12,7 @@ import * as ours from "../../src/integrations/redlock/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
+import { ownKeyNames } from "../harness/own-keys.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];
@@ -100,7 +101,7 @@ test("both libraries always grant an empty resource list", async () => {
 
 test("rejects reserved resource names, null, undefined and non-UTF-8 buffers", async () => {
   const redlock = made(ours, await servers(1));
-  for (const name of ["{a}:fence", "{a}:b:line", "holdfast:node"])
+  for (const name of await ownKeyNames())
     expect(await failure(redlock.acquire([name], MINUTE))).toMatchObject({ code: "CONFIG_INVALID" });
   for (const resource of [undefined, null, Buffer.from([0xff])])
     expect(await failure(redlock.acquire([resource as never], MINUTE))).toMatchObject({ option: "resource" });

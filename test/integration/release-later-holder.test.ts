@@ -1,10 +1,8 @@
 /** `holdfast release` leaves a lock alone if it changed hands after it was shown to the operator. */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../cli/fleet/force-release.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
-import { READERS } from "../../src/node/format/readers.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
@@ -47,25 +45,30 @@ describe("a shared lock", () => {
   test("release --force removes all current readers, so that a writer can acquire", async () => {
     const { env, first, second, operator } = await start();
     const readers = await Promise.all([first, second].map((each) => each.acquire("doc", { shared: true })));
+    const { holder } = await operator.inspect("doc");
     const { code, out } = await runCli(["release", "doc", "--force", "--yes", "--json"], env);
-    expect([code, JSON.parse(out)]).toEqual([0, { key: "doc", outcome: "released", holder: READERS }]);
+    expect([code, JSON.parse(out)]).toEqual([0, { key: "doc", outcome: "released", holder }]);
     for (const reader of readers) expect(await reader.verify()).toBe("lost");
     expect(await operator.tryAcquire("doc")).toBeDefined();
   });
 });
 
-test("force-release keeps another library's lock that was re-acquired with the same value", async () => {
-  const { cluster, operator } = await start();
-  const lock = () => Promise.all(cluster.nodes.map((node) => node.cli("SET", "job", "locked", "PX", 60_000)));
-  await lock();
-  const { remainingMs } = await operator.inspect("job");
-  const seen = { key: "job", holder: "locked" };
-  // The lock was shown halfway through its ttl.
-  const taking = { ...seen, endsAtMs: performance.now() + remainingMs / 2 };
-  expect(await forceRelease(operator, taking)).toMatchObject({ isDone: false });
-  expect(await operator.inspect("job")).toMatchObject({ holder: "locked" });
-  const asShown = { ...seen, endsAtMs: performance.now() + remainingMs };
-  const isTaken = async () => (await forceRelease(operator, asShown)).isDone;
-  await waitFor(isTaken, { what: "the lock that was shown is taken" });
-  expect((await operator.inspect("job")).holder).toBeUndefined();
-});
+test.skipIf(!hasTmux)(
+  "release keeps another library's lock that was re-acquired with the same value",
+  async () => {
+    const { env, cluster, operator } = await start();
+    const lock = (ttlMs: number) => cluster.nodes[0]?.cli("SET", "job", "locked", "PX", ttlMs);
+    await lock(600_000);
+    const screen = await openScreen(200, 20, env, cleanUp);
+    screen.holdfast("release", "job", "--force");
+    await screen.reads("[y/N]");
+    await lock(1_200_000);
+    screen.type("y", "Enter");
+    await screen.reads("left as it is");
+    expect(await operator.inspect("job")).toMatchObject({ holder: "locked" });
+    // A slow reply can make the lock look like a new one.
+    const isTaken = async () => (await runCli(["release", "job", "--force", "--yes"], env)).code === 0;
+    await waitFor(isTaken, { what: "the lock that was shown is taken" });
+    expect((await operator.inspect("job")).holder).toBeUndefined();
+  },
+);

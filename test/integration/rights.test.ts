@@ -7,10 +7,10 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
-import { isMendedByRedial, troubleOf } from "../../src/redis/trouble.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { fleetsFor, initialize } from "../harness/fleet.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
+import { PATIENT } from "../harness/patient.ts";
 
 const cleanUp = afterEachTest();
 const servers = fleetsFor(cleanUp);
@@ -43,8 +43,31 @@ test.each([
   "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
   "ERR ACL failure in script: User lock has no permissions to run the 'set' command script: 5c1f, on @user_script:4.",
   "ERR ACL failure in script: User lock has no permissions to access the 'k' key",
-])("treats the ACL error %j as fixable by reconnecting", (message) => {
-  expect(isMendedByRedial(troubleOf(message).cause)).toBe(true);
+])("logs in again after the ACL error %j", async (message) => {
+  const server = await oneServer();
+  for (const user of ["old", "new"])
+    await server.cli("ACL", "SETUSER", user, "on", ">secret", "~*", "&*", "+@all");
+  let isRefusing = false;
+  const proxy = await startRewritingProxy(server.url, (command) =>
+    isRefusing && /^eval/i.test(command[0] ?? "")
+      ? ["EVAL", "return {err = ARGV[1]}", "0", message]
+      : command,
+  );
+  cleanUp(() => proxy.stop());
+  const node = {
+    host: "127.0.0.1",
+    port: Number(new URL(proxy.url).port),
+    username: "old",
+    password: "secret",
+  };
+  const locker = lockerOf({ mode: "single", nodes: [node], ...PATIENT });
+  await locker.using("k", () => {});
+  [node.username, isRefusing] = ["new", true];
+  const hasLeft = async () => {
+    await locker.acquire("k", { waitMs: 0 }).catch(() => {});
+    return !String(await server.cli("CLIENT", "LIST")).includes(" user=old ");
+  };
+  await waitFor(hasLeft, { what: "the old user has no connection", pollMs: 50 });
 });
 
 /** The error before Redis 7.2, and the newer one padded to the same length. */

@@ -1,11 +1,9 @@
 /** Production setups: TLS, Sentinel, changing ACLs, servers that are loading, and a holder whose wall clock is stepped. */
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { INSPECT } from "../../src/fleet/scripts/node-scripts.ts";
 import {
   type ClientAdapter,
   createLocker,
@@ -21,12 +19,13 @@ import type { LeaseState } from "../harness/lock-client.ts";
 import { clockShimEnv, clockShimUnavailable, NodeClock } from "../../lab/chaos/servers/node-clock.ts";
 import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
-import { type ClientProcess, spawnClient } from "../../lab/chaos/machine/processes.ts";
+import type { ClientProcess } from "../../lab/chaos/machine/processes.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { follow, startPassiveSentinel } from "../harness/replicas.ts";
 import { untilAllVote } from "../harness/fleet.ts";
+import { startLockProcess } from "../harness/lock-process.ts";
 
 const KEY = "wild";
 
@@ -163,7 +162,7 @@ test("verify() finds the lock if its session is replaced while a NOSCRIPT reply 
         try {
           return await client.call(command, ...args);
         } finally {
-          if (args[0] === INSPECT.sha) await delayed;
+          if (args.some((arg) => arg.includes(KEY))) await delayed;
         }
       };
       return Promise.resolve({ send, subscribe: () => Promise.resolve() });
@@ -212,9 +211,8 @@ describe.skipIf(clockShimUnavailable())("a client whose wall clock is stepped", 
     cleanUp(remove);
     const clock = new NodeClock(join(folder, "clock"));
     cleanUp(() => clock.close());
-    const script = fileURLToPath(new URL("../../build/test/harness/lock-client.js", import.meta.url));
     const options = { mode: "quorum", nodes: cluster.urls, ...PATIENT, waitMs: 60_000 };
-    const client = spawnClient(script, [JSON.stringify(options)], clockShimEnv(clock.controlFile));
+    const client = startLockProcess(options, clockShimEnv(clock.controlFile));
     cleanUp(() => client.kill());
     await client.call("ready");
     return { client, clock };

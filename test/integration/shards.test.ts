@@ -6,8 +6,7 @@ import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker, type Lease, type Locker, QuorumUnreachableError } from "../../src/index.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { untilAllVote } from "../harness/fleet.ts";
-import { controlOf } from "../../src/lease/lease.ts";
+import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 
@@ -48,7 +47,7 @@ describe("a locker with shards", () => {
       const lease = await mine.acquire(key);
       const other = home === "a" ? shards.b : shards.a;
 
-      await controlOf(lease).allReports(); // `acquire` resolves on a quorum.
+      await untilOnAllNodes(shards[home as "a" | "b"], key);
       expect(await holders(shards[home as "a" | "b"], key)).toEqual(Array(3).fill(lease.holder));
       expect(await holders(other, key)).toEqual([null, null, null]);
       expect(await theirs.tryAcquire(key)).toBeUndefined();

@@ -84,7 +84,7 @@ async function refusedByRedlock(url: string): Promise<{ readonly error: Error; r
 /** Without what differs from run to run: times, fences, holders, attempts. */
 function inGeneral(text: string): string {
   return text
-    .replaceAll(/\S+#\d+\.[\da-f-]+/g, "HOLDER")
+    .replaceAll(/\S+#[\w.-]*\w/g, "HOLDER")
     .replaceAll(/\b\d+ attempts?\b/g, "ATTEMPTS")
     .replaceAll(/\b\d{16}\b/g, "FENCE")
     .replaceAll(/\b\d+(\.\d+)? ms\b/g, "TIME");

@@ -4,7 +4,6 @@ import { expect, test } from "vitest";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { replicationOf } from "../../lab/chaos/servers/replica-set.ts";
 import { createLocker } from "../../src/index.ts";
-import { replicasIn } from "../../src/redis/requests/replica-waits.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
@@ -23,7 +22,9 @@ async function masterWithTwo() {
     throw new Error("three were asked for");
   for (const replica of [first, second]) await follow(replica, master);
   // A locker counts only those that the master lists as online, which may be after a replica reports its link as up.
-  await waitFor(async () => replicasIn(await replicationOf(master)) === 2, { what: "both are online" });
+  await waitFor(async () => (await replicationOf(master)).match(/state=online/g)?.length === 2, {
+    what: "both are online",
+  });
   return { master, first, second };
 }
 

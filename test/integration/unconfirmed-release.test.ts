@@ -291,7 +291,7 @@ test("with awaitRelease: false, using() still waits for an extension in flight",
   const call = locker.using("key", (lease) => {
     holdReplies();
     proxy?.catchNext(
-      { from: "client", mark: new RegExp(`\\b${lease.fence}\\b`), keeps: "down" },
+      { from: "client", mark: new RegExp(RegExp.escape(lease.holder)), keeps: "down" },
       extending.open,
     );
     void lease.extend().then(() => order.push("extended"));

@@ -10,7 +10,6 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { VOTE } from "../../src/fleet/scripts/node-scripts.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { fillMemory, freeMemory } from "../../lab/chaos/servers/commands.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
@@ -133,7 +132,8 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (name, { begin, end
       });
       cleanUp(() => locker.close({ withinMs: 0 }));
       await locker.ready();
-      await (await locker.acquire("warm")).release();
+      const warm = await locker.acquire("warm");
+      await warm.release();
 
       network.keep();
       const attempt = locker.acquire(wanted, { waitMs: 0 }).catch((error: Error) => error);
@@ -147,12 +147,13 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (name, { begin, end
       await waitFor(() => locker.nodes().every(({ state }) => state !== "unreachable"), {
         what: "it is back",
       });
-      await locker.inspect("k");
-      if (name !== "none at all") expect(await node.cli("GET", "{k}:fence")).toBeNull();
+      const largestFence = async () => (await locker.inspect("k")).largestFence;
+      const before = await largestFence();
+      if (name !== "none at all") expect(before).toBeLessThanOrEqual(warm.fence);
       await end(node);
       await network.deliver();
       const isClean = async () =>
-        (await node.cli("EXISTS", "j", "k")) === 0 && (await node.cli("GET", "{k}:fence")) !== null;
+        (await largestFence()) > warm.fence && (await node.cli("EXISTS", "j", "k")) === 0;
       await waitFor(isClean, { what: "nothing is left but the tombstone" });
       expect((await locker.acquire(wanted, { waitMs: 0 })).isHeld()).toBe(true);
     },
@@ -168,15 +169,15 @@ test("at maxmemory, a release writes its tombstone and needs no retry", async ()
   cleanUp(() => monitor.disconnect());
   const locker = createLocker({ mode: "single", nodes: cluster.urls, ...PATIENT });
   cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.using("loads the scripts", () => {});
   const leases = await Promise.all([locker.acquire("one"), locker.acquire(["two", "three"])]);
 
   const releases: string[] = [];
   let isAcquired = false;
-  // Check-ups run other scripts, at any time.
-  monitor.on("monitor", (_time: string, args: string[]) => {
+  monitor.on("monitor", (_time: string, args: string[], source: string) => {
     isAcquired ||= args[1] === "acquired";
-    if (isAcquired && args[1] === VOTE.sha)
-      releases.push(...leases.flatMap(({ holder }) => args.filter((arg) => arg === holder)));
+    if (isAcquired && source !== "lua")
+      releases.push(...leases.map(({ holder }) => holder).filter((holder) => args.join().includes(holder)));
   });
   await node.cli("ECHO", "acquired");
   await fillMemory(node);

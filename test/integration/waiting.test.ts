@@ -71,6 +71,18 @@ test("a waiter is notified of a release when the clients use a keyPrefix", async
   expect(await published(cluster)).toBe(1);
 });
 
+test("releases that leave together notify their waiter, and spare a key that has changed hands", async () => {
+  const cluster = await servers(1);
+  const node = cluster.nodes[0]!;
+  const [holder, waiter] = [await client(cluster.urls), await client(cluster.urls)];
+  const keys = ["a", "taken", "awaited"];
+  const leases = await Promise.all(keys.map((key) => holder.acquire(key)));
+  await node.cli("SET", "taken", "another holder");
+  const releaseAll = () => Promise.all(leases.map((lease) => lease.release()));
+  const next = await releaseToWaiter(leases[2]!, waiter, waiter.acquire("awaited"), releaseAll);
+  expect(await node.cli("MGET", ...keys)).toEqual([null, "another holder", next.holder]);
+});
+
 test("polls for another library's lock, which sends no release notification", async () => {
   const cluster = await servers(3);
   const locker = await client(cluster.urls);

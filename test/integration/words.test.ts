@@ -7,8 +7,9 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure, wordsOf } from "../harness/failure.ts";
-import { DRIFT_FACTOR, validityMs } from "../../src/clock/validity.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { SLOW_MS, validityOfQuickGrant } from "../harness/validity.ts";
+import { proxied } from "../../lab/chaos/network/proxy.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -81,11 +82,12 @@ test("extend() and refresh() errors name the keys and count only the nodes that 
 });
 
 test("the error for a late grant blames too little validity, not a missing quorum", async () => {
-  const cluster = await servers(3);
-  const minValidityMs = validityMs(PATIENT.ttlMs, { ...PATIENT, driftFactor: DRIFT_FACTOR });
-  const client = locker({ mode: "quorum", nodes: cluster.urls, ...PATIENT, minValidityMs });
-  await client.init();
-  const message = await messageOf(client.acquire("k", { waitMs: 0 }));
+  const proxies = await proxied(await fleets(3));
+  cleanUp(() => Promise.all(proxies.map((proxy) => proxy.close())));
+  const client = locker({ mode: "quorum", nodes: proxies.map(({ url }) => url), ...PATIENT });
+  const minValidityMs = await validityOfQuickGrant(client);
+  for (const proxy of proxies) proxy.delay(SLOW_MS, "down");
+  const message = await messageOf(client.acquire("k", { waitMs: 0, minValidityMs }));
   expect(message).toMatch(/granted with too little validity left: 2 of 3 nodes must vote for it in time:\n/);
 });
 
