@@ -1,6 +1,6 @@
 /** Flags shared by the commands, and the format of durations. */
 import { loadConfig, type LockerOptions, type QuorumOptions } from "../src/index.ts";
-import { type Environment, machine } from "../src/locker/environment.ts";
+import { machine } from "../src/locker/environment.ts";
 import type { InitWatcher } from "../src/locker/init.ts";
 import { Locker } from "../src/locker/locker.ts";
 import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../src/options/default-guard.ts";
@@ -93,10 +93,10 @@ export function splitTtl(flags: NodeFlags): Configured {
   return { options, ttlMs };
 }
 
-/** Raises `maxTtlMs` to a ttl beyond all that the options name. A quorum waits that out if no node can tell what was forgotten (G3). */
+/** Raises a configured `maxTtlMs` that the ttl exceeds, but not the quarantine, which would follow it. */
 export function withLimitFor(ttlMs: number, options: LockerOptions): LockerOptions {
-  const { namedTtlMs, quarantineTtlMs } = resolveOptions(options);
-  const raised = ttlMs > Math.max(namedTtlMs, quarantineTtlMs) && { maxTtlMs: ttlMs, quarantineTtlMs };
+  const { maxTtlMs, quarantineTtlMs } = resolveOptions(options);
+  const raised = ttlMs > maxTtlMs && { maxTtlMs: ttlMs, quarantineTtlMs };
   return { ...options, ...raised };
 }
 
@@ -162,10 +162,7 @@ function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | 
 }
 
 /** A locker whose warnings name the options as a command line gives them. */
-export function openLocker(
-  options: LockerOptions,
-  more: InitWatcher & Pick<Environment, "callKinds"> = {},
-): Locker {
+export function openLocker(options: LockerOptions, more: InitWatcher = {}): Locker {
   const spell: Spelling = (option, value) => (option === "waitMs" ? "--wait" : asVariable(option, value));
   return new Locker(options, {
     ...machine,

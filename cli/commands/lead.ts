@@ -8,11 +8,11 @@ import { EXIT, UsageError } from "../exit.ts";
 import {
   splitAtCommand,
   parseDuration,
-  isGiven,
   NODE_FLAGS,
   parsedFlags,
   requireCommand,
   openLocker,
+  splitTtl,
 } from "../flags.ts";
 import { planJob } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
@@ -26,18 +26,16 @@ const HELP = `usage: holdfast lead --key KEY [options] -- COMMAND [ARGS]
 
 Leader election: start this on several machines. The leader runs your command,
 the others wait. If the leader crashes, another machine takes over within one
-ttl. If the leader loses its lock, it stops your command and waits again.
+ttl. If the leader loses its lock, or by default can't extend it for 5.6 s, it
+stops your command and waits again.
 
   --key KEY       the key of the election
   --value TEXT    what the leader publishes, such as its address (default: host
                   name and process id). holdfast inspect KEY shows it
-  --grace 5s      time between SIGTERM and SIGKILL (default 5s; 2.6s on one
-                  server or a cluster, or less with a short ttl). If yours does
-                  not fit into the ttl, holdfast raises the ttl within --ttl and
-                  quarantineTtlMs, or else shortens the grace
+  --grace 5s      time between SIGTERM and SIGKILL, as with holdfast run
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
-                  10s; up to 13.4s with a longer quarantineTtlMs or no guard).
-                  For more than 10s, raise quarantineTtlMs in all clients
+                  10s; 13.1s with a longer quarantineTtlMs or no guard). A longer
+                  --grace raises it, up to quarantineTtlMs
   --quiet         write only errors to stderr, and why no machine can lead if
                   that lasts for 10 s
   and --nodes, --mode, --config (see holdfast --help)
@@ -56,6 +54,9 @@ command not found
 
   holdfast lead --key scheduler --value "$(hostname)" -- node scheduler.mjs`;
 
+/** Less than for `run`, since the ttl is also the time without a leader after a crash. */
+export const OUTAGE_MS = 6_000;
+
 export const leadCommand: Command = {
   help: HELP,
   run,
@@ -67,7 +68,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     ...NODE_FLAGS,
     key: { type: "string", multiple: true },
     value: { type: "string" },
-    grace: { type: "string", default: "5s" },
+    grace: { type: "string" },
     quiet: { type: "boolean", default: false },
   });
   const { value } = values;
@@ -75,8 +76,13 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   if (key === undefined) throw new UsageError("no key: give --key KEY");
   if (others.length > 0) throw new UsageError("an election has one key: give --key once");
   const [program, ...programArgs] = requireCommand(positionals, command);
-  const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
-  const { options, graceMs, ttlMs, notices } = planJob(values, grace);
+  const graceMs = values.grace === undefined ? undefined : parseDuration("--grace", values.grace);
+  const given = splitTtl(values);
+  const { options, notices, ...times } = planJob(given.options, {
+    graceMs,
+    ttlMs: given.ttlMs,
+    outageMs: OUTAGE_MS,
+  });
   const { remark, complain } = remarksTo(out, values.quiet);
   for (const notice of notices) remark(notice);
 
@@ -88,7 +94,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     };
     const signals = new Signals(interrupt);
     const { signal } = interrupted;
-    const terms = { ttlMs, graceMs, remark, complain, signals, onSignal, interrupted: signal };
+    const terms = { ...times, remark, complain, signals, onSignal, interrupted: signal };
     let stopWatching = (): void => {};
     const runAsLeader = async ({ lease, term }: Term): Promise<JobEnd> => {
       stopWatching();
@@ -100,7 +106,9 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       remark(`is a candidate for ${printableKey(key)}`);
       for (;;) {
         stopWatching = watchObstacles({ locker, keys: [key], isQuiet: values.quiet }, out.error);
-        const end = await locker.lead(key, runAsLeader, { value, ttlMs, signal }).finally(stopWatching);
+        const end = await locker
+          .lead(key, runAsLeader, { value, ttlMs: times.ttlMs, signal })
+          .finally(stopWatching);
         if (end?.isLost === false) return end.code;
         if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);
         // This leader could not extend its lock. Give a candidate with a better connection a head start.

@@ -46,6 +46,7 @@ interface ProcessInfo {
   /** The start time in ticks since boot; 0 if unknown. */
   readonly started: number;
   readonly isZombie: boolean;
+  readonly isStopped: boolean;
 }
 
 export class JobProcesses {
@@ -88,14 +89,37 @@ export class JobProcesses {
     for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
   }
 
-  /** The watchdog of a nested `holdfast run` goes on, since that lease can end during the pause. */
+  /** For Ctrl-Z. The watchdog of a nested `holdfast run` goes on, since that lease can end meanwhile. */
   pause(): void {
     this.send("SIGSTOP");
-    haltAll(() => this.living((pid) => !isWatchdog(pid)).map(({ pid }) => pid), "SIGSTOP");
+    haltAll(() => this.living((pid) => !isWatchdog(pid)).map(({ pid }) => pid), "SIGSTOP", PAUSE_ROUNDS_MAX);
   }
 
   resume(): void {
     this.sendToAll("SIGCONT");
+  }
+
+  /** Continues the processes that are suspended. False if the command and all its processes have exited. */
+  keepRunning(): boolean {
+    const living = this.living();
+    for (const { pid, isStopped } of living) if (isStopped) sendTo(pid, "SIGCONT");
+    return living.length > 0 || this.#isCommandAlive();
+  }
+
+  /** Whether the command's work is over. */
+  haveEnded(): boolean {
+    return !this.#isCommandAlive() && this.leftBehind().length === 0;
+  }
+
+  /** Asks the kernel, since there may be no process table, or one that hides another user's `sudo`. */
+  #isCommandAlive(): boolean {
+    const pid = this.#pid;
+    if (pid === undefined || readProcess(pid)[0]?.isZombie === true) return false;
+    try {
+      return process.kill(pid, 0);
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === "EPERM";
+    }
   }
 
   /** Kills the youngest first: the kernel continues a stopped process group once its parent is dead. The pause hides their end from the others. */
@@ -104,6 +128,11 @@ export class JobProcesses {
     const youngestFirst = () => this.living().toSorted((a, b) => b.started - a.started || b.pid - a.pid);
     haltAll(() => youngestFirst().map(({ pid }) => pid), "SIGKILL");
     this.send("SIGKILL");
+  }
+
+  terminateLeftBehind(): void {
+    for (const pid of this.leftBehind())
+      for (const signal of ["SIGTERM", "SIGCONT"] as const) sendTo(pid, signal);
   }
 
   killLeftBehind(): void {
@@ -162,10 +191,13 @@ function readEnvironment(pid: number): string {
   }
 }
 
+/** A watchdog continues a command in its grace period, which may then start processes faster than they are found. */
+const PAUSE_ROUNDS_MAX = 3;
+
 /** Repeats until no new process appears. A halted process may stay listed, but runs no more code. */
-function haltAll(find: () => readonly number[], signal: "SIGSTOP" | "SIGKILL"): void {
+function haltAll(find: () => readonly number[], signal: "SIGSTOP" | "SIGKILL", roundsMax = Infinity): void {
   const halted = new Set<number>();
-  for (;;) {
+  for (let rounds = 0; rounds < roundsMax; rounds++) {
     const others = find().filter((pid) => !halted.has(pid));
     if (others.length === 0) return;
     for (const pid of others) {
@@ -196,7 +228,8 @@ function processTable(): readonly ProcessInfo[] {
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], { encoding: "utf8" });
   return (stdout ?? "").split("\n").flatMap((line) => {
     const [pid = 0, parent = 0, group = 0] = line.trim().split(/\s+/).map(Number);
-    return pid > 0 ? [{ pid, parent, group, session: 0, started: 0, isZombie: /Z\S*$/.test(line) }] : [];
+    const state = { isZombie: /Z\S*$/.test(line), isStopped: /T\S*\s*$/.test(line) };
+    return pid > 0 ? [{ pid, parent, group, session: 0, started: 0, ...state }] : [];
   });
 }
 
@@ -226,7 +259,17 @@ function readProcess(pid: number): readonly ProcessInfo[] {
     const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", START_TIME_FIELD + 1);
     const [parent = 0, group = 0, session = 0] = fields.slice(1).map(Number);
     const started = Number(fields[START_TIME_FIELD]);
-    return [{ pid, parent, group, session, started, isZombie: "ZX".includes(fields[0] ?? "") }];
+    return [
+      {
+        pid,
+        parent,
+        group,
+        session,
+        started,
+        isZombie: "ZX".includes(fields[0] ?? ""),
+        isStopped: fields[0] === "T",
+      },
+    ];
   } catch {
     return [];
   }

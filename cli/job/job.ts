@@ -1,21 +1,18 @@
 /** Runs the command of `holdfast run` or `holdfast lead`, and stops it before the lock expires. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
 import type { Lease } from "../../src/index.ts";
-import { controlOf } from "../../src/lease/lease.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
 import { shown } from "../../src/support/text.ts";
 import { Termination } from "./termination.ts";
 import { EXIT } from "../exit.ts";
-import { formatDuration } from "../flags.ts";
-import { killMarginMs } from "./grace.ts";
 import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import type { Remarks } from "../output/remarks.ts";
-import { deadlinesOf, type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
+import { type KeeperOptions, prepareLease, LockKeeper } from "./lock-keeper.ts";
 import { SignalCanary } from "./signal-canary.ts";
-import { isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
+import { isQuit, isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
 import { Watchdog } from "./watchdog.ts";
 
 export interface JobOptions extends KeeperOptions, Remarks {
@@ -31,7 +28,8 @@ export interface JobEnd {
   readonly code: number;
   /** Whether the command was stopped because of the lock or of --max. */
   readonly isLost: boolean;
-  readonly hasStarted: boolean;
+  /** The command ended by itself, with any code: it started, and nothing told it to stop (O1). */
+  readonly isDone: boolean;
 }
 
 /** These start before the command. The first two protect the lock while this process is suspended. */
@@ -42,7 +40,7 @@ interface Guards {
   readonly canary: SignalCanary | undefined;
 }
 
-const LOST: JobEnd = { code: EXIT.lost, isLost: true, hasStarted: true };
+const LOST: JobEnd = { code: EXIT.lost, isLost: true, isDone: false };
 const NO_WATCHDOG =
   "the watchdog did not start: if holdfast is killed or suspended, the command runs on without the lock";
 const POLL_MS = 50;
@@ -67,32 +65,26 @@ export class Job {
     args: readonly string[],
     extraEnv: Readonly<Record<string, string>> = {},
   ): Promise<JobEnd> {
-    const { graceMs, ttlMs } = this.#options;
-    const watchdog = new Watchdog({ graceMs, delayMs: killMarginMs(ttlMs) / 4 });
+    const { graceMs, outageGraceMs, marginMs } = this.#options;
+    const watchdog = new Watchdog({ graceMs, outageGraceMs, delayMs: marginMs / 4 });
     const pauses = new Pauses();
     const canary = this.#hasOwnGroup ? new SignalCanary() : undefined;
-    let end = LOST;
     try {
       if (!(await watchdog.ready()) && !this.#options.interrupted.aborted)
         this.#options.complain(NO_WATCHDOG);
-      const isLongEnough = await lastsLongEnough(this.#lease, this.#options);
+      const isLongEnough = await prepareLease(this.#lease, this.#options);
       // Checked after the last await: once the command runs, signals are forwarded to it.
       this.#options.interrupted.throwIfAborted();
-      if (isLongEnough)
-        return (end = await this.#spawn(program, args, extraEnv, { watchdog, pauses, canary }));
+      if (isLongEnough) return await this.#spawn(program, args, extraEnv, { watchdog, pauses, canary });
       const { keys } = this.#lease;
       this.#options.complain(
         `the lock on ${keys.map(printableKey).join(", ")} expires too soon to start ${programName(program)}: try again, or raise --ttl`,
       );
-      return { ...LOST, hasStarted: false };
+      return LOST;
     } finally {
       canary?.close();
       pauses.close();
       watchdog.close();
-      // The command may have ended while this process was suspended. Its work is done unless the lease is lost (K10).
-      if (!end.isLost) await controlOf(this.#lease).resolveDoubt();
-      // The exit code reports a loss, so the caller's `await using` must not throw it again.
-      if (this.#lease.signal.aborted) await this.#lease.release();
     }
   }
 
@@ -109,14 +101,14 @@ export class Job {
     const env = { ...process.env, ...lock, ...extraEnv };
     // Arm the watchdog first: this process may be suspended or killed right after the spawn.
     guards.watchdog.watch({ parent: process.pid, hasOwnGroup, holder });
-    guards.watchdog.allow(deadlinesOf(this.#lease, this.#options.ttlMs));
+    guards.watchdog.allow(this.#lease.remainingMs() - this.#options.marginMs);
     const child = spawn(program, args, {
       stdio: "inherit",
       detached: hasOwnGroup,
       env,
     });
     const ended = waitForExit(child, programName(program), this.#options.complain);
-    if (child.pid === undefined) return { code: await ended, isLost: false, hasStarted: false };
+    if (child.pid === undefined) return { code: await ended, isLost: false, isDone: false };
     const job = { pid: child.pid, hasOwnGroup, holder };
     guards.watchdog.watch(job);
     return this.#supervise(new JobProcesses(job), printable(program), ended, guards);
@@ -128,8 +120,8 @@ export class Job {
     ended: Promise<number>,
     { watchdog, pauses, canary }: Guards,
   ): Promise<JobEnd> {
-    const { graceMs, remark, complain } = this.#options;
-    const termination = new Termination(processes, graceMs);
+    const { graceMs, complain } = this.#options;
+    const termination = new Termination(processes, this.#options, () => watchdog.noteSigterm());
     watchdog.onAction = () => {
       if (!termination.hasBegun) complain(`the lock was not extended in time, and ${program} was stopped`);
       termination.startGrace();
@@ -137,42 +129,35 @@ export class Job {
     const keeper = new LockKeeper(this.#lease, this.#options, {
       terminate: (why) => {
         if (termination.hasBegun) return;
-        complain(`${why}\nholdfast: stopping ${program}, with a grace of ${formatDuration(graceMs)}`);
-        watchdog.noteSigterm();
         termination.terminate();
+        if (termination.hasBegun) complain(`${why}\nholdfast: stopping ${program}`);
       },
-      kill: (why) => {
-        complain(`${why}\nholdfast: killing ${program}`);
-        termination.kill();
+      kill: () => {
+        termination.endGrace();
+        if (!processes.haveEnded()) complain(`killing ${program}, which has not ended in its grace period`);
       },
-      pause: (isPaused) => {
-        // The watchdog does so too, but it may be gone, or too new to know that the command is stopped.
-        if (isPaused) processes.pause();
-        else processes.resume();
-        remark(
-          isPaused
-            ? `pausing ${program} until the lock is extended`
-            : `the lock was extended, and ${program} goes on`,
-        );
-      },
-      allow: (deadlines) => watchdog.allow(deadlines),
+      allow: (leftMs) => watchdog.allow(leftMs),
     });
-    const wasStopped = this.#forwardSignals(processes, termination, canary, keeper);
+    const stops = this.#forwardSignals(processes, termination, canary);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
     pauses.pause = () => (this.#hasOwnGroup ? processes.pause() : processes.sendToAll("SIGTSTP"));
     pauses.resume = () =>
       void setImmediate(() => {
         keeper.check();
-        if (!keeper.isPaused) processes.resume();
+        processes.resume();
       });
     keeper.start();
     try {
       const code = await ended;
-      const isStopped = () => wasStopped() || isStopExitCode(code);
+      // The signal that has ended the command may be next in this process's queue.
+      await nextTurn();
+      const isStopped = () => stops.size > 0 || isStopExitCode(code);
       await this.#waitForChildren(processes, program, () => isStopped() || termination.hasBegun);
-      if (isStopped() && !termination.hasBegun) await waitForStragglers(processes, graceMs);
-      if (termination.hasBegun) await termination.finished();
-      return termination.hasBegun ? LOST : { code, isLost: false, hasStarted: true };
+      if (isStopped() && !termination.hasBegun) await endStragglers(processes, graceMs, stops);
+      await termination.finished();
+      // A command that succeeds after a SIGHUP without a terminal has taken it as "reload".
+      const isCutShort = [...stops].some((signal) => isQuit(signal) || code !== 0);
+      return termination.hasBegun ? LOST : { code, isLost: false, isDone: !isCutShort };
     } finally {
       keeper.stop();
     }
@@ -193,14 +178,13 @@ export class Job {
     }
   }
 
-  /** Forwards signals to the command. The returned function tells whether one of them was a stop signal. */
+  /** Forwards signals to the command. The returned set collects the stop signals among them. */
   #forwardSignals(
     processes: JobProcesses,
     termination: Termination,
     canary: Guards["canary"],
-    keeper: LockKeeper,
-  ): () => boolean {
-    let wasStopped = false;
+  ): ReadonlySet<NodeJS.Signals> {
+    const stops = new Set<NodeJS.Signals>();
     const { signals, onSignal } = this.#options;
     const forward = (sent: NodeJS.Signals, wentToAll: boolean): void => {
       // Many programs skip their clean-up on a second SIGTERM.
@@ -212,20 +196,29 @@ export class Job {
     };
     signals.handler = (sent) => {
       onSignal?.(sent, termination.hasBegun);
-      if (isStop(sent)) wasStopped = true;
-      if (isStop(sent) && keeper.isPaused) keeper.kill(`${sent} came while the command was paused`);
-      else if (isStop(sent) && canary !== undefined)
-        canary.ask(sent, (wentToAll) => forward(sent, wentToAll));
+      if (isStop(sent)) stops.add(sent);
+      if (isStop(sent) && canary !== undefined) canary.ask(sent, (wentToAll) => forward(sent, wentToAll));
       else forward(sent, false);
     };
-    return () => wasStopped;
+    return stops;
   }
 }
 
-/** Waits for child processes, which may still write after the command has exited. Kills them after the grace period. */
-async function waitForStragglers(processes: JobProcesses, graceMs: number): Promise<void> {
-  const until = performance.now() + graceMs;
-  while (processes.leftBehind().length > 0 && performance.now() < until) await sleep(POLL_MS);
+/** Gives child processes, which may still write after the command has exited, a grace period for its stop signal and one for SIGTERM. */
+async function endStragglers(
+  processes: JobProcesses,
+  graceMs: number,
+  stops: ReadonlySet<NodeJS.Signals>,
+): Promise<void> {
+  const wait = async (): Promise<void> => {
+    const until = performance.now() + graceMs;
+    while (processes.leftBehind().length > 0 && performance.now() < until) await sleep(POLL_MS);
+  };
+  await wait();
+  if (!stops.has("SIGTERM")) {
+    processes.terminateLeftBehind();
+    await wait();
+  }
   processes.killLeftBehind();
 }
 

@@ -3,13 +3,13 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 import { type JobIdentity, WATCHDOG_VARIABLE } from "./job-processes.ts";
-import type { Deadlines } from "./lock-keeper.ts";
+import type { Graces } from "./grace.ts";
 
 export type ToWatchdog =
   /** The first message. */
-  | { readonly job: JobIdentity; readonly graceMs: number }
-  /** They count from `sentAtMs`. */
-  | (Deadlines & { readonly sentAtMs: number })
+  | { readonly job: JobIdentity; readonly graces: Graces }
+  /** How much longer the command may live, from `sentAtMs`. */
+  | { readonly leftMs: number; readonly sentAtMs: number }
   /** The command got its SIGTERM. */
   | { readonly isTerminating: true };
 
@@ -17,9 +17,8 @@ export type FromWatchdog = "ready" | "acted";
 
 const SCRIPT_PATH = fileURLToPath(new URL("./watchdog-process.js", import.meta.url));
 
-export interface WatchdogOptions {
-  readonly graceMs: number;
-  /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. A pause is harmless, and isn't delayed. */
+export interface WatchdogOptions extends Graces {
+  /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. */
   readonly delayMs: number;
 }
 
@@ -46,17 +45,17 @@ export class Watchdog {
 
   watch(job: JobIdentity): void {
     this.#job = job;
-    this.#send({ job, graceMs: this.#options.graceMs });
+    this.#send({ job, graces: this.#options });
   }
 
   /** Moves the deadline, and restarts the watchdog if it has died. */
-  allow({ leftMs, runsMs }: Deadlines): void {
+  allow(leftMs: number): void {
     if (this.#process === undefined && this.#job !== undefined) {
       this.#start();
       this.watch(this.#job);
       if (this.#isTerminating) this.noteSigterm();
     }
-    this.#send({ leftMs: leftMs + this.#options.delayMs, runsMs, sentAtMs: machineMs() });
+    this.#send({ leftMs: leftMs + this.#options.delayMs, sentAtMs: machineMs() });
   }
 
   noteSigterm(): void {

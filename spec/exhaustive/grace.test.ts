@@ -5,8 +5,10 @@
  * every round that was sent before it began. Alice's lock never expires. Each round, proposal and incarnation takes the next number, as
  * S2 assumes of the nodes' clocks. A node loses its data to nothing or to any older disk, which also stands for a failover.
  *
- * Alice may be `holdfast run`. She then sends each validity to her watchdog, and can be frozen before any step. The watchdog reads it
- * after any delay, and pauses her command before the validity that it knows has lapsed.
+ * Alice may be `holdfast run` (K16). She then sends each validity to her watchdog, and can be frozen before any step. The watchdog reads
+ * it after any delay. Her command starts work elsewhere, which ends only if the command handles a SIGTERM. It never exits by itself, and
+ * Ctrl-Z can suspend it at any time. Two assumptions about time: the watchdog's steps come before the validity that it knows has lapsed,
+ * and a command that is able to run handles a signal within its grace period.
  */
 import { describe, expect, test } from "vitest";
 
@@ -47,8 +49,14 @@ interface State {
     /** By node, a top-up that is still in transit. */
     late: number[];
   };
-  /** The rounds whose validity is on its way to the watchdog, and known to it. The command begins as if it were paused. */
-  command: { sent: number; known: number; isRunning: boolean };
+  command: {
+    /** The rounds whose validity is on its way to the watchdog, and known to it. */
+    sent: number;
+    known: number;
+    phase: "unstarted" | "started" | "told" | "killed";
+    isSuspended: boolean;
+    isWorkRunning: boolean;
+  };
   bob: { sentAt: number; votes: number; isHolding: boolean; hasHeld: boolean; isDone: boolean };
 }
 
@@ -67,16 +75,19 @@ const WEAKENINGS = [
   "any incarnation vouches",
   "a top-up vouches before a round has counted",
   "a reclaim has a fresh proposal",
-  "any extension ends a pause",
-  "any extension ends a pause, unless the lock was reclaimed",
-  "the watchdog doesn't pause the command",
-  "the watchdog goes by a validity that has lapsed on its way",
+  "any extension ends a doubt",
+  "any extension ends a doubt, unless the lock was reclaimed",
+  "there is no watchdog",
+  "the watchdog counts a validity from its arrival",
+  "SIGKILL needs no SIGTERM before it",
+  "a suspended command is left so in its grace period",
 ] as const;
 type Weakening = (typeof WEAKENINGS)[number];
 
 const TWO_HOLDERS = "two valid leases";
 const GAP = "a round counted although another client had held the key";
 const LATE_WORK = "the command ran although another client had held the key";
+const ORPHANED_WORK = "the command was killed, and its work goes on";
 
 function copyOf({ nodes, alice, bob, command, ...counts }: State): State {
   const { round, presence, hasLacked, isUnproven, late } = alice;
@@ -121,7 +132,14 @@ function keyOf({ lapsed, losses, rounds, nodes, alice, bob, command }: State): s
     ].join(),
   );
   const ofBob = [bob.sentAt > 0, bob.votes, bob.isDone].map(Number);
-  const ofAlice = [round?.wasInDoubt, round?.followsBob, command.sent > 0, command.isRunning];
+  const ofAlice = [
+    round?.wasInDoubt,
+    round?.followsBob,
+    command.sent > 0,
+    command.phase,
+    command.isSuspended,
+    command.isWorkRunning,
+  ];
   return [losses, rounds, times.map(rank), ofAlice, ofBob, ofNodes.sort()].join(";");
 }
 
@@ -137,8 +155,8 @@ function timesOf({ alice, bob, command }: Pick<State, "alice" | "bob" | "command
 }
 
 class Model {
-  /** What Alice's counted rounds have been. */
-  readonly seen = new Set<"reclaimed" | "resumed" | "revived">();
+  /** What Alice's counted rounds have been, and whether her command was ever killed. */
+  readonly seen = new Set<"killed" | "reclaimed" | "revived">();
   readonly #world: World;
   readonly #weakening: Weakening | undefined;
   readonly #quorum: number;
@@ -159,7 +177,8 @@ class Model {
         const fault = this.#faultAfter(step(after) ?? undefined, after);
         if (fault !== undefined) return fault;
         const key = keyOf(after);
-        if (!known.has(key)) open.push(after);
+        // A killed command stays so.
+        if (!known.has(key) && after.command.phase !== "killed") open.push(after);
         known.add(key);
       }
     }
@@ -190,7 +209,7 @@ class Model {
         round: undefined,
         late: each(() => 0),
       },
-      command: { sent: 0, known: 0, isRunning: false },
+      command: { sent: 0, known: 0, phase: "unstarted", isSuspended: false, isWorkRunning: false },
       bob: { sentAt: 0, votes: 0, isHolding: false, hasHeld: false, isDone: false },
     };
   }
@@ -200,8 +219,10 @@ class Model {
   }
 
   #faultAfter(ofStep: string | undefined, state: State): string | undefined {
-    if (this.#world.hasCommand) return state.command.isRunning && state.bob.hasHeld ? LATE_WORK : undefined;
-    return ofStep ?? (this.#overlap(state) ? TWO_HOLDERS : undefined);
+    if (!this.#world.hasCommand) return ofStep ?? (this.#overlap(state) ? TWO_HOLDERS : undefined);
+    const { phase, isWorkRunning } = state.command;
+    if (phase === "killed") return isWorkRunning ? ORPHANED_WORK : undefined;
+    return phase !== "unstarted" && state.bob.hasHeld ? LATE_WORK : undefined;
   }
 
   #overlap(state: State): boolean {
@@ -212,10 +233,8 @@ class Model {
   *#steps(state: State): Generator<(state: State) => string | undefined | void> {
     const { alice, bob, nodes } = state;
     const oldest = Math.min(...timesOf(state).filter((at) => at > state.lapsed));
-    if (oldest < Infinity) yield (s) => this.#lapse(s, oldest);
-    if (state.command.sent > 0) yield (s) => this.#readValidity(s);
-    else if (this.#world.hasCommand && this.#isValid(state))
-      yield (s) => void (s.command.sent = s.alice.confirmedAt);
+    if (oldest < Infinity && !this.#isKillDue(state, oldest)) yield (s) => void (s.lapsed = oldest);
+    if (this.#world.hasCommand) yield* this.#stepsOfCommand(state);
     if (alice.round !== undefined) yield (s) => this.#judge(s);
     else if (state.rounds < this.#world.rounds && !this.#isGone(state)) yield (s) => this.#send(s);
     if (bob.sentAt === 0) yield (s) => void (s.bob.sentAt = s.next++);
@@ -234,18 +253,41 @@ class Model {
     }
   }
 
-  #lapse(state: State, round: number): void {
-    state.lapsed = round;
-    if (this.#weakening !== "the watchdog doesn't pause the command")
-      state.command.isRunning &&= state.command.known > round;
+  #isKillDue({ command: { phase, known } }: State, lapsing: number): boolean {
+    if (this.#weakening === "there is no watchdog") return false;
+    return (phase === "started" || phase === "told") && known <= lapsing;
   }
 
-  #readValidity({ command, lapsed }: State): void {
-    const isValid =
-      command.sent > lapsed ||
-      this.#weakening === "the watchdog goes by a validity that has lapsed on its way";
-    if (isValid && !command.isRunning && command.known > 0) this.seen.add("resumed");
-    Object.assign(command, { sent: 0, known: command.sent, isRunning: isValid });
+  /** SIGTERM may come at any time, which covers an outage, a lost lock, --max and the death of holdfast. */
+  *#stepsOfCommand(state: State): Generator<(state: State) => void> {
+    const { sent, phase, isSuspended, isWorkRunning } = state.command;
+    if (phase === "killed") return;
+    if (sent > 0) yield (s) => this.#readValidity(s);
+    else if (this.#isValid(state)) yield (s) => void (s.command.sent = s.alice.confirmedAt);
+    if (phase === "unstarted") return;
+    // No node has a part in the steps from SIGTERM to SIGKILL, so a larger world takes them as one.
+    if (this.#world.size > 1) return yield (s) => ((s.command.isWorkRunning = false), this.#kill(s));
+    const isTold = phase === "told";
+    const isKeptRunning = isTold && this.#weakening !== "a suspended command is left so in its grace period";
+    if (!isTold) yield (s) => void (s.command.phase = "told");
+    if (!isSuspended || isKeptRunning) yield (s) => void (s.command.isSuspended = !isSuspended);
+    if (isTold && !isSuspended) yield (s) => void (s.command.isWorkRunning = false);
+    const hasHadItsGrace = isTold && (!isWorkRunning || (isSuspended && !isKeptRunning));
+    if (hasHadItsGrace || this.#weakening === "SIGKILL needs no SIGTERM before it")
+      yield (s) => this.#kill(s);
+  }
+
+  #readValidity(state: State): void {
+    const { command } = state;
+    const isRestarted = this.#weakening === "the watchdog counts a validity from its arrival";
+    Object.assign(command, { sent: 0, known: isRestarted ? state.next++ : command.sent });
+    if (command.phase === "unstarted" && command.known > state.lapsed)
+      Object.assign(command, { phase: "started", isWorkRunning: true });
+  }
+
+  #kill({ command }: State): void {
+    this.seen.add("killed");
+    Object.assign(command, { sent: 0, known: 0, phase: "killed", isSuspended: false });
   }
 
   #lose(state: State, index: number, lock: "alice" | undefined): void {
@@ -355,8 +397,8 @@ class Model {
 
   /** E6. */
   #vouches({ alice, nodes }: State, index: number, reply: Reply): boolean {
-    if (this.#weakening === "any extension ends a pause") return true;
-    if (this.#weakening === "any extension ends a pause, unless the lock was reclaimed")
+    if (this.#weakening === "any extension ends a doubt") return true;
+    if (this.#weakening === "any extension ends a doubt, unless the lock was reclaimed")
       return !alice.isUnproven[index];
     const isSame = nodes[index]!.floor < alice.proven || this.#weakening === "any incarnation vouches";
     const isProven =
@@ -372,14 +414,14 @@ const BESIDE_TRUST: World = { size: 1, losses: 1, rounds: 4, isBobUnguarded: tru
 const RUN: World = { size: 1, losses: 2, rounds: 4, hasCommand: true };
 const RUN_ON_THREE: World = { ...THREE_FOR_LONGER, hasCommand: true };
 
-describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts after another holder", () => {
+describe("S1, S8, K13, K16, E5, E6: no two leases are valid, and no round counts after another holder", () => {
   test.each([
     ["on one node", ONE, ["reclaimed", "revived"]],
     ["on three nodes, of which two lose their data", THREE, ["revived"]],
     ["on three nodes, with a top-up that comes late", THREE_FOR_LONGER, ["revived"]],
     ["beside a client without a guard, which one restart lets in", BESIDE_TRUST, ["reclaimed", "revived"]],
-    ["nor does the command of `holdfast run`", RUN, ["reclaimed", "resumed", "revived"]],
-    ["nor on three nodes", RUN_ON_THREE, ["resumed", "revived"]],
+    ["nor does the work of `holdfast run` go on", RUN, ["killed", "reclaimed", "revived"]],
+    ["nor on three nodes", RUN_ON_THREE, ["killed", "revived"]],
   ])("%s", (_, world, reached) => {
     const model = new Model(world);
     expect(model.search()).toBeUndefined();
@@ -397,6 +439,8 @@ describe("S1, S8, K13, E5, E6: no two leases are valid, and no round counts afte
     [WEAKENINGS[6], RUN, LATE_WORK],
     [WEAKENINGS[6], RUN_ON_THREE, LATE_WORK],
     [WEAKENINGS[7], RUN, LATE_WORK],
+    [WEAKENINGS[8], RUN, ORPHANED_WORK],
+    [WEAKENINGS[9], RUN, ORPHANED_WORK],
   ])("fails if %s", (weakening, world, fault) => {
     expect(new Model(world, weakening).search()).toBe(fault);
   });

@@ -33,7 +33,7 @@ async function start(script: string, ...flags: string[]) {
     await sleep(2_000);
     return cli.out.slice(length);
   };
-  return { cli, pid, workBesideRival, node: fleet.nodes[0]! };
+  return { cli, pid, workBesideRival };
 }
 
 test.concurrent.each([1, 2, 3, 4])(
@@ -53,8 +53,8 @@ test.concurrent("if holdfast is killed, a long grace period ends with the lease'
   expect(isRunning(pid)).toBe(false);
 });
 
-test.concurrent("the watchdog pauses the children that start while it looks for them", async () => {
-  const starts = "while :; do timeout 600 sh -c 'sleep 2; echo works' & sleep 0.04; done";
+test.concurrent("the watchdog kills the children that start while it looks for them", async () => {
+  const starts = "trap '' TERM; while :; do timeout 600 sh -c 'sleep 2; echo works' & sleep 0.04; done";
   const { cli, workBesideRival } = await start(`echo $$; ${starts}`);
   cli.child.kill("SIGSTOP");
   const work = await workBesideRival();
@@ -62,47 +62,16 @@ test.concurrent("the watchdog pauses the children that start while it looks for 
   expect([work, (await cli.end()).code]).toEqual(["", 74]);
 });
 
-test.concurrent("the watchdog pauses the command again after a SIGCONT from outside", async () => {
-  const { cli, pid, node } = await start("echo $$; exec sleep 600", "--ttl", "1h");
-  cli.child.kill("SIGSTOP");
-  await waitFor(() => isStopped(pid), { what: "the command is paused" });
-  process.kill(pid, "SIGCONT");
-  await waitFor(() => isStopped(pid), { what: "the command is paused again" });
-  await node.cli("DEL", "job");
-  cli.child.kill("SIGCONT");
-  expect((await cli.end()).code).toBe(74);
-});
-
-test.concurrent("after Ctrl-Z and fg in a grace period, the command goes on", async () => {
+test.concurrent("Ctrl-Z doesn't keep a command from using its grace period", async () => {
   const script = `trap 'echo tidies' TERM; trap 'echo done; exit' USR1; echo $$; ${WORKS}`;
   const { cli, pid } = await start(script, "--max", "2s", "--grace", "1h");
-  await waitFor(() => cli.out.includes("tidies"), { what: "the grace period begins" });
+  await waitFor(() => cli.err.includes("stopping bash"), { what: "the grace period begins" });
   cli.child.kill("SIGTSTP");
-  await waitFor(() => isStopped(pid) && isStopped(cli.child.pid!), { what: "both are suspended" });
-  cli.child.kill("SIGCONT");
+  await waitFor(() => isStopped(cli.child.pid!), { what: "holdfast is suspended" });
   process.kill(pid, "SIGUSR1");
-  expect(await cli.end()).toMatchObject({ code: 74, out: expect.stringMatching(/done\n$/) });
-});
-
-test.concurrent(
-  "with a TTL just beyond the quarantine, an outage pauses the command without a SIGTERM",
-  async () => {
-    const { cli, node } = await start("echo $$; exec sleep 600", "--ttl", "14s");
-    node.pause();
-    const { code, err } = await cli.end();
-    node.resume();
-    expect([code, err.match(/\w+ing bash/g)]).toEqual([74, ["pausing bash", "killing bash"]]);
-  },
-);
-
-test.concurrent("killing a paused command wakes no child that has its own process group", async () => {
-  const child = `timeout 600 bash -c 'trap "echo tidies" EXIT; echo $$; while :; do sleep 0.02; done'; true`;
-  const { cli, pid, workBesideRival } = await start(child);
-  cli.child.kill("SIGSTOP");
-  await workBesideRival();
-  await waitFor(() => !isRunning(pid), { what: "the watchdog kills the command", timeoutMs: 60_000 });
+  await waitFor(() => !isRunning(pid), { what: "the command ends" });
   cli.child.kill("SIGCONT");
-  expect(await cli.end()).toMatchObject({ code: 74, out: `${pid}\n` });
+  expect(await cli.end()).toMatchObject({ code: 74, out: expect.stringMatching(/done\n$/) });
 });
 
 const TITLED = `perl -e '$0 = "worker"; $SIG{TERM} = "IGNORE"; $| = 1; print "$$\\n"; sleep 600'`;

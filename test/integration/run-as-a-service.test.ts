@@ -38,8 +38,10 @@ test.skipIf(withoutLinux).each([
   `%s delivers %s to the command only once when it is sent to %s${notRun(withoutLinux)}`,
   async (command, signal, whom) => {
     const { urls } = await startServers(1);
-    const flags = ["--key", "job", "--ttl", "60s", "--grace", "5s", "--nodes", ...urls];
-    const cli = startCli(cleanUp, [command, ...flags, "--", process.execPath, "-e", COMMAND]);
+    const flags = ["--key", "job", "--ttl", "10m", "--nodes", ...urls];
+    // Without a guard, the lease stays valid however long holdfast is suspended below.
+    const env = { HOLDFAST_RESTART_GUARD: "trust" };
+    const cli = startCli(cleanUp, [command, ...flags, "--", process.execPath, "-e", COMMAND], env);
     await waitFor(() => cli.out.includes("works"), { what: "the command runs", timeoutMs: 120_000 });
     const { pid = NaN } = cli.child;
     const isChosen = (child: number): boolean =>

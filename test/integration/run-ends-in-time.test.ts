@@ -8,7 +8,6 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
-import { killMarginMs } from "../../cli/job/grace.ts";
 import { createLocker } from "../../src/index.ts";
 import { proxied, startProxy } from "../../lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
@@ -156,17 +155,20 @@ async function startOne(mode: "single" | "cluster") {
 const ON_ONE = ["single", "cluster"] as const;
 
 test.concurrent.each(ON_ONE)(
-  "by default, run in %s mode keeps its command alive through a 10 s server pause",
+  "with quarantineTtlMs 18000, run in %s mode keeps its command alive through a server pause of 8 s",
   async (mode) => {
     const cluster = await startOne(mode);
     const [node] = cluster.nodes;
     const flags = ["--key", "job", "--mode", mode, "--nodes", ...cluster.urls];
-    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+    const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"], {
+      HOLDFAST_QUARANTINE_TTL_MS: "18000",
+    });
     await waitFor(() => cli.out !== "", { what: "the command runs" });
     node?.pause();
-    await sleep(10_000);
+    await sleep(8_000);
     node?.resume();
-    await waitFor(() => cli.err.includes("sh goes on"), { what: "the command goes on" });
+    // The validity from before the pause ends in this time.
+    await sleep(10_000);
     cli.child.kill("SIGTERM");
     // The code would be 74 if the command had been stopped earlier.
     expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
@@ -278,7 +280,7 @@ async function loseToRival(
 }
 
 test.concurrent.each(ON_ONE.flatMap((mode) => COVER_UPS.map((each) => [mode, ...each] as const)))(
-  "in %s mode, the paused command of run never goes on if %s hides that a rival has the key (E6)",
+  "in %s mode, the command of a frozen run does no more work if %s hides that a rival has the key (E6)",
   async (mode, _, coverUp) => {
     const node = (await startOne(mode)).nodes[0]!;
     const flags = ["--key", "job", "--mode", mode, "--nodes", node.url];
@@ -295,8 +297,6 @@ test.concurrent.each(ON_ONE.flatMap((mode) => COVER_UPS.map((each) => [mode, ...
     let written = "";
     await loseToRival(mode, node, () => ((written = cli.out), coverUp(node)));
     cli.child.kill("SIGCONT");
-    await waitFor(() => /killing sh|sh goes on|was stopped/.test(cli.err), { what: "the pause ends" });
-    expect(cli.err).not.toContain("goes on");
     expect(await cli.end()).toMatchObject({ code: 74, out: written });
   },
 );
@@ -305,7 +305,7 @@ test.concurrent(
   "a job that ends while its run is frozen beyond the validity counts as done (E6, O1)",
   async () => {
     const { nodes, urls } = await startOne("single");
-    const flags = ["run", "--key", "job", "--once-per", "8784h", "--nodes", ...urls, "--"];
+    const flags = ["run", "--key", "job", "--once-per", "8784h", "--ttl", "1m", "--nodes", ...urls, "--"];
     const cli = startCli(cleanUp, [...flags, "sh", "-c", "sleep 1; kill -STOP $PPID; echo $$"]);
     await waitFor(() => cli.out !== "", { what: "the command ends" });
     await sleep(10_000);
@@ -328,62 +328,13 @@ test.concurrent("by default, run keeps its command running through a cluster's f
   const master = await cluster.ownerOf(Number(await cluster.nodes[0]?.cli("CLUSTER", "KEYSLOT", "job")));
   const replica = await cluster.replicaOf(master!);
   await cluster.failOverTo(replica);
-  // Each extension changes the key's record, and twelve take longer than a validity.
+  // Each extension changes the key's record, and forty take longer than a validity.
   const records = new Set();
-  await waitFor(async () => records.add(await replica.cli("GET", "{job}:fence")).size > 12, {
+  await waitFor(async () => records.add(await replica.cli("GET", "{job}:fence")).size > 40, {
     what: "the lock was extended on the new primary",
   });
   cli.child.kill("SIGTERM");
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
-});
-
-test("run pauses its command and lets it go on while its watchdog is out of action", async () => {
-  skipFor(withoutLinux);
-  const cluster = await startFleet(1);
-  cleanUp(() => cluster.stop());
-  const [node] = cluster.nodes;
-  const flags = ["--key", "job", "--nodes", ...cluster.urls];
-  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo $$; exec sleep 600"]);
-  await waitFor(() => cli.out !== "", { what: "the command runs" });
-  const read = (pid: unknown, file: string) => readFileSync(`/proc/${Number(pid)}/${file}`, "latin1");
-  const isStopped = () => read(cli.out, "stat").includes(") T ");
-  const children = read(cli.child.pid, `task/${cli.child.pid}/children`).trim().split(" ");
-  const watchdog = Number(children.find((pid) => read(pid, "cmdline").includes("watchdog")));
-  process.kill(watchdog, "SIGSTOP");
-  try {
-    node?.pause();
-    await waitFor(() => cli.err.includes("pausing sh"), { what: "the pause is due" });
-    await waitFor(isStopped, { what: "the command is paused" });
-    node?.resume();
-    await waitFor(() => cli.err.includes("sh goes on"), { what: "the lock is extended" });
-  } finally {
-    process.kill(watchdog, "SIGKILL");
-  }
-  await waitFor(() => !isStopped(), { what: "the command goes on" });
-  cli.child.kill("SIGTERM");
-  expect((await cli.end()).code).toBe(128 + 15);
-});
-
-test.concurrent.each([
-  ["the server returns empty", "so late that another client may have had the key"],
-  ["SIGTERM comes", "SIGTERM came while the command was paused"],
-  ["--max has passed", "(--max)"],
-])("with --ttl 1h, run ends its paused command when %s (E6)", async (event, words) => {
-  const cluster = await startFleet(1);
-  cleanUp(() => cluster.stop());
-  const [node] = cluster.nodes;
-  const max = event.startsWith("--max") ? ["--max", "15s"] : [];
-  const flags = ["--key", "job", "--ttl", "1h", ...max, "--nodes", ...cluster.urls];
-  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
-  await waitFor(() => cli.out !== "", { what: "the command runs" });
-  await node?.kill();
-  await waitFor(() => /pausing sh|--max/.test(cli.err), { what: "the command is paused" });
-  // The lease is valid for one more margin, and a server that is back by then lets the command go on.
-  await sleep(2 * killMarginMs(10_000));
-  if (event.startsWith("SIGTERM")) cli.child.kill("SIGTERM");
-  if (event.endsWith("empty")) await node?.start();
-  expect(await cli.end()).toMatchObject({ code: 74, err: expect.stringContaining(words) });
-  if (event.endsWith("empty")) expect(await node?.cli("EXISTS", "job")).toBe(0);
 });
 
 test.concurrent("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
@@ -419,12 +370,10 @@ test.concurrent.each(["run", "lead"])(
   },
 );
 
-test.concurrent.each([
-  ["by default, run shortens the grace", "grace", {}],
-  ["under trust, run raises the TTL", "ttl", { HOLDFAST_RESTART_GUARD: "trust" }],
-])(
-  "%s if --grace doesn't fit into --ttl, and the command stops before the lock expires",
-  async (_, changed, env) => {
+test.concurrent.each(["strict", "trust"])(
+  "under %s, run raises a --ttl that --grace doesn't fit into, and the command stops before the lock expires",
+  async (guard) => {
+    const env = { HOLDFAST_RESTART_GUARD: guard };
     const tidyUp = `sleep 0.5; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
     const { first, cutOff, next, fences } = await start(
       `trap '${tidyUp}' TERM; ${WRITES}`,
@@ -437,7 +386,7 @@ test.concurrent.each([
     expect(await first.end()).toMatchObject({
       code: 74,
       out: "tidied up\n",
-      err: expect.stringContaining(`--grace 5.0 s does not fit into a ttl of 5.0 s, so the ${changed} is`),
+      err: expect.stringContaining(`--grace 5.0 s does not fit into a ttl of 5.0 s, so the ttl is`),
     });
   },
 );
@@ -483,7 +432,7 @@ test.concurrent.each([
     expect(ended).toMatchObject({
       code: 0,
       out: "ran\n",
-      err: expect.stringContaining("does not fit into a ttl of 10.0 s, so the grace is 5.1 s"),
+      err: expect.stringContaining("does not fit into the quarantine, so the grace in an outage is 5.6 s"),
     });
   },
 );
@@ -567,7 +516,7 @@ test.concurrent.each(COVER_UPS)(
 
 test("Ctrl-Z suspends the command of run, and a prompt fg resumes it", async () => {
   skipFor(withoutLinux);
-  const { first, fences } = await start(WRITES, ["--grace", "20s"]);
+  const { first, fences } = await start(WRITES, ["--ttl", "10s"]);
   first.child.kill("SIGTSTP");
   const isStopped = () => readFileSync(`/proc/${first.child.pid}/stat`, "utf8").includes(") T ");
   await waitFor(isStopped, { what: "holdfast stands still" });

@@ -27,12 +27,12 @@ function run(key: string, ...more: readonly string[]): ReturnType<typeof runCli>
 }
 
 test.each([
-  ["less than the TTL", 5_000],
+  ["less than the TTL", 300_000],
   ["more than the TTL", 3_600_000],
 ])("--hold-at-least keeps the lock after a short command, for %s", async (_, leastMs) => {
   const key = `job:${leastMs}`;
   const began = performance.now();
-  expect(await run(key, "--ttl", "10s", "--grace", "1s", "--hold-at-least", `${leastMs}ms`)).toMatchObject({
+  expect(await run(key, "--ttl", "10m", "--grace", "1s", "--hold-at-least", `${leastMs}ms`)).toMatchObject({
     code: 0,
     out: "ran\n",
   });
@@ -43,18 +43,53 @@ test.each([
   expect(leftMs).toBeGreaterThan(0);
 });
 
+const OBEYS = 'trap "exit 0" TERM INT HUP; echo ran; while :; do sleep 0.05; done';
+
+test.each([
+  ["--hold-at-least", "1h", "SIGTERM", "echo ran; exec sleep 600", 143],
+  ["--once-per", "day", "SIGHUP", "echo ran; exec sleep 600", 129],
+  ["--hold-at-least", "1h", "SIGINT", OBEYS, 0],
+  ["--once-per", "day", "SIGTERM", OBEYS, 0],
+  ["--once-per", "day", "--max", OBEYS, 74],
+] as const)(
+  "with %s %s, a command that %s told to stop runs again, but only once",
+  async (flag, time, stop, script, code) => {
+    const key = `stopped${flag}${stop}`;
+    const max = stop === "--max" ? ["--max", "1s"] : [];
+    const args = ["run", "--key", key, flag, time, ...max, "--", "sh", "-c", script];
+    const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });
+    await waitFor(() => cli.out === "ran\n", { what: "the command runs" });
+    if (stop !== "--max") cli.child.kill(stop);
+    expect(await cli.end()).toMatchObject({ code });
+    expect(await run(key, flag, time)).toMatchObject({ code: 0, out: "ran\n" });
+    expect(await run(key, flag, time)).toMatchObject({ code: 75, out: "" });
+  },
+);
+
+test("a command that succeeds after a SIGHUP without a terminal counts as run", async () => {
+  const args = ["run", "--key", "reloaded", "--once-per", "day", "--", "sh", "-c", OBEYS];
+  const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });
+  await waitFor(() => cli.out === "ran\n", { what: "the command runs" });
+  cli.child.kill("SIGHUP");
+  expect(await cli.end()).toMatchObject({ code: 0 });
+  expect(await run("reloaded", "--once-per", "day")).toMatchObject({ code: 75, out: "" });
+});
+
 test.each([
   ["--hold-at-least", "1h"],
   ["--once-per", "day"],
-])("with %s, a command that SIGTERM cut short runs again, but only once", async (flag, time) => {
-  const args = ["run", "--key", `stopped${flag}`, flag, time, "--", "sh", "-c", "echo ran; exec sleep 600"];
-  const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });
-  await waitFor(() => cli.out === "ran\n", { what: "the command runs" });
-  cli.child.kill("SIGTERM");
-  expect(await cli.end()).toMatchObject({ code: 143 });
-  expect(await run(`stopped${flag}`, flag, time)).toMatchObject({ code: 0, out: "ran\n" });
-  expect(await run(`stopped${flag}`, flag, time)).toMatchObject({ code: 75, out: "" });
-});
+])(
+  "with %s, run says despite --quiet that the servers may not remember a finished command",
+  async (flag, time) => {
+    await using fleet = await startFleet(1);
+    const shutDown = `require("node:net").connect(${fleet.nodes[0]?.port}, "127.0.0.1").on("error", () => {}).resume().write("SHUTDOWN NOSAVE\\r\\n")`;
+    const flags = ["--quiet", "--key", "job", flag, time, "--nodes", ...fleet.urls];
+    expect(await runCli(["run", ...flags, "--", process.execPath, "-e", shutDown])).toMatchObject({
+      code: 0,
+      err: expect.stringContaining("have not confirmed that they keep the lock on job: it may run again"),
+    });
+  },
+);
 
 test("--once-per shares its period with oncePer, and a failed command counts as run", async () => {
   const args = ["run", "--key", "nightly", "--once-per", "24h", "--", "sh", "-c", "exit 3"];
@@ -96,7 +131,7 @@ test.each([
 
 test.each([
   ["run", 3_600_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
-  ["lead", 10_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
+  ["lead", 3_600_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
   ["hold", 3_600_000, ["long"]],
 ])("%s --ttl 1h lengthens no quarantine, and locks for %i ms (K13)", async (command, ttlMs, args) => {
   const cli = startCli(cleanUp, [command, "--ttl", "1h", ...args], { HOLDFAST_NODES: cluster.urls[0] ?? "" });

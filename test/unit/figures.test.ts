@@ -6,9 +6,9 @@ import { describe, expect, test } from "vitest";
 import { speedClaims } from "../../benchmarks/speed/manual.ts";
 import { HAND_OVERS_MAX, HELD_MS_MAX } from "../../src/acquire/hand-over.ts";
 import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
-import { TTL_MS as RUN_TTL_MS } from "../../cli/commands/run.ts";
+import { OUTAGE_MS } from "../../cli/commands/run.ts";
 import { EXIT } from "../../cli/exit.ts";
-import { planGrace } from "../../cli/job/grace.ts";
+import { planJob } from "../../cli/job/grace.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
 import { INCARNATION_CHECK_MS } from "../../src/fleet/guard/node-guard.ts";
 import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
@@ -159,15 +159,14 @@ const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "cli.md": () => {
-    const { notices } = planGrace(
-      { mode: "quorum", nodes },
-      { graceMs: 60_000, isExplicit: true },
-      RUN_TTL_MS,
-    );
-    return [
-      `a restart grows to ${RUN_TTL_MS / 1_000} s`,
-      `${/\d+(?= in all clients)/.exec(notices.join())?.[0]} for`,
-    ];
+    const quarantineFor = (what: string, seconds: number) => {
+      const { notices } = planJob(
+        { mode: "quorum", nodes },
+        { graceMs: seconds * 1_000, outageMs: OUTAGE_MS },
+      );
+      return `${/\d+(?= in all clients)/.exec(notices.join())?.[0]} for ${what} of ${seconds} s`;
+    };
+    return [quarantineFor("a grace period", 30), quarantineFor("one", 60)];
   },
   "jobs.md": () => [
     `opens ${100 * EARLY}% early`,

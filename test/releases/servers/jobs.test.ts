@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { proxied } from "../../../lab/chaos/network/proxy.ts";
-import { isRunning } from "../../chaos/processes.ts";
+import { isRunning, isStopped } from "../../chaos/processes.ts";
 import { afterAllTests } from "../../harness/concurrent.ts";
 import { startFleet } from "../../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../../harness/system.ts";
@@ -32,6 +32,7 @@ test.concurrent.each([
   ["run --wait 2m --ttl 30s", "released", "today"],
   ["lead --ttl 30s", "released", "today"],
   ["run --wait 2m --ttl 30s", "today", "released"],
+  ["lead --ttl 30s", "today", "released"],
   ["run --wait 2m --ttl 5s --grace 5s", "today", "released"],
 ] as const)(
   "if a quorum loses all data, `%s` of the %s build ends before the other's begins",
@@ -50,6 +51,7 @@ test.concurrent.each([
     for (const proxy of proxies) proxy.blackhole(true);
     await Promise.all(fleet.nodes.map((node) => node.cli("FLUSHALL")));
     await start(second, line, fleet.urls);
-    expect(isRunning(pid)).toBe(false);
+    // 0.8.0's `run` suspends its command in place of ending it.
+    expect(isRunning(pid) && !isStopped(pid)).toBe(false);
   },
 );
