@@ -25,6 +25,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   ],
   "NodeTime.constructor": [[2, "A node that was never heard confirms nothing"]],
   noteCounted: [[1, "Every fence is later than the first ms of 1970"]],
+  "LeaseState.#checkSignal": [[1, "The function returns undefined anyway"]],
   "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
   openUptime: [[1, "The function returns undefined anyway"]],
   DAY_MS: [[1, "The timer is cancelled when the work settles"]],

@@ -34,7 +34,6 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "a key is free before its last reader ends",
     "a reader with a short ttl joins a long one",
   ],
-  sharedKeysOf: ["a lock shares a key that its caller writes to", "a lock shares one of its two keys"],
   safetyValuesOf: [
     "Redis deletes a lock while its clock is ahead",
     "a third client asks while a clock is ahead",

@@ -143,7 +143,7 @@ testStories({
     const [holder] = await stage.pair(ROLE);
     const lease = await stage.take(holder);
     const { signal } = lease;
-    await stage.pass(300);
+    await stage.pass(lease.remainingMs() - 60);
     const arrive = stage.delay("n2", holder);
     void lease.extend().catch(stage.tolerate);
     await stage.pass(5);

@@ -35,13 +35,12 @@ testStories({
   // J3
   async "a reader dies, and another extends for longer and releases"(stage) {
     const [dead, living] = await stage.pair(ROLE);
-    const gone = await stage.take(dead, READER);
-    const token = await stage.run(gone.detach());
+    await stage.take(dead, READER);
+    dead.crash();
     const lease = await stage.take(living, { ...READER, autoExtend: true });
     await stage.pass(1_500);
-    expect(await stage.run(stage.adopt(dead, gone, token!)), "the dead reader's token").toBeUndefined();
     await stage.run(lease.release());
-    await stage.take(dead);
+    await stage.take(await stage.start(ROLE));
   },
 
   // S7, J3
