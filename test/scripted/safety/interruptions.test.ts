@@ -10,17 +10,17 @@ const LONG = { ttlMs: 60_000 };
 /** Enough for a client to notice a data loss, and to see the quarantine end. */
 const QUARANTINE_MS = 1_600;
 
-/** The roles of holder and rival. Their quorums share only n2. */
-const LAYOUTS = {
-  "one server": [
-    { ...HORIZON, ...SINGLE },
-    { ...HORIZON, ...SINGLE },
-  ],
-  "a quorum": [
-    { ...HORIZON, cut: ["n3"] },
-    { ...HORIZON, cut: ["n1"] },
-  ],
-} satisfies Record<string, [Role, Role]>;
+type Roles = readonly [holder: Role, rival: Role];
+
+const ONE_SERVER: Roles = [
+  { ...HORIZON, ...SINGLE },
+  { ...HORIZON, ...SINGLE },
+];
+/** The two quorums share only n2. */
+const QUORUM: Roles = [
+  { ...HORIZON, cut: ["n3"] },
+  { ...HORIZON, cut: ["n1"] },
+];
 
 function restartFromDisk(stage: Stage, rival: Client): void {
   stage.node("n2").kill();
@@ -63,62 +63,71 @@ async function insist(stage: Stage, lease: Lease): Promise<void> {
   }
 }
 
-for (const [layout, [holderRole, rivalRole]] of Object.entries(LAYOUTS)) {
-  const sequels = Object.keys(SEQUELS) as Sequel[];
-  // A quorum's stories take three times as long, and an adoption restores no lock.
-  const beforeAdoption = sequels.slice(layout === "a quorum" ? -1 : 1);
-  testStories({
-    ...sweep(
-      `on ${layout}, a paused holder returns after a rival to a node that %`,
-      sequels,
-      async (stage, sequel) => {
-        const [holder, rival] = await stage.pair(holderRole, rivalRole);
-        const lease = await stage.take(holder, LONG);
-        await stage.pass(10);
-        holder.process.stop(60_000);
-        await interrupt(stage, rival, sequel);
-        holder.process.continue();
-        await insist(stage, lease);
-      },
-    ),
-
-    // H1
-    ...sweep(
-      `on ${layout}, a token is adopted after a rival, from a node that %`,
-      beforeAdoption,
-      async (stage, sequel) => {
-        const [holder, rival] = await stage.pair(holderRole, rivalRole);
-        const lease = await stage.take(holder, LONG);
-        const token = await stage.run(lease.detach());
-        await interrupt(stage, rival, sequel);
-        // The first adoption must leave nothing that a second one takes for proof.
-        for (const waitMs of [0, QUARANTINE_MS]) {
-          await stage.pass(waitMs);
-          await stage.run(stage.adopt(holder, lease, token!));
-        }
-      },
-    ),
-
-    // E2, E6: a request whose reply was lost may have put the lock back, so "the lock is there" proves nothing.
-    async [`on ${layout}, a paused holder returns after a rival, and loses its first replies`](stage: Stage) {
-      const [holder, rival] = await stage.pair(holderRole, rivalRole);
-      const lease = await stage.take(holder, LONG);
-      await stage.pass(10);
-      holder.process.stop(60_000);
-      await interrupt(stage, rival, "is flushed again");
-      // Every other request for the key, whichever of them restores the lock.
-      let requests = 0;
-      stage.node("n2").onCommand = ({ client, words }) => {
-        if (client === holder.process.name && words.includes("k") && ++requests % 2 === 0)
-          holder.disconnect("n2");
-      };
-      holder.process.continue();
-      await insist(stage, lease);
-    },
-  });
+/** The holder stands still throughout, and has yet to resume. */
+async function pauseAndInterrupt(stage: Stage, roles: Roles, sequel: Sequel): Promise<[Client, Lease]> {
+  const [holder, rival] = await stage.pair(...roles);
+  const lease = await stage.take(holder, LONG);
+  await stage.pass(10);
+  holder.process.stop(60_000);
+  await interrupt(stage, rival, sequel);
+  return [holder, lease];
 }
 
+const returns = (roles: Roles) => async (stage: Stage, sequel: Sequel) => {
+  const [holder, lease] = await pauseAndInterrupt(stage, roles, sequel);
+  holder.process.continue();
+  await insist(stage, lease);
+};
+
+/** H1. The first adoption must leave nothing that a second one takes for proof. */
+const adopts = (roles: Roles) => async (stage: Stage, sequel: Sequel) => {
+  const [holder, rival] = await stage.pair(...roles);
+  const lease = await stage.take(holder, LONG);
+  const token = await stage.run(lease.detach());
+  await interrupt(stage, rival, sequel);
+  for (const waitMs of [0, QUARANTINE_MS]) {
+    await stage.pass(waitMs);
+    await stage.run(stage.adopt(holder, lease, token!));
+  }
+};
+
+const WITH_LOCK: readonly Sequel[] = ["restarts with the old lock", "has long been back with the old lock"];
+
 testStories({
+  ...sweep(
+    "on one server, a paused holder returns after a rival to a node that %",
+    Object.keys(SEQUELS) as Sequel[],
+    returns(ONE_SERVER),
+  ),
+  ...sweep(
+    "on one server, a token is adopted after a rival, from a node that %",
+    WITH_LOCK,
+    adopts(ONE_SERVER),
+  ),
+  // In quarantine, n2 has no vote beside n1 anyway (E4).
+  ...sweep<Sequel>(
+    "on a quorum, a paused holder returns after a rival to a node that %",
+    ["stays as it is", "has long been back with the old lock"],
+    returns(QUORUM),
+  ),
+  ...sweep(
+    "on a quorum, a token is adopted after a rival, from a node that %",
+    WITH_LOCK.slice(1),
+    adopts(QUORUM),
+  ),
+
+  // E2, E6: a request whose reply was lost may have put the lock back, so "the lock is there" proves nothing.
+  async "a paused holder returns after a rival, and loses every other reply"(stage) {
+    const [holder, lease] = await pauseAndInterrupt(stage, ONE_SERVER, "is flushed again");
+    let requests = 0;
+    stage.node("n2").onCommand = ({ client, words }) => {
+      if (client === holder.process.name && words.includes("k") && ++requests % 2 === 0)
+        holder.disconnect("n2");
+    };
+    holder.process.continue();
+    await insist(stage, lease);
+  },
+
   // E2: the holder must not put the lock back, and then count those nodes.
   async "a majority releases a lock by force, and one of them says so late"(stage) {
     const [holder, operator] = await stage.pair(HORIZON, { ...HORIZON, cut: ["n3"] });

@@ -128,12 +128,13 @@ testStories({
     stage,
   ) {
     await stage.init(QUORUM);
+    const earlier = await stage.start(QUORUM);
+    await stage.tryOnce(earlier);
+    earlier.crash();
+    await stage.pass(10_000);
     const client = await stage.start(QUORUM);
-    await stage.tryOnce(client);
-    await stage.pass(4_000);
-    stage.setClocks({ n2: HOUR_MS });
     await stage.tryOnce(client, { key: "other" });
-    await stage.pass(11_000);
+    stage.setClocks({ n2: HOUR_MS });
     await stage.run(client.locker.close());
     stage.setClocks({ n2: 0 });
     await stage.take(await stage.start({ ...QUORUM, cut: ["n1"] }), { key: "new" });
@@ -162,7 +163,7 @@ testStories({
     stage.isolate(holder);
     stage.node("n1").kill();
     stage.node("n1").start("everything");
-    await stage.visit({}, 300);
+    await stage.visit();
     stage.restart("n2");
     await stage.besiege(await stage.start(), lease, 5_000);
   },
