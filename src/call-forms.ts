@@ -12,9 +12,7 @@ export interface CallForm {
   readonly takes: readonly string[];
   /** The call acquires and returns a promise, so it can be refused. Any other always goes on: a release must not be skipped. */
   readonly acquires?: true;
-  /** The options may also follow the body. */
-  readonly allowsOptionsLast?: true;
-  /** No release has accepted a surplus argument, so each one is refused. */
+  /** Every surplus argument is refused. */
   readonly isStrict?: true;
   /** Options that its type allows although they have no effect, each with the reason. */
   readonly ignores?: Readonly<Record<string, string>>;
@@ -34,23 +32,12 @@ export function checkCalls<T extends object>(prototype: T, forms: CallForms<T>):
     if (!Object.hasOwn(prototype, name)) continue;
     const method = Reflect.get(prototype, name) as Method;
     const checked = function (this: T, ...given: unknown[]): unknown {
-      const refusal = checkCall(name, form, form.allowsOptionsLast ? inUsualOrder(form, given) : given);
+      const refusal = checkCall(name, form, given);
       return refusal ? Promise.reject(refusal) : Reflect.apply(method, this, given);
     };
     Object.defineProperties(checked, { name: { value: name }, length: { value: method.length } });
     Object.defineProperty(prototype, name, { value: checked });
   }
-}
-
-/** For a form that `allowsOptionsLast`. */
-export function optionsAndBody<Options, Run>(first: unknown, second: unknown): [Options | undefined, Run] {
-  const isBodyFirst = typeof first === "function" || second === undefined;
-  return (isBodyFirst ? [second, first] : [first, second]) as [Options | undefined, Run];
-}
-
-function inUsualOrder({ takes }: CallForm, given: readonly unknown[]): readonly unknown[] {
-  const at = takes.indexOf("options");
-  return [...given.slice(0, at), ...optionsAndBody(given[at], given[at + 1]), ...given.slice(at + 2)];
 }
 
 function checkCall(name: string, form: CallForm, given: readonly unknown[]): ConfigError | undefined {
@@ -116,7 +103,7 @@ function warnOfIgnored(name: string, ignores: Readonly<Record<string, string>>, 
   }
 }
 
-/** For a function that takes only options, and has always accepted anything in their place. */
+/** For a function that takes only options. */
 export function warnOfUnknownOptions(name: string, options: unknown, known: readonly string[]): void {
   if (options === undefined || options === null) return;
   const unknown =

@@ -107,7 +107,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       for (;;) {
         stopWatching = watchObstacles({ locker, keys: [key], isQuiet: values.quiet }, out.error);
         const end = await locker
-          .lead(key, runAsLeader, { value, ttlMs: times.ttlMs, signal })
+          .lead(key, { value, ttlMs: times.ttlMs, signal }, runAsLeader)
           .finally(stopWatching);
         if (end?.isLost === false) return end.code;
         if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);

@@ -8,7 +8,7 @@ import { setMaxListeners } from "node:events";
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf, renewalOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { assert } from "../support/assert.ts";
-import { checkCalls, optionsAndBody, warnOfSurplus } from "../call-forms.ts";
+import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
 import { controlOf, Lease, ownLease } from "../lease/lease.ts";
 import { IN_USE, type LeaseToken } from "../lease/terms.ts";
@@ -333,15 +333,8 @@ export class Locker implements AsyncDisposable {
     options: OncePerOptions | undefined,
     job: (lease: Lease) => T | Promise<T>,
   ): Promise<OncePer<T>>;
-  /** The same with the options last. Prefer them before the job, where every call takes them. */
-  oncePer<T>(
-    period: Period,
-    key: string,
-    job: (lease: Lease) => T | Promise<T>,
-    options?: OncePerOptions,
-  ): Promise<OncePer<T>>;
-  oncePer<T>(period: Period, key: string, first: unknown, second?: unknown): Promise<OncePer<T>> {
-    const [options, job] = optionsAndBody<OncePerOptions, Body<T>>(first, second);
+  async oncePer<T>(period: Period, key: string, first: unknown, second?: Body<T>): Promise<OncePer<T>> {
+    const [options, job] = usingArguments(first as OncePerOptions, second, "job");
     return oncePer(this.#parts, period, key, job, options);
   }
 
@@ -405,10 +398,12 @@ export class Locker implements AsyncDisposable {
     options: LeadOptions | undefined,
     body: (term: Term) => T | Promise<T>,
   ): Promise<T | undefined>;
-  /** The same with the options last. Prefer them before the body, where every call takes them. */
-  lead<T>(key: string, body: (term: Term) => T | Promise<T>, options?: LeadOptions): Promise<T | undefined>;
-  lead<T>(key: string, first: unknown, second?: unknown): Promise<T | undefined> {
-    const [options = {}, body] = optionsAndBody<LeadOptions, (term: Term) => T | Promise<T>>(first, second);
+  async lead<T>(
+    key: string,
+    first: unknown,
+    second?: (term: Term) => T | Promise<T>,
+  ): Promise<T | undefined> {
+    const [options, body] = usingArguments(first as LeadOptions, second);
     return lead(this.#parts, this, key, body, options);
   }
 

@@ -39,9 +39,13 @@ export type Ending = "confirmed" | "written" | "nested";
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /** Resolves the overloads `using(body)` and `using(options, body)`. */
-export function usingArguments<Options, Run>(first: Options | Run, second?: Run): [Options, Run] {
+export function usingArguments<Options, Run>(
+  first: Options | Run,
+  second?: Run,
+  name = "body",
+): [Options, Run] {
   const body = typeof first === "function" ? first : second;
-  checkBody("body", body);
+  checkBody(name, body);
   return [(body === first || first === undefined ? NO_OPTIONS : first) as Options, body as Run];
 }
 

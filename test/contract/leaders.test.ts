@@ -20,16 +20,12 @@ inEachMode(MODES, (test) => {
       }
     })();
     const led = candidates.map((locker, index) =>
-      locker.lead(
-        key,
-        async (term) => {
-          terms.push(term);
-          const isSeen = () => seen.some((leader) => leader?.term === term.term);
-          await waitFor(isSeen, { what: "the leader is seen" });
-          return index;
-        },
-        { value: `candidate-${index}` },
-      ),
+      locker.lead(key, { value: `candidate-${index}` }, async (term) => {
+        terms.push(term);
+        const isSeen = () => seen.some((leader) => leader?.term === term.term);
+        await waitFor(isSeen, { what: "the leader is seen" });
+        return index;
+      }),
     );
     expect(await Promise.all(led)).toEqual([0, 1, 2]);
     await watching;
@@ -53,7 +49,7 @@ inEachMode(MODES, (test) => {
     const lookAround = () =>
       Promise.all([one.leader("l"), firstSeenIn(one), two.leader("l"), firstSeenIn(two)]);
     const me = expect.objectContaining({ value: "me" });
-    expect(await one.lead("l", lookAround, { value: "me" })).toEqual([me, me, undefined, undefined]);
+    expect(await one.lead("l", { value: "me" }, lookAround)).toEqual([me, me, undefined, undefined]);
   });
 
   test("holdAtLeastMs keeps the key locked after the callback returns", async ({ client, key }) => {

@@ -94,7 +94,7 @@ test.concurrent.each(["task", "occurrence"])(
     const name = `slow-${slow}`;
     const claims: Promise<unknown>[] = [];
     // The grant reaches the coordinator only after the child has given up.
-    const oncePer = ((...[period, key, job]: Parameters<Locks["oncePer"]>) => {
+    const oncePer = ((...[period, key, , job]: Parameters<Locks["oncePer"]>) => {
       if (key.endsWith(":running") !== (slow === "task")) return mine.oncePer(period, key, job);
       const claim = mine.oncePer(period, key, (lease) => stopped.then(() => job(lease)));
       claims.push(claim);
@@ -133,9 +133,9 @@ test("if a wrapper drops onComplete, an in-process cron task stays locked only f
 
 test("without a wrapper, distributedLease doesn't limit how long the first cron run holds its lock", async () => {
   const limits: unknown[] = [];
-  const oncePer = ((...[period, key, job, options]: Parameters<Locks["oncePer"]>) => {
+  const oncePer = ((...[period, key, options, job]: Parameters<Locks["oncePer"]>) => {
     limits.push(options?.maxHoldMs);
-    return mine.oncePer(period, key, job, options);
+    return mine.oncePer(period, key, options, job);
   }) as Locks["oncePer"];
   const coordinator = runCoordinator({ oncePer, whenFree: (...args) => mine.whenFree(...args) });
   const options = { name: "direct", logger, distributed: true, runCoordinator: coordinator };

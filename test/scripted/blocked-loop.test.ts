@@ -298,8 +298,8 @@ test("a job that blocks is done for its period, and a local waiter gets its turn
   const job = alice.locker.oncePer(
     "day",
     "report",
-    () => alice.main.block(15_000) ?? alice.main.sleep(1),
     BLOCKS,
+    () => alice.main.block(15_000) ?? alice.main.sleep(1),
   );
   expect(await simulation.run(job)).toMatchObject({ ran: true });
   const turns = [1, 2].map((turn) => alice.locker.using(KEY, BLOCKS, () => turn));

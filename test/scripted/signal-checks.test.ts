@@ -27,7 +27,7 @@ const CALLS: Readonly<Record<string, (locker: Locker, work: Work) => Promise<unk
       work(signal, lease);
       resign.abort();
     };
-    return locker.lead(KEY, body, { signal: resign.signal });
+    return locker.lead(KEY, { signal: resign.signal }, body);
   },
 };
 

@@ -68,27 +68,28 @@ describe.each<[string, () => holdfast.Locks]>([
   ["a test locker", () => closing(createTestLocker())],
   ["a workspace", () => open().workspace("tenant")],
 ])("oncePer and lead of %s", (_, target) => {
-  test("take their options before the body, like using, or after it", async () => {
+  test("take their options before the body, like using", async () => {
     const [locks, warnings] = [target(), watchWarnings()];
     const aborted = { signal: AbortSignal.abort("stop") };
     await expect(locks.oncePer("day", "a", aborted, work)).rejects.toBe("stop");
-    await expect(locks.oncePer("day", "a", work, aborted)).rejects.toBe("stop");
     expect(await locks.oncePer("day", "a", {}, work)).toEqual({ ran: true, value: "done" });
     expect(await locks.oncePer("day", "b", undefined, work)).toEqual({ ran: true, value: "done" });
     expect(await locks.lead("c", { value: "first" }, ({ lease }) => lease.owner)).toBe("first");
-    expect(await locks.lead("c", ({ lease }) => lease.owner, { value: "last" })).toBe("last");
     expect(warnings()).toEqual([]);
   });
 
-  test.each<[unknown[]]>([[[work, work]], [[{}, work, work]], [[work, {}, work]], [[work, 5_000]]])(
-    "refuse %j, and show the options before the body",
-    async (args) => {
-      await expect(call(target(), "oncePer", "day", "key", ...args)).rejects.toThrow(
-        "write oncePer(period, key, options, body)",
-      );
-      await expect(call(target(), "lead", "key", ...args)).rejects.toThrow("write lead(key, options, body)");
-    },
-  );
+  test.each<[unknown[]]>([
+    [[work, work]],
+    [[{}, work, work]],
+    [[work, {}, work]],
+    [[work, 5_000]],
+    [[work, { maxHoldMs: 5_000 }]],
+  ])("refuse %j, and show the options before the body", async (args) => {
+    await expect(call(target(), "oncePer", "day", "key", ...args)).rejects.toThrow(
+      "write oncePer(period, key, options, body)",
+    );
+    await expect(call(target(), "lead", "key", ...args)).rejects.toThrow("write lead(key, options, body)");
+  });
 });
 
 test("lock with more than a name can't be awaited, but its methods work", async () => {

@@ -70,7 +70,7 @@ test("lose() also works on a leader and a semaphore permit", async () => {
     else await locker.lose("l");
     expect(signal.aborted).toBe(true);
   };
-  await locker.lead("l", leads, { signal: end.signal });
+  await locker.lead("l", { signal: end.signal }, leads);
   expect(terms[1]).toBeGreaterThan(terms[0] ?? Infinity);
 });
 

@@ -73,7 +73,7 @@ export class Elections {
   /** A child may stop waiting for the answer, so the occurrence counts as run only once the child starts it. */
   async #isElected({ occurrence, periodMs, child }: RunRequest): Promise<boolean> {
     if (child === undefined)
-      return (await this.#locker.oncePer(periodMs, occurrence, () => {}, UNSCHEDULED)).ran;
+      return (await this.#locker.oncePer(periodMs, occurrence, UNSCHEDULED, () => {})).ran;
     if (child.isOver) return false;
     const asking = new AbortController();
     void child.ended.then(() => asking.abort());
@@ -82,10 +82,12 @@ export class Elections {
         resolve(!child.isOver);
         if (!(await child.begun)) await lease.release({ done: false });
       };
-      const claim = this.#locker.oncePer(periodMs, occurrence, job, {
-        ...UNSCHEDULED,
-        signal: asking.signal,
-      });
+      const claim = this.#locker.oncePer(
+        periodMs,
+        occurrence,
+        { ...UNSCHEDULED, signal: asking.signal },
+        job,
+      );
       claim.then(({ ran }) => resolve(ran), reject);
     });
   }
@@ -103,11 +105,12 @@ export class Elections {
     const other = this.#tasks.get(name)?.join();
     if (other !== undefined) return other;
     const own = new TaskLock((job, signal) =>
-      this.#locker.oncePer(periodMs, `${name}:running`, job, {
-        ...UNSCHEDULED,
-        ...options,
-        ...(child && { signal }),
-      }),
+      this.#locker.oncePer(
+        periodMs,
+        `${name}:running`,
+        { ...UNSCHEDULED, ...options, ...(child && { signal }) },
+        job,
+      ),
     );
     this.#tasks.set(name, own);
     return own.join();

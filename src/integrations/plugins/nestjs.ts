@@ -208,7 +208,9 @@ export function OncePer(period: Period, key?: string, options?: OncePerOptions):
       if (isSuper && outer.lease?.isHeld?.() !== false) return run(outer.lease as Lease);
       const runJob = (lease: Lease) => running.run({ ...job, object, lease }, run, lease);
       // A mock may compare its arguments, so absent options stay absent.
-      const outcome = await locker().oncePer(period, keyOf(job), runJob, ...(options ? [options] : []));
+      const outcome = await (options
+        ? locker().oncePer(period, keyOf(job), options, runJob)
+        : locker().oncePer(period, keyOf(job), runJob));
       return outcome.ran ? outcome.value : undefined;
     });
   };

@@ -191,12 +191,6 @@ export class TestLocker extends Locker {
     options: OncePerOptions | undefined,
     job: (lease: Lease) => T | Promise<T>,
   ): Promise<OncePer<T>>;
-  override oncePer<T>(
-    period: Period,
-    key: string,
-    job: (lease: Lease) => T | Promise<T>,
-    options?: OncePerOptions,
-  ): Promise<OncePer<T>>;
   override async oncePer<T>(period: Period, key: string, ...call: readonly unknown[]): Promise<OncePer<T>> {
     if (typeof key === "string") this.#jobs.add(key);
     return (

@@ -4,7 +4,7 @@ import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
 import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
-import { checkBody, workIn } from "../deferred-work.ts";
+import { workIn } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Locker } from "../locker.ts";
 
@@ -31,7 +31,6 @@ export async function lead<T>(
   body: (term: Term) => T | Promise<T>,
   given: LeadOptions,
 ): Promise<T | undefined> {
-  checkBody("body", body);
   const names = { value: true, signal: true, ttlMs: true, maxBlockMs: true, onError: true } as const;
   const { value, ttlMs, maxBlockMs, signal, onError = rethrow } = namedOptions(given, names);
   checkFunction("onError", onError);

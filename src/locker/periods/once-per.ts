@@ -7,7 +7,6 @@ import { AT_LEAST_1, namedOptions, number } from "../../options/checks.ts";
 import type { Period, UsingOptions } from "../../options/options.ts";
 import { warn } from "../../support/callbacks.ts";
 import { quoted } from "../../support/text.ts";
-import { checkBody } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
 import type { RunResult } from "../try-using.ts";
 import { type Body, workUnder } from "../using.ts";
@@ -63,11 +62,10 @@ export async function oncePer<T>(
   period: Period,
   key: string,
   job: Body<T>,
-  options: OncePerOptions = {},
+  options: OncePerOptions,
 ): Promise<OncePer<T>> {
   const periodMs = periodMsOf(period);
   const maxHoldMs = maxHoldMsOf(options, periodMs);
-  checkBody("job", job);
   // If the process dies during the job, the lock must expire before the next period.
   const leastMs = Math.max(USUAL_TTL_MS_MIN, Math.ceil(TTL_WINDOWS_MIN * parts.settings.clockWindowMs));
   const mostMs = Math.max(leastMs, Math.floor(periodMs / 2));

@@ -75,18 +75,18 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     const resign = new AbortController();
     let begin: (term: number) => void = () => {};
     const began = new Promise<number>((resolve) => (begin = resolve));
-    const first = one.lead(
-      key,
-      async ({ term }) => {
-        begin(term);
-        await aborted(resign.signal);
-      },
-      { value: "one" },
-    );
-    const term = await began;
-    const second = other.lead(key, async (mine) => ({ term: mine.term, seen: await one.leader(key) }), {
-      value: "other",
+    const first = one.lead(key, { value: "one" }, async ({ term }) => {
+      begin(term);
+      await aborted(resign.signal);
     });
+    const term = await began;
+    const second = other.lead(
+      key,
+      {
+        value: "other",
+      },
+      async (mine) => ({ term: mine.term, seen: await one.leader(key) }),
+    );
     expect(await other.leader(key)).toMatchObject({ value: "one", term });
     resign.abort();
     await first;

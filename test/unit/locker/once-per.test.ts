@@ -103,7 +103,7 @@ test("another process can run a hung job after maxHoldMs", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const again = () => here.simulation.run(b.oncePer("minute", "job", () => 1));
-  void reasonOf(a.oncePer("minute", "job", () => new Promise(() => {}), { maxHoldMs: 100_000 }));
+  void reasonOf(a.oncePer("minute", "job", { maxHoldMs: 100_000 }, () => new Promise(() => {})));
   await here.simulation.pass(95_000);
   expect(await again()).toEqual({ ran: false });
   await here.simulation.pass(5_000);
@@ -119,7 +119,7 @@ test("without maxHoldMs, a job may take ten periods, and at least a day", () => 
 test("a maxHoldMs below the period doesn't let a finished job run again early", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
-  await here.simulation.run(a.oncePer("minute", "job", () => 1, { maxHoldMs: 10_000 }));
+  await here.simulation.run(a.oncePer("minute", "job", { maxHoldMs: 10_000 }, () => 1));
   await here.simulation.pass(50_000);
   expect(await here.simulation.run(b.oncePer("minute", "job", () => 1))).toEqual({ ran: false });
 });
@@ -133,13 +133,13 @@ test("rejects an invalid period, job or option", async () => {
     [{ maxHoldMs: 0 }, "maxHoldMs must be a number of at least 1, got 0"],
     [{ maxHoldMS: 5 }, "unknown option"],
   ] as const)
-    await expect(locker.oncePer("day", "job", () => 1, options as never)).rejects.toThrow(error);
+    await expect(locker.oncePer("day", "job", options as never, () => 1)).rejects.toThrow(error);
 });
 
 test("an aborted call starts no job, and leaves the period to the next caller", async () => {
   await using locker = createTestLocker();
   const stop = new AbortController();
-  const call = locker.oncePer("hour", "report", () => expect.unreachable(), { signal: stop.signal });
+  const call = locker.oncePer("hour", "report", { signal: stop.signal }, () => expect.unreachable());
   stop.abort(new Error("too late"));
   await expect(call).rejects.toThrow("too late");
   await locker.whenFree("report", { waitMs: Infinity });

@@ -11,14 +11,10 @@ async function candidates(names: string) {
   const terms: (Term & { readonly at: number })[] = [];
   const ends = here.clients.map(() => new AbortController());
   const led = here.clients.map(({ locker, process }, index) =>
-    locker.lead(
-      "scheduler",
-      (term) => {
-        terms.push({ ...term, at: here.now() });
-        return aborted(term.signal);
-      },
-      { value: `http://${process.name}`, signal: ends[index]?.signal },
-    ),
+    locker.lead("scheduler", { value: `http://${process.name}`, signal: ends[index]?.signal }, (term) => {
+      terms.push({ ...term, at: here.now() });
+      return aborted(term.signal);
+    }),
   );
   await here.simulation.pass(100);
   return { here, terms, ends, led };
@@ -102,14 +98,10 @@ describe("lead", () => {
 
     const other = await world("c", {}, 3);
     const end = new AbortController();
-    const stopped = client(other, 0).locker.lead(
-      "k",
-      async (term) => {
-        await aborted(term.signal);
-        throw new Error("stopped in the middle");
-      },
-      { signal: end.signal },
-    );
+    const stopped = client(other, 0).locker.lead("k", { signal: end.signal }, async (term) => {
+      await aborted(term.signal);
+      throw new Error("stopped in the middle");
+    });
     await other.simulation.pass(10);
     end.abort();
     expect(await other.simulation.run(stopped)).toBeUndefined();
@@ -117,13 +109,13 @@ describe("lead", () => {
 
   test("lead() and watchLeader() reject invalid options by name", async () => {
     const { locker } = client(await world("a", {}, 3), 0);
-    await expect(locker.lead("k", 1 as never)).rejects.toThrow(/body must be a function, got 1/);
-    await expect(locker.lead("k", () => 1, { value: "a#b" })).rejects.toThrow(/value must be 1 to 128/);
-    await expect(locker.lead("k", () => 1, { ttl: 1 } as never)).rejects.toThrow(/unknown option "ttl"/);
-    await expect(locker.lead("k", () => 1, { onError: 1 as never })).rejects.toThrow(
+    await expect(locker.lead("k", {}, 1 as never)).rejects.toThrow(/body must be a function, got 1/);
+    await expect(locker.lead("k", { value: "a#b" }, () => 1)).rejects.toThrow(/value must be 1 to 128/);
+    await expect(locker.lead("k", { ttl: 1 } as never, () => 1)).rejects.toThrow(/unknown option "ttl"/);
+    await expect(locker.lead("k", { onError: 1 as never }, () => 1)).rejects.toThrow(
       /onError must be a function/,
     );
-    await expect(locker.lead("k", () => 1, { ttlMs: 0 })).rejects.toThrow(/ttlMs must/);
+    await expect(locker.lead("k", { ttlMs: 0 }, () => 1)).rejects.toThrow(/ttlMs must/);
     expect(() => locker.watchLeader("k", { everyMs: 1 })).toThrow(/everyMs must be a number from 10/);
     expect(() => locker.watchLeader("")).toThrow(/key must be a non-empty string/);
   });

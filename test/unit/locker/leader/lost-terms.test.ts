@@ -25,15 +25,11 @@ test("lead() resolves with undefined if aborted after the term was lost", async 
   const here = await world("a", {}, 3);
   const { locker, process } = client(here, 0);
   const end = new AbortController();
-  const led = locker.lead(
-    "scheduler",
-    () => {
-      process.stop(LONG_MS);
-      end.abort();
-      return "the work of a lost term";
-    },
-    { signal: end.signal },
-  );
+  const led = locker.lead("scheduler", { signal: end.signal }, () => {
+    process.stop(LONG_MS);
+    end.abort();
+    return "the work of a lost term";
+  });
   expect(await here.simulation.run(led)).toBeUndefined();
 });
 
@@ -44,7 +40,7 @@ test("lead() resolves with the body's result if aborted during a valid term", as
     end.abort();
     return "done";
   };
-  const led = client(here, 0).locker.lead("scheduler", body, { signal: end.signal });
+  const led = client(here, 0).locker.lead("scheduler", { signal: end.signal }, body);
   expect(await here.simulation.run(led)).toBe("done");
 });
 
@@ -54,9 +50,13 @@ test("with onError, lead() resigns after each error, and campaigns again ever mo
   let isDown = true;
   const leasesAtErrors: number[] = [];
   const onError = () => leasesAtErrors.push(locker.leases().length);
-  const led = locker.lead("scheduler", () => (isDown ? Promise.reject(new Error("down")) : "up"), {
-    onError,
-  });
+  const led = locker.lead(
+    "scheduler",
+    {
+      onError,
+    },
+    () => (isDown ? Promise.reject(new Error("down")) : "up"),
+  );
   await here.simulation.pass(60_000);
   isDown = false;
   expect(await here.simulation.run(led)).toBe("up");
@@ -68,7 +68,7 @@ test("with onError, lead() resigns after each error, and campaigns again ever mo
 test("an error of onError ends lead()", async () => {
   const here = await world("a", {}, 3);
   const onError = (cause: unknown) => Promise.reject(new Error("fatal", { cause }));
-  const led = client(here, 0).locker.lead("scheduler", () => Promise.reject(new Error("down")), { onError });
+  const led = client(here, 0).locker.lead("scheduler", { onError }, () => Promise.reject(new Error("down")));
   await expect(here.simulation.run(led)).rejects.toMatchObject({
     message: "fatal",
     cause: { message: "down" },
