@@ -39,7 +39,6 @@ const [ONE, THREE] = [["n1"], ["n1", "n2", "n3"]];
 
 class World {
   readonly simulation: Simulation;
-  readonly warnings: string[] = [];
   readonly #leases: Lease[] = [];
   /** The most leases on the key that were valid at once. */
   holders = 0;
@@ -58,9 +57,6 @@ class World {
 
   private constructor(seed: string) {
     this.simulation = new Simulation({ seed, nodes: 5 });
-    this.simulation.warn = (code, message) => {
-      if (code === "HOLDFAST_NODES") this.warnings.push(message);
-    };
   }
 
   join(name: string, knows: List, options: SimLockerOptions = {}): Client {
@@ -94,23 +90,6 @@ class World {
     server.resetConnections();
     server.kill();
     server.start("nothing");
-  }
-
-  /** A client of 0.7.0 renews its entry whatever it finds, and keeps the `firstUs` that is stored. */
-  renewAsReleased(list: List): void {
-    const id = JSON.stringify([list, "", ""]);
-    for (const server of this.simulation.servers) {
-      if (!list.includes(server.name)) continue;
-      const lastUs = server.nowUs();
-      const [record] = (server.execute("MGET", [LISTS_KEY]) as { value: (string | null)[] }).value;
-      const lines = record?.split("\n") ?? [];
-      const own = lines.find((line) => line.startsWith(`${id}\t`));
-      const firstUs = Number(/"firstUs":(\d+)/.exec(own ?? "")?.[1] ?? lastUs);
-      const nodes = list.map((name) => ({ name, runId: this.simulation.server(name).facts.runId }));
-      const entry = { nodes, prefix: "", shard: "", maxTtlMs: TTL_MS, firstUs, lastUs, confirmedUs: 0 };
-      const renewed = [`${id}\t${JSON.stringify(entry)}`, ...lines.filter((line) => line !== own)];
-      expect(server.execute("SET", [LISTS_KEY, renewed.join("\n")])).toHaveProperty("value");
-    }
   }
 }
 
@@ -231,30 +210,6 @@ test("the first list keeps its place through a restart of the shared server", as
       true,
       false,
     ]);
-  }
-});
-
-test("an entry of 0.7.0 refuses a newcomer", async () => {
-  for (const pair of RIVALS) {
-    const world = await World.start();
-    world.renewAsReleased(pair[0]);
-    expect(await world.locks(world.join("second", pair[1])), pair.join(" | ")).toBe(false);
-  }
-});
-
-test("a newcomer of 0.7.0 stops no client, even if its list was in use long ago", async () => {
-  for (const pair of RIVALS) {
-    const world = await World.start();
-    world.renewAsReleased(pair[1]);
-    await world.simulation.pass(LAPSE_MS);
-    const lease = await world.hold(world.join("first", pair[0]), 0);
-    for (let round = 0; round < 4; round++) {
-      world.renewAsReleased(pair[1]);
-      await world.simulation.pass(5_000);
-    }
-    const goOn = [lease?.isHeld(), await world.locks(world.join("third", pair[0]))];
-    expect(goOn, pair.join(" | ")).toEqual([true, true]);
-    expect(world.warnings[0]).toContain("They came later");
   }
 });
 

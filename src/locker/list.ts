@@ -1,6 +1,6 @@
 /** `locker.list`: reads every server with the reader of `holdfast list`, over the locker's own connections. */
 import { sleep } from "../clock/latch.ts";
-import { ConfigError, QuorumUnreachableError } from "../errors.ts";
+import { QuorumUnreachableError } from "../errors.ts";
 import { hasPrefix, type ListOptions, matchesFilter } from "../listing/lock-filter.ts";
 import {
   isInEveryQuorum,
@@ -118,11 +118,7 @@ function holdingsOf(key: string, states: readonly NodeState[], readings: Reading
 }
 
 function locksInMemory({ memory, settings: { keyPrefix } }: LockerParts): Holding[] {
-  const listing = memory().list?.();
-  if (listing === undefined)
-    throw new ConfigError(
-      "list cannot read the locks in memory, which an older version of holdfast in this process keeps: load one version of holdfast",
-    );
+  const listing = memory().list();
   const [{ nowUs, keys }, listeners] = [listing, new Listeners(listing.listeners)];
   return keys.flatMap(({ name, snapshot, queue }) => {
     if (!name.startsWith(keyPrefix) || mayHoldOwnData(name)) return [];

@@ -185,9 +185,6 @@ export interface NodeSnapshot {
   readonly marker: Marker | undefined;
 }
 
-/** Who declared that no lock was outstanding. Only `init` counts (G4): clients up to 0.7.0 stored `first-use`. */
-export type Declaration = "init" | "first-use";
-
 /** What an incarnation stores about itself in `holdfast:node`. Each client derives its own quarantine from it. */
 export interface Marker {
   /** `run_id:master_replid:since` at the admission. */
@@ -198,7 +195,7 @@ export interface Marker {
   readonly history: string;
   /** The time of the admission. Older locks may be lost. */
   readonly sinceUs: number;
-  readonly declared: Declaration | undefined;
+  readonly declared: "init" | undefined;
   /** No smaller fence is granted. */
   readonly floor: number;
   /** The longest ttl of this generation and the previous one, and the start of the next (N3). */

@@ -3,7 +3,7 @@
  * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file (spec/audit.md).
  */
 import { notedTtlMs, type NoteRules } from "../clock/validity.ts";
-import type { Declaration, Marker } from "./lock-node.ts";
+import type { Marker } from "./lock-node.ts";
 import { quarantineEndUs } from "./format/admission.ts";
 
 /** The version of all stored data. A client does not use a node that has another one (A3). */
@@ -116,7 +116,7 @@ export function parseMarker(text: unknown): Marker | undefined {
     replicationId: id.slice(REPLICATION_ID_PREFIX.length),
     history,
     sinceUs: integerIn(since),
-    declared: DECLARATIONS.find((each) => each === declared),
+    declared: declared === "init" ? declared : undefined,
     floor: integerIn(floor),
     ttlMs: integerIn(ttl),
     earlierTtlMs: integerIn(earlierTtl),
@@ -140,5 +140,3 @@ function integerIn(field: string | undefined): number {
 export function textOf(reply: unknown): string {
   return typeof reply === "string" ? reply : "";
 }
-
-const DECLARATIONS: readonly Declaration[] = ["init", "first-use"];

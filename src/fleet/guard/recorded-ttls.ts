@@ -28,13 +28,12 @@ export function recordedTtlMs({ marker, clients = "" }: Recorded, incarnation: M
 
 /** 0 for a client that has no quarantine. */
 function ttlIn(words: string): number {
-  const has = (guard: string) => words.startsWith(`restartGuard=${guard}`);
-  if (has("trust")) return 0;
+  if (words.startsWith("restartGuard=trust")) return 0;
   const valueOf = (name: string) => Number(new RegExp(`${name}=(\\d+)`).exec(words)?.[1] ?? 0);
   // A `maxTtlMs` above a day is ignored: holdfast/redlock accepts any ttl, so its limit says nothing about the locks in use.
   const isLimited = valueOf("maxTtlMs") <= QUARANTINE_TTL_MS_MAX;
   // A strict client of a quorum waits out its `maxTtlMs` while it doesn't know what a node forgot (G3).
-  const assumesLimit = isLimited && has("strict") && valueOf("nodes") > 1;
+  const assumesLimit = isLimited && valueOf("nodes") > 1;
   return Math.max(valueOf("ttlMs"), valueOf("quarantineTtlMs"), assumesLimit ? valueOf("maxTtlMs") : 0);
 }
 

@@ -16,7 +16,6 @@ import { KEPT_MS, type Note, NOTES_MAX, type Sighting } from "./list-record.ts";
 
 /** The options that decide a client's quarantine. */
 export interface ClientGuard extends Pick<SafetyValues, "clockWindowMs" | "quarantineTtlMs" | "maxTtlMs"> {
-  /** Only clients of 0.7.0 record `first-use`. */
   readonly restartGuard: RestartGuard;
 }
 
@@ -184,8 +183,7 @@ function guessFrom({ nowUs, marker }: Sighting): Note {
   return { kind: "guess", text: wordsIn(marker?.options ?? ""), value: nowUs - (nowUs % dayUs) + dayUs };
 }
 
-const WORDS =
-  /^restartGuard=(strict|first-use|trust) clockWindowMs=([\d.]+) quarantineTtlMs=([\d.]+) nodes=(\d+)/;
+const WORDS = /^restartGuard=(strict|trust) clockWindowMs=([\d.]+) quarantineTtlMs=([\d.]+) nodes=(\d+)/;
 
 function wordsIn(text: string): string {
   return WORDS.exec(text)?.[0] ?? "";

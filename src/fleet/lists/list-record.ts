@@ -122,9 +122,8 @@ export async function writeEntry(
   dropped: readonly ListEntry[],
 ): Promise<number | undefined> {
   const id = idOf({ ...entry, nodes });
-  // Clients of 0.7.0 read only entries with `confirmedUs`, and guess a guard from one without `hasNote`.
-  const fields = { nodes: nodes.map(({ name, runId }) => ({ name, runId })), ...entry, confirmedUs: 0 };
-  const line = `${id}\t${JSON.stringify(fields).slice(0, -1)},"hasNote":true,"firstUs":${firstUs ?? "\x01"},"lastUs":\x01}`;
+  const fields = { nodes: nodes.map(({ name, runId }) => ({ name, runId })), ...entry };
+  const line = `${id}\t${JSON.stringify(fields).slice(0, -1)},"firstUs":${firstUs ?? "\x01"},"lastUs":\x01}`;
   const sameNodes = JSON.stringify([nodes.map(({ name }) => name).toSorted()]).slice(0, -1);
   const read = entries.map((each) => idOf(each) + (dropped.includes(each) ? `\t${each.lastUs}` : ""));
   const judged = [...read, ...otherIds].join("\n");

@@ -154,7 +154,7 @@ export class ListWatch {
     return last && now < last.until && isHidden(last) ? last : undefined;
   }
 
-  /** A rival that came later and goes on is of an earlier release, or has not seen our entry yet. */
+  /** A rival that came later and goes on has not seen our entry yet. */
   #warn(): void {
     const later = this.#servers.flatMap(({ rivals }) => rivals).find(lists.isInUse);
     if (this.#refusal !== undefined)

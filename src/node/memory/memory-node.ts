@@ -83,9 +83,8 @@ export class MemoryNode {
   }
 }
 
-/** Locker and node may come from different versions of this package, so these names must stay (process-memory.ts). That of 0.7.0 has no `list`. */
-export type Memory = Pick<MemoryNode, "ask" | "inspect" | "listen" | "deafen"> &
-  Partial<Pick<MemoryNode, "list">>;
+/** Locker and node may come from different versions of this package, so these names must stay (process-memory.ts). */
+export type Memory = Pick<MemoryNode, "ask" | "inspect" | "listen" | "deafen" | "list">;
 
 /** The memory as one locker's node. `onTime` gets the time of each vote. */
 export function memoryVoter(memory: Memory, onTime: (nowUs: number) => void): LockNode {

@@ -56,8 +56,6 @@ test("the wait covers a forgotten lock, and a strict client's maxTtlMs until tha
 
 test("a declaration ends the wait of the clients that accept it, unless a failover came later (G4, P4)", () => {
   expect(leftMs({}, { declared: "init" })).toBe(-Infinity);
-  expect(leftMs({ restartGuard: "first-use" }, { declared: "first-use" })).toBe(10_300);
-  expect(leftMs({}, { declared: "first-use" })).toBe(10_300);
   expect(leftMs({}, { declared: "init" }, 2_000)).toBe(12_300);
 });
 

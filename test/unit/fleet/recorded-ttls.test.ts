@@ -20,19 +20,12 @@ test.each([
   ["guard", words("strict", 1), 60_000],
   ["guard", words("strict", 3, DAY_MS), DAY_MS],
   ["guard", words("strict", 3, 2 ** 52), 60_000],
-  ["guard", words("first-use"), 60_000],
   ["guard", words("trust"), 0],
   ["guess", words("strict"), 0],
   ["held", "ttlMs=7000", 7_000],
   ["held", `ttlMs=${2 * DAY_MS}`, DAY_MS],
 ])("the %s note %j records %d ms", (kind, text, ttlMs) => {
   expect(recordedTtlMs(noting(kind, text), NEW)).toBe(ttlMs);
-});
-
-test("the declaration of a first-use client of 0.7.0 counts as none", () => {
-  const declared = { ...NEW, declared: "first-use" } as const;
-  expect(recordedTtlMs(noting("guard", words("first-use")), declared)).toBe(60_000);
-  expect(recordedTtlMs(noting("guard", words("strict")), declared)).toBe(90_000);
 });
 
 test("a client counts only if its last lock may have lasted until the incarnation began", () => {

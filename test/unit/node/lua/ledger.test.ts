@@ -102,7 +102,7 @@ test("it outlasts the longest lock of a call, and a release by 20 s", () => {
   expect(markOf("")).toBe(-nowUs - 50_000_000);
 });
 
-test("under a marker of 0.7.0, the ledger has marks and an expiry, but ends no incarnation", () => {
+test("under a marker without a seal, the ledger has marks and an expiry, but ends no incarnation", () => {
   const { node, lose, markOf } = held();
   const text = node.data.textOf(MARKER, 0)!.replace(" lists=sealed", "");
   node.data.entries.set(MARKER, { value: text, endMs: Infinity });

@@ -73,7 +73,7 @@ test("the seal of a later incarnation doesn't count for an earlier marker", () =
   expect(node.admitSlot(3_000)?.sinceUs).toBe(3_000);
 });
 
-test("a marker of 0.7.0 counts without a seal, and keeps its incarnation when it gets one", () => {
+test("a marker that was never sealed counts, and keeps its incarnation when it gets one", () => {
   const { node, marker } = admitted();
   const old = { ...marker, options: "nodes=1" };
   node.data.entries.set(MARKER, { value: markerText(old), endMs: Infinity });

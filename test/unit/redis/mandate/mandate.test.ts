@@ -236,7 +236,6 @@ describe("P6: a refused probe", () => {
 
   test.each<[Authority["kind"], Marker["declared"], boolean]>([
     ["address", "init", true],
-    ["address", "first-use", false],
     ["address", undefined, false],
     ["sentinel", "init", false],
   ])("by %s confirms a new server that was declared by %s: %s", async (kind, declared, isConfirmed) => {
@@ -381,7 +380,6 @@ describe("P4: the extra quarantine of a new primary", () => {
 
   test.each<[Marker["declared"], number]>([
     ["init", 0],
-    ["first-use", 2_001],
     [undefined, 2_001],
   ])("G4: declared by %s, it is %d ms", async (declared, ms) => {
     const { mandate, record } = setUp("sentinel");
