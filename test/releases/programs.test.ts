@@ -44,10 +44,7 @@ test("its TypeScript programs type-check", async () => {
     .filter(({ name }) => !isListed(name))
     .map(({ name, code }) => [
       basename(name, ".ts").replaceAll(/\W+/g, "-"),
-      code
-        .replaceAll(/(?<=from "\.\/\w+)\.ts"/g, '.mjs"')
-        // Optional in the types of Node 26.
-        .replaceAll("process.disconnect()", "process.disconnect?.()"),
+      code.replaceAll(/(?<=from "\.\/\w+)\.ts"/g, '.mjs"'),
     ]);
   expect(new Set(modules.map(([name]) => name)).size).toBe(modules.length);
   await typeCheck(Object.fromEntries(modules) as Record<string, string>);

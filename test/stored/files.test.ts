@@ -25,7 +25,9 @@ describe.concurrent.each(VERSIONS)("the files of %s", (version) => {
       .map((line) => JSON.parse(line) as History[number]);
     expect(leasesOf(history)).toHaveLength(history.filter(({ type }) => type === "acquired").length);
     expect(leasesOf(history)).not.toEqual([]);
-    expect(check(history, Object.keys(CHECKERS) as Property[])).toEqual([]);
+    // S8 needs each node's votes on extensions, which a run on real servers doesn't record.
+    const properties = Object.keys(CHECKERS).filter((each) => command === "sim" || each !== "S8");
+    expect(check(history, properties as Property[])).toEqual([]);
     expect(await askJudge(history)).toBe("");
   });
 

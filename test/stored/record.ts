@@ -11,7 +11,16 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { filesIn } from "../../scripts/sources.mjs";
 import type * as holdfast from "../../src/index.ts";
-import { type Mode, MODES, optionsFor, placeOf, readKeys, type Sample, startServer } from "./sample.ts";
+import {
+  LOCK_MS,
+  type Mode,
+  MODES,
+  optionsFor,
+  placeOf,
+  readKeys,
+  type Sample,
+  startServer,
+} from "./sample.ts";
 
 const [, , checkout = "", version = ""] = process.argv;
 const folder = join("test", "stored", version);
@@ -30,30 +39,39 @@ async function sampleOf(mode: Mode): Promise<Sample> {
   if (mode === "quorum") await useInLongerList(server);
   const released = await locker.acquire("{t}:released");
   await released.release();
-  const held = await locker.acquire("{t}:held");
+  const long = { ttlMs: LOCK_MS };
+  const held = await locker.acquire("{t}:held", long);
+  const pair = await locker.acquire(["{t}:one", "{t}:two"], long);
+  const reader = await locker.acquire("{t}:read", { ...long, shared: true });
+  const permit = await locker.semaphore("{t}:pool", { permits: 2 }).acquire(long);
+  // The keys are read while it is held, so they are what a crash leaves.
+  const { holder, fence } = await locker.acquire("{t}:crashed", { ...long, note: "invoice 17" });
+  await locker.oncePer("day", "{t}:finished", () => {});
+  await locker.oncePer("day", "{t}:failed", (lease) => lease.release({ done: false }));
   const waiter = createLocker({ ...optionsFor(mode, server), owner: "waiter" });
   waiter.acquire("{t}:held", { waitMs: Infinity }).catch(() => {});
-  const pair = await locker.acquire(["{t}:one", "{t}:two"]);
-  const reader = await locker.acquire("{t}:read", { shared: true });
-  const permit = await locker.semaphore("{t}:pool", { permits: 2 }).acquire();
-  await waitFor(async () => (await server.cli("EXISTS", "{t}:held:line")) === 1, {
-    what: "the waiter has queued",
-  });
+  await waitFor(() => held.extend().then(() => held.waiters > 0), { what: "the waiter has queued" });
   const tokens = {
     held: await held.detach(),
     pair: await pair.detach(),
     reader: await reader.detach(),
     permit: await permit.detach(),
   };
-  // Every slot has a marker. The first slot's stands for those of the unused ones.
+  // Every slot has a marker. Those of the first and the middle slot stand for the unused ones.
   const namesIn = (slot: unknown) => server.cli("CLUSTER", "GETKEYSINSLOT", Number(slot), 100);
   const names =
     mode === "cluster"
-      ? [await namesIn(0), await namesIn(await server.cli("CLUSTER", "KEYSLOT", "t"))].flat()
+      ? (await Promise.all([0, 8_192, await server.cli("CLUSTER", "KEYSLOT", "t")].map(namesIn))).flat()
       : await server.cli("KEYS", "*");
   const keys = await readKeys(server, names as string[]);
   await Promise.all([locker, waiter].map((each) => each.close({ withinMs: 0 })));
-  return { place: await placeOf(server), keys, tokens, releasedFence: released.fence };
+  return {
+    place: await placeOf(server),
+    keys,
+    tokens,
+    releasedFence: released.fence,
+    crashed: { holder, fence },
+  };
 }
 
 /** A server stores the lists of nodes that it is part of. */

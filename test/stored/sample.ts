@@ -2,14 +2,16 @@
 import { startCluster, type ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { LeaseToken } from "../../src/index.ts";
-import { SLOT_COUNT, tagOf } from "../../src/cluster/slots.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
 
 export const MODES = ["quorum", "cluster"] as const;
 export type Mode = (typeof MODES)[number];
 
-/** Outlasts every test. It is also the quarantine of a client that doesn't recognize the marker. */
-const TTL_MS = 600_000;
+/** The ttl of the stored locks, which outlasts every test. */
+export const LOCK_MS = 600_000;
+/** The lockers' ttl. A test can sit out a quarantine of this length, and a busy machine loses no lease. */
+const TTL_MS = 40_000;
+/** The markers of the first slot, and of the middle one, which stands for a primary (D4). */
+const [FIRST_MARKER, HOME_MARKER] = ["holdfast:node:{3560}", "holdfast:node:{8209}"];
 
 /** The stored data names its server and its time. */
 interface Place {
@@ -25,6 +27,8 @@ export interface Sample {
   readonly keys: Record<string, { readonly value: string | string[]; readonly ttlMs: number }>;
   readonly tokens: Record<"held" | "pair" | "reader" | "permit", LeaseToken>;
   readonly releasedFence: number;
+  /** The lease on `{t}:crashed`, which was neither released nor detached. Samples from 0.8.0 on have it, and two jobs. */
+  readonly crashed?: { readonly holder: string; readonly fence: number };
 }
 
 /** One server, as a quorum or a cluster of its own. */
@@ -64,31 +68,34 @@ export async function readKeys(server: ServerNode, names: readonly string[]): Pr
   return keys;
 }
 
-/** Stores the sample as if the release had just written it to this server, and returns that version of it. */
-export async function restore(recorded: Sample, server: ServerNode): Promise<Sample> {
-  const sample = moved(recorded, await placeOf(server));
+/** Stores the sample as if the release had written it to this server `agoMs` ago, and returns that version of it. */
+export async function restore(recorded: Sample, server: ServerNode, agoMs = 0): Promise<Sample> {
+  const place = await placeOf(server);
+  const sample = moved(recorded, { ...place, seconds: place.seconds - agoMs / 1_000 });
   for (const [name, { value, ttlMs }] of Object.entries(sample.keys)) {
-    // ZADD takes each score before its member.
+    if (ttlMs > 0 && ttlMs <= agoMs) continue;
+    // ZADD takes each score before its member. A seal counts only in the encoding that SETRANGE leaves.
     await (Array.isArray(value)
       ? server.cli("ZADD", name, ...value.toReversed())
-      : server.cli("SET", name, value));
+      : server.cli("SETRANGE", name, 0, value));
     // A queue would expire within seconds, before a busy machine has read it.
-    if (ttlMs > 0) await server.cli("PEXPIRE", name, Math.max(ttlMs, TTL_MS));
+    if (ttlMs > 0) await server.cli("PEXPIRE", name, Math.max(ttlMs - agoMs, LOCK_MS));
   }
-  // The recorded server had such a marker in every slot. The middle one's stands for a primary (D4).
-  const [first, home] = [0, SLOT_COUNT / 2].map((slot) => ownKeysOf(tagOf(slot)).marker) as [string, string];
-  const marker = sample.keys[first]?.value;
-  if (typeof marker === "string") await server.cli("SET", home, marker);
+  // The recorded server had such a marker in every slot, and older samples keep only the first.
+  const marker = sample.keys[FIRST_MARKER]?.value;
+  if (typeof marker === "string") await server.cli("SET", HOME_MARKER, marker, "NX");
   return sample;
 }
 
-/** Times have 16 digits in µs, and 13 in ms. A shift by whole seconds keeps the flags in a score's lowest six bits. */
+/** Times begin with 1 or 2, and have 16 digits in µs, or 13 in ms. A shift by whole seconds keeps the flags in a score's lowest six bits. */
 function moved({ place: from, ...data }: Sample, to: Place): Sample {
   const seconds = to.seconds - from.seconds;
   const text = JSON.stringify(data)
-    .replaceAll(/(?<![\da-f])(?:\d{16}|\d{13})(?![\da-f])/g, (time) =>
+    .replaceAll(/(?<![\da-f])[12](?:\d{15}|\d{12})(?![\da-f])/g, (time) =>
       String(Number(time) + seconds * (time.length === 16 ? 1_000_000 : 1_000)),
     )
+    // Before 0.8.0, a locker needed the ttl of its longest lock, which markers and lists record.
+    .replaceAll(new RegExp(`(?<!"ttlMs":)\\b${LOCK_MS}\\b`, "g"), String(TTL_MS))
     .replaceAll(from.address, to.address)
     // A list of nodes has its addresses, sorted, as its id.
     .replaceAll(/(?<=\[\[)[^\]]+/g, (addresses) => addresses.split(",").toSorted().join())

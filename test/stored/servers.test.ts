@@ -1,93 +1,149 @@
-/** Today's clients take over a server on which a release has left its data. */
-import { readFileSync } from "node:fs";
-
+/** Today's clients take over a server on which a release has left its data. They are judged by their public calls. */
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { readRecord } from "../../src/fleet/lists/list-record.ts";
-import { createLocker } from "../../src/index.ts";
-import { markerText, parseMarker } from "../../src/node/marker-text.ts";
-import { decodeEntry } from "../../src/node/wire/upkeep-codec.ts";
-import { mandateText, parseMandate } from "../../src/redis/mandate/record.ts";
+import { createLocker, type HoldfastEvent } from "../../src/index.ts";
 import { runCli } from "../harness/cli.ts";
-import { type Mode, MODES, optionsFor, readKeys, restore, type Sample, startServer } from "./sample.ts";
-import { pathOf, VERSIONS } from "./versions.ts";
+import {
+  LOCK_MS,
+  type Mode,
+  MODES,
+  optionsFor,
+  readKeys,
+  restore,
+  type Sample,
+  startServer,
+} from "./sample.ts";
+import { MANDATE, MARKER, sampleOf, valuesOf, VERSIONS } from "./versions.ts";
 
-const MARKER = /^holdfast:node(?::\{\d+\})?$/;
-const MANDATE = /^holdfast:node:\{mandate\}/;
-/** Far shorter than a new quarantine. */
-const PATIENT = { waitMs: 30_000 };
+const HOUR_MS = 3_600_000;
+/** A daily job's period ends a tenth early (O2). */
+const PERIOD_HOURS = 21.6;
+/** Outlasts a quarantine, but no stored lock. */
+const PATIENT = { waitMs: 120_000 };
 
-const sampleOf = (version: string, mode: Mode) =>
-  JSON.parse(readFileSync(pathOf(version, `${mode}.json`), "utf8")) as Sample;
-const valuesOf = (keys: Sample["keys"], name: RegExp) =>
-  Object.entries(keys).flatMap(([key, { value }]) => (name.test(key) ? value : []));
+const SAMPLES = VERSIONS.flatMap((version) =>
+  MODES.map((mode) => [version, mode, sampleOf(version, mode)] as const),
+);
 
-describe.concurrent.each(VERSIONS.flatMap((version) => MODES.map((mode) => [version, mode] as const)))(
-  "the data of %s in %s mode",
-  (version, mode) => {
-    test("markers, mandate records and lists are read without loss", async () => {
-      const { keys } = sampleOf(version, mode);
-      const markers = valuesOf(keys, MARKER);
-      expect(markers).not.toEqual([]);
-      for (const text of markers) expect(markerText(parseMarker(text)!)).toBe(text);
-      for (const text of valuesOf(keys, MANDATE)) expect(mandateText(parseMandate(text)!)).toBe(text);
-      for (const text of valuesOf(keys, /\{lists\}$/)) {
-        const { entries, notes } = await readRecord({ call: () => Promise.resolve([text]) });
-        const values = text.split("\n").map((line): unknown => JSON.parse(line.split("\t")[1] ?? ""));
-        expect([...notes.map(({ value }) => value), ...entries]).toEqual(values);
-      }
-      const listed = valuesOf(keys, /\{records\}$/).filter((member) => member.startsWith("{t}"));
-      for (const key of listed.flatMap((entry) => decodeEntry(entry).keys))
-        expect(Object.keys(keys)).toContain(`${key}:fence`);
+/** A new server with the sample, and a strict client that is ready on it. */
+async function takenOver(mode: Mode, recorded: Sample, agoMs = 0) {
+  await using stack = new AsyncDisposableStack();
+  const server = stack.use(await startServer(mode));
+  const sample = await restore(recorded, server, agoMs);
+  const events: HoldfastEvent[] = [];
+  const locker = stack.use(
+    createLocker({ ...optionsFor(mode, server), observer: (event) => events.push(event) }),
+  );
+  await locker.ready({ timeoutMs: PATIENT.waitMs });
+  const nextFence = (keys: string | readonly string[]) => locker.using(keys, PATIENT, ({ fence }) => fence);
+  return Object.assign(stack.move(), { server, sample, events, locker, nextFence });
+}
+
+describe.concurrent.each(SAMPLES)("the data of %s in %s mode", (_, mode, recorded) => {
+  test("locks, readers and permits are respected, and their tokens adopted", async () => {
+    await using world = await takenOver(mode, recorded);
+    const { locker, sample, nextFence } = world;
+    expect(await locker.list()).toContainEqual(
+      expect.objectContaining({ key: "{t}:held", owner: "recorder", fence: sample.tokens.held.fence }),
+    );
+    expect(await locker.semaphore("{t}:pool", { permits: 2 }).inspect()).toMatchObject({ held: 1, free: 1 });
+    await locker.using("{t}:read", { ...PATIENT, shared: true }, () => {});
+    for (const token of Object.values(sample.tokens)) {
+      for (const key of token.keys) expect(await locker.attempt(key)).toMatchObject({ outcome: "held" });
+      const lease = await locker.adopt(token);
+      expect(lease).toMatchObject({ keys: token.keys, holder: token.holder, fence: token.fence });
+      await lease.extend();
+      expect(await lease.release()).toMatchObject({ outcome: "released" });
+      expect(await nextFence(token.keys)).toBeGreaterThan(token.fence);
+    }
+  });
+
+  test("locks that nobody released have ended an hour later, though Redis still has their keys", async () => {
+    await using world = await takenOver(mode, recorded, HOUR_MS);
+    const { locker, sample, server, nextFence } = world;
+    expect(await server.cli("GET", "{t}:held")).toBe(sample.tokens.held.holder);
+    await expect(locker.adopt(sample.tokens.held)).rejects.toMatchObject({ code: "LEASE_LOST" });
+    for (const { keys, fence } of Object.values(sample.tokens))
+      expect(await nextFence(keys)).toBeGreaterThan(fence);
+  });
+
+  test("a key's next fence exceeds a stored one that is ahead of the server's clock", async () => {
+    const aheadUs = recorded.place.seconds * 1_000_000 + 4_900_000;
+    const text = JSON.stringify(recorded).replaceAll(String(recorded.releasedFence), String(aheadUs));
+    await using world = await takenOver(mode, JSON.parse(text) as Sample);
+    expect(await world.nextFence("{t}:released")).toBeGreaterThan(world.sample.releasedFence);
+  });
+
+  test("the incarnation continues without a quarantine, with its fences and waiters", async ({
+    onTestFinished,
+  }) => {
+    await using world = await takenOver(mode, recorded);
+    const { locker, server, events, nextFence } = world;
+    const { keys, releasedFence } = world.sample;
+    // A waiter counts only while it is subscribed.
+    const waiter = new Redis(server.url);
+    onTestFinished(() => waiter.disconnect());
+    await waiter.subscribe(`holdfast:wake:${valuesOf(keys, /:line$/)[0]}`);
+    const list = await runCli(["list", "--json", "--mode", mode, "--nodes", server.url]);
+    expect((JSON.parse(list.out) as { locks: unknown }).locks).toContainEqual(
+      expect.objectContaining({ key: "{t}:held", owner: "recorder", waiting: 1 }),
+    );
+    waiter.disconnect();
+
+    expect((await locker.inspect("{t}:released")).largestFence).toBe(releasedFence);
+    expect(await nextFence("{t}:released")).toBeGreaterThan(releasedFence);
+    expect(events).not.toContainEqual(expect.objectContaining({ state: "quarantined" }));
+    expect(events.map(({ type }) => type)).not.toContain("mixed-options");
+    // A marker's third field names its incarnation.
+    const lasting = (from: Sample["keys"]) => [
+      ...valuesOf(from, MARKER).map((text) => text.split("|")[2]),
+      ...valuesOf(from, MANDATE),
+    ];
+    expect(lasting(await readKeys(server, Object.keys(keys)))).toEqual(lasting(keys));
+  });
+});
+
+describe.concurrent.each(SAMPLES.filter(([, , { crashed }]) => crashed))(
+  "the crashed holder and the daily jobs of %s in %s mode",
+  (_, mode, recorded) => {
+    const hoursLeft = async ({ locker }: Awaited<ReturnType<typeof takenOver>>, key: string) =>
+      ((await locker.inspect(key)).remainingMs ?? NaN) / HOUR_MS;
+
+    test("a crashed holder's lock is held for its ttl, and no longer", async () => {
+      await using soon = await takenOver(mode, recorded);
+      expect(await soon.locker.attempt("{t}:crashed")).toMatchObject({ outcome: "held" });
+      const listed = (await soon.locker.list()).find(({ key }) => key === "{t}:crashed");
+      expect(listed).toMatchObject({ ...soon.sample.crashed, owner: "recorder", note: "invoice 17" });
+      expect(listed?.remainingMs).toSatisfy((ms: number) => ms > LOCK_MS / 2 && ms <= LOCK_MS);
+
+      await using later = await takenOver(mode, recorded, LOCK_MS + 60_000);
+      expect(await later.nextFence("{t}:crashed")).toBeGreaterThan(later.sample.crashed?.fence ?? NaN);
     });
 
-    test("a strict client keeps the incarnation, respects the locks, and adopts their tokens", async ({
-      onTestFinished,
-    }) => {
-      await using server = await startServer(mode);
-      const { keys, tokens, releasedFence } = await restore(sampleOf(version, mode), server);
-      // A waiter counts only while it is subscribed.
-      const waiter = new Redis(server.url);
-      onTestFinished(() => waiter.disconnect());
-      await waiter.subscribe(`holdfast:wake:${valuesOf(keys, /:line$/)[0]}`);
-      const list = await runCli(["list", "--json", "--mode", mode, "--nodes", server.url]);
-      expect((JSON.parse(list.out) as { locks: unknown }).locks).toContainEqual(
-        expect.objectContaining({ key: "{t}:held", owner: "recorder", waiting: 1 }),
-      );
+    test("a finished job is skipped until its period ends", async () => {
+      await using world = await takenOver(mode, recorded, 21 * HOUR_MS);
+      expect(await world.locker.oncePer("day", "{t}:finished", () => {})).toEqual({ ran: false });
+      expect(await hoursLeft(world, "{t}:finished")).toBeCloseTo(PERIOD_HOURS - 21, 0);
+    });
 
-      const events: string[] = [];
-      waiter.disconnect();
-
-      await using locker = createLocker({
-        ...optionsFor(mode, server),
-        observer: ({ type }) => events.push(type),
-      });
-      await locker.ready();
-      expect((await locker.inspect("{t}:released")).largestFence).toBe(releasedFence);
-      expect(await locker.using("{t}:released", PATIENT, ({ fence }) => fence)).toBeGreaterThan(
-        releasedFence,
-      );
-      expect(await locker.semaphore("{t}:pool", { permits: 2 }).inspect()).toMatchObject({
-        held: 1,
-        free: 1,
-      });
-      await locker.using("{t}:read", { ...PATIENT, shared: true }, () => {});
-      for (const token of Object.values(tokens)) {
-        for (const key of token.keys) expect(await locker.attempt(key)).toMatchObject({ outcome: "held" });
-        const lease = await locker.adopt(token);
-        expect(lease).toMatchObject({ keys: token.keys, holder: token.holder, fence: token.fence });
-        await lease.extend();
-        expect(await lease.release()).toMatchObject({ outcome: "released" });
-        expect(await locker.using(token.keys, PATIENT, ({ fence }) => fence)).toBeGreaterThan(token.fence);
-      }
-
-      expect(events).not.toContain("mixed-options");
-      const lasting = (from: Sample["keys"]) => [
-        ...valuesOf(from, MARKER).map((text) => parseMarker(text)?.incarnation),
-        ...valuesOf(from, MANDATE),
-      ];
-      expect(lasting(await readKeys(server, Object.keys(keys)))).toEqual(lasting(keys));
+    test.each([
+      ["a finished job runs late in its next period", "{t}:finished", 30, 24 + PERIOD_HOURS],
+      ["a failed job is retried in its period", "{t}:failed", 7, PERIOD_HOURS],
+    ])("%s, and keeps its schedule", async (_story, key, agoHours, endHours) => {
+      await using world = await takenOver(mode, recorded, agoHours * HOUR_MS);
+      expect(await world.locker.oncePer("day", key, () => 1)).toEqual({ ran: true, value: 1 });
+      expect(await hoursLeft(world, key)).toBeCloseTo(endHours - agoHours, 0);
     });
   },
 );
+
+test.each([
+  ["quorum", ["{mandate}", "{lists}", "{records}"]],
+  ["cluster", ["{seal}", "{ledger}", "{records}", "{crowded}"]],
+] as const)("the %s sample of 0.8.0 has a crashed lock, schedules and the keys %j", (mode, names) => {
+  const { keys, crashed } = sampleOf("0.8.0", mode);
+  expect(crashed).toBeDefined();
+  for (const name of [...names, ":period:", ":shared-by", ":permit:", ":line"])
+    expect(Object.keys(keys).join()).toContain(name);
+});

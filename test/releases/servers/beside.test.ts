@@ -5,15 +5,10 @@ import type { HoldfastEvent, LockerOptions } from "../../../src/index.ts";
 import { isWhole } from "../../harness/extent.ts";
 import { keyFor, type TestServers } from "../../harness/fleet.ts";
 import type { Build } from "../release.ts";
-import { BUILDS, emptied, MODES, type Notices, noticesOf, optionsFor, serversOf } from "./fleet.ts";
+import { BUILDS, emptied, MODES, type Notices, noticesOf, optionsFor, ORDERS, serversOf } from "./fleet.ts";
 import { Program } from "./program.ts";
 import { SCENARIOS, type World } from "./scenarios.ts";
 import { storiesOf, told } from "./upgrade.ts";
-
-const ORDERS: readonly (readonly [one: Build, other: Build])[] = [
-  ["released", "today"],
-  ["today", "released"],
-];
 
 describe.concurrent.each(MODES.map((mode, index) => [mode.mode, mode, index] as const))(
   "both builds in %s mode",

@@ -10,6 +10,11 @@ import { type Build, releasedModule } from "../release.ts";
 
 export const BUILDS: Record<Build, typeof today> = { released: await releasedModule("dist/index.js"), today };
 
+export const ORDERS: readonly (readonly [one: Build, other: Build])[] = [
+  ["released", "today"],
+  ["today", "released"],
+];
+
 export interface Mode {
   readonly mode: "single" | "quorum" | "cluster";
   readonly servers: number;

@@ -80,13 +80,10 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
       await aborted(resign.signal);
     });
     const term = await began;
-    const second = other.lead(
-      key,
-      {
-        value: "other",
-      },
-      async (mine) => ({ term: mine.term, seen: await one.leader(key) }),
-    );
+    const second = other.lead(key, { value: "other" }, async (mine) => ({
+      term: mine.term,
+      seen: await one.leader(key),
+    }));
     expect(await other.leader(key)).toMatchObject({ value: "one", term });
     resign.abort();
     await first;
@@ -122,9 +119,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect(await ending.oncePer("day", key, () => 1)).toEqual({ ran: true, value: 1 });
     await ending.close();
     expect(await other.oncePer("day", key, () => 2)).toEqual({ ran: false });
-    // Only today's build gives the servers the whole period.
-    const { remainingMs } = await other.inspect(key);
-    expect(remainingMs > 0.89 * 86_400_000).toBe("forceRelease" in one);
+    expect((await other.inspect(key)).remainingMs).toBeGreaterThan(0.89 * 86_400_000);
   },
 
   async "detect a deleted lock that the other has re-acquired"({ servers, key, one, other }) {

@@ -42,6 +42,8 @@ async function handOverMs(simulation: Simulation, holder: Client, waiter: Client
 /** Long enough for a client to drop records, which would raise the floor to the wrong time and block all keys. */
 const WORK_MS = 150_000;
 const AHEAD_MS = 600_000;
+/** The simulation lets a locker forget records after three ttls. This makes that the hour of a real one. */
+const KEEPS_RECORDS = { ...PATIENT, ttlMs: 1_200_000, quarantineTtlMs: 10_000 };
 
 test.each(SIZES)(
   "new keys can still be locked by both builds after a clock jump on %i servers is corrected",
@@ -49,7 +51,7 @@ test.each(SIZES)(
     const { simulation, servers, start } = fleetOf("clocks", nodes);
     const using = (client: Client, key: string) =>
       simulation.run(client.locker.using(`${key} of ${client.name}`, () => "locked"));
-    const workers = BUILDS.map((build) => start(`${build} worker`, PATIENT));
+    const workers = BUILDS.map((build) => start(`${build} worker`, KEEPS_RECORDS));
     for (const worker of workers) await using(worker, "first");
     // G8: in its first minute, a client would take the jump for a new incarnation and raise all fences.
     await simulation.pass(60_000);
@@ -59,7 +61,7 @@ test.each(SIZES)(
       await simulation.pass(10_000);
     }
     for (const server of servers) server.setClockRight();
-    for (const client of [...workers, ...BUILDS.map((build) => start(`${build} later`, PATIENT))])
+    for (const client of [...workers, ...BUILDS.map((build) => start(`${build} later`, KEEPS_RECORDS))])
       expect(await using(client, "never used before").catch(String)).toBe("locked");
   },
 );
