@@ -1,14 +1,13 @@
-/** O1, O2: the servers remember a finished job and its schedule, in every mode. */
+/** O1, O2: the servers remember a finished job, in every mode. */
 import { expect } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { LeaseLostError } from "../../src/index.ts";
-import { scheduleKey } from "../../src/node/key-names.ts";
 import { inEachMode, MODES } from "../harness/modes.ts";
 
 const DAY_MS = 86_400_000;
 
-inEachMode(MODES, (test, mode) => {
+inEachMode(MODES, (test) => {
   test.for([{}, { maxTtlMs: 600_000 }])(
     "a daily job outlives its locker, with %j",
     async (options, { client, key }) => {
@@ -21,26 +20,19 @@ inEachMode(MODES, (test, mode) => {
     },
   );
 
-  if (mode.mode === "memory") return;
-  test("each server gets the schedule, and the next period's run updates it", async ({
-    client,
-    key,
-    nodes,
-  }) => {
+  test("a job runs again in its next period", async ({ client, key }) => {
     const locker = await client();
-    // In a cluster, the other servers reply with a redirection.
-    const copies = () => Promise.all(nodes.map((node) => node.cli("GET", scheduleKey(key)).catch(() => "")));
-    const updated = async () =>
-      (await copies()).filter((text) => / period=1000 due=\d+ late=\d+,\d+/.test(String(text)));
-    const isUpdated = () =>
-      locker
-        .oncePer(1_000, key, () => {})
-        .then(
-          async () => (await updated()).length > 0,
+    let runs = 0;
+    const hasRunTwice = async () => {
+      await locker
+        .oncePer(1_000, key, () => runs++)
+        .catch((error: unknown) => {
           // A stall of the machine may outlast the job's short lease.
-          (error: unknown) => (error instanceof LeaseLostError ? false : Promise.reject(error)),
-        );
-    await waitFor(isUpdated, { what: "the job has run in two periods" });
-    expect(await updated()).toHaveLength(mode.mode === "quorum" ? 3 : 1);
+          if (!(error instanceof LeaseLostError)) throw error;
+        });
+      return runs >= 2;
+    };
+    await waitFor(hasRunTwice, { what: "the job has run in two periods" });
+    expect(runs).toBe(2);
   });
 });

@@ -20,14 +20,14 @@ let loss: LeaseState["loss"];
 
 const alarms: string[] = [];
 process.on("warning", ({ code, message }: Error & { code?: string }) => {
-  if (code === "HOLDFAST_NODES") alarms.push(message);
+  if (code === "HOLDFAST_NODES") alarms.push(`${code}: ${message}`);
 });
 
 const locker = createLocker({
   ...options,
   observer: (event) => {
     if (event.type === "clock-jump") jumpsMs += event.jumpMs;
-    if (event.type === "mixed-options") alarms.push(event.others);
+    if (event.type === "mixed-options") alarms.push(`${event.type}: ${event.others}`);
   },
 });
 

@@ -9,7 +9,7 @@ export function startLockProcess(options: object, env: Record<string, string> = 
   return spawnClient(script, [JSON.stringify(options)], { NODE_NO_WARNINGS: "1", ...env });
 }
 
-/** Its warnings about other lists of nodes, and the options of its `mixed-options` events. */
+/** Its warnings about other lists of nodes, and its `mixed-options` events. Each begins with its code or type. */
 export async function alarmsOf(client: ClientProcess): Promise<string[]> {
   return (await client.call("alarms")) as string[];
 }

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 
-import { Redis, type RedisOptions } from "ioredis";
+import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import { Redis as Valkey } from "iovalkey";
 import { createClient as createClient6 } from "redis";
@@ -16,19 +16,16 @@ import {
   type NodeRedisClient,
   nodeRedisSentinel,
 } from "../../src/integrations/clients/node-redis.ts";
-import { remedyFor } from "../../src/redis/remedies.ts";
-import { troubleOf } from "../../src/redis/trouble.ts";
 import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
-import { optionsIn } from "../../src/redis/ioredis/ioredis-dialler.ts";
-import { atAddress } from "../../src/redis/address/other-address.ts";
-import { withServerName } from "../../src/redis/address/server-name.ts";
 import { clientTls, serverTls } from "../harness/certificates.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { initialize, startFleet } from "../harness/fleet.ts";
-import type { Cluster, ServerNode } from "../harness/index.ts";
+import { type Cluster, configure, type ServerNode, waitFor, waitForValue } from "../harness/index.ts";
 import { type Sentinel, startSentinel } from "../harness/sentinel.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
+import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 
 const cleanUp = afterEachTest();
 const tls = { ca: clientTls().ca };
@@ -49,13 +46,6 @@ function lockerOn(node: NodeInput): Locker {
 }
 
 const locks = (node: NodeInput) => lockerOn(node).using("k", () => "locked");
-
-/** What a cluster derives from an ioredis client lacks the fields by which `createLocker` knows a client. */
-function announced(seed: NodeInput, address: { host: string; port: number }): NodeInput {
-  const node = atAddress(seed, address);
-  const isClient = typeof node === "object" && "duplicate" in node;
-  return isClient ? Object.assign(node, { status: "wait", sendCommand: () => {} }) : node;
-}
 
 async function listening(proxy: Server, host = "127.0.0.1"): Promise<number> {
   proxy.on("connection", (socket: Socket) => cleanUp(() => void socket.destroy()));
@@ -105,25 +95,22 @@ describe.each<[string, (host: string, port: number, more?: object) => NodeInput]
     expect([...names]).toEqual([false, "own"]);
   });
 
-  test.each([
-    ["the seed's host name", "localhost", "127.0.0.2"],
-    ["its IP address", "seed.invalid", "127.0.0.1"],
-  ])(
-    "accepts a cluster node that is announced by IP if its certificate is for %s",
-    async (_for, seed, host) => {
-      skipFor(withoutLoopbackRange);
-      const { port, names } = await tlsProxy(server.port, host);
-      const first = atAddress(node(seed, 1), { host: "127.0.0.3", port: 1 });
-      expect(await locks(announced(first, { host, port }))).toBe("locked");
-      expect([...names]).toEqual([seed]);
-    },
-  );
-
-  test("rejects a certificate that matches neither the seed's host name nor the announced IP", async () => {
+  test("accepts a cluster node that is announced by IP if its certificate is for the seed's host name", async () => {
     skipFor(withoutLoopbackRange);
-    const { port } = await tlsProxy(server.port, "127.0.0.2");
-    const error = await failure(locks(announced(node("seed.invalid", 1), { host: "127.0.0.2", port })));
-    expect(error.message).toContain("does not match certificate's altnames");
+    await using sharded = await startRedisCluster({ masters: 1, replicas: 0 });
+    const [primary] = sharded.nodes as [ServerNode];
+    const [seed, announced] = [await tlsProxy(primary.port), await tlsProxy(primary.port, "127.0.0.2")];
+    await configure(primary, { "cluster-announce-ip": "127.0.0.2", "cluster-announce-port": announced.port });
+    const isAnnounced = async () =>
+      String(await primary.cli("CLUSTER", "SLOTS")).includes(`127.0.0.2,${announced.port}`);
+    await waitFor(isAnnounced, { what: "the cluster announces the proxy" });
+    await using locker = createLocker({
+      mode: "cluster",
+      nodes: [node("localhost", seed.port)],
+      restartGuard: "trust",
+    });
+    expect(await locker.using("k", () => "locked")).toBe("locked");
+    expect([...announced.names]).toEqual(["localhost"]);
   });
 });
 
@@ -169,18 +156,12 @@ describe("TLS through a Sentinel that announces an IP address", () => {
   });
 });
 
-test.each(["rediss", "valkeys"])(
-  "%s:// enables TLS, and keeps the host name as server name for discovered addresses",
-  (scheme) => {
-    const url = `${scheme}://user:p#w@locks.invalid:7000/2`;
-    const expected = { username: "user", password: "p#w", db: 2, tls: { servername: "locks.invalid" } };
-    expect(optionsIn(url).tls).toBeTruthy();
-    const dialled = (options: RedisOptions) => ({ ...options, ...withServerName(options) });
-    expect(dialled(optionsIn(url))).toMatchObject({ ...expected, host: "locks.invalid", port: 7000 });
-    const other = atAddress(url, { host: "127.0.0.2", port: 7001 }) as RedisOptions;
-    expect(dialled(other)).toMatchObject({ ...expected, host: "127.0.0.2", port: 7001 });
-  },
-);
+test.each(["rediss", "valkeys"])("%s:// enables TLS", async (scheme) => {
+  const { port } = await tlsProxy(server.port);
+  // A URL can't name the authority that signed the server's certificate.
+  const error = await failure(lockerOn(`${scheme}://localhost:${port}`).acquire("k", { waitMs: 300 }));
+  expect(error.message).toContain("certificate");
+});
 
 test("treats valkey:// URLs like redis:// URLs", async () => {
   const locker = lockerOn(`valkey://127.0.0.1:${server.port}/3`);
@@ -213,18 +194,33 @@ test("sends no HELLO with early node-redis 5 versions that ignore emitInvalidate
 });
 
 describe("a proxy that cannot run the scripts", () => {
+  async function messageAfter(said: string): Promise<string> {
+    const proxy = await startRewritingProxy(server.url, (command) =>
+      /^(eval|evalsha|script)$/i.test(command[0] ?? "")
+        ? ["EVAL", "return {err = ARGV[1]}", "0", said]
+        : command,
+    );
+    cleanUp(() => proxy.stop());
+    const locker = lockerOn(proxy.url);
+    const quote = async () => {
+      const { message } = await failure(locker.acquire("k", { waitMs: 0 }));
+      return message.includes(said.slice(4, 24)) ? message : undefined;
+    };
+    return waitForValue(quote, { what: "the error quotes the reply" });
+  }
+
   test.each([
     "ERR unsupported command 'script'",
     "ERR unknown command 'evalsha', with args beginning with: ",
     "ERR handle request, command 'TIME' is not allowed",
     "ERR command not supported",
-  ])("the error suggests an incompatible proxy for the reply %j", (said) =>
-    expect(remedyFor(troubleOf(said).cause)).toContain("a proxy"),
+  ])("the error suggests an incompatible proxy for the reply %j", async (said) =>
+    expect(await messageAfter(said)).toContain("a proxy"),
   );
 
-  test("doesn't blame a proxy for an OOM error", () => {
-    expect(
-      remedyFor(troubleOf("OOM command not allowed when used memory > 'maxmemory'.").cause),
-    ).toBeUndefined();
+  test("doesn't blame a proxy for an OOM error", async () => {
+    expect(await messageAfter("OOM command not allowed when used memory > 'maxmemory'.")).not.toContain(
+      "proxy",
+    );
   });
 });

@@ -11,6 +11,7 @@ import { startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { type Rewrite, startRewritingProxy } from "../harness/rewriting-proxy.ts";
 import { hasTmux, openScreen } from "../harness/screen.ts";
+import { keysOn } from "../harness/server-facts.ts";
 
 const cleanUp = afterEachTest();
 const FILL = "for i = ARGV[1], ARGV[1] + 9999 do redis.call('SET', 'cache:' .. i, i) end";
@@ -88,6 +89,8 @@ test("after the first scan, serve finds new locks by client tracking, and writes
   await (await first.acquire("before")).release();
   // From here on, only serve writes.
   await first.close();
+  // A test lock may update what the library stores for the whole server.
+  const own = (await keysOn(node!)).filter((key) => !/cache:|before/.test(key));
   await node?.cli("CONFIG", "RESETSTAT");
   const monitor = new Redis(url, { monitor: true });
   cleanUp(() => monitor.disconnect());
@@ -98,7 +101,7 @@ test("after the first scan, serve finds new locks by client tracking, and writes
   });
   const { seen } = await serve(url);
   await seen(({ complete }) => complete && written.length > 0, "the scan and a test lock end");
-  expect(written.filter((key) => !/^holdfast:(probe|node$)/.test(key))).toEqual([]);
+  expect(written.filter((key) => !key.includes("probe") && !own.includes(key))).toEqual([]);
   const commands = await called();
   expect(commands).toContain("client|tracking");
   for (const write of ["zadd", "zrem", "publish", "keys"]) expect(commands).not.toContain(write);

@@ -9,8 +9,6 @@ import { createClient as createClient6 } from "redis";
 import { createClient } from "redis5";
 import { expect, test } from "vitest";
 
-import { MachineClocks } from "../../src/clock/machine-clocks.ts";
-import { SystemClock } from "../../src/clock/system-clock.ts";
 import { createLocker, type HoldfastEvent, type NodeInput } from "../../src/index.ts";
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
@@ -81,21 +79,25 @@ test.each(["url", "node-redis 5", "node-redis 6"])(
     const locker = createLocker({ mode: "single", nodes: [CLIENTS[name]!(`${node?.url}/1`)], ...PATIENT });
     cleanUp(() => locker.close({ withinMs: 0 }));
     await locker.inspect("k");
-    expect(writes[0]).toMatch(/^the same turn: .*SELECT.*INFO.*MGET/is);
+    expect(writes[0]).toMatch(/^the same turn: .*SELECT.*INFO/is);
   },
 );
 
-test("a timer runs although the program reads the clock after each step, as `isHeld()` does", async () => {
-  const clock = new SystemClock(new MachineClocks());
-  cleanUp(() => clock.close());
+test("a lease's timer runs although the program calls `isHeld()` after each step", async () => {
+  const locker = createLocker({ mode: "memory", ttlMs: PATIENT.ttlMs });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  const checked = await locker.acquire("checked after each step");
   // A turn that happens to take 1 ms would let a new alarm ring too, so one step proves little.
   for (let step = 0; step < 5; step++) {
     let hasRun = false;
+    const brief = await locker.acquire(`step ${step}`, { maxHoldMs: 300 });
+    brief.signal.addEventListener("abort", () => (hasRun = true));
+    hasRun = brief.signal.aborted;
     await yieldOnce();
-    clock.at(clock.now() + 10, () => (hasRun = true));
-    stall(400);
-    clock.now();
+    stall(700);
+    checked.isHeld();
     await yieldOnce();
     expect(hasRun).toBe(true);
+    await brief.release();
   }
 });

@@ -77,26 +77,23 @@ test("keeps a connection name that the user configured", async () => {
   }
 });
 
-test("turns any owner into a valid connection name and a readable queue entry", async () => {
-  for (const [owner, name, place] of [
-    ["Müller & Söhne / 7", "holdfast:M_ller_&_S_hne_/_7", "Müller & Söhne / 7"],
-    ["鎖🔒", "holdfast:__", "鎖🔒"],
-    ["x".repeat(128), `holdfast:${"x".repeat(91)}`, "x".repeat(48)],
-    [`${"y".repeat(47)}🔒z`, `holdfast:${"y".repeat(47)}_z`, `${"y".repeat(47)}🔒`],
+test("turns any owner into a valid connection name and lists it in full as a waiter", async () => {
+  for (const [owner, name] of [
+    ["Müller & Söhne / 7", "holdfast:M_ller_&_S_hne_/_7"],
+    ["鎖🔒", "holdfast:__"],
+    ["x".repeat(128), `holdfast:${"x".repeat(91)}`],
+    [`${"y".repeat(47)}🔒z`, `holdfast:${"y".repeat(47)}_z`],
   ] as const) {
     const { node, url } = await oneNode();
-    await waitingOn(node, url, owner);
+    const waiter = await waitingOn(node, url, owner);
     expect(await namesOn(node)).toEqual([name, name]);
-    const line = async (): Promise<string[]> => (await node.cli("ZRANGE", "{held}:line", 0, -1)) as string[];
-    await waitFor(async () => (await line()).length === 1, { what: "it is in line" });
-    const [waiter = ""] = await line();
-    expect(waiter.slice(0, waiter.lastIndexOf("#"))).toBe(place);
-    // A label shows the tools an owner that the entry cuts short.
-    const channels = [`holdfast:wake:${waiter}`];
-    if (place !== owner) channels.push(`holdfast:wake:${JSON.stringify([0, waiter, owner, "held"])}`);
-    const subscribed = async () => (await node.cli("PUBSUB", "CHANNELS")) as string[];
-    await waitFor(async () => (await subscribed()).length >= channels.length, { what: "it has subscribed" });
-    expect(new Set(await subscribed())).toEqual(new Set(channels));
+    // Only holdfast's own locks are listed.
+    const operator = locker({ mode: "single", nodes: [url], ...PATIENT });
+    await operator.acquire("listed");
+    waiter.acquire("listed", { waitMs: Infinity }).catch(() => {});
+    const owners = async () =>
+      (await operator.list({ prefix: "listed" }))[0]?.waiters.map((each) => each.owner);
+    await expect.poll(owners, { timeout: 60_000 }).toEqual([owner]);
   }
 });
 

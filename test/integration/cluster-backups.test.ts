@@ -1,21 +1,18 @@
 /** G1 in a Redis Cluster: replicas, backups and freed backlogs change the replication id of a master that has forgotten nothing. */
+import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
-import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { waitFor, waitForValue } from "../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { replicates } from "../harness/sentinel.ts";
 
 /** Long enough that only a refusal, never a busy machine, can end a lock. */
 const TIMES = { ttlMs: 20_000, nodeTimeoutMs: 5_000, connectTimeoutMs: 10_000, waitMs: 120_000 };
 const KEY = "held";
-const MARKER = ownKeysOf(tagOf(slotOf(KEY))).marker;
 
 const cleanUp = afterEachTest();
 
@@ -44,6 +41,15 @@ async function changesId(node: ServerNode, act: () => Promise<unknown>): Promise
   await waitFor(async () => (await idOf()) !== before, { what: "another replication id", timeoutMs: 30_000 });
 }
 
+/** Whether the key's slot is `admitted` or `quarantined`. */
+function verdictOf(locker: Locker): Promise<string> {
+  const verdict = async () => {
+    const state = (await locker.inspect(KEY)).nodes[0]?.state;
+    return state === "admitted" || state === "quarantined" ? state : undefined;
+  };
+  return waitForValue(verdict, { what: "the locker has checked the slot" });
+}
+
 /** Holds one lock and acquires others during an event that loses no data. */
 async function heldThroughout(cluster: RedisCluster, happens: () => Promise<void>): Promise<void> {
   const [mine, theirs] = [strict(cluster), strict(cluster)];
@@ -51,16 +57,12 @@ async function heldThroughout(cluster: RedisCluster, happens: () => Promise<void
   await mine.ready({ timeoutMs: Infinity });
   await theirs.ready({ timeoutMs: Infinity });
   const lease = await mine.acquire(KEY, { autoExtend: true });
-  const before = parseMarker(await first(cluster).cli("GET", MARKER));
   await happens();
   await lease.extend();
   expect(lease.signal.aborted).toBe(false);
+  for (const locker of [mine, theirs, strict(cluster)]) expect(await verdictOf(locker)).toBe("admitted");
   expect(await theirs.tryAcquire(KEY)).toBeUndefined();
-  await theirs.using(`free{${tagOf(slotOf(KEY))}}`, () => {});
-  expect(parseMarker(await first(cluster).cli("GET", MARKER))).toMatchObject({
-    incarnation: before?.incarnation,
-    sinceUs: before?.sinceUs,
-  });
+  await theirs.using(`free{${KEY}}`, () => {});
 }
 
 test("no lock is lost when a backup replica syncs from a master and the backlog is later freed", async () => {
@@ -102,39 +104,15 @@ test("quarantines a master that was temporarily a replica, even after its backlo
   await before.init();
   await before.ready({ timeoutMs: Infinity });
   await before.using(KEY, () => {});
-  // No guarded client sees the other master, so the marker keeps naming this one.
+  // No guarded client sees the other master, so nothing that is stored names it.
   await before.close();
-  const marker = await owner.cli("GET", MARKER);
   const replica = await cluster.replicaOf(owner);
   await cluster.failOverTo(replica);
   await cluster.replicaOf(replica);
   await cluster.failOverTo(owner);
   await replica.kill();
   await waitFor(() => replicates(owner, "master_replid2:0000"), { what: "it is freed", timeoutMs: 30_000 });
-  expect(await owner.cli("GET", MARKER)).toBe(marker);
-  expect((await strict(cluster).attempt(KEY, { waitMs: 1 })).outcome).toBe("unknown");
-  expect(parseMarker(await owner.cli("GET", MARKER))?.incarnation).not.toBe(parseMarker(marker)?.incarnation);
-});
-
-/** A stored marker never expires, and may lack a cluster history. */
-const FORGET_HISTORIES = `
-for _, key in ipairs(redis.call('KEYS', 'holdfast:node:{*[0-9]}')) do
-  local head, tail = string.match(redis.call('GET', key), '^([^|]*|[^|]*|[^|]*|)[^|]*(|.*)$')
-  if head then redis.call('SET', key, head .. tail) end
-end`;
-
-test("adds the cluster history to stored markers that lack it, even for unused slots", async () => {
-  const cluster = await clusterOf(1, 0);
-  const node = first(cluster);
-  const operator = strict(cluster);
-  await operator.init();
-  await operator.close();
-  await node.cli("EVAL", FORGET_HISTORIES, 0);
-  const historyIn = async (key: string) => parseMarker(await node.cli("GET", key))?.history;
-  const unused = ownKeysOf(tagOf(slotOf("unused"))).marker;
-  expect([await historyIn(MARKER), await historyIn(unused)]).toEqual(["", ""]);
-  const lease = await strict(cluster).acquire(KEY, { autoExtend: true });
-  for (const key of [MARKER, unused])
-    await waitFor(async () => (await historyIn(key)) !== "", { what: `${key} has one`, timeoutMs: 90_000 });
-  expect(lease.isHeld()).toBe(true);
+  const after = strict(cluster);
+  expect((await after.attempt(KEY, { waitMs: 1 })).outcome).toBe("unknown");
+  expect(await verdictOf(after)).toBe("quarantined");
 });

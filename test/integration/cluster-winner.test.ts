@@ -1,7 +1,7 @@
 /** D1 in a real cluster: a new primary that the others haven't heard of gets no lock, and begins its quarantine only once they have. */
+import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
-import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Lease } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
@@ -46,9 +46,12 @@ test("a process that lists only an unannounced primary never holds a lock beside
     (lease) => lease.release(),
     () => {},
   );
-  expect(await winner.cli("MGET", KEY, `{${KEY}}:fence`)).toEqual(
-    expect.not.arrayContaining([expect.stringContaining("started")]),
-  );
+  // Nor has the winner granted a lock that was then released: that would have left its holder's name in the slot.
+  for (const key of (await winner.cli("CLUSTER", "GETKEYSINSLOT", slotOf(KEY), 100)) as string[]) {
+    const type = await winner.cli("TYPE", key);
+    if (type === "string" || type === "hash")
+      expect(String(await winner.cli(type === "hash" ? "HVALS" : "GET", key))).not.toContain("started");
+  }
 
   for (const node of others) await node.cli("CLUSTER", "MEET", winner.host, winner.port);
   const waiting = contend(Infinity);

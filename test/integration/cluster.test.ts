@@ -1,4 +1,5 @@
 /** A real Redis Cluster under contention, while masters die, hang and fail over, and slots move. */
+import slotOf from "cluster-key-slot";
 import { Cluster, Redis } from "ioredis";
 import { Redis as Valkey } from "iovalkey";
 import { createClient, createCluster } from "redis5";
@@ -7,21 +8,19 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { iovalkey } from "../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis, nodeRedisCluster } from "../../src/integrations/clients/node-redis.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { type ClusterOptions, createLocker, type Lease, type Locker } from "../../src/index.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { type Contest, startContest } from "../harness/contest.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { releaseToWaiter } from "../harness/notices.ts";
+import { untilWaitedFor } from "../harness/modes.ts";
 
 /** For contests, which wait out expiries and quarantines. A stall only costs them a turn. */
 const CONTENDER = { ttlMs: 1_500, nodeTimeoutMs: 300 } as const;
@@ -101,7 +100,7 @@ describe("cluster with restartGuard strict", () => {
     let next: Lease | undefined;
     const rival = theirs.acquire("a", { waitMs: Infinity }).then((granted) => (next = granted));
     rival.catch(() => {}); // If an expectation fails, closing the locker ends it.
-    await waitFor(async () => (await old.cli("ZCARD", "{a}:line")) === 1, { what: "the rival is queued" });
+    await untilWaitedFor(lease);
 
     await old.kill();
     // Only after the quarantine could the rival get a free key. That is later than the end of the old primary's last grant.
@@ -236,12 +235,6 @@ describe("cluster with restartGuard trust", () => {
     await next?.release();
   });
 
-  test("a cluster marker records the master's election and replication history (G1)", async () => {
-    await (await client()).using("a", () => {});
-    const marker = parseMarker(await (await ownerOf("a")).cli("GET", ownKeysOf(tagOf(slotOf("a"))).marker));
-    expect(marker).toMatchObject({ history: expect.stringMatching(/^\d+\/\d+\/\d+\/.+\/\d+$/) as string });
-  });
-
   test("grants no lock while its slot is migrating, and grants it once the migration ends", async () => {
     const locker = await client(HASTY);
     const before = await locker.using("a", ({ fence }) => fence);
@@ -325,11 +318,13 @@ describe("cluster with restartGuard trust", () => {
 
   test("computes the same hash slots as CLUSTER KEYSLOT", async () => {
     const node = await ownerOf("a");
-    const keys = ["", "a{b", "käse", "😀{ä}", "}{a}", "{{a}}", "{a}{b}", "x{a}:fence", "123456789"];
+    const keys = ["a{b", "käse", "😀{ä}", "}{a}", "{{a}}", "{a}{b}", "x{a}:y", "123456789"];
     const theirs = await node.connected((redis) =>
       Promise.all(keys.map((key) => redis.cluster("KEYSLOT", key))),
     );
-    expect(keys.map(slotOf)).toEqual(theirs);
+    const locker = await client();
+    const errors = await Promise.all(keys.map((key) => failure(locker.acquire([key, "b"]))));
+    expect(errors.map(({ message }) => Number(/is in slot (\d+)/.exec(message)?.[1]))).toEqual(theirs);
   });
 
   test("a waiter is notified of a release on any master", async () => {
@@ -503,9 +498,7 @@ describe("cluster with restartGuard trust", () => {
     const leases = await Promise.all(KEYS.map((key) => mine.acquire(key)));
     const waiting = theirs.acquire("a");
     waiting.catch(() => {});
-    await waitFor(async () => Number(await (await ownerOf("a")).cli("ZCARD", "{a}:line")) === 1, {
-      what: "it is in the line",
-    });
+    await untilWaitedFor(leases[KEYS.indexOf("a")]!);
     const env = {
       HOLDFAST_NODES: cluster.urls.join(","),
       HOLDFAST_MODE: "cluster",

@@ -1,19 +1,17 @@
 /** Other Redis-compatible servers grant locks, and are guarded by what they show, or refused. */
+import slotOf from "cluster-key-slot";
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
 import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Locker, type SingleOptions } from "../../src/index.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { type DIALECTS, startDialect } from "../harness/dialects.ts";
 import { failure } from "../harness/failure.ts";
-import { untilAllContacted } from "../harness/fleet.ts";
+import { statesSeenAnew, untilAllContacted } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { follow } from "../harness/replicas.ts";
@@ -73,11 +71,13 @@ describe.each(["Redis 6.0", "Redis 5.0", "Upstash", ...GUARDED] as const)("%s", 
     expect(await mine.using(["a", "b"], ({ fence }) => fence)).toBeGreaterThan(0);
   });
 
-  test("doctor passes a new server without writing a marker, and list shows readers", async () => {
-    const { node, url, locker } = await serverLike(dialect);
+  test("doctor passes a new server without admitting it, and list shows readers", async () => {
+    const { url, locker } = await serverLike(dialect);
     const env = { HOLDFAST_NODES: url, HOLDFAST_RESTART_GUARD: "trust" };
     expect(await runCli(["doctor"], env)).toMatchObject({ code: 0 });
-    expect(await node.cli("EXISTS", "holdfast:node")).toBe(0);
+    expect(await statesSeenAnew({ mode: "single", nodes: [url], ...PATIENT, restartGuard: "trust" })).toEqual(
+      ["unadmitted"],
+    );
     const mine = locker();
     const { holder } = await mine.acquire("k", { shared: true });
     await locker().using("k", { shared: true }, () => {});
@@ -150,7 +150,8 @@ test.each(["Dragonfly", "a service that reports all ids"] as const)(
     await mine.acquire("k");
     await follow(node, other);
     await node.cli("REPLICAOF", "NO", "ONE");
-    expect([await node.cli("EXISTS", "k"), await node.cli("EXISTS", "holdfast:node")]).toEqual([0, 1]);
+    expect(await node.cli("EXISTS", "k")).toBe(0);
+    expect(await node.cli("DBSIZE")).toBeGreaterThan(0);
     await expect.poll(() => stateAfterTry(theirs), PATIENTLY).toBe("quarantined");
   },
 );
@@ -306,7 +307,7 @@ test("on Azure Cache for Redis, waitReplicas keeps a lock through a failover", a
     });
 });
 
-test("on Azure Cache for Redis, neither INFO nor the marker shows a failover and back that lost a lock", async () => {
+test("on Azure Cache for Redis, neither INFO nor an empty database shows a failover and back that lost a lock", async () => {
   const { node, url, locker } = await serverLike("Azure Cache for Redis");
   const { node: other } = await serverLike("Azure Cache for Redis");
   const failOver = async (replica: ServerNode, primary: ServerNode) => {
@@ -318,7 +319,6 @@ test("on Azure Cache for Redis, neither INFO nor the marker shows a failover and
   const identity = async () => [
     /run_id:\w+/.exec(await client.info("server"))?.[0],
     await client.info("replication"),
-    (await client.get("holdfast:node"))?.split("|")[2],
   ];
   const mine = locker();
   await mine.ready();
@@ -327,6 +327,7 @@ test("on Azure Cache for Redis, neither INFO nor the marker shows a failover and
   const before = await identity();
   await failOver(node, other);
   expect([await identity(), await client.exists("k")]).toEqual([before, 0]);
+  expect(await client.dbsize()).toBeGreaterThan(0);
 });
 
 test.each(["Azure Managed Redis", "Redis Cloud"] as const)(
@@ -378,15 +379,16 @@ test("D3: after an eviction in a cluster, a client also begins the quarantines o
   await client.config("SET", "maxmemory", "500mb");
   const count = Number(/evicted_keys:(\d+)/.exec(await client.info("stats"))?.[1]);
   expect(count).toBeGreaterThan(0);
-  const unused = ownKeysOf(tagOf(slotOf("unused"))).marker;
-  const storedCount = async () => {
+  // A single try would only begin the quarantine of a slot that it is the first to use.
+  const used = new Set(["k", "other"].map((key) => slotOf(key)));
+  let serial = 0;
+  const fenceInNewSlot = async () => {
     await locker.using("other", { waitMs: 200 }, () => {}).catch(() => {});
-    return parseMarker(await client.get(unused))?.evictedKeys;
+    while (used.has(slotOf(`unused:${serial}`))) serial++;
+    used.add(slotOf(`unused:${serial}`));
+    return locker.using(`unused:${serial}`, { waitMs: 1 }, ({ fence }) => fence).catch(() => 0);
   };
-  await expect.poll(storedCount, PATIENTLY).toBe(count);
-  expect(await locker.using("unused", { waitMs: Infinity }, ({ fence }) => fence)).toBeGreaterThan(
-    first.fence,
-  );
+  await expect.poll(fenceInNewSlot, PATIENTLY).toBeGreaterThan(first.fence);
 });
 
 test("a quorum excludes a server without run_id, and says why", async () => {

@@ -9,11 +9,10 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type Proxy, startProxy } from "../../lab/chaos/network/proxy.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { keepKeys } from "../../lab/chaos/servers/commands.ts";
-import { waiterName } from "../../src/node/client-name.ts";
-import { reservationFor, scoreOf } from "../../src/node/format/claims.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { onNewServers } from "../harness/redlock.ts";
+import { untilWaitedFor } from "../harness/modes.ts";
 
 /** Without Q9, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */
 const TURNS_MAX = 30;
@@ -102,33 +101,21 @@ test.each<[string, number[], Kind, Kind]>([
   expect(Math.max(...(overtaken as number[]))).toBeLessThan(nearKind === permit ? 3 * TURNS_MAX : TURNS_MAX);
 });
 
-test("Q9: a reservation shows as no holder, and a single try waits for its end", async () => {
-  await start(1);
-  const locker = lockerOn(fleet.urls);
-  const reservation = reservationFor(waiterName("far", "1"), scoreOf(1_000 * Date.now(), 100));
-  await fleet.nodes[0]?.cli("SET", "reserved", reservation?.value ?? "", "PX", "600000");
-  expect(await locker.inspect("reserved")).toMatchObject({ state: "free", holder: undefined });
-  expect(await locker.whenFree("reserved", { waitMs: 0 })).toBe(true);
-  const trying = locker.attempt("reserved");
-  // This reply comes after that to the first attempt, which the same connection has carried.
-  expect(await locker.inspect("reserved")).toMatchObject({ state: "free" });
-  expect(await fleet.nodes[0]?.cli("GET", "reserved")).toBe(reservation?.value);
-  await fleet.nodes[0]?.cli("DEL", "reserved");
-  expect(await trying).toMatchObject({ outcome: "acquired" });
-});
-
 test("Q9: a hung waiter loses its turn, and gets the lock when it goes on", async () => {
   await start(1);
   const [proxy] = await behind([80]);
   const [near, far] = [lockerOn(fleet.urls), lockerOn([proxy?.url ?? ""])];
-  const queued = () => fleet.nodes[0]?.cli("ZCARD", "{hung}:line");
   const lease = await near.acquire("hung", { autoExtend: true });
   const waiting = far.acquire("hung");
-  await waitFor(async () => (await queued()) === 1, { what: "the distant client is queued" });
+  await untilWaitedFor(lease);
   proxy?.hold();
   await lease.release();
+  // The key may be kept for the waiter, which doesn't make that its holder.
+  expect(await near.inspect("hung")).toMatchObject({ state: "free", holder: undefined });
+  expect(await near.whenFree("hung", { waitMs: 0 })).toBe(true);
   await near.using("hung", () => {});
-  expect([await queued(), await fleet.nodes[0]?.cli("GET", "hung")]).toEqual([0, null]);
+  expect(await fleet.nodes[0]?.cli("GET", "hung")).toBeNull();
+  expect(await near.using("hung", (again) => again.extend().then(() => again.waiters))).toBe(0);
   proxy?.flush();
   await (await waiting).release();
 });

@@ -21,14 +21,12 @@ import {
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
-import { untilAllContacted, untilAllVote } from "../harness/fleet.ts";
-import { markerOf } from "../harness/marker.ts";
+import { statesSeenAnew, untilAllContacted, untilAllVote } from "../harness/fleet.ts";
 import { replicates } from "../harness/sentinel.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { stall } from "../harness/stall.ts";
 
 const KEY = "account";
-const MARKER = "holdfast:node";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -99,7 +97,7 @@ describe("N2: clients with different restart guards", () => {
       await weak.ready();
       await first.kill();
       await first.restart();
-      await waitFor(() => first.cli("EXISTS", MARKER).then((found) => found === 1), {
+      await waitFor(() => first.cli("DBSIZE").then((keys) => keys !== 0), {
         what: "a client admits it",
       });
       await reaches(contender, "quarantined");
@@ -112,7 +110,7 @@ describe("N2: clients with different restart guards", () => {
     },
   );
 
-  test("a read-only client writes no marker, and can't acquire or init", async () => {
+  test("a read-only client writes nothing, and can't acquire or init", async () => {
     const cluster = await servers(1);
     const watcher = single(nth(cluster, 0).url, { readOnly: true });
     const seen = await watcher.inspect(KEY);
@@ -122,12 +120,11 @@ describe("N2: clients with different restart guards", () => {
     await expect(watcher.init()).rejects.toMatchObject({ code: "CONFIG_INVALID" });
   });
 
-  test("init() is recorded in the node's marker, and ends the quarantine for all clients", async () => {
+  test("init() ends the quarantine for all clients", async () => {
     const cluster = await servers(1);
     const waits = single(nth(cluster, 0).url);
     await reaches(waits, "quarantined");
     await single(nth(cluster, 0).url).init();
-    expect((await markerOf(nth(cluster, 0))).declared).toBe("init");
     await reaches(waits, "admitted");
     expect((await waits.attempt(KEY)).outcome).toBe("acquired");
   });
@@ -150,7 +147,6 @@ describe("N2: clients with different restart guards", () => {
 describe("N3: the longest TTL in use", () => {
   test("after a data loss, a client can use a longer TTL than the first client recorded", async () => {
     const cluster = await servers(1);
-    // The marker records the first ttl only until it expires (N3), so it must outlast a busy machine.
     const [short, long] = [
       single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 300_000 }),
       single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 600_000 }),
@@ -158,14 +154,7 @@ describe("N3: the longest TTL in use", () => {
     await Promise.all([short.ready(), long.ready()]);
     await nth(cluster, 0).cli("FLUSHALL");
     await short.using("short", () => {});
-    // Either client's check-up may rotate the recorded ttl into `earlierTtlMs` at any time.
-    const noted = async () => {
-      const { ttlMs, earlierTtlMs } = await markerOf(nth(cluster, 0));
-      return Math.max(ttlMs, earlierTtlMs);
-    };
-    expect(await noted()).toBe(300_000);
-    await long.using("long", () => {});
-    expect(await noted()).toBe(600_000);
+    expect(await long.using("long", (lease) => lease.remainingMs())).toBeGreaterThan(300_000);
   });
 
   test("a restarted node is quarantined for the longest TTL recorded on the other nodes", async () => {
@@ -398,9 +387,10 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     node.clock?.step(HOUR_MS);
     await isShutOut(theirs, lease);
     // Later clients see the same, since the running ones have recorded it on the node.
-    await waitFor(async () => Date.now() * 1_000 - (await markerOf(node)).sinceUs < 60_000_000, {
-      what: "the node knows better",
-    });
+    const isKnown = async () =>
+      (await statesSeenAnew({ mode: "single", nodes: [node.url], ...PATIENT, restartGuard: "strict" }))[0] ===
+      "quarantined";
+    await waitFor(isKnown, { what: "the node knows better" });
     await isShutOut(single(node.url), lease);
   });
 

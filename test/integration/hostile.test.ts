@@ -3,12 +3,13 @@ import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
-import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
-import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { initialize, startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { untilSubscribed, waiterChannels } from "../harness/waiters.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { ownKeyNames, prefixAndKeyOf } from "../harness/own-keys.ts";
+import { keysOn } from "../harness/server-facts.ts";
 
 let cluster: Cluster;
 const lockers: Locker[] = [];
@@ -75,21 +76,26 @@ describe("keys", () => {
     for (const key of ODD_KEYS) await (await theirs.acquire(key)).release();
   });
 
-  test.each<[unknown, RegExp, string?]>([
+  test.each<[unknown, RegExp]>([
     ["", /non-empty/],
     ["x".repeat(1_025), /at most 1024 bytes/],
     ["x".repeat(65_536), /at most 1024 bytes/],
     ["lone \ud800 surrogate", /well-formed/],
-    ["holdfast:node", /this library's own data/, "CONFIG_INVALID"],
-    ["holdfast:waiting", /this library's own data/, "CONFIG_INVALID"],
-    ["a:fence", /this library's own data/, "CONFIG_INVALID"],
-    ["a:line", /this library's own data/, "CONFIG_INVALID"],
     [undefined, /non-empty string/],
     [{ toString: () => "k" }, /non-empty string/],
     [42, /non-empty string/],
     [Array.from({ length: 65 }, (_, index) => `k${index}`), /1 to 64 keys/],
     [[], /1 to 64 keys/],
-  ])("rejects the key %j and states the rule it breaks", async (key, rule, code = "OPTION_RANGE") => {
+  ])("rejects the key %j and states the rule it breaks", async (key, rule) =>
+    expectRejection(key, rule, "OPTION_RANGE"),
+  );
+
+  test("rejects the names of its own keys, and says why", async () => {
+    for (const name of await ownKeyNames())
+      await expectRejection(name, /this library's own data/, "CONFIG_INVALID");
+  });
+
+  async function expectRejection(key: unknown, rule: RegExp, code: string): Promise<void> {
     const locker = await client();
     for (const call of [
       () => locker.acquire(key as string),
@@ -101,12 +107,12 @@ describe("keys", () => {
       expect(error.message).toMatch(rule);
       expect(error.message.length).toBeLessThan(300);
     }
-  });
+  }
 
   test("the keyPrefix counts towards the length limit and the check for reserved names", async () => {
     const locker = await client("holdfast:");
-    expect(await failure(locker.acquire("node"))).toMatchObject({ code: "CONFIG_INVALID" });
-    expect(await failure(locker.acquire("waiting"))).toMatchObject({ code: "CONFIG_INVALID" });
+    for (const [prefix, key] of (await ownKeyNames()).map(prefixAndKeyOf))
+      expect(await failure((await client(prefix)).acquire(key))).toMatchObject({ code: "CONFIG_INVALID" });
     expect(await failure(locker.acquire("x".repeat(1_020)))).toMatchObject({ code: "OPTION_RANGE" });
   });
 });
@@ -141,46 +147,37 @@ describe("foreign values under holdfast's keys", () => {
   });
 
   test.each([
-    ["a list", ["RPUSH", "x"]],
-    ["text", ["SET", "not a number"]],
-    ["NaN", ["SET", "nan"]],
-    ["infinity", ["SET", "inf"]],
+    ["text", ["SET", "x"]],
     ["an out-of-range number", ["SET", "1e300"]],
+    ["a list", ["RPUSH", "x"]],
+    ["a hash with invalid fields", ["HSET", "inc", "x", "until", "soon", "floor", "-", "maxttl", "{}"]],
   ])(
-    "grants no lock while the fence key holds %s, and recovers once it is deleted",
+    "keeps locking on the other nodes if each key of one node holds %s",
     async (_, [command = "", ...args]) => {
       const locker = await client();
-      const key = `fenced:${args.join("")}:${command}`;
-      await onAll(command, `{${key}}:fence`, ...args);
-      const error = await failure(locker.acquire(key, { waitMs: 100 }));
-      expect(["ACQUIRE_TIMEOUT", "QUORUM_UNREACHABLE"]).toContain((error as { code?: string }).code);
-      await onAll("DEL", `{${key}}:fence`);
-      const lease = await locker.acquire(key);
-      expect(Number.isSafeInteger(lease.fence)).toBe(true);
-      await lease.release();
-    },
-  );
-
-  test.each([
-    ["text", ["SET", "holdfast:node", "x"]],
-    ["a list", ["RPUSH", "holdfast:node", "x"]],
-    [
-      "a hash with invalid fields",
-      ["HSET", "holdfast:node", "inc", "x", "until", "soon", "floor", "-", "maxttl", "{}"],
-    ],
-  ])(
-    "keeps locking on the other nodes if one node's marker key holds %s",
-    async (_, [command = "", ...args]) => {
-      const locker = await client();
-      const [node] = cluster.nodes;
-      await node?.cli("DEL", "holdfast:node");
-      await node?.cli(command, ...args);
-      for (let i = 0; i < 3; i++) await (await locker.acquire("marked")).release();
-      await node?.cli("DEL", "holdfast:node");
-      await locker.init({ force: true });
-      await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), {
-        what: "it is admitted again",
-      });
+      const node = cluster.nodes[0]!;
+      let fence = await locker.using("marked", (lease) =>
+        untilOnAllNodes(cluster, "marked").then(() => lease.fence),
+      );
+      const keys = await keysOn(node, ["marked"]);
+      await node.connected((redis) =>
+        redis
+          .multi(
+            keys.flatMap((key) => [
+              ["del", key],
+              [command.toLowerCase(), key, ...args],
+            ]),
+          )
+          .exec(),
+      );
+      for (let i = 0; i < 3; i++) {
+        await using lease = await locker.acquire("marked");
+        expect(Number.isSafeInteger(lease.fence) && lease.fence > fence).toBe(true);
+        fence = lease.fence;
+      }
+      await node.cli("DEL", ...keys);
+      await initialize(locker, { force: true });
+      await untilAllVote(locker);
     },
   );
 });

@@ -1,5 +1,6 @@
 /** docs/kubernetes.yaml without Kubernetes: its servers run, its probe agrees with `ok-to-stop`, and its page is true. */
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
@@ -9,14 +10,14 @@ import { freePort } from "../../lab/chaos/machine/ports.ts";
 import { waitFor, waitForValue } from "../../lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../lab/chaos/servers/redis-binary.ts";
 import { SERVER_PERMISSIONS } from "../../lab/chaos/servers/users.ts";
-import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
-import { MARKER_KEY } from "../../src/node/key-names.ts";
-import type { Marker } from "../../src/node/lock-node.ts";
-import { markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { Container, type ContainerSpec, MANIFEST, readManifest, urlOf } from "../kubernetes/container.ts";
+import { untilAtRest } from "../harness/server-facts.ts";
+import { untilAllVote } from "../harness/fleet.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { clockShimEnv, clockShimUnavailable, NodeClock } from "../../lab/chaos/servers/node-clock.ts";
 
 const cleanUp = afterEachTest();
 
@@ -46,15 +47,18 @@ test("the page explains only lines that the manifest has, and each of its variab
 class Pods {
   readonly urls: string[];
   readonly #ports: readonly number[];
+  readonly #spec: ContainerSpec;
   readonly #containers: Container[] = [];
 
-  private constructor(ports: readonly number[]) {
+  private constructor(ports: readonly number[], clock?: NodeClock) {
+    const shim = Object.entries(clock === undefined ? {} : clockShimEnv(clock.controlFile));
+    this.#spec = { ...SPEC, env: [...SPEC.env, ...shim.map(([name, value]) => ({ name, value }))] };
     this.#ports = ports;
     this.urls = ports.map((port) => urlOf(port, PASSWORD));
   }
 
-  static async start(): Promise<Pods> {
-    const pods = new Pods(await Promise.all([freePort(), freePort(), freePort()]));
+  static async start(clock?: NodeClock): Promise<Pods> {
+    const pods = new Pods(await Promise.all([freePort(), freePort(), freePort()]), clock);
     await Promise.all([0, 1, 2].map((index) => pods.restart(index)));
     expect(await pods.cli("init", "--yes")).toMatchObject({ code: 0 });
     return pods;
@@ -62,7 +66,7 @@ class Pods {
 
   async restart(index = 0): Promise<void> {
     await this.#containers[index]?.[Symbol.asyncDispose]();
-    const container = new Container(SPEC, {
+    const container = new Container(this.#spec, {
       port: this.#ports[index] ?? 0,
       files: FILES,
       password: PASSWORD,
@@ -98,9 +102,9 @@ class Pods {
 async function runOnce(pods: Pods, more: object): Promise<void> {
   await using locker = createLocker(pods.options(more));
   const [first] = pods.clients();
-  const isRecorded = async () => (await first?.get(LISTS_KEY))?.includes(String(HOUR_MS)) === true;
+  await untilAllVote(locker);
   await locker.using("job", { waitMs: Infinity, ttlMs: 5_000 }, () =>
-    waitFor(isRecorded, { what: "its record" }),
+    untilAtRest({ cli: (command, ...args) => first!.call(command, ...args) }),
   );
 }
 
@@ -164,19 +168,30 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
     expect(probeMs).toBeGreaterThanOrEqual(after);
   });
 
-  test("the probe, ok-to-stop and doctor all see a floor in the future", async () => {
-    const pods = await Pods.start();
-    const [first] = pods.clients();
-    const marker = parseMarker(await first?.get(MARKER_KEY)) as Marker;
-    await first?.set(MARKER_KEY, markerText({ ...marker, floor: marker.floor + HOUR_MS * 1_000 }));
-    const ahead = /its fences are \d+ ms ahead of its clock/;
-    expect(await pods.probe()).toEqual({ isReady: false, out: expect.stringMatching(ahead) as string });
-    expect(await pods.cli("ok-to-stop")).toMatchObject({
-      code: 1,
-      out: expect.stringMatching(ahead) as string,
-    });
-    expect((await pods.cli("doctor")).out).toContain("wait until its clock has caught up");
-  });
+  test.skipIf(clockShimUnavailable())(
+    "the probe, ok-to-stop and doctor all see fences from a clock that was ahead",
+    async () => {
+      const { folder, remove } = makeScratch("clock");
+      cleanUp(remove);
+      const clock = new NodeClock(join(folder, "clock"));
+      cleanUp(() => clock.close());
+      clock.step(HOUR_MS);
+      const pods = await Pods.start(clock);
+      clock.step(-HOUR_MS);
+      // Valkey 9 caches the wall clock, so a step shows with a delay.
+      for (const client of pods.clients())
+        await waitFor(async () => Number((await client.time())[0]) < Date.now() / 1_000 + 60, {
+          what: "the server sees the right time",
+        });
+      const ahead = /its fences are \d+ ms ahead of its clock/;
+      expect(await pods.probe()).toEqual({ isReady: false, out: expect.stringMatching(ahead) as string });
+      expect(await pods.cli("ok-to-stop")).toMatchObject({
+        code: 1,
+        out: expect.stringMatching(ahead) as string,
+      });
+      expect((await pods.cli("doctor")).out).toContain("wait until its clock has caught up");
+    },
+  );
 
   test("the probe and ok-to-stop both overlook a client that is gone", async () => {
     const pods = await Pods.start();

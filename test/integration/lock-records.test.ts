@@ -1,7 +1,6 @@
 /** N10: how a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../cli/fleet/force-release.ts";
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
@@ -10,10 +9,11 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { deleteKeysWith } from "../harness/server-facts.ts";
 
 const TTL_MS = PATIENT.ttlMs;
 const HOUR_MS = 3_600_000;
-const KEY = "k";
+const KEY = "account";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -30,6 +30,11 @@ function onAll({ nodes }: Cluster, ...command: [string, ...string[]]): Promise<u
   return Promise.all(nodes.map((node) => node.cli(...command)));
 }
 
+/** Deletes whatever else is stored under a name that contains the key. */
+async function keepOnlyTheKey({ nodes }: Cluster): Promise<void> {
+  for (const node of nodes) await deleteKeysWith(node, KEY, [KEY]);
+}
+
 function pass({ nodes }: Cluster, ms: number): void {
   for (const { clock } of nodes) clock?.step(ms);
 }
@@ -41,10 +46,9 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     // Many clients write the same value for each of their locks.
     const lock = () => onAll(cluster, "SET", KEY, "client-7", "NX", "PX", "600000");
     await lock();
-    const taking = { key: KEY, holder: "client-7" };
-    // On a busy machine a node may answer too late to be counted, and is asked again.
-    await waitFor(async () => (await forceRelease(locker, taking)).isDone, {
-      what: "all nodes have answered",
+    expect(await locker.forceRelease({ key: KEY, holder: "client-7" })).toBe(true);
+    await waitFor(async () => !(await onAll(cluster, "EXISTS", KEY)).includes(1), {
+      what: "no node has the lock",
     });
     expect(await lock()).toEqual(["OK", "OK", "OK"]);
     pass(cluster, 300_000);
@@ -61,9 +65,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     pass(cluster, -HOUR_MS);
     const locker = await client(cluster, short);
     await locker.init({ resetFences: true });
-    expect(await forceRelease(locker, { key: KEY, holder })).toMatchObject({
-      outcome: "released",
-    });
+    expect(await locker.forceRelease({ key: KEY, holder })).toBe(true);
     expect(await locker.acquire(KEY)).toBeDefined();
   });
 
@@ -72,10 +74,8 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const locker = await client(cluster);
     const { holder } = await (await locker.acquire(KEY)).detach();
     await untilOnAllNodes(cluster, KEY);
-    await onAll(cluster, "DEL", `{${KEY}}:fence`);
-    expect(await forceRelease(locker, { key: KEY, holder })).toMatchObject({
-      outcome: "released",
-    });
+    await keepOnlyTheKey(cluster);
+    expect(await locker.forceRelease({ key: KEY, holder })).toBe(true);
     expect(await locker.tryAcquire(KEY)).toBeDefined();
   });
 
@@ -83,28 +83,23 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const cluster = await servers(1, { clockShim: true, args: ["--maxmemory-policy", "allkeys-lru"] });
     const locker = await client(cluster, { allowEviction: true });
     await (await locker.acquire(KEY)).detach();
-    await onAll(cluster, "DEL", `{${KEY}}:fence`);
+    await keepOnlyTheKey(cluster);
     pass(cluster, 2 * TTL_MS);
     expect(await locker.tryAcquire(KEY)).toBeDefined();
   });
 
   test.each([
-    ["the first key's fence record", "{odd}:fence", ["odd", KEY]],
-    ["the last key's fence record", "{odd}:fence", [KEY, "odd"]],
-    ["the first key", "odd", ["odd", KEY]],
-    ["the last key", "odd", [KEY, "odd"]],
-  ])(
-    "an expired lock stays free after a multi-key acquire fails on a wrong type in %s",
-    async (_, name, keys) => {
-      const cluster = await servers(1, { clockShim: true });
-      const locker = await client(cluster);
-      // Never released, as if its holder had died.
-      await (await locker.acquire(KEY)).detach();
-      pass(cluster, 2 * TTL_MS);
-      await onAll(cluster, "HSET", name, "field", "value");
-      const error = await failure(locker.acquire(keys, { waitMs: 0 }));
-      expect(error.message).toContain(name === "odd" ? "the key is not a string" : "holds something else");
-      expect(await locker.tryAcquire(KEY)).toBeDefined();
-    },
-  );
+    ["the first key", ["odd", KEY]],
+    ["the last key", [KEY, "odd"]],
+  ])("an expired lock stays free after a multi-key acquire fails on a wrong type in %s", async (_, keys) => {
+    const cluster = await servers(1, { clockShim: true });
+    const locker = await client(cluster);
+    // Never released, as if its holder had died.
+    await (await locker.acquire(KEY)).detach();
+    pass(cluster, 2 * TTL_MS);
+    await onAll(cluster, "HSET", "odd", "field", "value");
+    const error = await failure(locker.acquire(keys, { waitMs: 0 }));
+    expect(error.message).toContain("the key is not a string");
+    expect(await locker.tryAcquire(KEY)).toBeDefined();
+  });
 });

@@ -12,20 +12,20 @@ import { createInterface } from "node:readline";
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { RECENT_US } from "../../src/fleet/guard/recorded-ttls.ts";
-import { createLocker, type HoldfastEvent } from "../../src/index.ts";
+import { createLocker } from "../../src/index.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../lab/chaos/servers/redis-binary.ts";
-import { machine } from "../../src/locker/environment.ts";
-import { Locker } from "../../src/locker/locker.ts";
 import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { CLI_MAIN, runCli } from "../harness/cli.ts";
 import { OPERATIONS as PAGE, REPLACEMENTS, STEP_WAIT_MS, stepsOf } from "../harness/maintenance-steps.ts";
+import { alarmsOf, startLockProcess } from "../harness/lock-process.ts";
 
 /** A pause of this process must look like no distant server. */
 const TIMES = { ttlMs: 6_000, nodeTimeoutMs: 2_000, clockWindowMs: 0 };
 const ENV = { HOLDFAST_TTL_MS: "6000", HOLDFAST_NODE_TIMEOUT_MS: "2000", HOLDFAST_CLOCK_WINDOW_MS: "0" };
+/** spec/servers.md#when-a-list-is-in-use */
+const OUT_OF_USE_MS = 12_000;
 const REDLOCK_QUARANTINE_MS = 12_000;
 
 async function startServers(size: number, inUse: number): Promise<Cluster> {
@@ -74,25 +74,19 @@ function keepLocking(lock: () => Promise<unknown>): AsyncDisposable {
 
 /** One process of the service. */
 function startService(nodes: readonly string[]) {
-  const alarms: string[] = [];
-  const warn = (code: string, message: string) => {
-    if (code === "HOLDFAST_NODES") alarms.push(message);
-  };
-  const observer = (event: HoldfastEvent) => {
-    if (event.type === "mixed-options") alarms.push(event.others);
-  };
-  const locker = new Locker({ mode: "quorum", nodes, observer, ...TIMES }, { ...machine, warn });
-  const calls = keepLocking(() => locker.tryUsing("job", { signal: AbortSignal.timeout(1_000) }, () => {}));
+  const client = startLockProcess({ mode: "quorum", nodes, ...TIMES });
+  const calls = keepLocking(() => client.call("tryLock", "job"));
   const exit = async (): Promise<void> => {
     await calls[Symbol.asyncDispose]();
-    await locker.close();
+    await client.call("close");
+    await client.kill();
   };
-  return { nodes, locker, alarms, exit };
+  return { nodes, client, exit };
 }
 
 async function deploy(nodes: readonly string[]) {
   const service = startService(nodes);
-  await service.locker.ready({ timeoutMs: Infinity });
+  await service.client.call("ready");
   return service;
 }
 
@@ -143,17 +137,19 @@ describe.concurrent.each([3, 5])("%i servers", (size) => {
     const list = await replace(cluster, heading, isDead);
     expect(list).toEqual(cluster.urls.slice(1));
 
-    await sleep(RECENT_US / 1_000); // The list in between is now out of use.
+    await sleep(OUT_OF_USE_MS); // The list in between is now out of use.
     const later = await deploy(list);
     const doctor = await runCli(["doctor", "--nodes", list.join()], ENV);
     expect(doctor.out).not.toContain("fleet of");
-    expect(later.alarms).toEqual([]);
+    expect(await alarmsOf(later.client)).toEqual([]);
 
     await cluster.nodes[0]?.restart();
     const forgotten = startService(cluster.urls.slice(0, -1));
     // If it is refused before it has left an entry, the service never learns of it.
-    const isReported = () =>
-      [...forgotten.alarms, ...later.alarms].some((text) => text.includes("may not overlap"));
+    const isReported = async () =>
+      [...(await alarmsOf(forgotten.client)), ...(await alarmsOf(later.client))].some((text) =>
+        text.includes("may not overlap"),
+      );
     await waitFor(isReported, { what: "a process with the old list is reported" });
     await Promise.all([later.exit(), forgotten.exit()]);
   });

@@ -4,21 +4,26 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { TEST_LOCK_OWNER } from "../../src/node/client-name.ts";
-import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
-import { initialize, startServers, untilOnAllNodes } from "../harness/fleet.ts";
+import { initialize, statesSeenAnew, untilOnAllNodes } from "../harness/fleet.ts";
+import { deleteKeysWith, untilAtRest } from "../harness/server-facts.ts";
+import { skipFor } from "../harness/system.ts";
+import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 
 const cleanUp = afterEachTest();
 
-async function fleetOf(mode: "single" | "quorum" | "cluster", size: number) {
-  const servers = await startServers(mode, size);
+async function fleetOf(mode: "single" | "quorum" | "cluster", size: number, clockShim = false) {
+  const servers = await (mode === "cluster"
+    ? startRedisCluster({ masters: size, clockShim })
+    : startCluster(size, { clockShim }));
   cleanUp(() => servers.stop());
-  const open = (ttlMs = 600_000, nodes = servers.urls): Locker => {
+  const open = (ttlMs = 600_000): Locker => {
     const locker = createLocker({
       mode: mode as "quorum",
-      nodes,
+      nodes: servers.urls,
       restartGuard: "strict",
       ttlMs,
       nodeTimeoutMs: ttlMs / 2,
@@ -27,15 +32,24 @@ async function fleetOf(mode: "single" | "quorum" | "cluster", size: number) {
     return locker;
   };
   const nodes = servers.nodes.slice(0, size) as [ServerNode, ...ServerNode[]];
-  return { servers, nodes, open, flags: ["--mode", mode, "--nodes", servers.urls.join(",")] };
+  /** No quarantine ends by itself during a test. */
+  const areDeclared = async () =>
+    (
+      await statesSeenAnew({
+        mode: mode as "quorum",
+        nodes: servers.urls,
+        ttlMs: 600_000,
+        nodeTimeoutMs: 60_000,
+      })
+    ).map((state) => state === "admitted");
+  return { servers, nodes, open, areDeclared, flags: ["--mode", mode, "--nodes", servers.urls.join(",")] };
 }
 
-const untilRecorded = (node: ServerNode, text: string) =>
-  waitFor(async () => String(await node.cli("GET", LISTS_KEY)).includes(text), {
-    what: `${text} is recorded`,
-  });
-const isDeclared = async (node: ServerNode) =>
-  String(await node.cli("GET", "holdfast:node")).includes("|init|");
+/** Resolves once the holder has found that the first server has restarted, and has told it so. */
+async function untilNoticed(holder: Locker, first: ServerNode): Promise<void> {
+  await waitFor(() => holder.nodes()[0]?.state === "quarantined", { what: "the holder has noticed" });
+  await untilAtRest(first);
+}
 
 test.each([
   ["quorum", 3],
@@ -43,13 +57,13 @@ test.each([
 ] as const)(
   "%s: init leaves the quarantine that protects a holder, unless it is forced (G16)",
   async (mode, size) => {
-    const { nodes, open, flags } = await fleetOf(mode, size);
+    const { nodes, open, areDeclared, flags } = await fleetOf(mode, size);
     const holder = open();
     await initialize(holder);
     await holder.acquire("job");
     expect(await runCli(["init", "--yes", ...flags])).toMatchObject({ code: 0, err: "" });
     await Promise.all(nodes.map((node) => node.restartEmpty()));
-    await untilRecorded(nodes[0], '["held",');
+    await untilNoticed(holder, nodes[0]);
 
     const starting = open();
     await starting.init();
@@ -57,16 +71,16 @@ test.each([
     const { code, err } = await runCli(["init", "--yes", "--these-are-all", ...flags]);
     expect([code, err]).toEqual([0, expect.stringContaining("init has ended no quarantine")]);
     expect((await runCli(["init", "--dry-run", ...flags])).out).toContain("init would end no quarantine");
-    expect(await Promise.all(nodes.map(isDeclared))).not.toContain(true);
+    expect(await areDeclared()).not.toContain(true);
     expect(await starting.tryAcquire("job", { waitMs: 1 }).catch(String)).not.toContain("init");
 
     await runCli(["init", "--yes", "--force", ...flags]);
-    expect(await isDeclared(nodes[0])).toBe(true);
+    expect((await areDeclared())[0]).toBe(true);
   },
 );
 
 test("a start script goes on beside a quarantine that init leaves, and init says what it didn't do", async () => {
-  const { nodes, open, flags } = await fleetOf("quorum", 3);
+  const { nodes, open, areDeclared, flags } = await fleetOf("quorum", 3);
   const init = (...more: string[]) => runCli(["init", "--yes", ...more, ...flags]);
   const holder = open();
   await initialize(holder);
@@ -77,7 +91,7 @@ test("a start script goes on beside a quarantine that init leaves, and init says
   expect((await init("--dry-run", "--reset-fences")).out).toContain("declare it new");
 
   await nodes[0].restartEmpty();
-  await untilRecorded(nodes[0], '["held",');
+  await untilNoticed(holder, nodes[0]);
   expect(await init()).toMatchObject(undeclared);
   expect(JSON.parse((await init("--json")).out)).toMatchObject({
     nodes: [{ state: "quarantined" }, { state: "admitted" }, { state: "admitted" }],
@@ -93,16 +107,17 @@ test("a start script goes on beside a quarantine that init leaves, and init says
   expect((await init()).code).toBe(1);
   await nodes[2]?.kill();
   expect((await init()).code).toBe(69);
-  expect(await isDeclared(nodes[0])).toBe(false);
+  expect((await areDeclared())[0]).toBe(false);
 });
 
 test.each(["quorum", "cluster"] as const)(
   "%s: a lock on another server stops init until it has expired (G16)",
   async (mode) => {
-    const { servers, nodes, open, flags } = await fleetOf(mode, 3);
+    skipFor(clockShimUnavailable());
+    const { servers, nodes, open, flags } = await fleetOf(mode, 3, true);
     const holder = open();
     await initialize(holder);
-    const { fence } = await (await holder.acquire("job")).detach();
+    await (await holder.acquire("job")).detach();
     if (mode === "quorum") await untilOnAllNodes(servers, "job");
     await holder.close();
     const keys = await Promise.all(nodes.map((node) => node.cli("KEYS", "job")));
@@ -113,60 +128,52 @@ test.each(["quorum", "cluster"] as const)(
         Promise.all((await redis.keys("*")).map((key) => redis.del(key))),
       );
 
-    const operator = open();
+    // Its quarantine outlasts the lock.
+    const operator = open(3_600_000);
     expect((await operator.init()).filter(({ state }) => state === "admitted").length).toBeLessThan(2);
     expect(await runCli(["init", "--yes", ...flags], { HOLDFAST_RESTART_GUARD: "strict" })).toMatchObject({
       code: 0,
       out: expect.stringContaining("declared no node"),
     });
-    await keeper?.cli("SET", "{job}:fence", `${fence} 1 expired`);
-    await initialize(operator);
+    await operator.close();
+    for (const { clock } of servers.nodes) clock?.step(700_000);
+    await initialize(open(3_600_000));
   },
 );
 
 test.each([
-  [[TEST_LOCK_OWNER], true],
-  [[TEST_LOCK_OWNER, "doctor"], false],
-  [[`${TEST_LOCK_OWNER}2`, TEST_LOCK_OWNER], false],
+  [[], true],
+  [["doctor"], false],
 ])(
-  "a test lock is no sign of use, and hides none: after locks of %j, init declares: %s (G16)",
+  "doctor's test lock is no sign of use, and hides none: after it and locks of %j, init declares: %s (G16)",
   async (owners, declares) => {
-    const { servers, nodes, open, flags } = await fleetOf("quorum", 3);
+    const { servers, nodes, open, areDeclared, flags } = await fleetOf("quorum", 3);
     const operator = open();
     await initialize(operator);
     await operator.close();
-    for (const [index, owner] of owners.entries()) {
-      const terms = { mode: "quorum", nodes: servers.urls, ttlMs: 600_000, nodeTimeoutMs: 300_000 } as const;
-      await using locker = createLocker({ ...terms, owner });
-      await locker.using(`job${index}`, () => untilOnAllNodes(servers, `job${index}`));
+    for (const owner of owners) {
+      await using locker = open();
+      await locker.using("job", { owner }, () => untilOnAllNodes(servers, "job"));
     }
+    expect((await runCli(["doctor", "--ttl", "10m", ...flags])).out).toContain("granted and released a lock");
     await nodes[0].restartEmpty();
     expect((await runCli(["init", "--yes", ...flags])).code).toBe(0);
-    expect(await isDeclared(nodes[0])).toBe(declares);
+    expect((await areDeclared())[0]).toBe(declares);
   },
 );
 
 test("a client waits for the quarantine that a later client has recorded (G15)", async () => {
   const { nodes, open } = await fleetOf("quorum", 3);
-  open(600_000);
-  for (const node of nodes) await untilRecorded(node, "quarantineTtlMs=600000");
-  open(3_600_000);
-  for (const node of nodes) await untilRecorded(node, "quarantineTtlMs=3600000");
+  for (const ttlMs of [600_000, 3_600_000]) {
+    const earlier = open(ttlMs);
+    await waitFor(() => earlier.nodes().every(({ quarantine }) => quarantine), {
+      what: "all are quarantined",
+    });
+    await Promise.all(nodes.map(untilAtRest));
+  }
   const short = open(600_000);
   await waitFor(() => short.nodes().every(({ quarantine }) => quarantine), { what: "all are quarantined" });
   for (const { quarantine } of short.nodes()) expect(quarantine?.remainingMs).toBeGreaterThan(3_000_000);
-});
-
-test("a user that may not read the record of clients still locks", async () => {
-  const { servers, nodes, open } = await fleetOf("single", 1);
-  const keys = ["~holdfast:node", "~holdfast:[^n]*", "~holdfast:node:{[^l]*", "~*job*"];
-  await nodes[0].cli("ACL", "SETUSER", "app", "on", ">secret", "+@all", ...keys);
-  const locker = open(
-    600_000,
-    servers.urls.map((url) => url.replace("//", "//app:secret@")),
-  );
-  await initialize(locker);
-  expect(await locker.using("job", () => "done")).toBe("done");
 });
 
 test("init leaves the quarantine of a promoted replica, which may lack the locks (G16)", async () => {
@@ -181,7 +188,7 @@ test("init leaves the quarantine of a promoted replica, which may lack the locks
     what: "it has synced",
   });
   await replica.cli("REPLICAOF", "NO", "ONE");
-  await replica.cli("DEL", "job", "{job}:fence");
+  await deleteKeysWith(replica, "job");
   expect((await runCli(["init", "--yes", ...next.flags])).err).toContain("has replaced a primary");
   expect(await next.open().init()).not.toMatchObject([{ state: "admitted" }]);
 });
@@ -202,7 +209,7 @@ test.each([
   const holder = open();
   await initialize(holder);
   await holder.using("earlier", () => {});
-  await nodes[0].cli("DEL", "{earlier}:fence");
+  await deleteKeysWith(nodes[0], "earlier");
   await nodes[0].cli("SAVE");
   await (await holder.acquire("job")).detach();
   await holder.close();

@@ -3,7 +3,6 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { expect, test, vi } from "vitest";
 
-import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import {
   ConfigError,
@@ -14,15 +13,16 @@ import {
 } from "../../src/index.ts";
 import { nodeRedis } from "../../src/integrations/clients/node-redis.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
-import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { initialize } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { untilWaitedFor } from "../harness/modes.ts";
+import { releaseToWaiter } from "../harness/notices.ts";
+import { ownKeyNames, prefixAndKeyOf } from "../harness/own-keys.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
-const PREFIX = "holdfast:";
 
 type Node = QuorumOptions["nodes"][number];
 
@@ -34,51 +34,42 @@ async function server(): Promise<ServerNode> {
   return node;
 }
 
-/** Without the lists of nodes, which a locker writes beside its calls. */
-async function namesOn(node: ServerNode): Promise<string[]> {
-  return ((await node.cli("KEYS", "*")) as string[]).filter((name) => name !== LISTS_KEY).sort();
-}
-
 function lockerOn(node: Node, more: Partial<SingleOptions> = {}): Locker {
   const locker = createLocker({ mode: "single", nodes: [node], ...PATIENT, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
   return locker;
 }
 
-function clientOf(port: number): Redis {
-  const client = new Redis({ port, host: "127.0.0.1", keyPrefix: PREFIX });
+function clientOf(port: number, keyPrefix: string): Redis {
+  const client = new Redis({ port, host: "127.0.0.1", keyPrefix });
   cleanUp(() => client.disconnect());
   return client;
 }
 
-test.each<[string, (port: number) => Node]>([
-  ["ioredis options", (port) => ({ host: "127.0.0.1", port, keyPrefix: PREFIX })],
+test.each<[string, (port: number, keyPrefix: string) => Node]>([
+  ["ioredis options", (port, keyPrefix) => ({ host: "127.0.0.1", port, keyPrefix })],
   ["an ioredis client", clientOf],
-  ["a URL", (port) => `redis://127.0.0.1:${port}?keyPrefix=${PREFIX}`],
+  ["a URL", (port, keyPrefix) => `redis://127.0.0.1:${port}?keyPrefix=${encodeURIComponent(keyPrefix)}`],
   [
     "an adapter",
-    (port) => ({ ...nodeRedis(createClient({ url: `redis://127.0.0.1:${port}` })), keyPrefix: PREFIX }),
+    (port, keyPrefix) => ({ ...nodeRedis(createClient({ url: `redis://127.0.0.1:${port}` })), keyPrefix }),
   ],
 ])("a keyPrefix from %s applies to locks and to the check for reserved names", async (_, nodeOf) => {
   const node = await server();
-  const locker = lockerOn(nodeOf(node.port));
-  for (const key of ["node", "waiting", "key:{x}", "x:fence"]) {
-    const error = await failure(locker.acquire(key));
+  for (const name of await ownKeyNames()) {
+    const [prefix, key] = prefixAndKeyOf(name);
+    const prefixed = lockerOn(nodeOf(node.port, prefix));
+    const error = await failure(prefixed.acquire(key));
     expect(error).toBeInstanceOf(ConfigError);
-    expect(error.message).toContain(`got "${key}", which is "holdfast:${key}" on the nodes`);
-    expect(() => locker.lock(key)).toThrow(ConfigError);
+    expect(error.message).toContain(`got "${key}", which is "${name}" on the nodes`);
+    expect(() => prefixed.lock(key)).toThrow(ConfigError);
   }
-  const lease = await locker.acquire(["orders", "{orders}"]);
-  expect(await node.cli("GET", "holdfast:orders")).toBe(lease.holder);
-  expect(await namesOn(node)).toEqual([
-    "holdfast:node",
-    "holdfast:node:{records}",
-    "holdfast:orders",
-    "holdfast:{orders}",
-    "holdfast:{orders}:fence",
-    "{holdfast:orders}:fence",
+  // Only a client without the prefix has declared the server new.
+  const lease = await lockerOn(nodeOf(node.port, "holdfast:")).acquire(["orders", "{orders}"]);
+  expect(await node.cli("MGET", "holdfast:orders", "holdfast:{orders}")).toEqual([
+    lease.holder,
+    lease.holder,
   ]);
-  expect(await node.cli("TYPE", "holdfast:node")).toBe("string");
   await lease.extend();
   expect(await lease.release()).toMatchObject({ outcome: "released" });
 });
@@ -104,31 +95,34 @@ test("URL query options can't re-enable ioredis's offline queue or resending of 
   expect([await inDatabase2("now"), await inDatabase2("late")]).toEqual([1, 0]);
 });
 
-test("x and {x} get separate fence and queue keys, and other key names are unchanged", async () => {
+test("x, {x} and other keys with that hash tag have separate queues", async () => {
   const node = await server();
   const [holder, waiter] = [lockerOn(node.url), lockerOn(node.url)];
   const keys = ["x", "{x}", "{x}:a", "b{x}"];
-  const leases = await Promise.all(keys.map((key) => holder.acquire(key, { autoExtend: true })));
-  const waiting = keys.map((key) => waiter.acquire(key, { waitMs: 60_000 }));
-  const lines = async () => (await namesOn(node)).filter((name) => name.endsWith(":line")).length;
-  await waitFor(async () => (await lines()) === keys.length, { what: "each has its line" });
-  const plain = ["b{x}", "b{x}:fence", "b{x}:line", "x", "{x}:fence", "{x}:line"];
-  const braced = ["{x}", "holdfast:key:{x}:fence", "holdfast:key:{x}:line"];
-  const tagged = ["{x}:a", "{x}:a:fence", "{x}:a:line"];
-  const ours = ["holdfast:node", "holdfast:node:{records}", "holdfast:waiting"];
-  expect(await namesOn(node)).toEqual([...plain, ...braced, ...tagged, ...ours].sort());
-  await Promise.all(leases.map((lease) => lease.release()));
-  for (const lease of await Promise.all(waiting)) await lease.release();
+  const leases = await Promise.all(keys.map((key) => holder.acquire(key)));
+  for (const lease of leases) {
+    const waiting = waiter.acquire(lease.key, { waitMs: Infinity });
+    await untilWaitedFor(lease);
+    const others = leases.filter((other) => other !== lease && other.isHeld());
+    await Promise.all(others.map((other) => other.extend()));
+    expect(others.filter(({ waiters }) => waiters > 0)).toEqual([]);
+    await (await releaseToWaiter(lease, waiter, waiting)).release();
+  }
 });
 
 test("holdfast/redlock rejects keys that its client's prefix turns into reserved names", async () => {
   const node = await server();
-  const redlock = new Redlock([clientOf(node.port)]);
-  cleanUp(() => redlock.quit());
-  expect(await failure(redlock.acquire(["node"], 1_000))).toBeInstanceOf(ConfigError);
-  expect(await failure(redlock.using(["waiting"], 1_000, () => Promise.resolve()))).toBeInstanceOf(
-    ConfigError,
-  );
+  const redlockWith = (keyPrefix: string) => {
+    const made = new Redlock([clientOf(node.port, keyPrefix)]);
+    cleanUp(() => made.quit());
+    return made;
+  };
+  for (const [prefix, key] of (await ownKeyNames()).map(prefixAndKeyOf)) {
+    const prefixed = redlockWith(prefix);
+    expect(await failure(prefixed.acquire([key], 1_000))).toBeInstanceOf(ConfigError);
+    expect(await failure(prefixed.using([key], 1_000, () => Promise.resolve()))).toBeInstanceOf(ConfigError);
+  }
+  const redlock = redlockWith("holdfast:");
   const lock = await redlock.acquire(["orders"], 1_000);
   expect(await node.cli("GET", "holdfast:orders")).toBe(lock.value);
   await lock.release();

@@ -3,15 +3,15 @@ import { connect, createServer, type Socket } from "node:net";
 
 import { expect, test } from "vitest";
 
-import { ConfigError, createLocker, Locker, type QuorumOptions } from "../../src/index.ts";
+import { ConfigError, createLocker, type QuorumOptions } from "../../src/index.ts";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { proxied } from "../../lab/chaos/network/proxy.ts";
-import { machine } from "../../src/locker/environment.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { movingName } from "../harness/moving-name.ts";
 import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
+import { collectWarnings } from "../harness/warnings.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -204,8 +204,7 @@ test.each([
 test("a process that is busy during every reading doesn't call its server too far", async () => {
   const [proxy] = await proxied(await servers(1));
   cleanUp(() => proxy?.close());
-  const warnings: string[] = [];
-  const warn = (code: string) => void warnings.push(code);
+  const warnings = collectWarnings(cleanUp);
   // The proxy runs in this process, so each reading takes several turns of the event loop. One is more than the window allows.
   let turn: NodeJS.Immediate;
   const work = () => {
@@ -224,8 +223,8 @@ test("a process that is busy during every reading doesn't call its server too fa
   const observer = ({ type }: { type: string }) => {
     if (type === "node-clock") readings++;
   };
-  await using locker = new Locker({ ...options, observer }, { ...machine, warn });
+  await using locker = createLocker({ ...options, observer });
   await waitFor(() => readings >= 5, { what: "the first readings are done" });
   expect(locker.nodes()[0]?.detail).not.toContain("too far");
-  expect(warnings).not.toContain("HOLDFAST_TOO_FAR");
+  expect(warnings.map(({ code }) => code)).not.toContain("HOLDFAST_TOO_FAR");
 });

@@ -1,4 +1,6 @@
 /** Metrics and spans of real locks on real nodes, by the real packages. */
+import { readFileSync } from "node:fs";
+
 import { context, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import {
@@ -14,7 +16,6 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker, type Observer } from "../../src/index.ts";
-import { METRICS } from "../../src/observe/metrics.ts";
 import { openTelemetryObserver } from "../../src/observe/opentelemetry.ts";
 import { prometheusObserver } from "../../src/observe/prometheus.ts";
 import { failure } from "../harness/failure.ts";
@@ -59,7 +60,10 @@ test("the Prometheus observer exports every metric, with values that match the e
   const register = new Registry();
   await everything(prometheusObserver({ register }));
   const text = await register.metrics();
-  for (const name of Object.keys(METRICS)) expect(text).toContain(`# TYPE holdfast_${name} `);
+  const documented = readFileSync("docs/observability.md", "utf8").match(
+    /(?<=^- .*`)holdfast_(?!fleet_)\w+/gm,
+  );
+  expect(new Set(text.match(/(?<=^# TYPE )\w+/gm))).toEqual(new Set(documented));
   const value = (line: string): number | undefined => {
     const found = text.split("\n").find((each) => each.startsWith(`holdfast_${line} `));
     return found === undefined ? undefined : Number(found.slice(found.lastIndexOf(" ")));

@@ -1,11 +1,11 @@
 /** O1: a finished job whose process has ended stays done through a failover. */
 import { expect, test } from "vitest";
 
-import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { follow, startPassiveSentinel } from "../harness/replicas.ts";
+import { untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 
@@ -19,10 +19,8 @@ test("behind Sentinel, the new primary has a daily job's lock, and its usual qua
   await first.init({ force: true });
   expect((await first.oncePer("day", "report", () => {})).ran).toBe(true);
   await first.close();
-  const record = await primary.cli("GET", "{report}:fence");
-  await waitFor(async () => (await replica.cli("GET", "{report}:fence")) === record, {
-    what: "it is copied",
-  });
+  await primary.cli("SET", "last write", "");
+  await untilOnAllNodes({ nodes: [replica] }, "last write");
 
   await sentinel.failOver();
   await using second = createLocker(options);

@@ -1,11 +1,11 @@
 /** Real servers are killed, flushed and failed over while a locker is quiet (G13, G14). The tests wait for that state side by side. */
-import { describe, type TestContext, test, vi } from "vitest";
+import slotOf from "cluster-key-slot";
+import { describe, type TestContext, test } from "vitest";
 
-import { Activity } from "../../src/fleet/schedule/activity.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
-import { slotOf } from "../../src/cluster/slots.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { type ServerNode, startCluster, waitFor } from "../harness/index.ts";
+import { QUIET_S, untilIdleFor } from "../harness/server-facts.ts";
 
 /** No request times out, no lease expires and no quarantine ends on a busy machine. */
 const PATIENT = { nodeTimeoutMs: 20_000, connectTimeoutMs: 20_000, ttlMs: 600_000 };
@@ -16,18 +16,27 @@ function lockerFor({ onTestFinished }: TestContext, options: object): Locker {
   return locker;
 }
 
+/** Under the guard, a cluster's locker goes on reading unused slots. That it is quiet shows in its polls of the topology. */
+async function untilTopologyIsLeftAlone([node]: readonly ServerNode[]): Promise<void> {
+  let [last, since] = ["", 0];
+  const isLeftAlone = async () => {
+    const polls = String(String(await node?.cli("INFO", "commandstats")).match(/^cmdstat_cluster.*/gm));
+    if (polls !== last) [last, since] = [polls, performance.now()];
+    return performance.now() - since > QUIET_S * 1_000;
+  };
+  await waitFor(isLeftAlone, { what: "the locker has stopped polling", pollMs: 250, timeoutMs: 120_000 });
+}
+
 /** A locker that has had a lock, and is quiet now. `states` lists its `node` events since then. */
-async function quietLocker(context: TestContext, options: object) {
+async function quietLocker(context: TestContext, nodes: readonly ServerNode[], options: object) {
   const states: string[] = [];
   const observer = (event: { type: string; state: string }) =>
     event.type === "node" && states.push(event.state);
-  const spy = vi.spyOn(Activity.prototype, "stayAwakeWhile");
   const locker = lockerFor(context, { ...options, observer });
-  const [activity] = spy.mock.contexts as Activity[];
-  spy.mockRestore();
   await locker.init();
   await locker.using("k", () => {});
-  await waitFor(() => (activity?.phase === "quiet") === true, { what: "the locker is quiet", pollMs: 100 });
+  const isCluster = "mode" in options && options.mode === "cluster";
+  await (isCluster ? untilTopologyIsLeftAlone(nodes) : untilIdleFor(QUIET_S, nodes));
   states.length = 0;
   return { locker, states };
 }
@@ -42,7 +51,7 @@ async function oneServer({ onTestFinished }: TestContext) {
 describe.concurrent("a quiet locker", () => {
   test("reports a killed server without a call, and quarantines it when it returns empty", async (context) => {
     const { node, options } = await oneServer(context);
-    const { locker, states } = await quietLocker(context, options);
+    const { locker, states } = await quietLocker(context, [node], options);
     await node.kill();
     await waitFor(() => states.length > 0, { what: "a dial has failed" });
     await node.restartEmpty();
@@ -53,7 +62,7 @@ describe.concurrent("a quiet locker", () => {
 
   test("does not take a lock that a flush has deleted", async (context) => {
     const { node, options } = await oneServer(context);
-    const { locker } = await quietLocker(context, options);
+    const { locker } = await quietLocker(context, [node], options);
     await lockerFor(context, options).acquire("k");
     await node.cli("FLUSHALL");
     context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
@@ -61,7 +70,7 @@ describe.concurrent("a quiet locker", () => {
 
   test("gives back a lock from a server that may evict by now, under trust", async (context) => {
     const { node, options } = await oneServer(context);
-    const { locker } = await quietLocker(context, { ...options, restartGuard: "trust" });
+    const { locker } = await quietLocker(context, [node], { ...options, restartGuard: "trust" });
     await node.cli("CONFIG", "SET", "maxmemory", "100mb");
     await node.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
     context.expect((await locker.attempt("k", { waitMs: 1 })).outcome).toBe("unknown");
@@ -73,7 +82,11 @@ describe.concurrent("a quiet locker", () => {
     async (restartGuard, context) => {
       const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
       context.onTestFinished(() => cluster.stop());
-      const { locker } = await quietLocker(context, { mode: "cluster", nodes: cluster.urls, restartGuard });
+      const { locker } = await quietLocker(context, cluster.nodes, {
+        mode: "cluster",
+        nodes: cluster.urls,
+        restartGuard,
+      });
       const attempts = await Promise.all(["k", "in a new slot"].map((key) => locker.attempt(key)));
       context.expect(attempts.map(({ outcome }) => outcome)).toEqual(["acquired", "acquired"]);
     },
@@ -83,7 +96,7 @@ describe.concurrent("a quiet locker", () => {
     const cluster = await startRedisCluster({ masters: 2, replicas: 0 });
     context.onTestFinished(() => cluster.stop());
     // Under the guard, a slot that has moved is in quarantine.
-    const { locker } = await quietLocker(context, {
+    const { locker } = await quietLocker(context, cluster.nodes, {
       mode: "cluster",
       nodes: cluster.urls,
       restartGuard: "trust",

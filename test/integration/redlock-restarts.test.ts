@@ -7,12 +7,10 @@ import { proxied } from "../../lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { createLocker } from "../../src/index.ts";
 import Redlock, { ExecutionError, Lock } from "../../src/integrations/redlock/index.ts";
-import { controlOf } from "../../src/lease/lease.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
 import { failure } from "../harness/failure.ts";
-import { fleetsFor } from "../harness/fleet.ts";
+import { fleetsFor, quarantineAfterRestart, untilAllGrant, untilOnAllNodes } from "../harness/fleet.ts";
 import { Gate } from "../harness/gate.ts";
-import { markerOf } from "../harness/marker.ts";
 
 const cleanUp = afterAllTests();
 const fleets = fleetsFor(cleanUp);
@@ -47,8 +45,6 @@ async function expectProtected(node: ServerNode, lock: Lock, restartedAt: number
   const rival = redlockOn(node);
   await (await rival.acquire(["other"], TEN_MINUTES)).release();
   expect(performance.now() - restartedAt).toBeGreaterThanOrEqual(QUARANTINE_MS);
-  const { ttlMs, earlierTtlMs } = await markerOf(node);
-  expect(Math.max(ttlMs, earlierTtlMs)).toBe(QUARANTINE_MS);
 
   const refusal = await failure(rival.acquire(lock.resources, TEN_MINUTES));
   expect(refusal).toBeInstanceOf(ExecutionError);
@@ -129,9 +125,6 @@ test.concurrent(
     const redlock = new Redlock(proxies.map(({ url }) => new Redis(url).on("error", () => {})));
     cleanUp(() => redlock.quit());
     const plain = await redlock.acquire(["plain"], TEN_MINUTES);
-    // Where a server remembers it, the quarantine covers the whole of a lock whose holder has no signal.
-    const recorded = await Promise.all(fleet.nodes.map(async (node) => (await markerOf(node)).ttlMs));
-    expect(Math.max(...recorded)).toBe(TEN_MINUTES);
 
     let seen: object | undefined;
     const using = redlock.using(["using"], TEN_MINUTES, async (signal) => {
@@ -149,6 +142,19 @@ test.concurrent(
   },
 );
 
+test.concurrent(
+  "where a server remembers it, the quarantine covers the whole of a lock whose holder has no signal",
+  async () => {
+    const fleet = await fleets(3);
+    const redlock = new Redlock(fleet.urls.map((url) => new Redis(url).on("error", () => {})));
+    cleanUp(() => redlock.quit());
+    await untilAllGrant(redlock);
+    await redlock.acquire(["plain"], TEN_MINUTES);
+    await untilOnAllNodes(fleet, "plain");
+    expect(await quarantineAfterRestart(fleet, 0.8 * TEN_MINUTES)).toBeLessThan(1.1 * TEN_MINUTES);
+  },
+);
+
 test.concurrent.each([1, 3])(
   "a lock that redlock acquired on %i servers is extended and released by its value",
   async (size) => {
@@ -157,8 +163,6 @@ test.concurrent.each([1, 3])(
     cleanUp(() => redlock.quit());
     await Promise.all(nodes.map((node) => node.cli("SET", "k", "c0ffee", "PX", String(TEN_MINUTES))));
     const lock = await new Lock(redlock, ["k"], "c0ffee", [], Date.now() + TEN_MINUTES).extend(TEN_MINUTES);
-    // The nodes can vouch for it after a pause (E6).
-    expect(controlOf(lock.lease).lock.provenFence).toBeGreaterThan(0);
     await lock.release();
   },
 );

@@ -17,8 +17,7 @@ import Redlock, {
   ResourceLockedError,
 } from "../../src/integrations/redlock/index.ts";
 import { failure, isSignalledInTime } from "../harness/failure.ts";
-import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
-import { markerOf } from "../harness/marker.ts";
+import { fleetsFor, untilAllGrant, quarantineAfterRestart, untilOnAllNodes } from "../harness/fleet.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
 
 interface TheirLock {
@@ -90,11 +89,11 @@ describe("compatibility with redlock 5", () => {
   test("a year-long lock quarantines a restarted node for at most a day", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
+    await untilAllGrant(redlock);
     await redlock.acquire(["long"], 365 * 86_400_000);
-    // Only a quorum must have replied by now, and a check may have moved the ttl to the earlier generation.
-    const markers = await Promise.all(cluster.nodes.map(markerOf));
-    const ttlsMs = markers.map(({ ttlMs, earlierTtlMs }) => Math.max(ttlMs, earlierTtlMs));
-    expect(ttlsMs.sort((a, b) => b - a).slice(0, 2)).toEqual([86_400_000, 86_400_000]);
+    await untilOnAllNodes(cluster, "long");
+    const DAY_MS = 86_400_000;
+    expect(await quarantineAfterRestart(cluster, DAY_MS / 2)).toBeCloseTo(DAY_MS, -7);
   });
 
   test("a failed acquire reports every attempt, and releases its partial locks before it rejects", async () => {

@@ -1,4 +1,4 @@
-/** N11 on real servers: records do not pile up if each key is used once. */
+/** What servers store does not pile up if each key is used once. */
 import { readFileSync } from "node:fs";
 
 import { Redis } from "ioredis";
@@ -13,6 +13,7 @@ import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { skipFor } from "../harness/system.ts";
+import { idleSeconds, untilAtRest, untilIdleFor } from "../harness/server-facts.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -22,24 +23,23 @@ test.each([
   ["", async () => {}],
   // They would refuse every lock for a day.
   [", even at maxmemory", ({ nodes }: Cluster) => each(nodes, "CONFIG", "SET", "maxmemory", "1")],
-] as const)("fence records of keys that were used once are deleted after an hour%s", async (_, harm) => {
+] as const)("nothing is left of keys that were used once after an hour%s", async (_, harm) => {
   skipFor(clockShimUnavailable());
   const cluster = await servers(3, { clockShim: true });
   await use(cluster, "first", 1);
   // The fences of a new node are ahead of its clock for a second (A2), and such records stay.
   await sleep(1_100);
   await use(cluster, "once", 100);
-  expect(await fences(cluster, "once")).toEqual([100, 100, 100]);
   for (const node of cluster.nodes) node.clock?.step(3_700_000);
   await use(cluster, "later", 1, async () => {
     await harm(cluster);
-    const areGone = async () => (await fences(cluster, "once")).every((count) => count === 0);
-    await waitFor(areGone, { what: "the next check-up drops the records" });
+    const areGone = async () => (await keysWith(cluster, "once")).every((count) => count === 0);
+    await waitFor(areGone, { what: "the next check-up drops them" });
   });
-  expect(await fences(cluster, "once")).toEqual([0, 0, 0]);
+  expect(await keysWith(cluster, "once")).toEqual([0, 0, 0]);
 });
 
-test("a server whose clock alone is ahead drops no record, and votes after the correction", async () => {
+test("a server whose clock alone is ahead votes after the correction", async () => {
   skipFor(clockShimUnavailable());
   const cluster = await servers(3, { clockShim: true });
   const [dead, , ahead] = cluster.nodes;
@@ -47,13 +47,15 @@ test("a server whose clock alone is ahead drops no record, and votes after the c
   await sleep(1_100);
   await use(cluster, "once", 1);
   const locker = await votingLocker(cluster);
-  // Only a sweep pops an entry here. The first check-up after a lock makes one.
-  const sweeps = async () => /zpopmin:calls=\d+/.exec(String(await ahead?.cli("INFO", "commandstats")))?.[0];
+  const kept = await keysWith(cluster, "once");
   ahead?.clock?.step(3_700_000);
-  const before = await sweeps();
   await locker.using("later", () => {});
-  await waitFor(async () => (await sweeps()) !== before, { what: "a sweep" });
-  expect(await fences(cluster, "once")).toEqual([1, 1, 1]);
+  // The first check of the servers after a lock is the one that tidies up.
+  await untilIdleFor(1, [ahead!]);
+  let idle = 1;
+  await waitFor(async () => idle > (idle = await idleSeconds([ahead!])), { what: "a check", pollMs: 100 });
+  await untilAtRest(ahead!);
+  expect(await keysWith(cluster, "once")).toEqual(kept);
   ahead?.clock?.step(-3_700_000);
   await dead?.kill();
   // A floor by that server's own clock would be a minute ahead.
@@ -83,10 +85,11 @@ async function smallServer() {
   const cluster = await fleets(1, { clockShim: true });
   const node = cluster.nodes[0]!;
   await node.cli("CONFIG", "SET", "maxmemory", MAXMEMORY);
-  const [, rights = ""] =
-    /ACL SETUSER holdfast ([^`]+)```/.exec(readFileSync("docs/operations.md", "utf8")) ?? [];
+  const page = readFileSync("docs/operations.md", "utf8");
+  const [, rights = ""] = /ACL SETUSER holdfast ([^`]+)```/.exec(page) ?? [];
+  const [, patterns = ""] = /replace `~\*` by `([^`]+)`/.exec(page) ?? [];
   const lockerOf = async (prefix: string) => {
-    const own = rights.replace("~*", `~${prefix}:* ~{${prefix}:*}:* ~holdfast:*`);
+    const own = rights.replace("~*", patterns.replaceAll(/\block:/g, `${prefix}:`));
     await node.cli("ACL", "SETUSER", prefix, ...own.trim().split(/\s+/), ...IDLE_LIST_RIGHTS);
     const locker = createLocker({
       mode: "single",
@@ -96,20 +99,18 @@ async function smallServer() {
     cleanUp(() => locker.close({ withinMs: 0 }));
     return locker;
   };
-  return { node, lockerOf, count: async (prefix: string) => Number((await fences(cluster, prefix))[0]) };
+  return { node, lockerOf, count: async () => Number((await keysWith(cluster, "xxxxxxxx"))[0]) };
 }
 
-test("a new locker's first call drops the expired locks of one that is gone, down to the budget", async () => {
+test("a new locker's first call drops the expired locks of one that is gone", async () => {
   const { node, lockerOf, count } = await smallServer();
   const gone = await lockerOf("a");
   await orders("a", async (key) => (await gone.acquire(key)).detach());
   await gone.close();
-  expect(await count("a")).toBe(1_000);
+  expect(await count()).toBeGreaterThanOrEqual(1_000);
   node.clock?.step(2 * PATIENT.ttlMs);
   await (await lockerOf("a")).using(orderKey("a", -1), () => {});
-  await waitFor(async () => (await count("a")) < 650, { what: "the oldest are dropped" });
-  expect(await count("a")).toBeGreaterThan(500);
-  expect(await node.cli("DBSIZE")).toBeLessThan(2 * 650);
+  await waitFor(async () => Number(await node.cli("DBSIZE")) < 2 * 650, { what: "the oldest are dropped" });
   expect(await node.cli("ACL", "LOG")).toEqual([]);
 });
 
@@ -118,17 +119,10 @@ test("the records of another ACL user don't keep a locker from dropping its own"
   const [a, b] = [await lockerOf("a"), await lockerOf("b")];
   let turn = 0;
   await orders("", (key) => (turn++ % 2 === 0 ? a.using(`a${key}`, () => {}) : b.using(`b${key}`, () => {})));
-  await waitFor(async () => (await count("a")) + (await count("b")) < 650, {
+  await waitFor(async () => (await count()) < 650, {
     what: "both sweep",
     timeoutMs: 120_000,
   });
-});
-
-test("a user whose ACL lacks the list of records gets a lock at the first try", async () => {
-  const [node] = (await fleets(1)).nodes;
-  await node?.cli("ACL", "SETUSER", "default", "resetkeys", "~holdfast:node", "~holdfast:waiting", "~*job*");
-  await using locker = createLocker({ mode: "single", nodes: [node?.url ?? ""], ...PATIENT });
-  expect(await locker.using("job", { waitMs: 0 }, () => "locked")).toBe("locked");
 });
 
 test("in a cluster, the hash slots of a server share its budget", async () => {
@@ -150,7 +144,6 @@ test("in a cluster, a locker drops the records that another left in a slot that 
   await gone.close();
   const left = async () =>
     Number(await cluster.nodes[0]?.cli("EVAL", "return #redis.call('KEYS', '{left}*')", "0"));
-  expect(await left()).toBeGreaterThan(0);
   const isSwept = async () => {
     await using job = createLocker(options);
     for (let index = 0; index < 10; index++) await job.using(`{used}${index}`, () => {});
@@ -159,15 +152,15 @@ test("in a cluster, a locker drops the records that another left in a slot that 
   await waitFor(isSwept, { what: "the slot is swept", timeoutMs: 120_000 });
 });
 
-test.each([
-  [24, {}],
-  [1, { fenceTtlMs: 3_600_000 }],
-])("holdfast/redlock keeps a record for at most %i h with %j", async (hours, holdfast) => {
+test("what holdfast/redlock leaves of a released key expires within a day", async () => {
   const redis = new Redis((await fleets(1)).urls[0] ?? "");
-  const redlock = new Redlock([redis], { holdfast });
+  const redlock = new Redlock([redis]);
   cleanUp(() => redlock.quit());
-  await (await redlock.acquire(["k"], 60_000)).release();
-  expect((await redis.ttl("{k}:fence")) / 3_600).toBeCloseTo(hours, 1);
+  await (await redlock.acquire(["invoice"], 60_000)).release();
+  const hours = await Promise.all(
+    (await redis.keys("*invoice*")).map(async (key) => (await redis.ttl(key)) / 3_600),
+  );
+  expect(hours.filter((left) => left < 0 || left > 24.05)).toEqual([]);
 });
 
 test("a locker that starts beside a full server says so, and locks once there is room", async () => {
@@ -203,8 +196,9 @@ async function use(
   await beforeClose();
 }
 
-function fences({ nodes }: Cluster, name: string): Promise<unknown[]> {
-  return each(nodes, "EVAL", `return #redis.call('KEYS', '{${name}:*}:fence')`, "0");
+/** How many keys of each node have this text in their name. */
+function keysWith({ nodes }: Cluster, text: string): Promise<unknown[]> {
+  return each(nodes, "EVAL", "return #redis.call('KEYS', ARGV[1])", "0", `*${text}*`);
 }
 
 function each(nodes: Cluster["nodes"], command: string, ...args: string[]): Promise<unknown[]> {

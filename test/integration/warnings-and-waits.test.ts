@@ -2,15 +2,15 @@
 import { setImmediate } from "node:timers/promises";
 
 import { Redis } from "ioredis";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import { machine } from "../../src/locker/environment.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { runCli, startCli } from "../harness/cli.ts";
+import { collectWarnings } from "../harness/warnings.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -52,16 +52,16 @@ test("a warning of the command line names a variable that ends it, and --quiet p
 });
 
 test("a warning of holdfast/redlock names the setting that Redlock reads", async () => {
-  const warn = vi.spyOn(machine, "warn").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+  const warnings = collectWarnings(cleanUp);
   const warningsWith = async (settings: ConstructorParameters<typeof Redlock>[1]) => {
     const redlock = new Redlock([new Redis((await servers(1)).urls.join())], settings);
     await redlock.using(["k"], 5_000, () => setImmediate());
     await redlock.quit();
-    return warn.mock.calls.splice(0).map(([, message]) => message);
+    return warnings.splice(0).map(({ message }) => message);
   };
-  expect((await warningsWith({}))[0]).toContain('skip the wait with holdfast: { restartGuard: "trust" }');
+  // First, since a process gives each warning once.
   expect(await warningsWith({ holdfast: { restartGuard: "trust" } })).toEqual([]);
+  expect((await warningsWith({}))[0]).toContain('skip the wait with holdfast: { restartGuard: "trust" }');
 });
 
 test("commands that wait at a replica or for a key without a ttl say so, also with --quiet, and go on", async () => {
@@ -76,12 +76,14 @@ test("commands that wait at a replica or for a key without a ttl say so, also wi
   ];
   const forEver = start(primary.url, "lead", ...job("taken"));
   const all = [...atReplica, forEver];
-  const warn = vi.spyOn(machine, "warn").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+  const warnings = collectWarnings(cleanUp);
   await using locker = createLocker({ mode: "single", nodes: [replica.url] });
   const led = locker.lead("d", () => "led");
-  await waitFor(() => warn.mock.calls.length > 0, { what: "the library warns" });
-  expect(warn.mock.calls[0]).toEqual(["HOLDFAST_UNREACHABLE", expect.stringContaining("a replica")]);
+  await waitFor(() => warnings.length > 0, { what: "the library warns" });
+  expect(warnings[0]).toEqual({
+    code: "HOLDFAST_UNREACHABLE",
+    message: expect.stringContaining("a replica"),
+  });
   await waitFor(() => all.every(({ err }) => /cannot be locked.*\n/.test(err)), {
     what: "each names its obstacle",
   });

@@ -5,6 +5,7 @@ import { waitFor } from "../../../lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../../lab/chaos/servers/cluster.ts";
 import { deployGuide, type Deployment, type Machine } from "../../harness/guide.ts";
 import { besidesTimeouts, callThroughFaults, isAscending, notDoneOnce, overlapsIn } from "./calls.ts";
+import { createLocker } from "../../../src/index.ts";
 
 test.concurrent(
   "skip-if-held: cleanups never overlap, and a call reports what it did",
@@ -208,9 +209,15 @@ test.concurrent("synchronous-work: exports never overlap, and their fences grow"
   });
   // A lease outlives a restart only once the thread has adopted it (H2), and only that thread extends it.
   const untilExtended = async () => {
-    const record = () => site.servers.nodes[0]?.cli("GET", "{export}:fence");
-    const first = await record();
-    await waitFor(async () => (await record()) !== first, { what: "the thread has extended the lock" });
+    await using watcher = createLocker({ mode: "single", nodes: site.servers.urls, readOnly: true });
+    let last = Infinity;
+    const hasRisen = async () => {
+      const { state, remainingMs } = await watcher.inspect("export");
+      if (state !== "held") return false;
+      const before = last;
+      return (last = remainingMs) > before;
+    };
+    await waitFor(hasRisen, { what: "the thread has extended the lock" });
   };
   const exportMonths = (machine: Machine) => machine.run('exportMonths(["May", "June"])');
   const calls = await callThroughFaults(site, exportMonths, 2, untilExtended);
