@@ -16,7 +16,8 @@ const LAYERS = [
   ["options/", "cluster/"],
   ["acquire/"],
   ["locker/"],
-  ["index.ts", "integrations/"],
+  ["index.ts", "integrations/", "operator/"],
+  ["for-cli.ts"],
 ];
 const INTEGRATIONS = [["clients/", "plugins/", "redlock/", "testing/"]];
 const LAB_LAYERS = [

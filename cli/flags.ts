@@ -1,19 +1,8 @@
-/** Flags shared by the commands, and the format of durations. */
-import { loadConfig, type LockerOptions, type QuorumOptions } from "../src/index.ts";
-import { machine } from "../src/locker/environment.ts";
-import type { InitWatcher } from "../src/locker/init.ts";
-import { Locker } from "../src/locker/locker.ts";
-import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../src/options/default-guard.ts";
-import { asVariable, respelled, type Spelling } from "../src/options/respelled.ts";
+/** Flags shared by the commands, and their durations. */
 import { UNITS } from "../lab/usage.ts";
-import { leastFenceTtlMs } from "../src/options/safety-terms.ts";
-import { checkTtl, resolveOptions } from "../src/options/settings.ts";
-import { checkNames } from "../src/options/variable-names.ts";
-import { addressesIn } from "../src/redis/address/redis-url.ts";
-import { variable, type Variables } from "../src/support/variables.ts";
-import { shown } from "../src/support/text.ts";
+import { loadOptions, openLocker, shown, termsOf } from "../src/for-cli.ts";
+import type { Locker, LockerOptions, QuorumOptions } from "../src/index.ts";
 import { UsageError } from "./exit.ts";
-import { READER } from "./fleet/onlookers.ts";
 
 export { parsedFlags } from "../lab/usage.ts";
 
@@ -81,94 +70,45 @@ export function requireOneKey(positionals: readonly string[]): string {
 
 /** Flags override the environment, which overrides the config file. */
 export function lockerOptions(flags: NodeFlags): LockerOptions {
-  return withTtl(configuredBy(flags));
+  return configuredBy(flags, "locker").options;
+}
+
+/** For a command that reads the servers. */
+export function requireNodes(options: LockerOptions): LockerOptions {
+  if (options.mode === "memory")
+    throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
+  return options;
 }
 
 /** For a command that holds a lock: --ttl is its call's. As the locker's, it would set a quarantine that other clients don't share (K13). */
 export function splitTtl(flags: NodeFlags): Configured {
-  const { options: configured, ttlMs } = configuredBy(flags);
+  const { options: configured, ttlMs } = configuredBy(flags, "call");
   if (ttlMs === undefined) return { options: configured, ttlMs };
   const options = withLimitFor(ttlMs, configured);
-  checkTtl(resolveOptions(options), ttlMs);
+  termsOf(options).checkTtl(ttlMs);
   return { options, ttlMs };
 }
 
 /** Raises a configured `maxTtlMs` that the ttl exceeds, but not the quarantine, which would follow it. */
 export function withLimitFor(ttlMs: number, options: LockerOptions): LockerOptions {
-  const { maxTtlMs, quarantineTtlMs } = resolveOptions(options);
+  const { maxTtlMs, quarantineTtlMs } = termsOf(options);
   const raised = ttlMs > maxTtlMs && { maxTtlMs: ttlMs, quarantineTtlMs };
   return { ...options, ...raised };
 }
 
-/** The options, and the --ttl that is not applied to them yet. */
+/** The options, and --ttl. */
 interface Configured {
   readonly options: LockerOptions;
   readonly ttlMs: number | undefined;
 }
 
 /** Call it once: a config file may be a pipe. */
-function configuredBy(flags: NodeFlags): Configured {
-  checkNames(process.env); // First, since a mangled name would look like missing nodes.
-  const { nodes, ttl, config } = flags;
-  const mode = guessedMode(flags) ?? flags.mode;
-  const env: Record<string, string | undefined> = { ...process.env };
-  if (nodes !== undefined) {
-    env["HOLDFAST_NODES"] = nodes;
-    env["HOLDFAST_SHARDS"] = "";
-  }
-  if (mode !== undefined) env["HOLDFAST_MODE"] = mode;
+function configuredBy({ nodes, mode, ttl, config }: NodeFlags, ttlOf: "locker" | "call"): Configured {
   const ttlMs = ttl === undefined ? undefined : parseDuration("--ttl", ttl);
-  const names = ["HOLDFAST_NODES", "HOLDFAST_SHARDS", "HOLDFAST_CONFIG"];
-  if (config === undefined && names.every((name) => variable(name, env) === undefined))
+  const options = loadOptions({ nodes, mode, config, ttlMs, ttlOf });
+  if (options === undefined)
     throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
-  const sources = { file: config, env };
-  const loaded = ttlMs === undefined ? loadConfig(sources) : loadConfigForTtl(sources, ttlMs);
-  const options = withDefaultGuard(loaded, variable(DEFAULT_GUARD_VARIABLE));
-  // An application's `unref` would let the command exit before its work is done.
-  return { options: options.unref === true ? { ...options, unref: false } : options, ttlMs };
-}
-
-function loadConfigForTtl(
-  sources: { file: string | undefined; env: Variables },
-  ttlMs: number,
-): LockerOptions {
-  try {
-    return loadConfig(sources);
-  } catch {
-    // The other options may be valid only with this ttl.
-    return loadConfig({ ...sources, env: { ...sources.env, HOLDFAST_TTL_MS: String(ttlMs) } });
-  }
-}
-
-/** --ttl may ask for more than the configured limits allow, and raises them for this process. */
-function withTtl({ options: configured, ttlMs }: Configured): LockerOptions {
-  if (ttlMs === undefined) return configured;
-  const minimums = { maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: leastFenceTtlMs(ttlMs) };
-  const given: Partial<Record<string, unknown>> = { ...configured };
-  const raised = Object.entries(minimums).filter(([name, ms]) => Number(given[name]) < ms);
-  const options = { ...configured, ...Object.fromEntries(raised), ttlMs };
-  resolveOptions(options);
-  return options;
-}
-
-/** The mode that the number of nodes implies. Undefined if the user gave one. */
-function guessedMode({ nodes, mode, config }: NodeFlags): "quorum" | "single" | undefined {
-  const given = (name: string, flag?: string) => variable(name, { [name]: flag ?? process.env[name] });
-  const nodeList = given("HOLDFAST_NODES", nodes);
-  // The mode in a config file does not apply to the nodes of --nodes.
-  const isInFile = nodes === undefined && (config ?? given("HOLDFAST_CONFIG")) !== undefined;
-  if (nodeList === undefined || isInFile || given("HOLDFAST_MODE", mode) !== undefined) return undefined;
-  return addressesIn(nodeList).length > 1 ? "quorum" : "single";
-}
-
-/** A locker whose warnings name the options as a command line gives them. */
-export function openLocker(options: LockerOptions, more: InitWatcher = {}): Locker {
-  const spell: Spelling = (option, value) => (option === "waitMs" ? "--wait" : asVariable(option, value));
-  return new Locker(options, {
-    ...machine,
-    ...more,
-    warn: (code, text) => machine.warn(code, respelled(text, spell)),
-  });
+  return { options, ttlMs };
 }
 
 export async function withLocker<T>(
@@ -177,7 +117,7 @@ export async function withLocker<T>(
   more: Pick<QuorumOptions, "readOnly"> = {},
 ): Promise<T> {
   const options = { ...lockerOptions(flags), ...more };
-  await using locker = openLocker(more.readOnly ? { ...options, owner: READER } : options);
+  await using locker = openLocker(options, more.readOnly);
   return await work(locker, options);
 }
 
@@ -188,12 +128,4 @@ export function parseDuration(flag: string, text: string): number {
   if (number === undefined || unit === undefined)
     throw new UsageError(`${flag} must be a duration such as 500ms, 30s or 5m, got ${shown(text)}`);
   return Math.round(Number(number) * (UNITS[unit] ?? 1));
-}
-
-/** Formats a duration: 2.7 s rather than 2707 ms. */
-export function formatDuration(ms: number): string {
-  if (ms === Infinity) return "ever";
-  if (ms < 1_000) return `${Math.round(ms)} ms`;
-  if (ms < 60_000) return `${(ms / 1_000).toFixed(1)} s`;
-  return ms < 3_600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
 }

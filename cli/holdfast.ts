@@ -1,9 +1,9 @@
 /** Dispatches to the commands, one per file. They share command.ts, flags.ts and terminal.ts. */
 import { hideSecrets } from "../lab/hide-secrets.ts";
-import { handleBrokenPipes } from "./output/broken-pipe.ts";
+import { messageOf, printable, shown } from "../src/for-cli.ts";
 import type { Command } from "./command.ts";
-import { messageOf, printable, shown } from "../src/support/text.ts";
 import { EXIT, exitCodeFor, UsageError } from "./exit.ts";
+import { handleBrokenPipes } from "./output/broken-pipe.ts";
 import { terminal } from "./output/terminal.ts";
 
 interface Entry {
@@ -68,12 +68,12 @@ const COMMANDS: readonly Entry[] = [
   {
     name: "doctor",
     summary: "check the nodes, and whether a lock can be taken now",
-    load: async () => (await import("./commands/doctor/doctor.ts")).doctorCommand,
+    load: async () => (await import("./commands/doctor.ts")).doctorCommand,
   },
   {
     name: "ok-to-stop",
     summary: "say whether a server of a quorum may stop, or wait for that",
-    load: async () => (await import("./commands/ok-to-stop/ok-to-stop.ts")).okToStopCommand,
+    load: async () => (await import("./commands/ok-to-stop.ts")).okToStopCommand,
   },
   {
     name: "bench",

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { FleetNodeState, Inspection, Locker } from "../src/index.ts";
-import { quorumOf } from "../src/node/majority.ts";
 import { printable, printableKey } from "./output/layout.ts";
 
 interface Watch {
@@ -64,7 +63,7 @@ function lineOn(keys: readonly string[], obstacle: Obstacle | undefined): string
 
 function obstacleIn({ nodes, state, holder = "", remainingMs }: Inspection): Obstacle | undefined {
   const count = (wanted: FleetNodeState["state"]) => nodes.filter((node) => node.state === wanted).length;
-  const lacking = quorumOf(nodes.length) - count("admitted");
+  const lacking = Math.floor(nodes.length / 2) + 1 - count("admitted");
   if (lacking > 0) {
     const id = nodes.map((node) => node.state).join();
     return { id, text: describeNonVoters(nodes) ?? "", isQuarantine: count("quarantined") >= lacking };

@@ -1,6 +1,6 @@
 /** Reports what a command is waiting for, so that it does not seem to hang. */
+import { formatDuration } from "../src/for-cli.ts";
 import type { Inspection, Locker } from "../src/index.ts";
-import { formatDuration } from "./flags.ts";
 import { formatRemaining } from "./commands/inspect/inspect.ts";
 import { describeNonVoters, watchObstacles } from "./obstacles.ts";
 import { printable, printableKey } from "./output/layout.ts";

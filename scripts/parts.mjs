@@ -15,15 +15,18 @@ const SOURCES = fileURLToPath(new URL("..", import.meta.url));
  */
 const among = (paths) => (module) => paths.test(relative(SOURCES, module).replaceAll(sep, "/"));
 
-const isCli = among(/^(?:cli\/|lab\/(?:usage|folded|hide-secrets)\.ts)/);
+const isCli = among(/^(?:cli\/|src\/operator\/|lab\/(?:usage|folded|hide-secrets)\.ts)/);
 const isLab = among(/^lab\//);
 
 const isLibrary = among(new RegExp(`^src/${ENTRIES.index}\\.ts$`));
-/** The entries in these folders take no lock and must start fast: `holdfast --help`, the watchdog of `holdfast run`, the observers. */
-const startsFast = among(/^(?:cli|src\/observe)\//);
+/** What the entries use that take no lock and must start fast: `holdfast --help`, the watchdog of `holdfast run`, the observers. */
+const startsFast = among(
+  /^src\/(?:observe\/(?:prometheus|opentelemetry)|operator\/elapsed-clock|locker\/stop-requests|options\/suggestion|support\/(?:text|variables))\.ts$/,
+);
 
 /**
- * Whether the library shares this module with an entry that must start fast.
+ * Whether the library shares this module with an entry that must start fast. Their imports can't tell, since src/for-cli.ts leads to
+ * the whole library.
  *
  * @param {string} module
  * @param {ChunkingContext} graph
@@ -32,8 +35,7 @@ function isBasic(module, graph) {
   const importers = new Set([module]);
   for (const each of importers)
     for (const importer of graph.getModuleInfo(each)?.importers ?? []) importers.add(importer);
-  const entries = [...importers].filter((each) => graph.getModuleInfo(each)?.isEntry);
-  return entries.some(isLibrary) && entries.some(startsFast);
+  return [...importers].some(isLibrary) && [...importers].some(startsFast);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** `holdfast demo`: runs the demo on servers that it starts itself. */
 import { serversUnavailable } from "../../lab/chaos/servers/redis-binary.ts";
 import { demo, simulatedDemo } from "../../lab/demo/demo.ts";
-import { shown } from "../../src/support/text.ts";
+import { shown } from "../../src/for-cli.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { parsedFlags } from "../flags.ts";

@@ -1,12 +1,12 @@
 /** `holdfast hold`: holds a lock until Ctrl-C or the end of stdin. */
 import { fstatSync } from "node:fs";
 
-import type { Lease } from "../../src/index.ts";
 import { whenStopped } from "../../lab/usage.ts";
+import { messageOf, openLocker, printableJson, shown } from "../../src/for-cli.ts";
+import type { Lease } from "../../src/index.ts";
 import type { Command } from "../command.ts";
-import { messageOf, printableJson, shown } from "../../src/support/text.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { parseDuration, NODE_FLAGS, parsedFlags, openLocker, splitTtl } from "../flags.ts";
+import { NODE_FLAGS, parsedFlags, parseDuration, splitTtl } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import { type Remarks, remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";

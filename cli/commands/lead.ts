@@ -1,24 +1,24 @@
 /** `holdfast lead`: runs a command on one of several machines. If that one dies or is cut off, another takes over. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Locker, Term } from "../../src/index.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
+import { openLocker } from "../../src/for-cli.ts";
+import type { Locker, Term } from "../../src/index.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import {
-  splitAtCommand,
-  parseDuration,
   NODE_FLAGS,
   parsedFlags,
+  parseDuration,
   requireCommand,
-  openLocker,
+  splitAtCommand,
   splitTtl,
 } from "../flags.ts";
 import { planJob } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
+import { isQuit, Signals } from "../job/signals.ts";
 import { watchObstacles } from "../obstacles.ts";
 import { printableKey } from "../output/layout.ts";
-import { isQuit, Signals } from "../job/signals.ts";
 import { remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
 

@@ -1,25 +1,26 @@
 /** `holdfast list`: every lock on the fleet. */
-import type { LockerOptions } from "../../src/index.ts";
-import { type ListOptions, matchesFilter } from "../../src/listing/lock-filter.ts";
-import { slotIn } from "../../src/node/slot-names.ts";
-import { counted, printableJson, shown } from "../../src/support/text.ts";
+import {
+  counted,
+  type FleetView,
+  printableJson,
+  type Progress,
+  scanFleet,
+  shown,
+} from "../../src/for-cli.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { lockerOptions, NODE_FLAGS, parsedFlags } from "../flags.ts";
-import { withReader } from "../fleet/fleet-reader.ts";
-import { type FleetView, type Order, ORDERS, fleetToJson, sortLocks } from "../fleet/fleet-view.ts";
-import { printable, truncate, tableLines } from "../output/layout.ts";
+import { lockerOptions, NODE_FLAGS, parsedFlags, requireNodes } from "../flags.ts";
+import { fleetToJson, type Order, ORDERS, sortLocks } from "../fleet/fleet-view.ts";
+import { printable, tableLines, truncate } from "../output/layout.ts";
 import {
-  scanWarnings,
   groupBySemaphore,
   lockCells,
   lockColumns,
   lockRemarks,
   permitCells,
   permitRemarks,
+  scanWarnings,
 } from "../output/lock-rows.ts";
-import type { Progress } from "../fleet/watched-node.ts";
-import { describeFailover } from "../fleet/verdict.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const HELP = `usage: holdfast list [--prefix TEXT] [--owner NAME] [--sort age] [--json]
@@ -54,28 +55,25 @@ export const listCommand: Command = {
     if (positionals.length > 0)
       throw new UsageError(`unexpected ${shown(positionals[0])}; one key is for inspect`);
     const order = parseOrder(values.sort);
-    const view = filterLocks(await scanFleet(lockerOptions(values), out), values);
+    const options = requireNodes(lockerOptions(values));
+    const view = await withScanMeter(out, (progress) => scanFleet(options, values, progress));
     if (values.json) out.line(printableJson(fleetToJson({ ...view, locks: sortLocks(view.locks, order) })));
     else print(view, order, out);
     return view.isComplete ? EXIT.ok : EXIT.unreachable;
   },
 };
 
-/** Scans the fleet once, with progress on stderr if that is a terminal. */
-export function scanFleet(options: LockerOptions, out: Terminal): Promise<FleetView> {
-  return withReader(options, async (reader) => {
-    const meter = new ScanMeter(out);
-    try {
-      await reader.opened();
-      return await reader.view({ progress: (progress) => meter.show(progress) });
-    } finally {
-      meter.close();
-    }
-  });
-}
-
-export function filterLocks(view: FleetView, filter: ListOptions): FleetView {
-  return { ...view, locks: view.locks.filter((lock) => matchesFilter(lock, filter)) };
+/** Shows the progress of a scan on stderr, if that is a terminal. */
+export async function withScanMeter<T>(
+  out: Terminal,
+  scan: (show: (progress: Progress) => void) => Promise<T>,
+): Promise<T> {
+  const meter = new ScanMeter(out);
+  try {
+    return await scan((progress) => meter.show(progress));
+  } finally {
+    meter.close();
+  }
 }
 
 function parseOrder(text: string): Order {
@@ -100,7 +98,7 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   );
   const warnings = scanWarnings(view);
   for (const line of warnings) out.error(view.isComplete ? line : paint.bad(line));
-  for (const failover of view.nodes.flatMap((node) => describeFailover(node) ?? []))
+  for (const failover of view.failovers)
     out.error(`Locks that only the old primary had are not listed: ${printable(failover)}.`);
 }
 
@@ -110,7 +108,7 @@ export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out
   const { paint, columns: width } = out;
   const shown = groupBySemaphore(sortLocks(locks, order)).map((group) => {
     const [lock] = group;
-    const isLock = lock !== undefined && slotIn(lock.key) === undefined;
+    const isLock = lock !== undefined && lock.permit === undefined;
     return isLock
       ? { cells: lockCells(lock), remarks: lockRemarks(lock) }
       : { cells: permitCells(group), remarks: permitRemarks(group) };

@@ -1,20 +1,24 @@
 /** `holdfast release`: releases locks that other clients hold. */
+import {
+  counted,
+  type FleetView,
+  holderParts,
+  printableJson,
+  scanFleet,
+  type SeenLock,
+} from "../../src/for-cli.ts";
 import type { Locker, LockerOptions } from "../../src/index.ts";
-import { readersOwnedBy } from "../../src/listing/lock-filter.ts";
-import type { LockView } from "../../src/listing/lock-view.ts";
-import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
-import { counted, printableJson } from "../../src/support/text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { NODE_FLAGS, requireOneKey, parsedFlags, withLocker } from "../flags.ts";
-import { type FleetView, lockToJson, sortLocks } from "../fleet/fleet-view.ts";
-import { formatRemaining, whyUnknown } from "./inspect/inspect.ts";
-import { printableKey } from "../output/layout.ts";
-import { FILTER_FLAGS, lockTable, scanFleet, filterLocks } from "./list.ts";
-import { scanWarnings, describeOwner } from "../output/lock-rows.ts";
-import { describeHolders, forceRelease, NOT_A_STRING, type ShownLock } from "../fleet/force-release.ts";
+import { NODE_FLAGS, parsedFlags, requireNodes, requireOneKey, withLocker } from "../flags.ts";
+import { lockToJson, sortLocks } from "../fleet/fleet-view.ts";
+import { describeHolders, forceRelease, NOT_A_STRING } from "../fleet/force-release.ts";
 import { inspectWithLateNodes } from "../fleet/opening.ts";
+import { printableKey } from "../output/layout.ts";
+import { describeOwner, scanWarnings } from "../output/lock-rows.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { formatRemaining, whyUnknown } from "./inspect/inspect.ts";
+import { FILTER_FLAGS, lockTable, withScanMeter } from "./list.ts";
 
 const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]
        holdfast release --prefix TEXT --force ...
@@ -59,9 +63,11 @@ export const releaseCommand: Command = {
     if (!values.force && !isDryRun)
       throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
     const work = async (locker: Locker, options: LockerOptions) => {
-      const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, options, out };
+      const releaseOptions: ReleaseOptions = { ...values, isDryRun, options, out };
       if (key !== undefined) return releaseOne(key, locker, releaseOptions);
-      const view = filterLocks(await scanFleet(options, out), { prefix, owner });
+      const view = await withScanMeter(out, (progress) =>
+        scanFleet(requireNodes(options), { prefix, owner }, progress),
+      );
       return releaseMany(view, locker, releaseOptions);
     };
     return withLocker(values, work, isDryRun ? { readOnly: true } : {});
@@ -69,8 +75,6 @@ export const releaseCommand: Command = {
 };
 
 interface ReleaseOptions {
-  readonly prefix: string | undefined;
-  readonly owner: string | undefined;
   readonly isDryRun: boolean;
   readonly yes: boolean;
   readonly json: boolean;
@@ -105,7 +109,7 @@ async function releaseOne(
     print("free already", undefined);
     return EXIT.ok;
   }
-  if (holder === OTHER_TYPE) {
+  if (holderParts(holder).kind === "not-a-string") {
     print(NOT_A_STRING, holder);
     return EXIT.failed;
   }
@@ -128,7 +132,7 @@ async function releaseOne(
 async function releaseMany(
   view: FleetView,
   locker: Locker,
-  { owner, isDryRun, yes, json, out }: ReleaseOptions,
+  { isDryRun, yes, json, out }: ReleaseOptions,
 ): Promise<number> {
   if (!view.isComplete) {
     for (const line of scanWarnings(view)) out.error(line);
@@ -148,38 +152,30 @@ async function releaseMany(
     out.error("Cancelled: nothing was released.");
     return EXIT.failed;
   }
-  return releaseAll(locks, locker, { shownAtMs, owner, json, out });
+  return releaseAll(locks, locker, { shownAtMs, json, out });
 }
 
-/** With --owner, only that owner's readers of a shared lock are released. */
-function selectReaders(
-  { readers }: LockView,
-  owner: string | undefined,
-): Pick<ShownLock, "readers" | "staying"> {
-  const own = owner === undefined ? readers : readersOwnedBy({ readers }, owner);
-  // The pattern matched the placeholder value, which stands for all readers.
-  if (own.length === 0) return { readers };
-  return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
-}
-
-interface BatchOptions extends Pick<ReleaseOptions, "json" | "out" | "owner"> {
+interface BatchOptions extends Pick<ReleaseOptions, "json" | "out"> {
   /** When the locks were listed, on this process's clock. */
   readonly shownAtMs: number;
 }
 
 /** Releases one lock at a time, so that the output is accurate after an interruption. */
 async function releaseAll(
-  locks: readonly LockView[],
+  locks: readonly SeenLock[],
   locker: Locker,
-  { shownAtMs, owner, json, out }: BatchOptions,
+  { shownAtMs, json, out }: BatchOptions,
 ): Promise<number> {
   const results: { key: string; outcome: string; holder: string }[] = [];
   let failed = 0;
   for (const lock of locks) {
     const { key, holder } = lock;
+    // With --owner, only that owner's readers of a shared lock are released.
+    const staying = lock.otherReaders ?? [];
     const { outcome, isDone } = await forceRelease(locker, {
       ...lock,
-      ...selectReaders(lock, owner),
+      readers: lock.readers.filter((reader) => !staying.includes(reader)),
+      staying,
       endsAtMs: shownAtMs + lock.remainingMs,
     });
     if (!isDone) failed++;

@@ -1,20 +1,16 @@
 /** `holdfast run`: runs a command under a lock, and stops it before the lock expires. */
-import type { Lease, Locker, Period } from "../../src/index.ts";
-import { controlOf } from "../../src/lease/lease.ts";
-import { partsIn } from "../../src/locker/locker.ts";
-import { claimPeriod, periodMsOf } from "../../src/locker/periods/once-per.ts";
-import { shown } from "../../src/support/text.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
+import { acquireForJob, type JobLock, openLocker, shown } from "../../src/for-cli.ts";
+import type { Locker, Period } from "../../src/index.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import {
-  splitAtCommand,
-  parseDuration,
   isGiven,
   NODE_FLAGS,
   parsedFlags,
+  parseDuration,
   requireCommand,
-  openLocker,
+  splitAtCommand,
   splitTtl,
 } from "../flags.ts";
 import { planJob } from "../job/grace.ts";
@@ -109,7 +105,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const waitMs = parseDuration("--wait", values.wait);
   const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
-  const periodMs = periodMsIn(values["once-per"], values.key, flags);
+  const period = periodIn(values["once-per"], values.key, flags);
   const graceMs = values.grace === undefined ? undefined : parseDuration("--grace", values.grace);
   const given = splitTtl(values);
   const {
@@ -125,26 +121,24 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     const signals = new Signals((signal) => interrupted.abort(signal));
     try {
       const keys = values.key ?? [];
+      const { owner, shared } = values;
       const options = {
-        owner: values.owner,
+        owner,
+        shared,
         ttlMs: times.ttlMs,
-        autoExtend: true,
+        waitMs,
+        holdAtLeastMs,
+        period,
         signal: interrupted.signal,
       };
-      const acquiring: Promise<Lease | undefined> =
-        periodMs === undefined
-          ? locker.acquire(keys, { ...options, shared: values.shared, waitMs })
-          : claimPeriod(partsIn(locker), periodMs, keys[0] ?? "", options);
       const wait = { locker, keys, waitMs, out, isQuiet: values.quiet };
-      const lease = await reportingWait(acquiring, wait);
-      if (lease === undefined) {
+      const lock = await reportingWait(acquireForJob(locker, keys, options), wait);
+      if (lock === undefined) {
         remark(`${printableKey(keys[0] ?? "")} is running, or has run in this period`);
         return EXIT.held;
       }
       const terms = { ...times, maxMs, remark, complain, signals, interrupted: interrupted.signal };
-      return await runUnder(lease, holdAtLeastMs, complain, () =>
-        new Job(lease, terms).run(program, programArgs),
-      );
+      return await runUnder(lock, complain, () => new Job(lock.lease, terms).run(program, programArgs));
     } catch (error) {
       if (interrupted.signal.aborted) return codeOfSignal(interrupted.signal.reason as NodeJS.Signals);
       throw error;
@@ -158,14 +152,10 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
 
 /** Releases the lease. Its lock stays for a command that is done (O1), and any other may be repeated at once. */
 async function runUnder(
-  lease: Lease,
-  holdAtLeastMs: number,
+  { lease, shouldStay }: JobLock,
   complain: Remarks["complain"],
   runJob: () => Promise<JobEnd>,
 ): Promise<number> {
-  const { terms, clock } = controlOf(lease);
-  if (holdAtLeastMs > 0) terms.doneUntil = clock.now() + holdAtLeastMs;
-  const { doneUntil = -Infinity } = terms;
   let end: JobEnd | undefined;
   try {
     end = await runJob();
@@ -173,7 +163,7 @@ async function runUnder(
   } finally {
     const done = end?.isDone === true;
     const { outcome } = await lease.release({ done });
-    if (done && outcome !== "detached" && clock.now() < doneUntil) {
+    if (done && outcome !== "detached" && shouldStay()) {
       const keys = lease.keys.map(printableKey).join(", ");
       complain(
         `the command has run, but the servers have not confirmed that they keep the lock on ${keys}: it may run again`,
@@ -182,20 +172,25 @@ async function runUnder(
   }
 }
 
-function periodMsIn(
+const PERIOD_MS = { least: 1_000, most: 8_784 * 3_600_000 };
+
+function periodIn(
   text: string | undefined,
   keys: readonly string[],
   flags: readonly string[],
-): number | undefined {
+): Period | undefined {
   if (text === undefined) return undefined;
   const other = ["--wait", "--shared", "--hold-at-least"].find((flag) => isGiven(flag, flags));
   if (other !== undefined) throw new UsageError(`--once-per cannot be combined with ${other}`);
   if (keys.length > 1) throw new UsageError(`--once-per takes one --key, got ${keys.length}`);
+  if (text === "minute" || text === "hour" || text === "day") return text;
   try {
-    return periodMsOf(/^\d/.test(text) ? parseDuration("--once-per", text) : (text as Period));
+    const ms = parseDuration("--once-per", text);
+    if (ms >= PERIOD_MS.least && ms <= PERIOD_MS.most) return ms;
   } catch {
-    throw new UsageError(
-      `--once-per must be minute, hour, day or a duration from 1s to 8784h, got ${shown(text)}`,
-    );
+    // The message below names all forms.
   }
+  throw new UsageError(
+    `--once-per must be minute, hour, day or a duration from 1s to 8784h, got ${shown(text)}`,
+  );
 }

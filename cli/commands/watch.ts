@@ -1,22 +1,15 @@
 /** `holdfast watch`: inspects one key at an interval, and shows each change. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Inspection, Locker } from "../../src/index.ts";
-import { printableJson } from "../../src/support/text.ts";
 import { whenStopped } from "../../lab/usage.ts";
+import { formatDuration, printableJson } from "../../src/for-cli.ts";
+import type { Inspection, Locker } from "../../src/index.ts";
 import type { Command } from "../command.ts";
 import { EXIT } from "../exit.ts";
-import {
-  parseDuration,
-  NODE_FLAGS,
-  requireOneKey,
-  parsedFlags,
-  formatDuration,
-  withLocker,
-} from "../flags.ts";
-import { renderInspection, formatRemaining, inspectionToJson, whyUnknown } from "./inspect/inspect.ts";
+import { NODE_FLAGS, parsedFlags, parseDuration, requireOneKey, withLocker } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import type { Screen, Terminal } from "../output/terminal.ts";
+import { formatRemaining, inspectionToJson, renderInspection, whyUnknown } from "./inspect/inspect.ts";
 
 const HELP = `usage: holdfast watch KEY [--every 1s] [--json] [--nodes ...]
 

@@ -1,83 +1,22 @@
-/** A snapshot of a fleet for `list`, `top` and `serve`: its nodes and locks, how they are searched and sorted, and their JSON form. Pure. */
-import { isInEveryQuorum, type LockOnNode, type LockView, lowerMedian } from "../../src/listing/lock-view.ts";
-import { mergeWaiters, type Waiter } from "../../src/listing/waiters.ts";
-import { noteIn, ownerIn } from "../../src/node/holder-parts.ts";
-import { semaphoreOf, slotIn } from "../../src/node/slot-names.ts";
-import { printable } from "../../src/support/text.ts";
-import { groupByShard, type NodeHealth } from "./verdict.ts";
-
-export interface SeenLock extends LockView {
-  /** Set if too few nodes can tell now, so that this is how the lock was last seen: when, by this machine's wall clock. */
-  readonly lastSeenMs?: number | undefined;
-}
-
-export interface NodeView extends NodeHealth {
-  readonly shard: string;
-  /** Whether the node replied to the last poll. */
-  readonly answered: boolean;
-  /** Why it did not, or why it refused the last scan. */
-  readonly trouble: string | undefined;
-  readonly latencyMs: number | undefined;
-  /** The node's clock minus the median clock of its shard. */
-  readonly skewMs: number | undefined;
-  /** Whether a SCAN of all its keys has finished. */
-  readonly isScanned: boolean;
-}
-
-export interface FleetView {
-  /** Wall clock of this machine. */
-  readonly atMs: number;
-  readonly nodes: readonly NodeView[];
-  readonly locks: readonly SeenLock[];
-  /** Whether every quorum includes a scanned node, that answers, so that no held lock can be missing. */
-  readonly isComplete: boolean;
-  /** In a live view, the shards of which too few nodes answer, each with the time of its last reading, if it had one. */
-  readonly silentShards?: ReadonlyMap<string, number | undefined>;
-}
+/** How `list`, `top` and `serve` search and sort locks, and their JSON form. Pure. */
+import {
+  type FleetView,
+  holderParts,
+  type LockOnNode,
+  type LockView,
+  type NodeView,
+  printable,
+  type SeenLock,
+  type Waiter,
+} from "../../src/for-cli.ts";
 
 /** Nodes that disagree about the holder, except those that are silent or lost their data. */
 export function disagreeingNodes({ nodes, holder }: LockView): readonly LockOnNode[] {
   return nodes.filter((node) => node.answered && !node.mayHaveForgotten && node.holder !== holder);
 }
 
-/** Whether every quorum of every shard includes a scanned node that still answers. */
-export function isComplete(nodes: readonly Pick<NodeView, "answered" | "isScanned" | "shard">[]): boolean {
-  return [...groupByShard(nodes).values()].every((members) =>
-    isInEveryQuorum(members, ({ answered, isScanned }) => answered && isScanned),
-  );
-}
-
-/** A client that waits for a semaphore is queued for many of its permits. It moves to the first, so that every sum counts it once. */
-export function withWaitersOnce<Lock extends LockView>(locks: readonly Lock[]): Lock[] {
-  const idOf = ({ shard, key }: LockView) => {
-    const semaphore = semaphoreOf(key);
-    return semaphore === undefined ? undefined : `${shard}\n${semaphore}`;
-  };
-  const semaphores = new Map<string | undefined, { first: Lock; waiters: Waiter[] }>();
-  for (const lock of sortLocks(
-    locks.filter((each) => idOf(each) !== undefined),
-    "key",
-  )) {
-    const semaphore = semaphores.get(idOf(lock)) ?? { first: lock, waiters: [] };
-    semaphore.waiters.push(...lock.waiters);
-    semaphores.set(idOf(lock), semaphore);
-  }
-  return locks.map((lock) => {
-    const semaphore = semaphores.get(idOf(lock));
-    return semaphore
-      ? { ...lock, waiters: semaphore.first === lock ? mergeWaiters(semaphore.waiters) : [] }
-      : lock;
-  });
-}
-
 export function waitingCount(locks: readonly LockView[]): number {
   return locks.reduce((sum, { waiters }) => sum + waiters.length, 0);
-}
-
-/** Each clock's offset from the median; undefined for unknown clocks. */
-export function clockSkews(offsetsMs: readonly (number | undefined)[]): (number | undefined)[] {
-  const median = lowerMedian(offsetsMs.filter((each) => each !== undefined)) ?? 0;
-  return offsetsMs.map((each) => (each === undefined ? undefined : each - median));
 }
 
 /** Searches the key, and the owners and notes of its holders, ignoring case. Fences and ids are full of digits, so they match only whole. */
@@ -85,7 +24,10 @@ export function hasText({ shard, key, holder, readers, fence }: LockView, filter
   const text = printable(filter.trim());
   const holders = readers.length > 0 ? readers : [holder];
   if (holders.includes(text) || text === fence?.toString()) return true;
-  const names = holders.flatMap((each) => [ownerIn(each) ?? each, noteIn(each) ?? ""]);
+  const names = holders.flatMap((each) => {
+    const { owner = each, note = "" } = holderParts(each);
+    return [owner, note];
+  });
   return [shard === "" ? key : `${shard}/${key}`, ...names].some((name) =>
     printable(name).toLowerCase().includes(text.toLowerCase()),
   );
@@ -124,14 +66,14 @@ function compareText(a: string, b: string): number {
 }
 
 /** The JSON form: unknown values are null rather than absent. */
-export function lockToJson({ lastSeenMs, ...lock }: SeenLock): object {
+export function lockToJson({ lastSeenMs, otherReaders: _, permit, ...lock }: SeenLock): object {
   return {
     ...lock,
     stale: lastSeenMs !== undefined,
     ...(lastSeenMs !== undefined && { lastSeen: new Date(lastSeenMs).toISOString() }),
     shard: lock.shard === "" ? null : lock.shard,
     owner: lock.owner ?? null,
-    permit: slotIn(lock.key) ?? null,
+    permit: permit ?? null,
     ageMs: lock.ageMs ?? null,
     fence: lock.fence ?? null,
     // JSON has no Infinity for a key without a ttl.

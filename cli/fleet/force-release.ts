@@ -1,10 +1,6 @@
 /** Releases a lock as the operator saw it, through `locker.forceRelease`, and says what became of it. */
+import { holderParts, type LockView, messageOf, printable } from "../../src/for-cli.ts";
 import type { Locker } from "../../src/index.ts";
-import type { LockView } from "../../src/listing/lock-view.ts";
-import { fenceIn } from "../../src/node/holder-parts.ts";
-import { OTHER_TYPE } from "../../src/node/format/lock-record.ts";
-import { READERS } from "../../src/node/format/readers.ts";
-import { messageOf, printable } from "../../src/support/text.ts";
 
 /** The lock as it was shown to the operator. */
 export interface ShownLock extends Pick<LockView, "key" | "holder"> {
@@ -34,10 +30,11 @@ export function describeHolders(holder: string, readers: readonly string[]): str
 
 export async function forceRelease(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
   const { key, holder } = lock;
-  if (holder === OTHER_TYPE) return { outcome: NOT_A_STRING, isDone: false };
+  const { kind } = holderParts(holder);
+  if (kind === "not-a-string") return { outcome: NOT_A_STRING, isDone: false };
   try {
-    if (holder === READERS) return { outcome: await releaseReaders(locker, lock), isDone: true };
-    if (!(await isSameAcquisition(locker, lock)))
+    if (kind === "readers") return { outcome: await releaseReaders(locker, lock), isDone: true };
+    if (kind === "foreign" && !(await isSameAcquisition(locker, lock)))
       return { outcome: "left as it is: it may have been extended or taken anew meanwhile", isDone: false };
     return { outcome: (await locker.forceRelease({ key, holder })) ? "released" : GONE, isDone: true };
   } catch (error) {
@@ -62,7 +59,7 @@ const TTL_TOLERANCE_MS = 250;
 
 /** Other libraries may reuse one value for every lock, so only a later expiry reveals a new holder. */
 async function isSameAcquisition(locker: Locker, { key, holder, endsAtMs }: ShownLock): Promise<boolean> {
-  if (endsAtMs === undefined || fenceIn(holder) !== undefined) return true;
+  if (endsAtMs === undefined) return true;
   const inspection = await locker.inspect(key);
   if (inspection.state === "unknown") return false;
   return (

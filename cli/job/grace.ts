@@ -2,16 +2,9 @@
  * The times of a command's lock (K16). One validity has to cover, in a row: the wait for the next extension, an outage, a grace
  * period, and a margin after SIGKILL. No flag makes it longer than a quarantine, which all clients share (K13).
  */
-import {
-  guardMs,
-  QUARANTINE_TTL_MS_MAX,
-  storedTtlMs,
-  validityMs,
-  type ValidityRules,
-} from "../../src/clock/validity.ts";
+import { formatDuration, type Terms, termsOf } from "../../src/for-cli.ts";
 import type { LockerOptions } from "../../src/index.ts";
-import { resolveOptions } from "../../src/options/settings.ts";
-import { formatDuration, withLimitFor } from "../flags.ts";
+import { withLimitFor } from "../flags.ts";
 
 export interface Graces {
   /** From SIGTERM to SIGKILL while the lease stays valid. */
@@ -59,20 +52,17 @@ const MARGIN_MS = 400;
 const TTL_STEP_MS = 100;
 
 export function planJob(options: LockerOptions, wanted: WantedTimes): JobPlan {
-  const settings = resolveOptions(options);
-  const { horizonMs } = settings;
+  const terms = termsOf(options);
+  const { horizonMs } = terms;
   const graceMs = Math.min(Math.max(wanted.graceMs ?? GRACE_MS, GRACE_MS_MIN), GRACE_MS_MAX);
   const share = wanted.graceMs === undefined ? OUTAGE_SHARE.usual : OUTAGE_SHARE.besideFlag;
-  const roomIn = (ttlMs: number) => roomMs(ttlMs, settings);
+  const roomIn = (ttlMs: number) => roomMs(ttlMs, terms);
   const graceIn = (ttlMs: number) => roomIn(ttlMs) - Math.min(wanted.outageMs, share * roomIn(ttlMs));
 
   const givenMs = wanted.ttlMs ?? options.ttlMs;
-  const limitMs = Math.min(
-    horizonMs,
-    "quarantineTtlMs" in options ? settings.quarantineTtlMs : settings.maxTtlMs,
-  );
-  const usualMs = Math.min(limitMs, leastTtlMs(settings.ttlMs, roomIn, wanted.outageMs + graceMs));
-  const askedMs = storedTtlMs(givenMs ?? usualMs, settings);
+  const limitMs = Math.min(horizonMs, "quarantineTtlMs" in options ? terms.quarantineTtlMs : terms.maxTtlMs);
+  const usualMs = Math.min(limitMs, leastTtlMs(terms.ttlMs, roomIn, wanted.outageMs + graceMs));
+  const askedMs = terms.storedTtlMs(givenMs ?? usualMs);
   const fittingMs = leastTtlMs(
     Math.min(askedMs, horizonMs),
     graceIn,
@@ -87,19 +77,19 @@ export function planJob(options: LockerOptions, wanted: WantedTimes): JobPlan {
     ttlMs > askedMs &&
       `${misfit} a ttl of ${formatDuration(askedMs)}, so the ttl is ${formatDuration(ttlMs)}`,
     fittingMs > horizonMs &&
-      `${misfit} the quarantine, so the grace in an outage is ${formatDuration(outageGraceMs)}: ${remedy(fittingMs)}`,
+      `${misfit} the quarantine, so the grace in an outage is ${formatDuration(outageGraceMs)}: ${remedy(fittingMs, terms)}`,
   ].filter((notice) => notice !== false);
-  const times = { ttlMs, graceMs, outageGraceMs, ...overheadOf(reliedMs) };
+  const times = { ttlMs, graceMs, outageGraceMs, ...overheadOf(reliedMs, terms) };
   return { ...times, notices, options: withLimitFor(ttlMs, options) };
 }
 
-function remedy(fittingMs: number): string {
-  if (fittingMs > QUARANTINE_TTL_MS_MAX) return "no quarantine is long enough for it";
+function remedy(fittingMs: number, { quarantineTtlMsMax }: Terms): string {
+  if (fittingMs > quarantineTtlMsMax) return "no quarantine is long enough for it";
   return `raise quarantineTtlMs, and any maxTtlMs, to ${Math.ceil(fittingMs / 1_000) * 1_000} in all clients`;
 }
 
 /** The margin is never smaller than the lease's own guard, which ends the extensions (K2). */
-function overheadOf(ttlMs: number): Pick<JobTimes, "extendEveryMs" | "marginMs"> {
+function overheadOf(ttlMs: number, { guardMs }: Terms): Pick<JobTimes, "extendEveryMs" | "marginMs"> {
   return {
     extendEveryMs: Math.max(EXTEND_EVERY_MS_MIN, ttlMs / EXTENSIONS_PER_TTL),
     marginMs: Math.max(guardMs(ttlMs), Math.min(MARGIN_MS, ttlMs / 8)),
@@ -107,9 +97,9 @@ function overheadOf(ttlMs: number): Pick<JobTimes, "extendEveryMs" | "marginMs">
 }
 
 /** From the start of an outage to SIGKILL. */
-function roomMs(ttlMs: number, rules: ValidityRules): number {
-  const { extendEveryMs, marginMs } = overheadOf(ttlMs);
-  return validityMs(ttlMs, rules) - extendEveryMs - marginMs;
+function roomMs(ttlMs: number, terms: Terms): number {
+  const { extendEveryMs, marginMs } = overheadOf(ttlMs, terms);
+  return terms.validityMs(ttlMs) - extendEveryMs - marginMs;
 }
 
 /** `timeIn` grows more slowly than the ttl, so a step by the shortfall doesn't overshoot. */

@@ -7,7 +7,7 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 
-import type { Variables } from "../../src/support/variables.ts";
+import type { Variables } from "../../src/for-cli.ts";
 
 /** Only a watchdog has it in its environment. */
 export const WATCHDOG_VARIABLE = "HOLDFAST_WATCHDOG";

@@ -2,17 +2,17 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
-import type { Lease } from "../../src/index.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
-import { shown } from "../../src/support/text.ts";
-import { Termination } from "./termination.ts";
+import { shown } from "../../src/for-cli.ts";
+import type { Lease } from "../../src/index.ts";
 import { EXIT } from "../exit.ts";
-import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable, printableKey } from "../output/layout.ts";
 import type { Remarks } from "../output/remarks.ts";
-import { type KeeperOptions, prepareLease, LockKeeper } from "./lock-keeper.ts";
+import { holderVariables, JobProcesses } from "./job-processes.ts";
+import { type KeeperOptions, LockKeeper, prepareLease } from "./lock-keeper.ts";
 import { SignalCanary } from "./signal-canary.ts";
-import { isQuit, isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
+import { isQuit, isStop, isStopExitCode, Pauses, type Signals } from "./signals.ts";
+import { Termination } from "./termination.ts";
 import { Watchdog } from "./watchdog.ts";
 
 export interface JobOptions extends KeeperOptions, Remarks {

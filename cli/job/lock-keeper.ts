@@ -2,9 +2,8 @@
  * Extends a command's lock, and reports two deadlines if that fails: the start of the grace period, and the time to kill the
  * command (K16). The lease's own signal (K2) only covers the second.
  */
-import { messageOf, printableJson } from "../../src/support/text.ts";
+import { formatDuration, messageOf, printableJson } from "../../src/for-cli.ts";
 import type { Lease } from "../../src/index.ts";
-import { formatDuration } from "../flags.ts";
 import type { JobTimes } from "./grace.ts";
 
 export interface JobControl {

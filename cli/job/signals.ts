@@ -1,6 +1,6 @@
-/** Signal handling for `run` and `lead`. locker/stop-requests.ts recognises duplicates of one stop request. */
+/** Signal handling for `run` and `lead`. `StopRequests` recognises duplicates of one stop request. */
 import { codeOfSignal, ENDING } from "../../lab/usage.ts";
-import { StopRequests } from "../../src/locker/stop-requests.ts";
+import { StopRequests } from "../../src/for-cli.ts";
 
 const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...ENDING, "SIGUSR1"];
 /** These ask a program to stop. The meaning of other signals is up to the command. */

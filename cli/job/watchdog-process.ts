@@ -6,15 +6,13 @@
 import { constants, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { SystemClock } from "../../src/clock/system-clock.ts";
-import { MachineClocks } from "../../src/clock/machine-clocks.ts";
-import type { Instant, Timer } from "../../src/clock/clock.ts";
+import { elapsedClock, type Instant, type Timer } from "../../src/for-cli.ts";
 import type { Graces } from "./grace.ts";
-import { Termination } from "./termination.ts";
 import { type JobIdentity, JobProcesses } from "./job-processes.ts";
+import { Termination } from "./termination.ts";
 import { type FromWatchdog, machineMs, type ToWatchdog } from "./watchdog.ts";
 
-const clock = new SystemClock(new MachineClocks());
+const clock = elapsedClock();
 
 try {
   // The watchdog must run on time even if the machine is too busy for holdfast.

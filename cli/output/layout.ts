@@ -4,7 +4,7 @@ import stringWidth from "string-width";
 import wrapAnsi from "wrap-ansi";
 
 import { folded } from "../../lab/folded.ts";
-import { printable, shownName } from "../../src/support/text.ts";
+import { printable, shownName } from "../../src/for-cli.ts";
 
 export { printable };
 

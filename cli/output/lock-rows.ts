@@ -1,18 +1,17 @@
 /** Formats locks and nodes for display, and escapes the text that comes from keys, owners and servers. */
-import type { LockView } from "../../src/listing/lock-view.ts";
-import type { Waiter } from "../../src/listing/waiters.ts";
-import { noteIn, ownerIn } from "../../src/node/holder-parts.ts";
-import { slotIn } from "../../src/node/slot-names.ts";
-import { formatDuration } from "../flags.ts";
 import {
-  disagreeingNodes,
+  counted,
   type FleetView,
+  formatDuration,
+  holderParts,
+  type LastHolder,
+  type LockView,
   type NodeView,
   type SeenLock,
-  waitingCount,
-} from "../fleet/fleet-view.ts";
+  type Waiter,
+} from "../../src/for-cli.ts";
+import { disagreeingNodes, waitingCount } from "../fleet/fleet-view.ts";
 import { type Column, printable } from "./layout.ts";
-import { counted } from "../../src/support/text.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Further waiters and readers are only counted. */
@@ -52,8 +51,7 @@ export function describeRemaining({
 }
 
 /** A permit is shown as its semaphore's name and its number. */
-function shownKey({ key, shard }: Pick<LockView, "key" | "shard">): string {
-  const permit = slotIn(key);
+function shownKey({ key, permit, shard }: LockView): string {
   const name = permit === undefined ? key : `${permit.key} (permit ${permit.slot})`;
   return printable(shard === "" ? name : `${shard}/${name}`);
 }
@@ -62,7 +60,7 @@ function shownKey({ key, shard }: Pick<LockView, "key" | "shard">): string {
 export function groupBySemaphore(locks: readonly LockView[]): readonly (readonly LockView[])[] {
   const groups = new Map<string, LockView[]>();
   for (const lock of locks) {
-    const semaphore = slotIn(lock.key)?.key;
+    const semaphore = lock.permit?.key;
     const name =
       semaphore === undefined ? `lock ${lock.shard}/${lock.key}` : `permits ${lock.shard}/${semaphore}`;
     const group = groups.get(name);
@@ -75,7 +73,7 @@ export function groupBySemaphore(locks: readonly LockView[]): readonly (readonly
 /** One row for all held permits of a semaphore. */
 export function permitCells(permits: readonly LockView[]): string[] {
   const [first] = permits;
-  const { key = "" } = slotIn(first?.key ?? "") ?? {};
+  const key = first?.permit?.key ?? "";
   const ages = permits.flatMap(({ ageMs }) => (ageMs === undefined ? [] : [ageMs]));
   const waiting = waitingCount(permits);
   return [
@@ -100,8 +98,8 @@ export function permitRemarks(permits: readonly LockView[]): ReturnType<typeof l
   return [...holders, ...waiterRemarks(permits.flatMap(({ waiters }) => waiters))];
 }
 
-function permitNumber({ key }: LockView): number {
-  return slotIn(key)?.slot ?? 0;
+function permitNumber({ permit }: LockView): number {
+  return permit?.slot ?? 0;
 }
 
 /** Names the holder, or the readers of a shared lock. */
@@ -111,9 +109,22 @@ export function describeOwner({ holder, readers }: Pick<LockView, "holder" | "re
 }
 
 export function holderName(holder: string): string {
-  const name = ownerIn(holder) ?? `${holder.slice(0, ID_LENGTH)}${holder.length > ID_LENGTH ? "…" : ""}`;
-  const note = noteIn(holder);
+  const { owner, note } = holderParts(holder);
+  const name = owner ?? `${holder.slice(0, ID_LENGTH)}${holder.length > ID_LENGTH ? "…" : ""}`;
   return printable(note === undefined ? name : `${name} (${note})`);
+}
+
+export function describeLastHolder(last: LastHolder): string {
+  const { holder, owner, note, fence, acquiredAt, expiredAt, isConfirmed } = last;
+  const name = holderParts(holder).kind === "readers" ? "readers" : (owner ?? holder);
+  const parts = [
+    `last ${isConfirmed ? "held by" : "granted to"} ${name}`,
+    note && ` (${note})`,
+    acquiredAt && ` from ${acquiredAt}, fence ${fence}`,
+    expiredAt && `; it expired without a release at ${expiredAt}`,
+    isConfirmed ? "" : "; only a minority of the nodes names it, so it may have been a failed attempt",
+  ];
+  return printable(parts.join(""));
 }
 
 export function waiterName({ owner, waiter, mayBeDead }: Waiter): string {

@@ -3,6 +3,7 @@ import type { FleetNodeState } from "../node/fleet.ts";
 import { fenceIn, noteIn, ownerIn } from "../node/holder-parts.ts";
 import type { Reader } from "../node/inspection.ts";
 import { quorumOf } from "../node/majority.ts";
+import { slotIn } from "../node/slot-names.ts";
 import { mergeWaiters, type Waiter } from "./waiters.ts";
 
 /** The state of one key on one node. */
@@ -26,8 +27,7 @@ export interface KeyReading {
  * `held`: a quorum of nodes has the lock. `minority`: the remains of a failed attempt or a lost lock. `unknown`: the result
  * depends on nodes that did not reply or lost their data.
  */
-type LockState = (typeof LOCK_STATES)[number];
-export const LOCK_STATES = ["held", "minority", "unknown"] as const;
+type LockState = "held" | "minority" | "unknown";
 
 /** One for each node of a shard; undefined where a node did not reply. */
 export type Readings = readonly (KeyReading | undefined)[];
@@ -46,6 +46,8 @@ export interface LockOnNode {
 
 export interface LockView {
   readonly key: string;
+  /** Set if the key is a permit: the semaphore's name, and the permit's number. */
+  readonly permit: { readonly key: string; readonly slot: number } | undefined;
   /** Empty without shards. */
   readonly shard: string;
   readonly state: LockState;
@@ -83,6 +85,7 @@ export function lockView(
   const remaining = matching.map(({ remainingMs }) => remainingMs).sort((a, b) => b - a);
   return {
     key,
+    permit: slotIn(key),
     shard,
     state,
     holder,

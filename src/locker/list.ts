@@ -13,7 +13,6 @@ import { NodeReader } from "../listing/node-reader.ts";
 import { Listeners } from "../listing/waiters.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { quorumOf } from "../node/majority.ts";
-import { slotIn } from "../node/slot-names.ts";
 import { mayHoldOwnData } from "../node/reserved-names.ts";
 import { namedOptions, text } from "../options/checks.ts";
 import { reportsOfStates } from "../quorum/report.ts";
@@ -76,6 +75,7 @@ type Holding = LockView & { readonly shared: boolean };
 
 function listed({
   key,
+  permit,
   state,
   holder,
   owner,
@@ -86,7 +86,6 @@ function listed({
   remainingMs,
   waiters,
 }: Holding): ListedLock {
-  const permit = slotIn(key);
   return {
     key: permit?.key ?? key,
     permit: permit?.slot,

@@ -1,17 +1,16 @@
 /** `holdfast bench`: recommends a mode for a load, or measures existing nodes (nodes.ts). */
-import { findRedisServer } from "../../../lab/chaos/servers/redis-binary.ts";
 import { type Load, measureLoad, SECTION_MS_MAX } from "../../../lab/chaos/load/measure.ts";
-import { messageOf, printableJson, shown } from "../../../src/support/text.ts";
+import { findRedisServer } from "../../../lab/chaos/servers/redis-binary.ts";
 import { whenStopped } from "../../../lab/usage.ts";
-import { type Advice, recommendMode, renderBars, TOO_NOISY } from "./advice.ts";
-import { promptForLoad, hasLoadFlags, LOAD_FLAGS, describeLoad, parseLoad, LOAD_DEFAULTS } from "./load.ts";
-import { benchNodes } from "./nodes.ts";
+import { formatDuration, messageOf, printableJson, shown, variable } from "../../../src/for-cli.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
-import { NODE_FLAGS, parsedFlags, formatDuration } from "../../flags.ts";
+import { NODE_FLAGS, parsedFlags } from "../../flags.ts";
 import { wrapText } from "../../output/layout.ts";
-import { variable } from "../../../src/support/variables.ts";
 import type { Terminal } from "../../output/terminal.ts";
+import { type Advice, recommendMode, renderBars, TOO_NOISY } from "./advice.ts";
+import { describeLoad, hasLoadFlags, LOAD_DEFAULTS, LOAD_FLAGS, parseLoad, promptForLoad } from "./load.ts";
+import { benchNodes } from "./nodes.ts";
 
 const HELP = `usage: holdfast bench [--processes N] [--section 20ms] [--keys N]
                       [--distance 1ms] [--json]

@@ -2,9 +2,9 @@
 import { createInterface } from "node:readline/promises";
 
 import type { Load } from "../../../lab/chaos/load/measure.ts";
-import { counted, messageOf, shown } from "../../../src/support/text.ts";
+import { counted, formatDuration, messageOf, shown } from "../../../src/for-cli.ts";
 import { UsageError } from "../../exit.ts";
-import { parseDuration, formatDuration } from "../../flags.ts";
+import { parseDuration } from "../../flags.ts";
 import type { Terminal } from "../../output/terminal.ts";
 
 export const LOAD_FLAGS = {

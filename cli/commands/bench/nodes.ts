@@ -1,12 +1,12 @@
 /** `holdfast bench --nodes`: what a lock costs on your own nodes, from this host. */
-import { printableJson, shown } from "../../../src/support/text.ts";
 import { whenStopped } from "../../../lab/usage.ts";
-import { EXIT, UsageError } from "../../exit.ts";
+import { formatDuration, printableJson, shown } from "../../../src/for-cli.ts";
 import type { Locker } from "../../../src/index.ts";
-import { parseDuration, type NodeFlags, formatDuration, withLocker } from "../../flags.ts";
+import { EXIT, UsageError } from "../../exit.ts";
+import { type NodeFlags, parseDuration, withLocker } from "../../flags.ts";
+import { describeNonVoters } from "../../obstacles.ts";
 import { table } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { describeNonVoters } from "../../obstacles.ts";
 import { reportingWait } from "../../waiting.ts";
 
 interface Figures {

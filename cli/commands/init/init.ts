@@ -1,48 +1,22 @@
 /** `holdfast init`: declares a fleet new. */
-import { setTimeout as sleep } from "node:timers/promises";
 
-import type { FleetNodeState, InitOptions, LockerOptions } from "../../../src/index.ts";
-import { printableJson, shown } from "../../../src/support/text.ts";
+import { initFleet, type InitOutcome, type InitRisks, printableJson, shown } from "../../../src/for-cli.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
-import { lockerOptions, NODE_FLAGS, openLocker, parsedFlags } from "../../flags.ts";
-import { dryRun } from "./dry-run.ts";
-import { FAILOVER_WARNING, failoversIn } from "./failovers.ts";
+import { lockerOptions, NODE_FLAGS, parsedFlags, requireNodes } from "../../flags.ts";
 import { printable, table } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { confirmNodes, missingNodes } from "./missing-nodes.ts";
-
-/** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
-const POLLS_MAX = 40;
-const POLL_MS = 5;
-
-interface Outcome {
-  readonly nodes: readonly FleetNodeState[];
-  /** Why no node was declared, as a clause (G16). */
-  readonly declined: string | undefined;
-}
-
-async function initAndAwaitAdmission(options: LockerOptions, terms: InitOptions): Promise<Outcome> {
-  let declined: string | undefined;
-  await using locker = openLocker(options, { onInitDeclined: (sign) => (declined = sign) });
-  let nodes = await locker.init(terms);
-  const awaited = declined === undefined ? "quarantined" : "unadmitted";
-  for (let i = 0; i < POLLS_MAX && nodes.some(({ state }) => state === awaited); i++) {
-    await sleep(POLL_MS);
-    nodes = locker.nodes();
-  }
-  return { nodes, declined };
-}
+import { dryRun, FAILOVER_WARNING } from "./dry-run.ts";
 
 /** A quarantine that init leaves on purpose ends by itself, so it must not keep `holdfast init && app` from starting the application. */
-function exitCodeOf({ nodes, declined }: Outcome, resetsFences: boolean): number {
+function exitCodeOf({ nodes, declined }: InitOutcome, resetsFences: boolean): number {
   const isLeft = declined !== undefined;
   const fit = nodes.filter(({ state }) => state === "admitted" || (isLeft && state === "quarantined")).length;
   if (2 * fit <= nodes.length) return EXIT.unreachable;
   return fit < nodes.length || (isLeft && resetsFences) ? EXIT.failed : EXIT.ok;
 }
 
-function print({ nodes, declined }: Outcome, isJson: boolean, out: Terminal): void {
+function print({ nodes, declined }: InitOutcome, isJson: boolean, out: Terminal): void {
   if (isJson) return out.line(printableJson({ nodes, declined }));
   const rows = nodes.map(({ node, state, detail }) => [
     printable(node),
@@ -95,24 +69,26 @@ export const initCommand: Command = {
       "these-are-all": { type: "boolean", default: false },
     });
     if (positionals.length > 0) throw new UsageError(`unexpected ${shown(positionals[0])}`);
-    if (values["dry-run"]) return dryRun(values, out);
     const options = lockerOptions(values);
-    const [missing, failovers] = await Promise.all([
-      values["these-are-all"] ? [] : missingNodes(options),
-      options.mode === "memory" ? [] : failoversIn(options),
-    ]);
-    for (const text of failovers) out.error(`holdfast: ${printable(text)}. ${FAILOVER_WARNING}`);
-    for (const { text } of missing) out.error(`holdfast: ${text}. ${MISSING_NODES_WARNING}`);
-    // Asked before the locker exists, which would admit the nodes with this list.
-    const where = failovers.length > 0 ? "on these nodes, or on the old primary" : "on these nodes";
-    const isConfirmed = values.yes || (await out.ask(`Is it certain that no client holds a lock ${where}?`));
-    if (isConfirmed === undefined)
-      throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
-    if (!isConfirmed) return EXIT.failed;
-    if (values["these-are-all"]) await confirmNodes(options);
-    const resetFences = values["reset-fences"];
-    const outcome = await initAndAwaitAdmission(options, { resetFences, force: values.force });
+    const terms = {
+      force: values.force,
+      resetFences: values["reset-fences"],
+      areAllNodes: values["these-are-all"],
+    };
+    if (values["dry-run"]) return dryRun(requireNodes(options), terms, values.json, out);
+    const outcome = await initFleet(options, terms, (risks) => confirm(risks, values.yes, out));
+    if (outcome === undefined) return EXIT.failed;
     print(outcome, values.json, out);
-    return exitCodeOf(outcome, resetFences);
+    return exitCodeOf(outcome, terms.resetFences);
   },
 };
+
+async function confirm({ missing, failovers }: InitRisks, yes: boolean, out: Terminal): Promise<boolean> {
+  for (const text of failovers) out.error(`holdfast: ${printable(text)}. ${FAILOVER_WARNING}`);
+  for (const text of missing) out.error(`holdfast: ${text}. ${MISSING_NODES_WARNING}`);
+  const where = failovers.length > 0 ? "on these nodes, or on the old primary" : "on these nodes";
+  const isConfirmed = yes || (await out.ask(`Is it certain that no client holds a lock ${where}?`));
+  if (isConfirmed === undefined)
+    throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
+  return isConfirmed;
+}

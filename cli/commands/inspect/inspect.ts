@@ -1,4 +1,5 @@
 /** `holdfast inspect`: who holds a key, node by node. */
+import { counted, formatDuration, holderParts, keyDetails, printableJson } from "../../../src/for-cli.ts";
 import type {
   Inspection,
   Locker,
@@ -6,17 +7,14 @@ import type {
   NodeInspection,
   SemaphoreInspection,
 } from "../../../src/index.ts";
-import { withoutNote } from "../../../src/node/holder-parts.ts";
-import { counted, printableJson } from "../../../src/support/text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT } from "../../exit.ts";
-import { NODE_FLAGS, requireOneKey, parsedFlags, formatDuration, withLocker } from "../../flags.ts";
+import { NODE_FLAGS, parsedFlags, requireOneKey, withLocker } from "../../flags.ts";
 import { waitersToJson } from "../../fleet/fleet-view.ts";
-import { describeLastHolder } from "../../fleet/last-holder.ts";
-import { inspectWithLateNodes } from "../../fleet/opening.ts";
+import { inspectWithLateNodes, untilContacted } from "../../fleet/opening.ts";
 import { fits, printable, printableKey, table, wrapText } from "../../output/layout.ts";
+import { describeLastHolder } from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { readKey, readPermits } from "./key-report.ts";
 import { renderQueue } from "./wait-queue.ts";
 
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
@@ -53,7 +51,11 @@ export const inspectCommand: Command = {
         () => semaphore.inspect(),
         ({ unknown }) => unknown > 0,
       );
-      const { lastHolders, waiters } = await readPermits(inspection, locker, options);
+      const keys = inspection.slots.map((slot) => slot.key);
+      const { waiters, ...details } = await keyDetails(options, keys, locker.shardOf(keys[0] ?? key), key);
+      const lastHolders = inspection.slots.map(({ state }, slot) =>
+        state === "free" ? details.lastHolders[slot] : null,
+      );
       const slots = inspection.slots.map((slot, index) => ({
         ...inspectionToJson(slot),
         lastHolder: lastHolders[index],
@@ -78,6 +80,22 @@ export const inspectCommand: Command = {
     return withLocker(values, values.permits === undefined ? inspectKey : inspectPermits, { readOnly: true });
   },
 };
+
+async function readKey(key: string, locker: Locker, options: LockerOptions) {
+  const shard = locker.shardOf(key);
+  const [inspection, { waiters, lastHolders, nonVoters }] = await Promise.all([
+    untilContacted(locker, options).then(() => locker.inspect(key)),
+    keyDetails(options, [key], shard),
+  ]);
+  const nodes = inspection.nodes.map((node) =>
+    node.answered ? { ...node, ...nonVoters.find((each) => each.node === node.node) } : node,
+  );
+  return {
+    inspection: { ...inspection, nodes },
+    waiters,
+    lastHolder: inspection.state === "free" ? lastHolders[0] : null,
+  };
+}
 
 function renderPermits(
   { key, permits, held, unknown, slots }: SemaphoreInspection,
@@ -129,7 +147,7 @@ function headline(inspection: Inspection, { paint }: Painter): string {
 
 function describeHolder({ holder = "", note, readers }: Inspection): string {
   if (readers.length > 0) return counted(readers.length, "reader");
-  return printable(note === undefined ? holder : `${withoutNote(holder)} (${note})`);
+  return printable(note === undefined ? holder : `${holderParts(holder).withoutNote} (${note})`);
 }
 
 /** A key without a ttl was not written by holdfast, and never expires. */

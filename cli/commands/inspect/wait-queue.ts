@@ -1,6 +1,5 @@
 /** Formats the queue of one key for `inspect`. */
-import type { Waiter } from "../../../src/listing/waiters.ts";
-import { formatDuration } from "../../flags.ts";
+import { formatDuration, type Waiter } from "../../../src/for-cli.ts";
 import { tableLines } from "../../output/layout.ts";
 import { waiterName } from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";

@@ -1,8 +1,8 @@
 /** The fleet as Prometheus gauges. Keys are not used as labels, since there may be millions. */
-import { printable } from "../../../src/support/text.ts";
-import { LOCK_STATES } from "../../../src/listing/lock-view.ts";
-import { type FleetView, type NodeView, type SeenLock, waitingCount } from "../../fleet/fleet-view.ts";
-import { groupByShard, lockVerdict } from "../../fleet/verdict.ts";
+import { type FleetView, type NodeView, printable, type SeenLock } from "../../../src/for-cli.ts";
+import { waitingCount } from "../../fleet/fleet-view.ts";
+
+const LOCK_STATES: readonly SeenLock["state"][] = ["held", "minority", "unknown"];
 
 interface Sample {
   readonly labels: Readonly<Record<string, string>>;
@@ -20,7 +20,7 @@ export function renderMetrics(view: FleetView): string {
   ].join("");
 }
 
-function nodeGauges({ nodes }: FleetView): string[] {
+function nodeGauges({ nodes, stoppedShards }: FleetView): string[] {
   const samples = (valueOf: (node: NodeView) => number | undefined): Sample[] =>
     nodes.map((each) => ({ labels: { shard: each.shard, node: each.node }, value: valueOf(each) }));
   const states = nodes.map(({ shard, node, state }) => ({ labels: { shard, node, state }, value: 1 }));
@@ -44,16 +44,16 @@ function nodeGauges({ nodes }: FleetView): string[] {
     gauge(
       "quorum",
       "1 if a lock can be acquired now",
-      [...groupByShard(nodes)].map(([shard, members]) => ({
+      shardsOf(nodes).map((shard) => ({
         labels: { shard },
-        value: Number(lockVerdict(members).canLock),
+        value: Number(!stoppedShards.includes(shard)),
       })),
     ),
   ];
 }
 
 function lockGauges({ nodes, locks, atMs, silentShards }: FleetView): string[] {
-  const shards = [...groupByShard(nodes).keys()]
+  const shards = shardsOf(nodes)
     .map((shard) => ({ shard, members: locks.filter((lock) => lock.shard === shard) }))
     // A shard that has never been read has no figures, rather than zeros.
     .filter(
@@ -93,6 +93,10 @@ function lockGauges({ nodes, locks, atMs, silentShards }: FleetView): string[] {
       samples((members) => members.reduce((oldest, { ageMs = 0 }) => Math.max(oldest, ageMs), 0) / 1_000),
     ),
   ];
+}
+
+function shardsOf(nodes: readonly NodeView[]): string[] {
+  return [...new Set(nodes.map(({ shard }) => shard))];
 }
 
 function gauge(name: string, help: string, samples: readonly Sample[]): string {

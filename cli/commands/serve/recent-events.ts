@@ -1,7 +1,5 @@
 /** What changed from one poll of `serve` to the next, so that the page still shows an incident after it has passed. */
-import { fenceIn } from "../../../src/node/holder-parts.ts";
-import type { FleetView, NodeView, SeenLock } from "../../fleet/fleet-view.ts";
-import { fleetVerdict } from "../../fleet/verdict.ts";
+import { type FleetView, holderParts, type NodeView, type SeenLock } from "../../../src/for-cli.ts";
 import { holderName } from "../../output/lock-rows.ts";
 
 export interface RecentEvent {
@@ -50,8 +48,8 @@ export class RecentEvents {
 
 /** Texts are not compared: that of a quarantine counts down. */
 function verdictChanges(last: FleetView | undefined, view: FleetView): Change[] {
-  const was = last && fleetVerdict(last.nodes);
-  const { canLock, level, text } = fleetVerdict(view.nodes);
+  const was = last?.verdict;
+  const { canLock, level, text } = view.verdict;
   return was?.canLock === canLock && was.level === level ? [] : [{ level, text }];
 }
 
@@ -80,6 +78,7 @@ interface Holding {
   readonly shard: string;
   readonly key: string;
   readonly holder: string;
+  readonly fence: number | undefined;
 }
 
 /** Without the shard, whose name changes when a cluster fails over. */
@@ -87,12 +86,12 @@ function idOf({ key, holder }: Holding): string {
   return JSON.stringify([key, holder]);
 }
 
-function holdingsIn({ shard, key, holder, readers }: SeenLock): Holding[] {
-  return (readers.length > 0 ? readers : [holder]).map((each) => ({ shard, key, holder: each }));
+function holdingsIn({ shard, key, holder, fence, readers }: SeenLock): Holding[] {
+  if (readers.length === 0) return [{ shard, key, holder, fence }];
+  return readers.map((reader) => ({ shard, key, holder: reader, fence: holderParts(reader).fence }));
 }
 
-function describeEnd({ shard, key, holder }: Holding): Change {
-  const fence = fenceIn(holder);
+function describeEnd({ shard, key, holder, fence }: Holding): Change {
   return {
     level: "good",
     text: `${inShard(shard, key)} was held by ${holderName(holder)}${fence ? `, fence ${fence}` : ""}`,

@@ -3,22 +3,18 @@ import { randomBytes } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, isIP } from "node:net";
 
-import { messageOf, shown } from "../../../src/support/text.ts";
+import { type FleetView, FleetWatch, messageOf, shown, variable } from "../../../src/for-cli.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
-import { parseDuration, lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
-import type { FleetReader } from "../../fleet/fleet-reader.ts";
-import { type FleetView, fleetToJson } from "../../fleet/fleet-view.ts";
-import { FleetWatch } from "../../fleet/fleet-watch.ts";
-import { withTrials } from "../../fleet/trial-rounds.ts";
+import { lockerOptions, NODE_FLAGS, parsedFlags, parseDuration, requireNodes } from "../../flags.ts";
+import { fleetToJson } from "../../fleet/fleet-view.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { type Gate, isLoopback, checkAccess } from "./gate.ts";
+import { checkAccess, type Gate, isLoopback } from "./gate.ts";
 import { describeFreeKey } from "./key-lookup.ts";
 import { renderMetrics } from "./metrics.ts";
 import { renderPage, renderTokenPage } from "./page.ts";
 import { RecentEvents } from "./recent-events.ts";
 import { type LockQuery, parseLockQuery, renderSnapshot } from "./snapshot.ts";
-import { variable } from "../../../src/support/variables.ts";
 
 const HELP = `usage: holdfast serve [--port 7379] [--host 127.0.0.1] [--name NAME]
                       [--token TOKEN] [--every 2s] [--nodes ...]
@@ -68,9 +64,8 @@ export const serveCommand: Command = {
       token: checkToken(host, values.token ?? variable("HOLDFAST_SERVE_TOKEN")),
     };
     const everyMs = Math.max(EVERY_MS_MIN, parseDuration("--every", values.every));
-    return withTrials(lockerOptions(values), (reader) =>
-      new FleetServer(gate, reader, out).serve(everyMs, host, port),
-    );
+    await using watch = new FleetWatch(requireNodes(lockerOptions(values)), everyMs);
+    return await new FleetServer(gate, watch, out).serve(everyMs, host, port);
   },
 };
 
@@ -106,7 +101,7 @@ const CACHED_RESPONSES_MAX = 100;
 
 class FleetServer {
   readonly #gate: Gate;
-  readonly #reader: FleetReader;
+  readonly #watch: FleetWatch;
   readonly #out: Terminal;
   readonly #streams = new Set<ServerResponse>();
   readonly #responseCache = new Map<string, Promise<string>>();
@@ -114,8 +109,8 @@ class FleetServer {
   #view: FleetView | undefined;
   #everyMs = 0;
 
-  constructor(gate: Gate, reader: FleetReader, out: Terminal) {
-    this.#reader = reader;
+  constructor(gate: Gate, watch: FleetWatch, out: Terminal) {
+    this.#watch = watch;
     this.#gate = gate;
     this.#out = out;
   }
@@ -133,11 +128,10 @@ class FleetServer {
     }
     const { port: boundPort } = server.address() as AddressInfo;
     this.#out.line(`http://${host.includes(":") ? `[${host}]` : host}:${boundPort}/`);
-    const watch = new FleetWatch(this.#reader, everyMs, (view) => this.#publish(view));
-    const stop = (): void => watch.stop();
+    const stop = (): void => this.#watch.stop();
     for (const signal of SIGNALS) process.on(signal, stop);
     try {
-      await watch.run();
+      await this.#watch.run((view) => this.#publish(view));
     } finally {
       for (const signal of SIGNALS) process.off(signal, stop);
       server.closeAllConnections();
@@ -210,7 +204,7 @@ class FleetServer {
 
   async #snapshot(view: FleetView, query: LockQuery): Promise<string> {
     const events = this.#events.lists;
-    const freeKey = await describeFreeKey(query.filter, view, this.#reader);
+    const freeKey = await describeFreeKey(query.filter, view, this.#watch);
     return renderSnapshot(view, query, { everyMs: this.#everyMs, events, freeKey });
   }
 

@@ -1,19 +1,21 @@
 /** What the page of `serve` shows of one poll. Its texts are those of `list` and `top`. Pure. */
-import { counted, printable } from "../../../src/support/text.ts";
 import {
+  counted,
   type FleetView,
+  formatDuration,
+  type NodeView,
+  printable,
+  type SeenLock,
+} from "../../../src/for-cli.ts";
+import {
   fleetToJson,
   hasText,
   isSearching,
-  type NodeView,
   type Order,
   ORDERS,
-  type SeenLock,
   sortLocks,
   waitingCount,
 } from "../../fleet/fleet-view.ts";
-import { fleetVerdict } from "../../fleet/verdict.ts";
-import { formatDuration } from "../../flags.ts";
 import {
   anomaliesOf,
   describeCounts,
@@ -48,7 +50,7 @@ export function renderSnapshot(view: FleetView, { filter, order }: LockQuery, ex
     matchCount: matching.length,
     waiting: waitingCount(view.locks),
     searching: isSearching(view),
-    verdict: fleetVerdict(view.nodes),
+    verdict: view.verdict,
     ...extras,
     page: extras && {
       summary: summaryOf(view),
@@ -67,10 +69,7 @@ export function renderSnapshot(view: FleetView, { filter, order }: LockQuery, ex
 function summaryOf(view: FleetView): string {
   const voters = `${view.nodes.filter(({ votes }) => votes).length} of ${counted(view.nodes.length, "node")} may vote`;
   const time = `asked at ${new Date(view.atMs).toISOString().slice(11, 19)} UTC`;
-  return (
-    (fleetVerdict(view.nodes).canLock ? "" : "NO QUORUM: ") +
-    [voters, ...describeCounts(view), time].join(", ")
-  );
+  return (view.verdict.canLock ? "" : "NO QUORUM: ") + [voters, ...describeCounts(view), time].join(", ");
 }
 
 function extentOf(view: FleetView, shown: number, matching: number, filter: string): string {

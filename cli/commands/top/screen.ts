@@ -1,26 +1,16 @@
 /** The rendering and key handling of `top`. Pure. A frame has exactly the terminal's height and at most its width. */
-import { formatDuration } from "../../flags.ts";
-import {
-  type FleetView,
-  hasText,
-  isSearching,
-  type SeenLock,
-  type NodeView,
-  type Order,
-  ORDERS,
-  sortLocks,
-} from "../../fleet/fleet-view.ts";
+import { type FleetView, formatDuration, type NodeView, type SeenLock } from "../../../src/for-cli.ts";
+import { hasText, isSearching, type Order, ORDERS, sortLocks } from "../../fleet/fleet-view.ts";
 import {
   type Column,
   padToWidth,
   printable,
-  truncate,
   tableLines,
+  truncate,
   widthOf,
   wrapText,
 } from "../../output/layout.ts";
 import {
-  lockCells,
   anomaliesOf,
   describeCounts,
   describeNode,
@@ -28,9 +18,9 @@ import {
   describeRemaining,
   describeSilence,
   describeWaiter,
+  lockCells,
 } from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { fleetVerdict } from "../../fleet/verdict.ts";
 
 export interface TopState {
   readonly view: FleetView | undefined;
@@ -216,7 +206,7 @@ function renderBody(
 function headline(view: FleetView, { filter }: TopState, { strong, bad }: Terminal["paint"]): string {
   const { nodes, atMs } = view;
   const voters = nodes.filter(({ votes }) => votes).length;
-  const isQuorate = fleetVerdict(nodes).canLock;
+  const isQuorate = view.verdict.canLock;
   const parts = [
     strong("holdfast"),
     isQuorate

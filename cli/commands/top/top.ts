@@ -1,19 +1,15 @@
 /** `holdfast top`: connects the pure screen of screen.ts to a terminal and a fleet. */
 import { emitKeypressEvents } from "node:readline";
 
+import { FleetWatch, type LockView, messageOf, openLocker, shown } from "../../../src/for-cli.ts";
 import type { Locker, LockerOptions } from "../../../src/index.ts";
-import type { LockView } from "../../../src/listing/lock-view.ts";
-import { messageOf, shown } from "../../../src/support/text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
-import { parseDuration, lockerOptions, NODE_FLAGS, openLocker, parsedFlags } from "../../flags.ts";
-import type { FleetReader } from "../../fleet/fleet-reader.ts";
-import { FleetWatch } from "../../fleet/fleet-watch.ts";
-import { printable } from "../../output/layout.ts";
+import { lockerOptions, NODE_FLAGS, parsedFlags, parseDuration, requireNodes } from "../../flags.ts";
 import { forceRelease } from "../../fleet/force-release.ts";
+import { printable } from "../../output/layout.ts";
 import type { Screen, Terminal } from "../../output/terminal.ts";
-import { withTrials } from "../../fleet/trial-rounds.ts";
-import { frame, pageSize, handleKey, INITIAL_STATE, type TopState } from "./screen.ts";
+import { frame, handleKey, INITIAL_STATE, pageSize, type TopState } from "./screen.ts";
 
 const HELP = `usage: holdfast top [--every 1s] [--nodes ...]
 
@@ -42,12 +38,11 @@ export const topCommand: Command = {
     if (values.json) throw new UsageError("top has no --json; list and watch have it");
     if (!out.isTerminal || process.stdin.isTTY !== true)
       throw new UsageError("top needs a terminal; holdfast list shows the same once");
-    const options = lockerOptions(values);
-    return withTrials(options, async (reader) => {
-      await using releaser = new Releaser(options);
-      await new TopSession(reader, everyMs, releaser, out).run();
-      return EXIT.ok;
-    });
+    const options = requireNodes(lockerOptions(values));
+    await using watch = new FleetWatch(options, everyMs);
+    await using releaser = new Releaser(options);
+    await new TopSession(watch, releaser, out).run();
+    return EXIT.ok;
   },
 };
 
@@ -84,8 +79,8 @@ class TopSession {
   #screen: Screen | undefined;
   #state: TopState = INITIAL_STATE;
 
-  constructor(reader: FleetReader, everyMs: number, releaser: Releaser, out: Terminal) {
-    this.#watch = new FleetWatch(reader, everyMs, (view) => this.#show({ ...this.#state, view }));
+  constructor(watch: FleetWatch, releaser: Releaser, out: Terminal) {
+    this.#watch = watch;
     this.#releaser = releaser;
     this.#out = out;
   }
@@ -105,7 +100,7 @@ class TopSession {
       enterRawMode();
       this.#screen = this.#out.screen();
       this.#show(this.#state);
-      await this.#watch.run();
+      await this.#watch.run((view) => this.#show({ ...this.#state, view }));
     } finally {
       for (const signal of SIGNALS) process.off(signal, stop);
       process.off("SIGCONT", enterRawMode);

@@ -1,7 +1,8 @@
 /** Times as people type them, and as the commands print them. */
 import { expect, test } from "vitest";
 
-import { parseDuration, formatDuration } from "../../../cli/flags.ts";
+import { parseDuration } from "../../../cli/flags.ts";
+import { formatDuration } from "../../../src/for-cli.ts";
 
 test.each([0.4, 30, 2_700, 90_000, 5_400_000])(
   "a duration of %d ms survives formatting and parsing",

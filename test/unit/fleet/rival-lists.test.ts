@@ -1,7 +1,7 @@
 /** Which other lists of nodes are rivals (G17). Nodes are letters, and times are seconds. */
 import { describe, expect, test } from "vitest";
 
-import { rivalInUse, widerLists } from "../../../cli/fleet/own-list.ts";
+import { rivalInUse, widerLists } from "../../../src/operator/own-list.ts";
 import { type ListEntry, readRecord } from "../../../src/fleet/lists/list-record.ts";
 import type { OwnList } from "../../../src/fleet/lists/rival-lists.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";

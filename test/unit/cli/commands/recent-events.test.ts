@@ -1,15 +1,14 @@
 import { expect, test } from "vitest";
 
 import { RecentEvents } from "../../../../cli/commands/serve/recent-events.ts";
-import type { FleetView, NodeView } from "../../../../cli/fleet/fleet-view.ts";
-import { lockView } from "../../../../src/listing/lock-view.ts";
+import type { FleetView, NodeView } from "../../../../src/for-cli.ts";
+import { lockOf, viewOf } from "../views.ts";
 
 const UP = { node: "n1", shard: "", state: "admitted", answered: true, votes: true, detail: "" } as NodeView;
 const DOWN: NodeView = { ...UP, state: "unreachable", answered: false, votes: false, trouble: "refused" };
 
-function view(node: NodeView, holder?: string): FleetView {
-  const lock = lockView("k", "", [node], [{ nowUs: 0, holder, remainingMs: 1, fence: 0, waiters: [] }]);
-  return { atMs: 0, nodes: [node], locks: lock ? [lock] : [], isComplete: true };
+function view(node: NodeView, holder?: string, fence?: number): FleetView {
+  return viewOf([node], holder === undefined ? [] : [lockOf("k", holder, { fence })]);
 }
 
 function after(...views: FleetView[]) {
@@ -20,12 +19,12 @@ function after(...views: FleetView[]) {
 }
 
 test("an outage stays listed, once, however many locks end after it", () => {
-  const turns = Array.from({ length: 300 }, (_, turn) => view(UP, `web#${turn}.x job`));
+  const turns = Array.from({ length: 300 }, (_, turn) => view(UP, `web#${turn}.x job`, turn));
   const { nodes, locks } = after(view(UP), view(DOWN), view({ ...DOWN, trouble: "timeout" }), ...turns);
   expect(nodes).toEqual([
     "Locks work.",
     "n1 votes",
-    "No lock can be acquired: too few nodes answer.",
+    "No lock.",
     "n1 does not answer: refused",
     "Locks work.",
   ]);

@@ -4,9 +4,10 @@ import { expect, onTestFinished, test, vi } from "vitest";
 
 import { OUTAGE_MS as OF_LEAD } from "../../../../cli/commands/lead.ts";
 import { OUTAGE_MS as OF_RUN } from "../../../../cli/commands/run.ts";
-import { formatDuration, lockerOptions, splitTtl } from "../../../../cli/flags.ts";
+import { lockerOptions, splitTtl } from "../../../../cli/flags.ts";
 import { type JobPlan, planJob, type WantedTimes } from "../../../../cli/job/grace.ts";
 import { reliableMs, validityMs } from "../../../../src/clock/validity.ts";
+import { formatDuration } from "../../../../src/for-cli.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";
 

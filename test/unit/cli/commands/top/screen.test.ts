@@ -2,16 +2,16 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
-import type { FleetView } from "../../../../../cli/fleet/fleet-view.ts";
-import { widthOf } from "../../../../../cli/output/layout.ts";
 import {
   frame,
   handleKey,
-  shownLocks,
   INITIAL_STATE,
+  shownLocks,
   type TopState,
 } from "../../../../../cli/commands/top/screen.ts";
-import { type KeyReading, type LockView, lockView } from "../../../../../src/listing/lock-view.ts";
+import { widthOf } from "../../../../../cli/output/layout.ts";
+import type { FleetView, LockView } from "../../../../../src/for-cli.ts";
+import { lockOf, viewOf } from "../../views.ts";
 
 const same = (text: string): string => text;
 const PLAIN = { good: same, bad: same, dim: same, strong: same, chosen: same };
@@ -21,15 +21,12 @@ const NOW_US = 1_795_000_000_000_000;
 
 function lock(key: string, owner = "web-3:812", ageMs = 5_000): LockView {
   const fence = NOW_US - ageMs * 1_000;
-  const seen: KeyReading = {
-    nowUs: NOW_US,
-    holder: `${owner}#${fence}.1`,
-    remainingMs: 9_000,
-    fence: NOW_US,
-    waiters: [{ waiter: "w#1", owner: "w", waitedMs: 1_000 }],
-  };
-  const healths = NODES.map((node) => ({ node, state: "admitted" as const }));
-  return lockView(key, "", healths, [seen, seen, undefined]) as LockView;
+  const holder = `${owner}#${fence}.1`;
+  const held = { answered: true, mayHaveForgotten: false, holder, remainingMs: 9_000, fence: NOW_US };
+  const silent = { ...held, answered: false, holder: undefined, remainingMs: 0, fence: 0 };
+  const nodes = NODES.map((node, index) => ({ node, ...(index === 2 ? silent : held) }));
+  const waiters = [{ waiter: "w#1", owner: "w", waitedMs: 1_000 }];
+  return lockOf(key, holder, { owner, ageMs, fence, largestFence: NOW_US, waiters, nodes });
 }
 
 function stateOf(locks: readonly LockView[], more: Partial<TopState> = {}): TopState {
@@ -45,8 +42,7 @@ function stateOf(locks: readonly LockView[], more: Partial<TopState> = {}): TopS
     skewMs: index === 2 ? undefined : 0.1,
     isScanned: index !== 2,
   }));
-  const view: FleetView = { atMs: 0, nodes, locks, isComplete: true };
-  return { ...INITIAL_STATE, view, ...more };
+  return { ...INITIAL_STATE, view: viewOf(nodes, locks), ...more };
 }
 
 const press = (state: TopState, ...names: string[]) =>
@@ -89,7 +85,7 @@ test.each([
 test("reports a missing quorum on the first line", () => {
   const state = stateOf([]);
   const nodes = (state.view as FleetView).nodes.map((node) => ({ ...node, votes: false }));
-  const [first] = frame({ ...state, view: { ...(state.view as FleetView), nodes } }, 80, 24, PLAIN);
+  const [first] = frame({ ...state, view: viewOf(nodes, []) }, 80, 24, PLAIN);
   expect(first).toContain("NO QUORUM: 0 of 3 nodes may vote");
 });
 
