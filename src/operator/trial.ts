@@ -177,8 +177,8 @@ function expireFence({ link }: Member, key: string): void {
 }
 
 async function orSilent(fault: Promise<Fault | undefined>): Promise<Fault | undefined> {
-  const answer = await within(TIMEOUT_MS, Promise.all([fault]));
-  return answer === undefined ? SILENT : answer[0];
+  const answered = fault.then((found) => ({ found }));
+  return ((await within(TIMEOUT_MS, answered)) ?? { found: SILENT }).found;
 }
 
 async function releaseFault({ node }: Voter, key: string, holder: string): Promise<Fault | undefined> {

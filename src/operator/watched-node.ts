@@ -102,7 +102,8 @@ export class WatchedNode {
   /** After `ms` the node counts as silent. The request stays pending, and the next call reuses it. */
   async readTimeWithin(ms: number): Promise<void> {
     this.#timeRequest ??= this.readTime().finally(() => (this.#timeRequest = undefined));
-    if ((await within(ms, Promise.all([this.#timeRequest]))) === undefined) {
+    const replied = this.#timeRequest.then(() => true);
+    if ((await within(ms, replied)) !== true) {
       this.#trouble = otherTrouble(`no answer within ${ms} ms`);
       this.#latencyMs = undefined;
     }

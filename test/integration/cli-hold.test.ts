@@ -1,14 +1,15 @@
 /** `holdfast hold`, `init --dry-run` and `demo` without a server: real processes, real signals. */
 import { describe, expect, test } from "vitest";
 
-import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
+import { untilExtended } from "../harness/extensions.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { untilSubscribed } from "../harness/waiters.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
 
@@ -74,13 +75,11 @@ describe("holdfast hold", () => {
   });
 
   test("hold extends the lock", async () => {
-    const { urls, nodes } = await fleet(1);
+    const { urls } = await fleet(1);
     const cli = startWithTtl(urls, "8s");
     await holds(cli);
-    // Each extension changes the key's record.
-    const record = () => nodes[0]?.cli("GET", "{k}:fence");
-    const first = await record();
-    await waitFor(async () => (await record()) !== first, { what: "the record changes" });
+    await using observer = createLocker({ mode: "single", nodes: urls, readOnly: true });
+    await untilExtended(observer, "k");
     expect(await isFree(urls, "k")).toBe(false);
     cli.child.kill("SIGINT");
     expect((await cli.end()).code).toBe(0);
@@ -114,7 +113,7 @@ describe("holdfast hold", () => {
     const first = start(cluster.urls, ["hold", "a", "b", "--owner", "first", ...PATIENTLY]);
     await holds(first);
     const refused = await start(cluster.urls, ["hold", "b"]).end();
-    expect([refused.code, refused.out, refused.err]).toEqual([75, "", expect.stringContaining("first#")]);
+    expect([refused.code, refused.out, refused.err]).toEqual([75, "", expect.stringMatching(/\bfirst\b/)]);
     const waiting = start(cluster.urls, ["hold", "a", "--wait", "60s"]);
     await untilSubscribed(cluster);
     waiting.child.kill("SIGINT");

@@ -6,9 +6,8 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
-import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
-import { untilSubscribed } from "../harness/waiters.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
 
@@ -66,8 +65,6 @@ describe("holdfast list", () => {
     await waitFor(async () => (await listed(cluster.urls)).locks.some((lock) => lock.waiting === 1), {
       what: "the waiter is in line",
     });
-    for (const node of cluster.nodes)
-      await node.cli("ZADD", "{plain}:line", String(OPEN_TIME_SCORE), OPEN_TIME);
     const { locks, complete } = await listed(cluster.urls, "--sort", "key");
     expect([complete, locks.map(({ key }) => key)]).toEqual([true, [...keys].sort()]);
     for (const { key, holder, owner, state, fence, ageMs, remainingMs, waiters } of locks) {
@@ -197,23 +194,19 @@ describe("holdfast list", () => {
     await first?.cli("FLUSHALL");
     await second?.cli("DEL", "k");
     const { locks } = await listed(cluster.urls);
-    const { state } = JSON.parse((await holdfast(cluster.urls, "inspect", "k", "--json")).out) as {
-      state: string;
-    };
-    expect([locks.map((lock) => lock.state), state]).toEqual([["unknown"], "unknown"]);
+    expect(locks.map((lock) => lock.state)).toEqual(["unknown"]);
+    const { out } = await holdfast(cluster.urls, "inspect", "k", "--json");
+    expect(JSON.parse(out)).toMatchObject({ state: "unknown", lastHolder: null });
   });
 
   test("list pages through thousands of keys with SCAN, and writes nothing", async () => {
     const cluster = await fleet(1);
     const [node] = cluster.nodes;
-    await node?.cli(
-      "EVAL",
-      "for i = 1, 20000 do redis.call('SET', '{gone' .. i .. '}:fence', i) redis.call('SET', 'x' .. i, i) end",
-      0,
-    );
+    await node?.cli("EVAL", "for i = 1, 40000 do redis.call('SET', 'x' .. i, i) end", 0);
     const locker = createLocker({ mode: "single", nodes: cluster.urls, ttlMs: 300_000 });
+    await Promise.all(Array.from({ length: 2_000 }, (_, index) => locker.using(`gone:${index}`, () => {})));
     await Promise.all(Array.from({ length: 300 }, (_, index) => locker.acquire(`job:${index}`)));
-    await locker.close({ withinMs: 0 }); // The locks stay, and no client renews the marker while commands are counted.
+    await locker.close({ withinMs: 0 }); // The locks stay, and no client writes while commands are counted.
     await node?.cli("CONFIG", "RESETSTAT");
     expect((await listed(cluster.urls)).locks).toHaveLength(300);
     const stats = String(await node?.cli("INFO", "commandstats"));
@@ -290,11 +283,12 @@ describe("holdfast release --prefix, --owner, --dry-run", () => {
 
   test("release --prefix releases nothing and exits with 69 without a quorum", async () => {
     const cluster = await fleet();
-    await (await lockerOf(cluster.urls, "web")).acquire("k");
+    const { holder } = await (await lockerOf(cluster.urls, "web")).acquire("k");
+    await untilOnAllNodes(cluster, "k");
     for (const node of cluster.nodes.slice(1)) await node.kill();
     const { code, err } = await holdfast(cluster.urls, "release", "--prefix", "k", "--force", "--yes");
     expect([code, err]).toEqual([69, expect.stringContaining("Nothing was released.")]);
-    expect(await cluster.nodes[0]?.cli("GET", "k")).toContain("web#");
+    expect(await cluster.nodes[0]?.cli("GET", "k")).toBe(holder);
   });
 });
 
@@ -358,16 +352,18 @@ test("list counts each living waiter once under its own name, and names readers"
     .catch(() => {});
   const doomed = startCli(cleanUp, ["hold", "job", "--wait", "10m"], { HOLDFAST_NODES: urls.join() }, "pipe");
   const waiting = async () => (await listed(urls)).locks.reduce((sum, lock) => sum + lock.waiting, 0);
-  const queues = ["{job}:line", ...[0, 1, 2, 3].map((permit) => `{api}:permit:${permit}:line`)];
-  await untilOnAllNodes(cluster, ...queues);
+  const awaited = async () => (await web.list()).filter(({ waiters }) => waiters.length > 0).length;
+  await waitFor(async () => (await awaited()) === 5, { what: "the job and each permit have a waiter" });
   expect(await waiting()).toBe(2);
   doomed.child.kill("SIGKILL");
   await waitFor(async () => (await waiting()) === 1, { what: "the killed waiter no longer counts" });
-  expect(await cluster.nodes[0]?.cli("ZCARD", "{job}:line")).toBe(1);
   const { out } = await holdfast(urls, "list");
   expect(out.match(/waits: .*/g)).toEqual([expect.stringMatching(/^waits: billing for [^,]*$/)]);
   expect(out).toMatch(/2 readers: (indexer, backup|backup, indexer)/);
-  expect((await holdfast(urls, "inspect", "api", "--permits", "4")).out.match(/billing/g)).toHaveLength(1);
+  const permits = (await holdfast(urls, "inspect", "api", "--permits", "4")).out;
+  expect(permits.match(/billing/g)).toHaveLength(1);
+  // A held key has no last holder.
+  expect(permits + (await holdfast(urls, "inspect", "job")).out).not.toContain("last");
 });
 
 test("a program's list and forceRelease reject without a quorum, and work in a quarantine", async () => {

@@ -8,8 +8,8 @@ import { onPath } from "../../lab/chaos/machine/on-path.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
-import { type RunningCli, startCli } from "../harness/cli.ts";
-import { startFleet } from "../harness/fleet.ts";
+import { runCli, type RunningCli, startCli } from "../harness/cli.ts";
+import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const TOKEN = "correct-horse-battery";
@@ -167,7 +167,10 @@ describe.skipIf(executable === undefined)("in a browser", () => {
       const markup = "<img src=x onerror=document.title='broken'>";
       await locker.acquire(markup);
       const { fence } = await locker.acquire("contended");
-      await cluster.nodes[2]?.cli("SET", "{contended}:fence", fence + 1, "KEEPTTL");
+      // A rival's failed attempt may leave a larger fence on a node that lacks the lock.
+      await untilOnAllNodes(cluster, "contended");
+      await cluster.nodes[2]?.cli("DEL", "contended");
+      await runCli(["hold", "contended", "--max", "1ms", "--nodes", cluster.urls.join()]);
       const { url } = await serve(cluster.urls);
       const tab = await browser.newPage({ colorScheme, viewport: { width, height: 900 } });
       const [complaints, requests]: [string[], string[]] = [[], []];

@@ -5,14 +5,14 @@ import { join } from "node:path";
 
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../src/index.ts";
 import { RunningCli } from "../harness/cli.ts";
-import { startFleet, untilAllVote } from "../harness/fleet.ts";
-import { untilSubscribed } from "../harness/waiters.ts";
-import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
 import { failure } from "../harness/failure.ts";
+import { startFleet, untilAllVote } from "../harness/fleet.ts";
+import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 let cluster: Cluster;
 const running: RunningCli[] = [];
@@ -77,10 +77,6 @@ describe("holdfast", () => {
       [["run", "--key", "a"], /no command/],
       [["run", "--", "ls"], /no key/],
       [["release", "a"], /--force/],
-      [["release", "a:fence", "--force", "--yes"], /not be holdfast:node nor end in :fence/],
-      [["inspect", "holdfast:waiting"], /nor be holdfast:waiting .* got "holdfast:waiting"/],
-      [["run", "--key", "a", "--key", "holdfast:node", "--", "true"], /got "holdfast:node"/],
-      [["watch", "holdfast:key:{x}"], /got "holdfast:key:\{x\}"/],
       [["bench", "--at", "0"], /--at must be numbers/],
       [["sim", "--seeds", "x"], /--seeds must be a positive integer/],
     ];
@@ -91,6 +87,24 @@ describe("holdfast", () => {
     }
     const { code, err } = await elsewhere({}, "inspect", "a");
     expect([code, err]).toEqual([2, expect.stringContaining("no nodes: give --nodes")]);
+  });
+
+  test("no command takes a key in which the library stores its own data", async () => {
+    await using own = await startFleet(1);
+    const nodes = ["--nodes", own.urls.join()];
+    expect(await holdfast("run", "--key", "a", ...nodes, "--", "true")).toMatchObject({ code: 0 });
+    const stored = ((await own.nodes[0]!.cli("KEYS", "*")) as string[]).filter((key) => key !== "a");
+    expect(stored).not.toEqual([]);
+    for (const key of stored)
+      for (const args of [
+        ["inspect", key, ...nodes],
+        ["watch", key, ...nodes],
+        ["release", key, "--force", "--yes", ...nodes],
+        ["run", "--key", "a", "--key", key, ...nodes, "--", "true"],
+      ]) {
+        const { code, err } = await holdfast(...args);
+        expect([code, err], args.join(" ")).toEqual([2, expect.stringContaining(`got "${key}"`)]);
+      }
   });
 
   test("reads nodes from flags, the environment or a config file, and never prints a password", async () => {

@@ -1,13 +1,13 @@
 /** The command line and a primary with a replica, behind a real Sentinel. */
 import { expect, test } from "vitest";
 
-import type { Finding } from "../../cli/commands/doctor/finding.ts";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
-import { startSentinel } from "../harness/sentinel.ts";
+import type { Finding } from "../harness/findings.ts";
 import { follow } from "../harness/replicas.ts";
+import { startSentinel } from "../harness/sentinel.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);

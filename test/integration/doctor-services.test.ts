@@ -4,7 +4,6 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
-import type { Finding } from "../../cli/commands/doctor/finding.ts";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../src/index.ts";
@@ -12,6 +11,7 @@ import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { startDialect } from "../harness/dialects.ts";
+import type { Finding } from "../harness/findings.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { hasTwemproxy, startTwemproxy } from "../harness/twemproxy.ts";
 

@@ -1,28 +1,23 @@
 /** The verdict of `holdfast doctor` matches what a client gets, on healthy and broken fleets. */
+import { readFileSync } from "node:fs";
+
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
-import { isReserved } from "../../src/node/reserved-names.ts";
-import { LETTER } from "../../src/node/wire/opcodes.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { runCli } from "../harness/cli.ts";
+import { admissions, type Finding } from "../harness/findings.ts";
+import { initialize } from "../harness/fleet.ts";
 import type { Cluster } from "../harness/index.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
-import { markerOf } from "../harness/marker.ts";
-import { runCli } from "../harness/cli.ts";
-import { initialize } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
 
-interface Finding {
-  readonly node: string;
-  readonly check: string;
-  readonly verdict: string;
-  readonly detail: string;
-  readonly advice?: string;
-}
+/** The default of --probe-prefix. */
+const PROBE = "holdfast-probe:";
 
 interface Report {
   readonly code: number | null;
@@ -64,18 +59,13 @@ async function clientHasLock(urls: readonly string[]): Promise<boolean> {
   return attempt.outcome === "acquired";
 }
 
-async function contents(cluster: Cluster): Promise<unknown[]> {
-  const all = cluster.nodes.map(async (node) => {
-    const keys = (await node.cli("KEYS", "*")) as string[];
-    const { ttlMs: _, earlierTtlMs: __, turnUs: ___, ...kept } = await markerOf(node);
-    return { keys: keys.sort(), kept };
-  });
-  return Promise.all(all);
+async function keysOn(node: Cluster["nodes"][number]): Promise<string[]> {
+  return ((await node.cli("KEYS", "*")) as string[]).sort();
 }
 
 test("doctor tests a lock and a notification on each healthy node, and leaves only short-lived keys", async () => {
   const cluster = await fleet(3);
-  const before = await contents(cluster);
+  const before = await Promise.all(cluster.nodes.map(keysOn));
   const report = await examined(cluster.urls);
   expect(report).toMatchObject({ code: 0, canLock: true, voters: 3 });
   expect(found(report, "lock", "good").map(({ detail }) => detail)).toEqual(
@@ -83,18 +73,18 @@ test("doctor tests a lock and a notification on each healthy node, and leaves on
   );
   expect(found(report, "notices", "good")).toHaveLength(3);
   expect(found(report, "votes", "good")[0]?.detail).toBe("3 of 3 nodes vote now, 2 needed");
-  // The test lock's fence lasts up to 2 s, and the waiting flag a minute.
-  for (const node of cluster.nodes) {
-    const left = ((await node.cli("KEYS", "*")) as string[]).filter(
-      (key) => !key.startsWith("holdfast:node"),
-    );
-    for (const key of left) {
-      expect(key).toMatch(/^\{holdfast-probe:[0-9a-f-]{36}\}:fence$|^holdfast:waiting$/);
-      expect(Number(await node.cli("PTTL", key))).toBeLessThan(key === "holdfast:waiting" ? 60_001 : 2_001);
-      await node.cli("DEL", key);
+  for (const [index, node] of cluster.nodes.entries()) {
+    const keys = await keysOn(node);
+    expect(keys).toEqual(expect.arrayContaining(before[index]!));
+    for (const key of keys.filter((each) => !before[index]?.includes(each))) {
+      const ttlMs = Number(await node.cli("PTTL", key));
+      expect(ttlMs, key).not.toBe(-1);
+      expect(ttlMs, key).toBeLessThanOrEqual(key.includes(PROBE) ? 2_000 : 60_000);
     }
   }
-  expect(await contents(cluster)).toEqual(before);
+  const since = ({ detail }: Finding) => detail.replace(/; longest recent ttl.*/, "");
+  const later = await admissions(["--nodes", cluster.urls.join()]);
+  expect(later.map(since)).toEqual(found(report, "admission", "good").map(since));
 });
 
 test("doctor neither counts unadmitted nodes as voters nor admits them", async () => {
@@ -106,7 +96,8 @@ test("doctor neither counts unadmitted nodes as voters nor admits them", async (
     detail: "0 of 3 nodes vote now, 2 needed: no lock can be taken now",
     advice: expect.stringContaining("holdfast init"),
   });
-  for (const node of cluster.nodes) expect(await node.cli("EXISTS", "holdfast:node")).toBe(0);
+  for (const node of cluster.nodes)
+    expect((await keysOn(node)).filter((key) => !key.includes(PROBE))).toEqual([]);
   expect(await clientHasLock(cluster.urls)).toBe(false);
 });
 
@@ -198,27 +189,20 @@ test("doctor fails a cluster-enabled server outside cluster mode", async () => {
   });
 });
 
-const RIGHTS =
-  "+evalsha +eval +script|load +script|exists +info +time +get +mget +set +del +pexpire +pttl +zadd +zrem +zrank +zcard +zpopmin +publish +subscribe +unsubscribe".split(
-    " ",
-  );
+const MANUAL = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
+const RULES = /ACL SETUSER holdfast on >secret ([^`]+)/.exec(MANUAL)![1]!.trim().split(/\s+/);
+const LOCK_PATTERNS = /replace `~\*` by `([^`]+)`/.exec(MANUAL)![1]!.split(" ");
 
-async function withoutRights(cluster: Cluster, ...missing: string[]): Promise<readonly string[]> {
-  const rights = RIGHTS.filter((right) => !missing.includes(right));
-  for (const node of cluster.nodes)
-    await node.cli(
-      "ACL",
-      "SETUSER",
-      "poor",
-      "on",
-      ">x",
-      "resetchannels",
-      "-@all",
-      "~*",
-      "&holdfast:wake:*",
-      ...rights,
-    );
+async function withRules(cluster: Cluster, rules: readonly string[]): Promise<readonly string[]> {
+  for (const node of cluster.nodes) await node.cli("ACL", "SETUSER", "poor", "on", ">x", ...rules);
   return cluster.urls.map((url) => url.replace("redis://", "redis://poor:x@"));
+}
+
+function withoutRights(cluster: Cluster, ...missing: string[]): Promise<readonly string[]> {
+  return withRules(
+    cluster,
+    RULES.filter((rule) => !missing.includes(rule)),
+  );
 }
 
 test("doctor passes with the ACL permissions listed in operations.md", async () => {
@@ -232,7 +216,6 @@ test.for([
   { missing: ["+evalsha"] },
   { missing: ["+evalsha", "+eval"] },
   { missing: ["+set"] },
-  { missing: ["+mget"] },
   { missing: ["+del"] },
 ])("doctor reports that a user without $missing can't lock", async ({ missing }) => {
   const cluster = await fleet(3);
@@ -257,31 +240,16 @@ test.for([{ missing: "+subscribe" }, { missing: "+publish" }])(
     const report = await examined(await withoutRights(cluster, missing));
     expect(report).toMatchObject({ code: 1, canLock: true, voters: 3 });
     expect(found(report, "notices", "bad")).toHaveLength(3);
-    expect(found(report, "notices", "bad")[0]?.advice).toContain("&holdfast:wake:*");
+    expect(found(report, "notices", "bad")[0]?.advice).toContain(RULES.find((rule) => rule.startsWith("&")));
   },
 );
 
 test("doctor needs --probe-prefix if the ACL restricts key patterns", async () => {
   const cluster = await fleet(3);
-  for (const node of cluster.nodes)
-    await node.cli(
-      "ACL",
-      "SETUSER",
-      "poor",
-      "on",
-      ">x",
-      "resetkeys",
-      "~lock:*",
-      "~{lock:*}:fence",
-      "~{lock:*}:line",
-      "~{lock:*}:shared-by",
-      "~holdfast:*",
-      "resetchannels",
-      "&holdfast:wake:*",
-      "-@all",
-      ...RIGHTS,
-    );
-  const urls = cluster.urls.map((url) => url.replace("redis://", "redis://poor:x@"));
+  const urls = await withRules(
+    cluster,
+    RULES.flatMap((rule) => (rule === "~*" ? LOCK_PATTERNS : rule)),
+  );
   const refused = await examined(urls);
   expect(refused).toMatchObject({ code: 1, canLock: false });
   expect(found(refused, "lock", "bad")[0]?.advice).toContain("--probe-prefix");
@@ -325,33 +293,55 @@ test("doctor's text output has a result for each check, and ends with a summary"
   expect(out.trim().split("\n").at(-1)).toMatch(/^a lock can be taken now; 1 fault, \d warning/);
 });
 
-const LONE_RELEASE = { from: "client", keeps: "down", mark: /^\*9\r\n\$7\r\nEVALSHA/m } as const;
+type TestProxy = Awaited<ReturnType<typeof startProxy>>;
 
-test("doctor counts a server whose reply to the release of the test lock is late", async () => {
-  const { urls, nodes } = await fleet(3);
-  await using proxy = await startProxy(nodes[0]!.port);
-  await nodes[2]!.kill();
-  // Holds the replies from the first release until doctor has given up on it, and sent another.
-  const another = { ...LONE_RELEASE, mark: new RegExp(`\r\n${LETTER.release}3\r\n`) };
-  proxy.catchNext(LONE_RELEASE, () => proxy.catchNext(another, () => proxy.flush()));
-  const used = urls.with(0, proxy.url);
-  const report = await examined(used);
-  expect(found(report, "lock", "good")[0]?.detail).toMatch(/and released it late$/);
-  expect([report.canLock, await clientHasLock(used)]).toEqual([true, true]);
-});
-
-test("doctor fails a user without DEL, also if the test lock expires before its release arrives", async () => {
-  const { urls, nodes } = await fleet(3);
-  const node = nodes[0]!;
-  await using proxy = await startProxy(node.port);
-  await node.cli("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-del");
-  const hasExpired = async () => ((await node.cli("KEYS", "*")) as string[]).every(isReserved);
-  let held: Promise<void> | undefined;
-  proxy.catchNext({ ...LONE_RELEASE, keeps: "up" }, () => {
-    held = waitFor(hasExpired, { what: "the test lock has expired" }).then(() => proxy.flush());
+/** Holds one direction back from the n-th request that names a test lock. */
+function catchRequest(proxy: TestProxy, n: number, keeps: "up" | "down", caught: () => void): void {
+  proxy.catchNext({ from: "client", mark: new RegExp(PROBE), keeps }, () => {
+    if (n === 1) return caught();
+    proxy.flush();
+    catchRequest(proxy, n - 1, keeps, caught);
   });
-  const report = await examined(urls.with(0, proxy.url.replace("//", "//app:secret@")));
-  expect(held).toBeDefined();
-  await held;
-  expect(report.voters).toBe(2);
-});
+}
+
+/** A test lock is acquired, waited for and released. */
+const REQUESTS = [1, 2, 3];
+
+test.each(REQUESTS)(
+  "doctor counts a server whose reply to request %i of the test lock is late",
+  async (n) => {
+    const { urls, nodes } = await fleet(3);
+    await using proxy = await startProxy(nodes[0]!.port);
+    await nodes[2]!.kill();
+    // Holds the replies until doctor has given up on that request, and sent another.
+    let wasLate = false;
+    catchRequest(proxy, n, "down", () =>
+      catchRequest(proxy, 1, "down", () => {
+        wasLate = true;
+        proxy.flush();
+      }),
+    );
+    const used = urls.with(0, proxy.url);
+    const report = await examined(used);
+    expect([wasLate, report.canLock, await clientHasLock(used)]).toEqual([true, true, true]);
+  },
+);
+
+test.each(REQUESTS)(
+  "doctor fails a user without DEL, also if the test lock expires before request %i arrives",
+  async (n) => {
+    const { urls, nodes } = await fleet(3);
+    const node = nodes[0]!;
+    await using proxy = await startProxy(node.port);
+    await node.cli("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-del");
+    const hasExpired = async () => !(await keysOn(node)).some((key) => key.startsWith(PROBE));
+    let held: Promise<void> | undefined;
+    catchRequest(proxy, n, "up", () => {
+      held = waitFor(hasExpired, { what: "the test lock has expired" }).then(() => proxy.flush());
+    });
+    const report = await examined(urls.with(0, proxy.url.replace("//", "//app:secret@")));
+    expect(held).toBeDefined();
+    await held;
+    expect(report.voters).toBe(2);
+  },
+);

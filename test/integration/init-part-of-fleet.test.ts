@@ -1,10 +1,11 @@
-/** Commands that are given only part of a fleet, whose markers record the full size. */
+/** Commands that are given only part of a fleet, whose servers know the full size. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
+import { admissions } from "../harness/findings.ts";
 import { startFleet } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
@@ -18,8 +19,8 @@ test("init, init --dry-run and doctor warn if given only one node of a three-nod
   await using holder = createLocker(terms);
   await holder.ready();
   await node?.restartEmpty();
-  const marker = async () => String(await node?.cli("GET", "holdfast:node"));
-  await waitFor(async () => (await marker()).includes("nodes=3"), { what: "a program has met it" });
+  await waitFor(() => holder.nodes()[0]?.state === "quarantined", { what: "a program has met it" });
+  const admission = async () => (await admissions(["--nodes", cluster.urls.join()]))[0]?.detail;
 
   const rehearsal = await runCli(["init", "--dry-run", ...alone]);
   expect(rehearsal.out).toContain("was used in a fleet of 3 nodes");
@@ -27,11 +28,11 @@ test("init, init --dry-run and doctor warn if given only one node of a three-nod
   expect(doctor.out).toMatch(/fleet +other clients use .* may not overlap/);
   const whole = await runCli(["init", "--dry-run", "--nodes", cluster.urls.join(",")]);
   expect(whole.out).not.toContain("was used in a fleet");
-  expect(await marker()).not.toContain("|init|");
+  expect(await admission()).not.toContain("declared new");
 
   const init = await runCli(["init", "--yes", ...alone]);
   expect([init.code, init.err]).toEqual([0, expect.stringContaining("was used in a fleet of 3 nodes")]);
-  expect(await marker()).toContain("|init|");
+  expect(await admission()).toContain("declared new (init)");
 });
 
 test("init accepts a fleet that shrank from four nodes to three", async () => {

@@ -2,16 +2,15 @@
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
-import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import type { Cluster, ClusterOptions, ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { startProxy } from "../../lab/chaos/network/proxy.ts";
-import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { Redlock } from "../../src/integrations/redlock/index.ts";
+import type { Cluster, ClusterOptions, ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
+import { createLocker } from "../../src/index.ts";
+import { Redlock } from "../../src/integrations/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
+import { admissions } from "../harness/findings.ts";
 import { skipFor } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
@@ -80,9 +79,15 @@ test("without any client, it begins the quarantine of a restarted or flushed ser
       ok: true,
       reason: expect.stringContaining("any one server may stop") as string,
     });
-    const marker = parseMarker(await node.cli("GET", "holdfast:node"));
-    expect(marker).toMatchObject({ declared: undefined, forgotTtlMs: expect.any(Number) as number });
-    expect(Date.now() - (marker?.sinceUs ?? Infinity) / 1_000).toBeGreaterThan(SHORT.ttlMs + 1_000);
+    // A client that allows long locks assumes one, until the servers know what this one has forgotten.
+    const env = { HOLDFAST_MAX_TTL_MS: `${HOUR_MS}`, HOLDFAST_QUARANTINE_TTL_MS: `${SHORT.ttlMs}` };
+    const answeredAt = Date.now();
+    const { verdict, detail = "" } =
+      (await admissions(flagsFor(cluster), env))[cluster.nodes.indexOf(node)] ?? {};
+    expect([verdict, detail]).toEqual(["good", expect.not.stringContaining("declared")]);
+    expect(answeredAt - Date.parse(/since ([^;,]+)/.exec(detail)?.[1] ?? "")).toBeGreaterThan(
+      SHORT.ttlMs + 1_000,
+    );
   }
 });
 
@@ -102,7 +107,7 @@ test("waits for a cron job's long quarantine, even after every server has lost i
 
 test("a short job records its quarantine although one server hangs", async () => {
   const cluster = await startQuorum();
-  const [a, , c] = cluster.nodes;
+  const [, , c] = cluster.nodes;
   c.pause();
   const cron = createLocker({
     mode: "quorum",
@@ -112,7 +117,8 @@ test("a short job records its quarantine although one server hangs", async () =>
   });
   await cron.using("report", { waitMs: Infinity }, () => {});
   await cron.close({ withinMs: 0 });
-  expect(await a.cli("GET", LISTS_KEY)).toContain(`quarantineTtlMs=${HOUR_MS}`);
+  await c.restartEmpty();
+  expect((await quarantineOf(cluster, 2)).detail).toContain(`quarantineTtlMs ${HOUR_MS} that last ran`);
 });
 
 test("waits for holdfast/redlock, and doctor agrees but still exits with 0", async () => {
@@ -140,24 +146,13 @@ test("waits for a lock that is longer than any client's quarantine", async () =>
   await redlock.acquire(["job"], HOUR_MS);
   await cluster.nodes[0].restartEmpty();
   expect((await quarantineOf(cluster, 0)).readyInMs).toBeGreaterThan(HOUR_MS / 2);
-  await waitFor(async () => String(await cluster.nodes[0].cli("GET", LISTS_KEY)).includes('["quarantine",'), {
-    what: "the client's note",
-  });
 });
 
-test("guesses from the markers of a client that has left no note, and takes --quarantine-ttl instead", async () => {
+test("waits for the quarantine that --quarantine-ttl names", async () => {
   const cluster = await startQuorum();
-  // A client doesn't wait for its notes when it closes, so a short one such as `init` may leave none.
-  await Promise.all(cluster.nodes.map((node) => node.cli("DEL", LISTS_KEY)));
-  const answer = await ask(cluster, ...WAIT);
-  expect(answer).toMatchObject({ code: 0, guessedTtlMs: SHORT.ttlMs });
-  expect(answer.err).toContain("a client has left no record of its options");
   await cluster.nodes[0].restartEmpty();
   expect((await quarantineOf(cluster, 0, "--quarantine-ttl", "2h")).readyInMs).toBeGreaterThan(HOUR_MS);
-  expect(await ask(cluster, "--quarantine-ttl", "1s", ...WAIT)).toMatchObject({
-    code: 0,
-    err: expect.not.stringContaining("guess") as string,
-  });
+  expect(await ask(cluster, "--quarantine-ttl", "1s", ...WAIT)).toMatchObject({ code: 0 });
 });
 
 test.each([

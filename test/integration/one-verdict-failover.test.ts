@@ -4,14 +4,14 @@ import { type AddressInfo, connect, createServer } from "node:net";
 
 import { describe, expect, test } from "vitest";
 
-import type { Finding } from "../../cli/commands/doctor/finding.ts";
-import { createLocker, loadConfig, type Locker } from "../../src/index.ts";
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import { createLocker, loadConfig, type Locker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
+import type { Finding } from "../harness/findings.ts";
 import { replicates } from "../harness/sentinel.ts";
 
 const cleanUp = afterEachTest();
@@ -317,11 +317,14 @@ describe("during the quarantine after a failover", () => {
   });
 });
 
-test("doctor, list and init --dry-run store no marker and no mandate on a new primary", async () => {
+test("doctor, list and init --dry-run change nothing on a new primary", async () => {
   const { promoted, nodes } = await failedOver();
+  // The keys of doctor's test lock expire at once.
   const contents = async () => {
-    const keys = ((await promoted.cli("KEYS", "holdfast:*")) as string[]).sort();
-    return [keys, await promoted.cli("MGET", ...keys)];
+    const keys = ((await promoted.cli("KEYS", "*")) as string[]).filter(
+      (key) => !key.includes("holdfast-probe:"),
+    );
+    return Promise.all(keys.sort().map(async (key) => [key, await promoted.cli("DUMP", key)]));
   };
   const before = await contents();
   const env = { ...STRICT, HOLDFAST_NODES: nodes };

@@ -6,6 +6,7 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
+import { untilExtended } from "../harness/extensions.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 
@@ -32,7 +33,7 @@ test("watch exits silently when its stdout pipe is closed", async () => {
 });
 
 test("run keeps the lock and its command running if stderr is closed", async () => {
-  const { locker, env, node } = await oneNode();
+  const { locker, env } = await oneNode();
   const cli = startCli(
     cleanUp,
     ["run", "--key", "k", "--ttl", "8s", "--grace", "1s", "--", "sh", "-c", "echo on; cat; echo still on"],
@@ -41,10 +42,8 @@ test("run keeps the lock and its command running if stderr is closed", async () 
   );
   await waitFor(() => cli.out.includes("on"), { what: "the command runs" });
   cli.child.stderr?.destroy();
-  // Each extension changes the key's record, and is logged.
-  const record = () => node?.cli("GET", "{k}:fence");
-  const first = await record();
-  await waitFor(async () => (await record()) !== first, { what: "the record changes" });
+  // Each extension is logged.
+  await untilExtended(locker, "k");
   expect((await locker.inspect("k")).state).toBe("held");
   cli.child.stdin?.end();
   expect(await cli.end()).toMatchObject({ code: 0, out: "on\nstill on\n" });

@@ -8,19 +8,20 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
-import { createLocker } from "../../src/index.ts";
-import { proxied, startProxy } from "../../lab/chaos/network/proxy.ts";
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { proxied, startProxy } from "../../lab/chaos/network/proxy.ts";
 import { startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
+import { createLocker } from "../../src/index.ts";
 import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
-import { initialize, startFleet } from "../harness/fleet.ts";
-import { skipFor, withoutLinux } from "../harness/system.ts";
-import { PATIENT_ENV } from "../harness/patient.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
-import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
+import { untilExtended } from "../harness/extensions.ts";
+import { longestRecentTtlMs } from "../harness/findings.ts";
+import { initialize, startFleet } from "../harness/fleet.ts";
+import { PATIENT_ENV } from "../harness/patient.ts";
+import { skipFor, withoutLinux } from "../harness/system.ts";
 
 const cleanUp = afterAllTests();
 const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];
@@ -328,11 +329,9 @@ test.concurrent("by default, run keeps its command running through a cluster's f
   const master = await cluster.ownerOf(Number(await cluster.nodes[0]?.cli("CLUSTER", "KEYSLOT", "job")));
   const replica = await cluster.replicaOf(master!);
   await cluster.failOverTo(replica);
-  // Each extension changes the key's record, and forty take longer than a validity.
-  const records = new Set();
-  await waitFor(async () => records.add(await replica.cli("GET", "{job}:fence")).size > 40, {
-    what: "the lock was extended on the new primary",
-  });
+  // Forty extensions take longer than a validity.
+  await using observer = createLocker({ mode: "cluster", nodes: cluster.urls, readOnly: true });
+  await untilExtended(observer, "job", 40);
   cli.child.kill("SIGTERM");
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
@@ -346,11 +345,7 @@ test.concurrent("run keeps its command alive when a whole quorum restarts with i
   await new Promise((resolve) => cli.child.stdout?.once("data", resolve));
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   await Promise.all(cluster.nodes.map((node) => node.start()));
-  // Each extension changes the key's record.
-  const records = new Set();
-  await waitFor(async () => records.add(await cluster.nodes[0]?.cli("GET", "{job}:fence")).size > 2, {
-    what: "the lock was extended twice",
-  });
+  await untilExtended(operator, "job", 2);
   cli.child.kill("SIGTERM");
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
@@ -362,11 +357,7 @@ test.concurrent.each(["run", "lead"])(
     cleanUp(() => cluster.stop());
     const flags = ["--key", "job", "--nodes", cluster.urls.join()];
     expect(await runCli([command, ...flags, "--", "true"])).toMatchObject({ code: 0 });
-    const markers = await Promise.all(cluster.nodes.map((node) => node.cli("GET", "holdfast:node")));
-    const ttlsMs = markers
-      .map(parseMarker)
-      .flatMap((marker) => [marker?.ttlMs ?? 0, marker?.earlierTtlMs ?? 0]);
-    expect(Math.max(...ttlsMs)).toBe(10_000);
+    expect(await longestRecentTtlMs(cluster.urls)).toBe(10_000);
   },
 );
 

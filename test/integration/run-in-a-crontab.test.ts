@@ -4,12 +4,12 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { createLocker } from "../../src/index.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
+import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { CLI_MAIN, runCli, startCli } from "../harness/cli.ts";
+import { longestRecentTtlMs } from "../harness/findings.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { notRun, withoutLinux } from "../harness/system.ts";
 
@@ -139,8 +139,7 @@ test.each([
   await using locker = createLocker({ mode: "single", nodes: cluster.urls });
   const { remainingMs } = await locker.inspect("long");
   expect([remainingMs > 10_000, remainingMs <= ttlMs]).toEqual([ttlMs > 10_000, true]);
-  const marker = parseMarker(await cluster.nodes[0]?.cli("GET", "holdfast:node"));
-  expect(Math.max(marker?.ttlMs ?? 0, marker?.earlierTtlMs ?? 0)).toBe(10_000);
+  expect(await longestRecentTtlMs(cluster.urls.slice(0, 1))).toBe(10_000);
   cli.child.kill("SIGTERM");
   await cli.end();
 });
