@@ -134,6 +134,15 @@ describe("H2: no lease before the thread has extended its lock", () => {
     },
   );
 
+  test("lead passes a refusal to onError, and runs for election again", async () => {
+    const { site, simulation, alice } = await scene(3, {}, "alice's thread");
+    await simulation.run(alice.locker.using("first", BLOCKS, () => {}));
+    site.cut("alice's thread", ...simulation.servers);
+    const onError = vi.fn<() => void>(() => site.heal("alice's thread", ...simulation.servers));
+    expect(await simulation.run(alice.locker.lead(KEY, { ...BLOCKS, onError }, () => "led"))).toBe("led");
+    expect(onError).toHaveBeenCalledWith(expect.objectContaining({ code: "QUORUM_UNREACHABLE" }));
+  });
+
   test("a quorum is enough for the thread", async () => {
     const { site, simulation, alice, take } = await scene(3, {}, "alice's thread");
     site.cut("alice's thread", ...simulation.servers.slice(0, 1));

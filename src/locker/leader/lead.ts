@@ -7,6 +7,7 @@ import type { LeadOptions } from "../../options/options.ts";
 import { workIn } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Locker } from "../locker.ts";
+import { ThreadRefusal } from "../thread/thread-link.ts";
 
 /** One term of a leader. */
 export interface Term {
@@ -39,17 +40,21 @@ export async function lead<T>(
   const ends = [signal, closing];
   const options = { ttlMs, maxBlockMs, signal, owner: value, autoExtend: true, waitMs: Infinity };
   for (let lost = 0; !hasAborted(ends);) {
-    const lease = await locks.acquire(key, options).catch((error: unknown) => {
+    const lease = await locks.acquire(key, options).catch(async (error: unknown) => {
       if (hasAborted(ends)) return undefined;
-      throw error;
-    });
-    if (lease === undefined) break;
-    const outcome = await serve(lease, body, ends).catch(async (error: unknown) => {
+      // This process was elected, and its term has failed.
+      if (!(error instanceof ThreadRefusal)) throw error;
       await onError(error);
+      return undefined;
     });
+    const outcome =
+      lease &&
+      (await serve(lease, body, ends).catch(async (error: unknown) => {
+        await onError(error);
+      }));
     if (outcome !== undefined) return outcome.value;
     // A term that lasted through an extension resets the backoff.
-    lost = controlOf(lease).extensions > 0 ? 1 : lost + 1;
+    lost = lease !== undefined && controlOf(lease).extensions > 0 ? 1 : lost + 1;
     const pauseMs = Math.min(PAUSE_MS_MIN * 2 ** (lost - 1), PAUSE_MS_MAX) * entropy.random();
     await sleep(clock, pauseMs, ends);
   }

@@ -25,6 +25,9 @@ import { ThreadLease } from "./thread-lease.ts";
 /** What a request gets that no thread will serve. */
 const NO_REPLY: Omit<Reply, "id"> = { type: "reply", nodes: [], why: "it has ended" };
 
+/** The servers granted the lock, but the thread could not extend it. */
+export class ThreadRefusal extends QuorumUnreachableError {}
+
 export class ThreadLink implements LeaseThread {
   readonly #start: () => Promise<ThreadPort>;
   readonly #clock: Clock;
@@ -94,11 +97,7 @@ export class ThreadLink implements LeaseThread {
     );
     const what = `the thread for maxBlockMs, which has its own connections, could not extend ${quoted(call.keys)}`;
     return {
-      error: new QuorumUnreachableError(
-        why === undefined ? what : `${what} (${why})`,
-        home.quorum,
-        nodes ?? [],
-      ),
+      error: new ThreadRefusal(why === undefined ? what : `${what} (${why})`, home.quorum, nodes ?? []),
     };
   }
 
