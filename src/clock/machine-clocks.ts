@@ -17,8 +17,12 @@ export class MachineClocks extends MachineTime implements ClockSource {
 
   /** Node runs immediates right after it has read its sockets. */
   whenRead(run: () => void): void {
-    timers().setImmediate(run);
+    inNextTurn(run);
   }
+}
+
+export function inNextTurn(run: () => void): void {
+  timers().setImmediate(run);
 }
 
 function timers(): Pick<typeof loaded, "setTimeout" | "clearTimeout" | "setImmediate"> {

@@ -2,6 +2,7 @@
 import { constants } from "node:os";
 
 import { warnOfSurplus } from "../call-forms.ts";
+import { inNextTurn } from "../clock/machine-clocks.ts";
 import { ConfigError } from "../errors.ts";
 import { shown } from "../support/text.ts";
 import { flag, namedOptions } from "../options/checks.ts";
@@ -70,7 +71,8 @@ export function closeOnSignals(
     void settled.then(() => {
       stopListening();
       const isOtherClosing = process.listeners(signal).some((listener) => MARK in listener);
-      if (exits && !isOtherClosing) process.exit(128 + (NUMBERS[signal] ?? 0));
+      // In the next turn, so that the calls that have just ended can log and warn.
+      if (exits && !isOtherClosing) inNextTurn(() => process.exit(128 + (NUMBERS[signal] ?? 0)));
     });
   };
   Object.assign(stop, { [MARK]: true });

@@ -50,6 +50,21 @@ test("on SIGTERM, the holder is notified and the lock is released before the pro
   expect(await isFree("stopped")).toBe(true);
 });
 
+test("the warning of a run that the servers don't remember comes before the exit", async () => {
+  const ended = await run(`
+    const [locker, operator] = [make(), make()];
+    closeOnSignals(locker);
+    process.on("warning", ({ code }) => console.log(code));
+    await locker.oncePer("day", "forgotten", async (lease) => {
+      await operator.forceRelease("forgotten");
+      stop();
+      await aborted(lease.signal);
+      void lease.release({ done: true });
+    });
+  `);
+  expect(ended).toMatchObject({ code: 143, stdout: expect.stringContaining("HOLDFAST_JOB_UNRECORDED") });
+});
+
 test("a second signal exits without releasing the lock of a holder that hasn't stopped", async () => {
   const ended = await run(`
     const locker = make();
