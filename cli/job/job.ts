@@ -157,7 +157,8 @@ export class Job {
       await termination.finished();
       // A command that succeeds after a SIGHUP without a terminal has taken it as "reload".
       const isCutShort = [...stops].some((signal) => isQuit(signal) || code !== 0);
-      return termination.hasBegun ? LOST : { code, isLost: false, isDone: !isCutShort };
+      const wasEnded = isStopExitCode(code) || code === codeOfSignal("SIGKILL");
+      return termination.hasBegun ? LOST : { code, isLost: false, isDone: !isCutShort && !wasEnded };
     } finally {
       keeper.stop();
     }

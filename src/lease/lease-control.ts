@@ -30,10 +30,10 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   isReleased = false;
   /** What the release said of the work. */
   work: Work | undefined;
-  /** The loss that has left the work undone, if the holder knew of it and did not say otherwise (K10). */
+  /** The loss that has left the work undone, if the holder knew of it and did not say that it is done (K10). */
   stoppedBy: LeaseLostError | undefined;
-  /** Whether a check or a call of the lease has shown the holder a loss. */
-  wasTold = false;
+  /** Whether the holder learns of a loss: it has taken the signal, or a call of the lease has shown it one. */
+  isTold = false;
   /** Whether the observer knows of the present waiters (Q7). */
   isWanted = false;
   /** How many extensions have succeeded. */
@@ -125,7 +125,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** Throws if the lease is lost or released. */
   throwIfEnded(): void {
     const loss = this.loss();
-    this.wasTold ||= loss !== undefined;
+    this.isTold ||= loss !== undefined;
     if (loss !== undefined) throw withCallersStack(loss);
     if (this.isReleased) throw new LeaseLostError(this.lease, "released");
   }
@@ -177,10 +177,10 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** Without `said`, the work is done unless its holder was told to stop: it may then have returned early (K10). */
   release(said?: Work): Promise<ReleaseReport> {
     // This check also keeps a release from hiding an expiry from the signal (K2).
-    const loss = this.hasSignal || this.wasTold ? this.loss() : undefined;
+    const known = this.hasSignal || this.isTold ? this.loss() : undefined;
     if (this.#report !== undefined) return this.#report;
-    if (said === undefined) this.stoppedBy = loss;
-    const work = (this.work = said ?? (loss === undefined ? "done" : "undone"));
+    if (this.isTold && said !== "done") this.stoppedBy = known;
+    const work = (this.work = said ?? (this.stoppedBy === undefined ? "done" : "undone"));
     this.isReleased = true;
     this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();

@@ -122,6 +122,7 @@ export class Lease implements AsyncDisposable {
    * });
    */
   get signal(): AbortSignal {
+    this.#control.isTold = true;
     return this.#control.signal(OwnAbort);
   }
 
@@ -164,7 +165,7 @@ export class Lease implements AsyncDisposable {
   /** Asks the nodes: a quorum of them (or the clock) proves `held` and `lost`; any other outcome is `unknown`. Changes nothing. */
   async verify(): Promise<"held" | "lost" | "unknown"> {
     const isValid = () => {
-      this.#control.wasTold ||= !this.#control.isOpen;
+      this.#control.isTold ||= !this.#control.isOpen;
       return this.#control.isOpen && this.isHeld() && !this.#control.lock.isExposed;
     };
     if (this.#control.isOpen && this.#control.isInDoubt) await this.#control.resolveDoubt();

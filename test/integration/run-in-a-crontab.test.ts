@@ -66,6 +66,26 @@ test.each([
   },
 );
 
+test.each([
+  ["TERM", 143],
+  ["KILL", 137],
+])("a command that SIG%s has ended runs again, although holdfast got no signal", async (signal, code) => {
+  const args = [
+    "run",
+    "--key",
+    `ended${signal}`,
+    "--once-per",
+    "day",
+    "--",
+    "sh",
+    "-c",
+    `kill -${signal} $$`,
+  ];
+  const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });
+  expect(await cli.end()).toMatchObject({ code });
+  expect(await run(`ended${signal}`, "--once-per", "day")).toMatchObject({ code: 0, out: "ran\n" });
+});
+
 test("a command that succeeds after a SIGHUP without a terminal counts as run", async () => {
   const args = ["run", "--key", "reloaded", "--once-per", "day", "--", "sh", "-c", OBEYS];
   const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });

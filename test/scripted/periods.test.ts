@@ -98,6 +98,7 @@ describe.each([
     "catches assertHeld": (lease) => Promise.try(() => lease.assertHeld()).catch(() => {}),
     "catches extend": (lease) => lease.extend().catch(() => {}),
     "asks verify": (lease) => lease.verify(),
+    "checks its signal, and says that it isn't done": (lease) => lease.signal.aborted && fail(lease),
     "checks its signal, and releases": (lease) => lease.signal.aborted && lease.release(),
   };
   const FINISHES: Record<string, (lease: Lease) => unknown> = {
@@ -148,6 +149,14 @@ describe.each([
       expect(outcomes).toEqual([true, false, true, false, false]);
     },
   );
+
+  test("a job that says that it isn't done is reported as not remembered", async () => {
+    const { simulation, start } = await site();
+    expect(await simulation.run(start().locker.oncePer(DAY_MS, "job", fail))).toMatchObject({
+      ran: true,
+      remembered: false,
+    });
+  });
 
   test("a job stays done if its process is back just before its old lock expires", async () => {
     const repeated = [];

@@ -22,7 +22,7 @@ import { catchError, debounceTime, map, startWith, switchMap, take, takeUntil, t
 
 import { ConfigError, LeaseLostError } from "../../errors.ts";
 import { controlOf, Lease } from "../../lease/lease.ts";
-import { SavedContext } from "../../support/callbacks.ts";
+import { OwnAbort, SavedContext } from "../../support/callbacks.ts";
 import { warnOnce } from "../../support/warn-once.ts";
 
 /** How long a lease waits for the first subscriber. Longer blocks the key for a result that is never used; shorter locks twice more often. */
@@ -134,10 +134,11 @@ function subjectBehind(observable: SubjectLike): SubjectLike | undefined {
   return typeof observable.next === "function" ? observable : undefined;
 }
 
-/** The lock is about to go, so a job that has not completed must stop. */
+/** The lock is about to go, so a job that has not completed must stop, and is not done. */
 function stopIfOpen(subject: SubjectLike | undefined, lease: GivenLease): void {
-  if (subject?.isStopped === false && lease instanceof Lease)
-    controlOf(lease).abortSignal(new LeaseLostError(lease, "released"));
+  if (subject?.isStopped !== false || !(lease instanceof Lease)) return;
+  controlOf(lease).abortSignal(new LeaseLostError(lease, "released"));
+  void lease.release({ done: false });
 }
 
 function warnOfOpenSubject(title: string): void {
@@ -226,15 +227,20 @@ function endOf(progress: Observable<unknown>): Observable<unknown> {
   );
 }
 
+/** `lease.signal` would count as telling the job to stop (K10). */
+function signalOf(lease: GivenLease): AbortSignal | undefined {
+  return lease instanceof Lease ? controlOf(lease).signal(OwnAbort) : lease?.signal;
+}
+
 function abortOf(lease: GivenLease): Observable<unknown> {
-  const signal = lease?.signal;
+  const signal = signalOf(lease);
   if (typeof signal?.addEventListener !== "function") return NEVER;
   return signal.aborted ? of(undefined) : fromEvent(signal, "abort");
 }
 
 /** Fails when the work must stop. After `close`, it may use the rest of the validity (K10). */
 function lossOf(lease: GivenLease): Observable<never> {
-  const reason = () => lease?.signal?.reason as LeaseLostError;
+  const reason = () => signalOf(lease)?.reason as LeaseLostError;
   return abortOf(lease).pipe(
     switchMap(() => (reason().lossCause === "closed" ? timer(lease?.remainingMs?.() ?? 0) : of(0))),
     map(() => {

@@ -15,7 +15,7 @@ import { noteRefusal, noteRun } from "./stored-schedule.ts";
 
 /** Whether the job of `oncePer` ran in this process, and its result. */
 export type OncePer<T> = RunResult<T> & {
-  /** Only present if the job has run, but the servers have not confirmed that they remember it. It may then run again in this period. */
+  /** Only present if the job may run again in this period: it has said that it isn't done, or the servers have not confirmed the run. */
   readonly remembered?: false;
 };
 
@@ -79,7 +79,9 @@ export async function oncePer<T>(
     isForgotten = await warnIfForgotten(control);
   });
   if (control.stoppedBy !== undefined) throw withCallersStack(control.stoppedBy);
-  return isForgotten ? { ran: true, value, remembered: false } : { ran: true, value };
+  return isForgotten || control.work !== "done"
+    ? { ran: true, value, remembered: false }
+    : { ran: true, value };
 }
 
 /** Whether the run counts as done, but too few servers have confirmed that (O1). Callers such as a scheduler ignore the result. */

@@ -207,6 +207,19 @@ describe("methods with Observables, another `this` or a fake locker", () => {
     }
     const held = () => defer(() => setImmediate().then(() => currentLease()?.isHeld()));
 
+    test.each([
+      ["knows of no signal", () => 1, 1],
+      ["reads its signal", () => currentLease()?.signal.aborted, "LEASE_LOST"],
+    ])(
+      "if the locker closes under a @OncePer Observable that %s, it is done only without the signal",
+      async (_, work, outcome) => {
+        const { locker, service } = await start();
+        const job = defer(() => (void locker.close(), setImmediate().then(work)));
+        const result = lastValueFrom(await service.daily(() => job));
+        expect(await result.catch(({ code }) => code)).toBe(outcome);
+      },
+    );
+
     test("a @Locked Observable runs under the lock, one request at a time", async () => {
       const { locker, service } = await start();
       let inside = 0;
