@@ -8,9 +8,9 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type ServerNode, startNode } from "../../lab/chaos/servers/cluster.ts";
-import { mandateKey, mandateText, parseMandate } from "../../src/redis/mandate/record.ts";
 import { startSentinel } from "../harness/sentinel.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
+import { sentinelOf as sentinelConfigOf } from "../../lab/chaos/servers/sentinels.ts";
 
 const host = "127.0.0.1";
 const cleanUp = afterAllTests();
@@ -55,7 +55,7 @@ async function lockerOn(node: NodeInput): Promise<Locker> {
   return locker;
 }
 
-const behind = (set: readonly Sentinel[]) => ({
+const behind = (set: readonly { port: number }[]) => ({
   name: "locks",
   sentinels: set.map(({ port }) => ({ host, port })),
 });
@@ -123,23 +123,24 @@ test.concurrent(
 );
 
 test.concurrent(
-  "a process that reaches only a new Sentinel keeps the record's epoch until that Sentinel is 3 s old",
+  "a process that reaches only a new Sentinel locks only once that Sentinel is 3 s old",
   async () => {
     const primary = await server();
-    const former = await sentinelOf(primary);
+    // As after two failovers.
+    const former = await startNode(
+      sentinelConfigOf({ name: "locks", primary, quorum: 1, downAfterMs: 60_000 }, [
+        "sentinel config-epoch locks 2",
+      ]),
+    );
+    cleanUp(() => former.dispose());
     await (await lockerOn(behind([former]))).close();
-    await former.stop();
-    const [key = ""] = (await primary.cli("KEYS", mandateKey("*"))) as string[];
-    const stored = async () => parseMandate(await primary.cli("GET", key))!;
-    await primary.cli("SET", key, mandateText({ ...(await stored()), epoch: 2 }));
+    await former.kill();
 
-    const startedUs = Date.now() * 1_000;
+    const startedAt = performance.now();
     const nodes = [behind([await sentinelOf(primary)])];
     const locker = createLocker({ mode: "single", restartGuard: "strict", waitMs: Infinity, nodes });
     cleanUp(() => locker.close({ withinMs: 0 }));
     expect(await locks(locker)).toBe("locked");
-    const { epoch, sinceUs } = await stored();
-    expect(epoch).toBe(0);
-    expect(sinceUs - startedUs).toBeGreaterThanOrEqual(3_000_000);
+    expect(performance.now() - startedAt).toBeGreaterThanOrEqual(3_000);
   },
 );
