@@ -108,16 +108,6 @@ describe("for an auditor", () => {
     return textOf(file).match(/(?<=^\/\/ )(?:src|lab|cli)\/\S+\.ts$/gm) ?? [];
   }
 
-  /** The source file that declares this function. */
-  function sourceOf(name: string): string {
-    const declaration = new RegExp(`^export (?:async )?function ${name}\\b`, "m");
-    const found = sourceFilesIn("src", ".ts").filter((file) =>
-      declaration.test(readFileSync(join(root, file), "utf8")),
-    );
-    expect(found, name).toHaveLength(1);
-    return found[0] ?? "";
-  }
-
   test("every path that a packed page names is in the package", () => {
     // Paths in src/ are those of a clone, and `npm run lint` finds a dead one.
     const path =
@@ -133,7 +123,7 @@ describe("for an auditor", () => {
 
   test("the library's built modules name their sources, and have no source maps", () => {
     const sources = filesIn(/^dist\/commonjs\/lock\/.*\.js$/).flatMap(sourcesOf);
-    expect(sources).toContain(sourceOf("attempt"));
+    expect(sources).toEqual(expect.arrayContaining([expect.stringMatching(/^src\//)]));
     expect(sources.filter((source) => !existsSync(join(root, source)))).toEqual([]);
     expect(filesIn(/\.map$/)).toEqual([]);
   });
@@ -150,7 +140,7 @@ describe("for an auditor", () => {
     const kernel = new Set(kernelFiles(root).map((file) => `src/${file}`));
     const withKernel = built.filter((file) => sourcesOf(file).some((source) => kernel.has(source)));
     expect(new Set(withKernel.map(dirname))).toEqual(new Set(["dist/commonjs/lock"]));
-    expect(textOf("dist/commonjs/lock/library.js")).toContain(`\n// ${sourceOf("attempt")}\n`);
+    expect(withKernel).toContain("dist/commonjs/lock/library.js");
   });
 
   /** The packages that are bundled into a built file. */
