@@ -152,6 +152,11 @@ export function repairOf(fault: Fault): Fault | undefined {
   return undoneBy === undefined ? undefined : ({ ...fault, do: undoneBy } as Fault);
 }
 
+/** Whether the fault starts its servers anew, with or without their data. */
+export function restarts(fault: Fault): boolean {
+  return factsOf(fault).cures === RESTARTED;
+}
+
 function faultsIn(steps: Scenario["steps"]): Fault[] {
   return steps.flatMap(({ fault, untilFailure }) => [fault, untilFailure?.otherwise ?? []].flat());
 }

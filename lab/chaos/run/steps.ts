@@ -8,7 +8,7 @@ import { TRUSTED_SERVERS } from "../application/suite.ts";
 import { correctGuesses } from "../wire/guesses.ts";
 import { type Conduct, CUE_MS, type Play, POLL_MS, until } from "./conduct.ts";
 import { Cues } from "./cues.ts";
-import { factsOf, needsOperator, repairOf, REPAIRS } from "../definition/faults.ts";
+import { factsOf, needsOperator, repairOf, REPAIRS, restarts } from "../definition/faults.ts";
 import { outlastCalls } from "./failing-calls.ts";
 import { type Progress, isAboutSafety, dependsOnFairness, mayBeMetLater, unmet } from "../judge/outcomes.ts";
 import { LockWatch } from "./lock-watch.ts";
@@ -37,8 +37,8 @@ export class Steps implements Course {
   readonly #world: World;
   readonly #scenario: Scenario;
   readonly #stepsAt: number[] = [];
-  /** Faults not yet repaired. */
-  readonly #activeFaults = new Set<Fault>();
+  /** Faults not yet repaired, each with the repair that it still needs. */
+  readonly #activeFaults = new Map<Fault, Fault>();
   readonly #placed: { readonly fault: Fault; readonly from: number; to: number }[] = [];
   #pendingRepairs: Promise<void>[] = [];
   #startedAt: number;
@@ -183,7 +183,7 @@ export class Steps implements Course {
       await world.sleep(AFTER_MS);
     } else if (untilFailure !== undefined) await this.#untilFailure(fault, forMs, untilFailure);
     else if (forMs !== undefined && repair !== undefined) {
-      const undoing = this.#repairLater(fault, repair, forMs);
+      const undoing = this.#repairLater(fault, forMs);
       // `play` awaits this later; avoid an unhandled rejection until then.
       undoing.catch(() => {});
       this.#pendingRepairs.push(undoing);
@@ -272,19 +272,22 @@ export class Steps implements Course {
     const [from, place] = [world.now(), world.journal.length];
     await world.inflict(fault);
     const now = world.now();
-    const repaired = [...this.#activeFaults].filter(
-      (other) => repairOf(other)?.do === fault.do && covers(fault, other),
-    );
+    const repaired: Fault[] = [];
+    for (const [other, needed] of this.#activeFaults) {
+      const left = leftOf(needed, fault);
+      if (left === undefined) repaired.push(other);
+      else this.#activeFaults.set(other, left);
+    }
     for (const other of repaired) {
       this.#activeFaults.delete(other);
       for (const placed of this.#placed) if (placed.fault === other) placed.to = now;
     }
     this.#noteChange(fault, repaired, place);
-    const lasts = repairOf(fault) !== undefined;
-    if (lasts) this.#activeFaults.add(fault);
-    if (repaired.length > 0 || REPAIRS.has(fault.do)) return;
+    const repair = repairOf(fault);
+    if (repair !== undefined) this.#activeFaults.set(fault, repair);
+    if (repaired.some((other) => repairOf(other)?.do === fault.do) || REPAIRS.has(fault.do)) return;
     const ms = factsOf(fault).passes && "ms" in fault ? (fault.ms ?? 0) : 0;
-    this.#placed.push({ fault, from, to: lasts ? Infinity : now + ms + INSTANT_FAULT_MS });
+    this.#placed.push({ fault, from, to: repair ? Infinity : now + ms + INSTANT_FAULT_MS });
   }
 
   /** `place`: the length of the journal before the fault. */
@@ -304,16 +307,18 @@ export class Steps implements Course {
       );
   }
 
-  async #repairLater(fault: Fault, repair: Fault, ms: number): Promise<void> {
+  async #repairLater(fault: Fault, ms: number): Promise<void> {
     await this.#world.sleep(ms);
-    if (this.#activeFaults.has(fault)) await this.#inflict(repair);
+    await this.#repair(fault);
+  }
+
+  async #repair(fault: Fault): Promise<void> {
+    const repair = this.#activeFaults.get(fault);
+    if (repair !== undefined) await this.#inflict(repair);
   }
 
   async #heal(): Promise<void> {
-    for (const fault of Array.from(this.#activeFaults)) {
-      const repair = repairOf(fault);
-      if (repair !== undefined && this.#activeFaults.has(fault)) await this.#inflict(repair);
-    }
+    for (const fault of Array.from(this.#activeFaults.keys())) await this.#repair(fault);
     this.#playedAt = this.#world.now();
     if (this.#healedAt !== undefined) this.#world.journal.add({ at: this.#healedAt, type: "healed" });
   }
@@ -338,6 +343,15 @@ function promisesOf({ expect }: Scenario, used: UsedSettings | undefined): reado
 /** Real servers do not tell which nodes would grant to others, or what every node answered to extensions. */
 function isObserved(property: Property): boolean {
   return property !== "S5" && property !== "S8";
+}
+
+/** What remains to do of a repair after `done`. Other repairs can be repeated, but a second restart would be a new fault. */
+function leftOf(repair: Fault, done: Fault): Fault | undefined {
+  if (repair.do === "restart" && restarts(done) && "nodes" in done) {
+    const nodes = repair.nodes.filter((node) => !done.nodes.includes(node));
+    return nodes.length > 0 ? { ...repair, nodes } : undefined;
+  }
+  return repair.do === done.do && covers(done, repair) ? undefined : repair;
 }
 
 /** Whether a repair covers all targets of a fault; a network fault without clients covers every client. */

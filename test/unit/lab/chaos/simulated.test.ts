@@ -14,6 +14,7 @@ import { runIn } from "../../../../lab/chaos/run/runner.ts";
 import type { Scenario } from "../../../../lab/chaos/definition/scenario.ts";
 import { SCENARIOS } from "../../../../lab/chaos/scenarios/index.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../../../../lab/chaos/simulated/simulated-world.ts";
+import { eventsOf } from "../../../../lab/history/history.ts";
 import { isWhole } from "../../../harness/extent.ts";
 
 function simulated(scenario: Scenario, seed: string): Promise<PlayedScenario> {
@@ -51,6 +52,26 @@ describe("simulated scenarios", () => {
 function told({ history }: PlayedScenario): string {
   return JSON.stringify(history);
 }
+
+test.for([
+  ["an empty restart", ["restart empty"], [[1, 2]], ["kill n1+n2", "restart empty n1+n2"]],
+  ["a restart of each", ["restart", "restart"], [[1], [2]], ["kill n1+n2", "restart n1", "restart n2"]],
+  ["a restart of one", ["restart empty"], [[1]], ["kill n1+n2", "restart empty n1", "restart n2"]],
+] as const)("killed nodes are restarted only once after %s", async ([, actions, targets, expected]) => {
+  const restarts = actions.map((action, index) => ({
+    afterMs: 200,
+    fault: { do: action, nodes: targets[index] ?? [] },
+  }));
+  const steps = [{ afterMs: 200, fault: { do: "kill", nodes: [1, 2] } } as const, ...restarts];
+  const work = { kind: "mutex" } as const;
+  const { history } = await simulated(
+    { name: "back", title: "", work, steps, afterMs: 3_000, expect: {} },
+    "1",
+  );
+  const faults = eventsOf(history, "fault");
+  expect(faults.map(({ fault, target }) => `${fault} ${target}`)).toEqual(expected);
+  expect(eventsOf(history, "healed")[0]?.at).toBe(faults.at(-1)?.at);
+});
 
 test("a scenario fails with an explanation if an expected outcome doesn't occur", async () => {
   const scenario: Scenario = {
