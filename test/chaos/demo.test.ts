@@ -9,7 +9,6 @@ import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { TTL_MS } from "../../lab/demo/stage.ts";
-import { guardMs } from "../../src/clock/validity.ts";
 import { childrenOf, isRunning } from "./processes.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 
@@ -48,9 +47,9 @@ describe("without a server", () => {
     const { stdout } = await promisify(execFile)(process.execPath, args, { env });
     const lines = stdout.trimEnd().split("\n");
     expect(lines[0]).toContain("are simulated");
-    // The clock rounds its alarms up to a whole ms.
+    // The guard is 5% of the TTL (K2). The clock rounds its alarms up to a whole ms.
     const leadMs = Number(/aborts \(expired\), (\d+) ms before/.exec(stdout)?.[1]);
-    expect(guardMs(TTL_MS) - leadMs).toBeOneOf([0, 1]);
+    expect(TTL_MS / 20 - leadMs).toBeOneOf([0, 1]);
     expect(lines.slice(-2)).toEqual([
       "7 claims, every one held.",
       "This ran on simulated servers, without the failover, which needs real ones.",

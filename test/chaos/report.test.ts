@@ -18,10 +18,10 @@ import { SimulatedWorld, simulationObstacleTo } from "../../lab/chaos/simulated/
 import { entriesOf, SCRIPTS } from "../../lab/chaos/compare/comparison.ts";
 import { presentComparison } from "../../lab/chaos/compare/presentation.ts";
 import { presentModes } from "../../lab/chaos/modes/presentation.ts";
-import { forgedModes, PLAN } from "../unit/lab/chaos/forged-modes.ts";
+import { forgedModes, PLAN } from "./forged-modes.ts";
 import { recordOf } from "../../lab/chaos/results/record.ts";
 import { runVerdictOf } from "../../lab/chaos/judge/run-verdict.ts";
-import { forgedRun } from "../unit/lab/chaos/forged-run.ts";
+import { forgedRun } from "./forged-run.ts";
 
 const executable = ["chromium", "chromium-browser", "google-chrome"]
   .map(onPath)

@@ -8,7 +8,7 @@ import { recordOf } from "../../../../lab/chaos/results/record.ts";
 import { summaryOf } from "../../../../lab/chaos/results/run-summary.ts";
 import { type HistoryEvent, OPEN_END } from "../../../../lab/history/history.ts";
 import { Simulation } from "../../../../lab/sim/index.ts";
-import { forgedRun } from "./forged-run.ts";
+import { forgedRun } from "../../../chaos/forged-run.ts";
 
 /** A call has a lease if it has `heldUntil`, and else is refused, unless its client is killed or it never ends. */
 interface Call {

@@ -9,7 +9,7 @@ import { limitIn } from "../../../../lab/chaos/judge/limits.ts";
 import { makeScratch } from "../../../../lab/chaos/machine/scratch.ts";
 import { recordOf } from "../../../../lab/chaos/results/record.ts";
 import { summaryIn } from "../../../../lab/chaos/results/stored-summary.ts";
-import { forgedRun } from "./forged-run.ts";
+import { forgedRun } from "../../../chaos/forged-run.ts";
 
 const SCENARIO = { name: "any", title: "", work: { kind: "mutex" }, steps: [], expect: {} } as const;
 

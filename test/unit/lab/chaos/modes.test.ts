@@ -11,8 +11,8 @@ import { callsPicture } from "../../../../lab/chaos/report/calls.ts";
 import { renderReport } from "../../../harness/chaos-report.ts";
 import { recordOf } from "../../../../lab/chaos/results/record.ts";
 import type { ScenarioResult } from "../../../../lab/chaos/results/result.ts";
-import { forgedModes, PLAN, USUAL } from "./forged-modes.ts";
-import { forgedRun } from "./forged-run.ts";
+import { forgedModes, PLAN, USUAL } from "../../../chaos/forged-modes.ts";
+import { forgedRun } from "../../../chaos/forged-run.ts";
 
 const said = (results: readonly ScenarioResult[]) => presentModes(PLAN, results).text.replaceAll(/\s+/g, " ");
 const changed = (name: string, change: object) =>

@@ -8,7 +8,7 @@ import { recordOf } from "../../../../lab/chaos/results/record.ts";
 import type { PlayedScenario } from "../../../../lab/chaos/results/result.ts";
 import type { HistoryEvent } from "../../../../lab/history/history.ts";
 import { renderReport } from "../../../harness/chaos-report.ts";
-import { forgedRun } from "./forged-run.ts";
+import { forgedRun } from "../../../chaos/forged-run.ts";
 
 const fault = (at: number, name: string, target: string): HistoryEvent => ({
   at,

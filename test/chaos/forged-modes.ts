@@ -1,7 +1,7 @@
 /** The results of `chaos --modes`, with forged figures. */
-import { planOfModes } from "../../../../lab/chaos/modes/plan.ts";
-import { trialName } from "../../../../lab/chaos/modes/trials.ts";
-import type { Measurements, PlayedScenario } from "../../../../lab/chaos/results/result.ts";
+import { planOfModes } from "../../lab/chaos/modes/plan.ts";
+import { trialName } from "../../lab/chaos/modes/trials.ts";
+import type { Measurements, PlayedScenario } from "../../lab/chaos/results/result.ts";
 import { forgedRun } from "./forged-run.ts";
 
 export const PLAN = planOfModes({});
