@@ -1,6 +1,5 @@
 /** The kind of servers that an application runs on, from its configuration or from `--topology`. */
-import { loadConfig } from "../../../src/options/load-config.ts";
-import type { LockerOptions, QuorumOptions } from "../../../src/options/options.ts";
+import { loadConfig, type LockerOptions, type QuorumOptions } from "../../../src/index.ts";
 import { addressesIn } from "../../../src/redis/address/redis-url.ts";
 import { variable } from "../../../src/support/variables.ts";
 import { orUsage, UsageError } from "../../usage.ts";

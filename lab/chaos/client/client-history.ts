@@ -1,8 +1,7 @@
 /** Writes the history of a worker or adapter: from the events of its lockers, and from its claims to other locks. */
 import type { Acquisition } from "../../../src/acquire/acquirer.ts";
 import { NODE_KEYS } from "../../../src/acquire/failures.ts";
-import type { NodeReport } from "../../../src/errors.ts";
-import type { HoldfastEvent } from "../../../src/events.ts";
+import type { HoldfastEvent, NodeReport } from "../../../src/index.ts";
 import { CONTROL, type LeaseControl } from "../../../src/lease/lease-control.ts";
 import { type HistoryEvent, OPEN_END, type Operation } from "../../history/history.ts";
 import type { LockFailure } from "../results/result.ts";

@@ -1,5 +1,5 @@
 /** Admits a scenario's new servers for clients that cannot be asked to do so, and would otherwise wait for a quarantine. */
-import { createLocker } from "../../../src/locker/locker.ts";
+import { createLocker } from "../../../src/index.ts";
 import { MARKER_KEY } from "../../../src/node/key-names.ts";
 import { replicationOf } from "../servers/replica-set.ts";
 import type { ChaosNode } from "../servers/server-node.ts";

@@ -1,9 +1,7 @@
 /** Records one client's history. Open leases are tracked because an extension, a loss or a clock jump moves their expiry. */
 import { validityMs, type ValidityRules } from "../../../src/clock/validity.ts";
-import type { NodeReport } from "../../../src/errors.ts";
-import type { HoldfastEvent } from "../../../src/events.ts";
+import type { HoldfastEvent, Lease, NodeReport } from "../../../src/index.ts";
 import type { Operation, SemaphoreFact } from "../../history/history.ts";
-import type { Lease } from "../../../src/lease/lease.ts";
 import type { HistoryTerms } from "./client-history.ts";
 
 /** Clock readings this close together count as simultaneous. */

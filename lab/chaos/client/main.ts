@@ -2,8 +2,7 @@
 /** A scenario's client process. It records CLOCK_MONOTONIC, which all processes share and fake wall clocks do not affect. */
 import { subscribe } from "node:diagnostics_channel";
 
-import { CHANNEL_NAME, type HoldfastEvent } from "../../../src/events.ts";
-import { createLocker } from "../../../src/locker/locker.ts";
+import { CHANNEL_NAME, createLocker, type HoldfastEvent } from "../../../src/index.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 import { messageOf } from "../../../src/support/text.ts";
 import { hideSecrets } from "../../hide-secrets.ts";

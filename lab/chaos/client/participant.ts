@@ -1,5 +1,5 @@
 /** One client of a scenario, real or simulated: it runs the built-in work or a user's worker, and records what happens. */
-import type { HoldfastEvent } from "../../../src/events.ts";
+import type { HoldfastEvent } from "../../../src/index.ts";
 import type { Work } from "../definition/scenario.ts";
 import { inTurns, type TurnsTerms, type Worker, type WorkerWorld, type Workload } from "./worker.ts";
 import { Ledger, type LedgerTerms } from "./ledger.ts";

@@ -1,5 +1,5 @@
 /** The start-up settings of a client process. */
-import type { ClusterOptions, QuorumOptions, SingleOptions } from "../../../src/options/options.ts";
+import type { ClusterOptions, QuorumOptions, SingleOptions } from "../../../src/index.ts";
 import type { Work } from "../definition/scenario.ts";
 import type { SentinelOptions } from "../servers/sentinels.ts";
 import type { Routes } from "./reroute.ts";

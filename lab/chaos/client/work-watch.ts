@@ -1,7 +1,7 @@
 /** Watches the work under one lease for what events do not show: a hold without work, and a body that outlives its lease. */
 import { promiseHooks } from "node:v8";
 
-import type { LossCause } from "../../../src/errors.ts";
+import type { LossCause } from "../../../src/index.ts";
 import type { LeaseControl } from "../../../src/lease/lease-control.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import type { UserCodeWatch } from "./user-code.ts";

@@ -1,8 +1,12 @@
 /** The built-in workloads, shared by real and simulated clients. */
-import { AcquireTimeoutError, LockerClosedError, QuorumUnreachableError } from "../../../src/errors.ts";
+import {
+  AcquireTimeoutError,
+  type Lease,
+  type Locker,
+  LockerClosedError,
+  QuorumUnreachableError,
+} from "../../../src/index.ts";
 import type { Operation } from "../../history/history.ts";
-import type { Lease } from "../../../src/lease/lease.ts";
-import type { Locker } from "../../../src/locker/locker.ts";
 import { semaphoreOf } from "../../sim/semaphores.ts";
 import type { Work } from "../definition/scenario.ts";
 import type { Ledger } from "./ledger.ts";

@@ -1,6 +1,6 @@
 /** Loads and runs a user's worker as a scenario's client. */
 
-import type { Locker } from "../../../src/locker/locker.ts";
+import type { Locker } from "../../../src/index.ts";
 import { messageOf } from "../../../src/support/text.ts";
 import type { HoldTerms } from "./client-history.ts";
 

@@ -1,5 +1,5 @@
 /** Each library behind the same three calls, with the settings of its README. The types are local: the libraries are not dependencies. */
-import type { Locker } from "../../../src/locker/locker.ts";
+import type { Locker } from "../../../src/index.ts";
 import { quorumOf } from "../../../src/node/majority.ts";
 
 export interface Held {

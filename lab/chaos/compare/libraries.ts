@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 
 import type { Redis, RedisOptions } from "ioredis";
 
-import { createLocker } from "../../../src/locker/locker.ts";
+import { createLocker } from "../../../src/index.ts";
 import { quorumOf } from "../../../src/node/majority.ts";
 import type { Ability } from "../adapters/messages.ts";
 import type { SentinelOptions } from "../servers/sentinels.ts";

@@ -5,8 +5,7 @@
 import { subscribe } from "node:diagnostics_channel";
 import { readSync } from "node:fs";
 
-import { CHANNEL_NAME, type HoldfastEvent } from "../../../src/events.ts";
-import { createLocker, type Locker } from "../../../src/locker/locker.ts";
+import { CHANNEL_NAME, createLocker, type HoldfastEvent, type Locker } from "../../../src/index.ts";
 import type { Greeting, Request } from "../adapters/messages.ts";
 import { remoteResource } from "../client/resource.ts";
 import { sleep } from "../machine/wait-for.ts";

@@ -1,5 +1,4 @@
 /** How many nodes and clients take part in a scenario. */
-import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
 
 export interface Cast {
@@ -15,6 +14,7 @@ interface Plan {
 
 /** Three masters with a replica each. */
 export const REDIS_CLUSTER_SIZE = 6;
+const SLOT_COUNT = 16_384;
 
 export function castOf({ cluster, locker, work }: Plan): Cast {
   const { clients = 3 } = work;

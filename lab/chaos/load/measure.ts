@@ -1,5 +1,5 @@
 /** Measures the overhead of each mode under a given load, on temporary servers with simulated latency. */
-import type { LockerOptions } from "../../../src/options/options.ts";
+import type { LockerOptions } from "../../../src/index.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../machine/processes.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
 import { proxied, type Proxy } from "../network/proxy.ts";

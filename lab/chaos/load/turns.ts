@@ -1,6 +1,5 @@
 /** The client side of a load measurement: lockers with separate connections take turns. */
-import { createLocker, type Locker } from "../../../src/locker/locker.ts";
-import type { LockerOptions } from "../../../src/options/options.ts";
+import { createLocker, type Locker, type LockerOptions } from "../../../src/index.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { sleep } from "../machine/wait-for.ts";
 

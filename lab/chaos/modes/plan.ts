@@ -1,6 +1,6 @@
 /** Which locks `chaos --modes` compares under which faults, and with which of the user's options. It never dials the user's servers. */
 import { dataInFile } from "../../../src/options/data-file.ts";
-import { loadConfig } from "../../../src/options/load-config.ts";
+import { loadConfig } from "../../../src/index.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 import { didYouMean } from "../../../src/options/suggestion.ts";
 import { shownName } from "../../../src/support/text.ts";

@@ -1,7 +1,11 @@
 /** holdfast in the adapter's process: with default options or a few others, and able to say what it knows about itself (T1, T2). */
-import { AcquireTimeoutError, QuorumUnreachableError } from "../../../src/errors.ts";
-import { createLocker } from "../../../src/locker/locker.ts";
-import type { NodeInput, QuorumOptions } from "../../../src/index.ts";
+import {
+  AcquireTimeoutError,
+  createLocker,
+  type NodeInput,
+  type QuorumOptions,
+  QuorumUnreachableError,
+} from "../../../src/index.ts";
 import { quorumOf } from "../../../src/node/majority.ts";
 import type { Readiness } from "../../history/history.ts";
 import { holdfast } from "../compare/bindings.ts";

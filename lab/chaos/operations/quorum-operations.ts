@@ -1,5 +1,5 @@
 /** Events that every quorum has, on three servers with append-only files. */
-import { createLocker } from "../../../src/locker/locker.ts";
+import { createLocker } from "../../../src/index.ts";
 import type { Site } from "../compare/site.ts";
 import { startCluster } from "../servers/cluster.ts";
 import * as users from "../servers/users.ts";

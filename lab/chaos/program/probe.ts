@@ -8,7 +8,7 @@ import { existsSync, openSync, writeSync } from "node:fs";
 import { Server } from "node:net";
 import { threadId } from "node:worker_threads";
 
-import { CHANNEL_NAME, type HoldfastEvent } from "../../../src/events.ts";
+import { CHANNEL_NAME, type HoldfastEvent } from "../../../src/index.ts";
 import type { HistoryEvent } from "../../history/history.ts";
 import { UserCodeWatch } from "../client/user-code.ts";
 import { ClientHistory } from "../client/client-history.ts";

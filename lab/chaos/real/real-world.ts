@@ -6,7 +6,8 @@ import { randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { setTimeout } from "node:timers/promises";
 
-import { slotOf, tagOf } from "../../../src/cluster/slots.ts";
+import slotOf from "cluster-key-slot";
+
 import { fenceKey } from "../../../src/node/key-names.ts";
 import { keySnapshotOf } from "../../../src/node/format/lock-record.ts";
 import { messageOf } from "../../../src/support/text.ts";
@@ -108,8 +109,8 @@ export class RealWorld implements World {
     this.#needs = new Set([...needsOf(scenario), ...needs]);
     this.#options = this.subject.optionsIn(scenario);
     const isRedisCluster = this.#options.mode === "cluster";
-    // The first master of a new Redis Cluster has slot 0.
-    this.key = `chaos:${scenario.name.replaceAll(/[^\w-]+/g, "-")}:${isRedisCluster ? `{${tagOf(0)}}:` : ""}${randomUUID()}`;
+    // The first master of a new Redis Cluster has slot 0, which is that of this tag.
+    this.key = `chaos:${scenario.name.replaceAll(/[^\w-]+/g, "-")}:${isRedisCluster ? "{3560}:" : ""}${randomUUID()}`;
     this.#given = urls?.map(givenNode);
     this.#start = start ?? startFor(scenario, this.#needs);
     const cast = castOf(scenario);

@@ -1,5 +1,6 @@
 /** The course of a scenario that is data: starts the work, injects the faults, heals them and checks the recovery. */
-import { slotOf } from "../../../src/cluster/slots.ts";
+import slotOf from "cluster-key-slot";
+
 import { CHECKERS, type Property, UNCONDITIONAL } from "../../history/checkers.ts";
 import type { History } from "../../history/history.ts";
 import { Prng } from "../../sim/prng.ts";

@@ -1,7 +1,6 @@
 /** Real Sentinels that monitor one primary and its replicas, and what an operator does to them. */
 import { randomUUID } from "node:crypto";
 
-import { fieldsIn } from "../../../src/redis/mandate/sentinel.ts";
 import { quorumOf } from "../../../src/node/majority.ts";
 import { waitFor } from "../machine/wait-for.ts";
 import { type Proxy, startProxy } from "../network/proxy.ts";
@@ -155,7 +154,7 @@ export class Sentinels {
   /** Waits until every Sentinel knows the running others, and at least this many replicas. */
   async #acquainted(replicas = 0): Promise<void> {
     const known = async (node: ServerNode, kind: string) =>
-      ((await node.cli("SENTINEL", kind, this.#name)) as unknown[]).map(fieldsIn);
+      ((await node.cli("SENTINEL", kind, this.#name)) as string[][]).map(fieldsIn);
     const knowsAll = async (node: ServerNode): Promise<boolean> => {
       const peers = (await known(node, "SENTINELS")).filter((peer) => peer.get("flags") === "sentinel");
       const ports = [node.port, ...peers.map((peer) => Number(peer.get("port")))];
@@ -183,4 +182,9 @@ export class Sentinels {
   #until(isDone: () => Promise<boolean>, what: string): Promise<void> {
     return waitFor(isDone, { what, pollMs: POLL_MS, signal: this.#stopping.signal });
   }
+}
+
+/** Sentinel describes a server as a flat list of names and values. */
+function fieldsIn(list: readonly string[]): Map<string, string | undefined> {
+  return new Map(list.flatMap((name, index) => (index % 2 === 0 ? [[name, list[index + 1]] as const] : [])));
 }

@@ -2,11 +2,9 @@
 import { expect, test } from "vitest";
 
 import { Ledger } from "../../../../lab/chaos/client/ledger.ts";
-import type { NodeReport } from "../../../../src/errors.ts";
-import type { HoldfastEvent } from "../../../../src/events.ts";
+import type { HoldfastEvent, Lease, NodeReport } from "../../../../src/index.ts";
 import { check } from "../../../../lab/history/checkers.ts";
 import { type HistoryEvent, leasesOf } from "../../../../lab/history/history.ts";
-import type { Lease } from "../../../../src/lease/lease.ts";
 
 const TTL_MS = 1_000;
 const RULES = { driftFactor: 0.01, clockWindowMs: 50 };
