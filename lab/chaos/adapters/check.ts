@@ -4,7 +4,7 @@ import { sleep, within } from "../machine/wait-for.ts";
 import { type Cluster, startCluster } from "../servers/cluster.ts";
 import { AdapterProcess } from "./adapter-process.ts";
 import { type Ability, problemsOfAnswer, problemsOfHello, type Reply } from "./messages.ts";
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 
 export interface Finding {
   readonly what: string;

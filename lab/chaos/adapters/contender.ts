@@ -1,5 +1,5 @@
 /** A process that contends for a lock through its adapter. What it reports goes into the history as claims. */
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import type { Claim, ClientHistory } from "../client/client-history.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { within } from "../machine/wait-for.ts";

@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 
-import { shownName } from "../../../src/support/text.ts";
+import { shownName } from "../../../src/for-lab.ts";
 import { UsageError } from "../../usage.ts";
 import { withLibraryDefaults } from "../definition/locker-options.ts";
 import { onPath } from "../machine/on-path.ts";

@@ -1,7 +1,6 @@
 /** The kind of servers that an application runs on, from its configuration or from `--topology`. */
 import { loadConfig, type LockerOptions, type QuorumOptions } from "../../../src/index.ts";
-import { addressesIn } from "../../../src/redis/address/redis-url.ts";
-import { variable } from "../../../src/support/variables.ts";
+import { addressesIn, variable } from "../../../src/for-lab.ts";
 import { orUsage, UsageError } from "../../usage.ts";
 import { ANY_NODE } from "../definition/locker-options.ts";
 import type { ClusterPlan, LockerPlan } from "../definition/scenario.ts";

@@ -1,8 +1,6 @@
 /** Writes the history of a worker or adapter: from the events of its lockers, and from its claims to other locks. */
-import type { Acquisition } from "../../../src/acquire/acquirer.ts";
-import { NODE_KEYS } from "../../../src/acquire/failures.ts";
+import { refusedKeys, type WatchedLease, watchLease } from "../../../src/for-lab.ts";
 import type { HoldfastEvent, NodeReport } from "../../../src/index.ts";
-import { CONTROL, type LeaseControl } from "../../../src/lease/lease-control.ts";
 import { type HistoryEvent, OPEN_END, type Operation } from "../../history/history.ts";
 import type { LockFailure } from "../results/result.ts";
 import type { Note } from "../run/notes.ts";
@@ -24,7 +22,7 @@ export interface HistoryTerms {
 
 interface Held {
   readonly op: Operation;
-  readonly control: LeaseControl;
+  readonly watched: WatchedLease;
   readonly work: WorkWatch | undefined;
   isReleasing: boolean;
 }
@@ -138,12 +136,12 @@ export class ClientHistory {
   }
 
   /** A call that was aborted, or timed out in the local queue, names no node. */
-  #failed(event: HoldfastEvent & { type: "acquire-failed"; [NODE_KEYS]?: readonly string[] }): void {
-    // With their prefix, like those of a lease. Otherwise a held key would look free.
-    const { nodes, waitedMs, code, [NODE_KEYS]: keys = event.keys } = event;
+  #failed(event: HoldfastEvent & { type: "acquire-failed" }): void {
+    const { nodes, waitedMs, code } = event;
     const { watch, now } = this.#terms;
     const [isOurs, failure] = [this.#isOnScenarioServers(nodes), FAILURES[code]];
-    if (isOurs) this.refused(now() - waitedMs, keys, code);
+    // With their prefix, like those of a lease. Otherwise a held key would look free.
+    if (isOurs) this.refused(now() - waitedMs, refusedKeys(event), code);
     if (failure === undefined || !(isOurs || nodes.length === 0)) return;
     watch?.failed(failure);
     watch?.trap?.refused();
@@ -161,16 +159,16 @@ export class ClientHistory {
    * A delay of this process can only shorten a lease in the history and lengthen its call: the clock is read before the validity and before
    * the age of the call, and the end is recorded before the release is sent.
    */
-  #acquired(event: HoldfastEvent & { type: "acquired"; [CONTROL]?: LeaseControl }): void {
-    const { [CONTROL]: control, fence, holder, waitedMs } = event;
+  #acquired(event: HoldfastEvent & { type: "acquired" }): void {
+    const { fence, holder, waitedMs } = event;
     const { watch } = this.#terms;
-    if (control === undefined) return watch?.noted({ type: "elsewhere", place: "an older copy of holdfast" });
-    const { lease, lock, terms, acquiredAt } = control;
+    const watched = watchLease(event);
+    if (watched === undefined) return watch?.noted({ type: "elsewhere", place: "an older copy of holdfast" });
+    // With their prefix: lockers with different prefixes do not exclude each other.
+    const { lease, keys, shared } = watched;
     const at = this.#terms.now();
     const remainingMs = lease.remainingMs();
-    // With their prefix: lockers with different prefixes do not exclude each other.
-    const { nodeKeys: keys, sharedKeys: shared } = lock;
-    const op = this.#recordCall(at - waitedMs - (terms.home.clock.now() - acquiredAt), keys);
+    const op = this.#recordCall(at - waitedMs - watched.ageMs(), keys);
     this.#recordGrant(op, {
       keys,
       fence,
@@ -180,19 +178,19 @@ export class ClientHistory {
       remainingMs,
       ...(shared && { shared }),
     });
-    watch?.noted({ type: "settings", ...settingsOf(control) });
+    watch?.noted({ type: "settings", ...settingsOf(watched) });
     // The trap may freeze the process here, which is no part of the work.
     watch?.trap?.granted(lease, keys);
-    const held = { op, control, work: watch && new WorkWatch(op, control, watch), isReleasing: false };
+    const held = { op, watched, work: watch && new WorkWatch(op, watched, watch), isReleasing: false };
     const name = nameOf(event);
     this.#held.set(name, [...(this.#held.get(name) ?? []), held]);
-    control.onYield = (step) => {
+    watched.onYield((step) => {
       if (step === "downgrade") return this.#terms.record({ ...this.#fact(op), type: "shared" });
       held.isReleasing = true;
       held.work?.releasing();
       this.#releasing(op, this.#terms.now());
       watch?.trap?.ended(lease);
-    };
+    });
   }
 
   #releasing(op: Operation, beganAt: number): void {
@@ -206,9 +204,9 @@ export class ClientHistory {
   }
 
   #recordChange(held: Held, event: HoldfastEvent & { type: "extended" | "lost" | "released" }): void {
-    const { op, control, isReleasing } = held;
+    const { op, watched, isReleasing } = held;
     const fact = this.#fact(op);
-    const until = fact.at + control.remainingMs();
+    const until = fact.at + watched.lease.remainingMs();
     if (event.type === "released" && isReleasing) {
       const others = this.#held.get(nameOf(event))?.filter((each) => each !== held) ?? [];
       if (others.length > 0) this.#held.set(nameOf(event), others);
@@ -217,7 +215,7 @@ export class ClientHistory {
     } else if (event.type === "extended" && until > fact.at) {
       const startedAt = fact.at - event.durationMs;
       this.#terms.record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until });
-    } else if (event.type === "lost" && !control.isOpen && !isReleasing) {
+    } else if (event.type === "lost" && watched.hasEnded() && !isReleasing) {
       this.#terms.record({ ...fact, type: "lost", cause: event.cause, until });
       held.work?.lost(event.cause);
     }
@@ -266,11 +264,12 @@ function nameOf({ keys, fence }: { readonly keys: readonly string[]; readonly fe
 }
 
 /** Read from the call itself, since a program's code can override its variables. */
-function settingsOf({ terms }: LeaseControl): Omit<Note & { type: "settings" }, "type"> {
-  const { call, home } = terms as Acquisition;
-  const settings = { ttlMs: call.askedTtlMs ?? call.ttlMs, restartGuard: home.settings.restartGuard };
-  // The signal may be a timeout, as it is in a semaphore.
-  if (call.waitMs === Infinity && call.signal !== undefined && !call.once) return settings;
+function settingsOf({
+  ttlMs,
+  restartGuard,
+  waitMs,
+}: WatchedLease): Omit<Note & { type: "settings" }, "type"> {
+  if (waitMs === undefined) return { ttlMs, restartGuard };
   // Rounded, since a program may compute its wait from a deadline.
-  return { ...settings, waitMs: call.once ? 0 : Math.min(1_000 * Math.ceil(call.waitMs / 1_000), OPEN_END) };
+  return { ttlMs, restartGuard, waitMs: Math.min(1_000 * Math.ceil(waitMs / 1_000), OPEN_END) };
 }

@@ -1,7 +1,7 @@
 /** Records one client's history. Open leases are tracked because an extension, a loss or a clock jump moves their expiry. */
-import { validityMs, type ValidityRules } from "../../../src/clock/validity.ts";
 import type { HoldfastEvent, Lease, NodeReport } from "../../../src/index.ts";
 import type { Operation, SemaphoreFact } from "../../history/history.ts";
+import { validityMs } from "../../sim/promised.ts";
 import type { HistoryTerms } from "./client-history.ts";
 
 /** Clock readings this close together count as simultaneous. */
@@ -11,7 +11,7 @@ export interface LedgerTerms extends HistoryTerms {
   /** How many grants a lease needs. */
   readonly quorum: number;
   readonly ttlMs: number;
-  readonly rules: ValidityRules;
+  readonly clockWindowMs: number;
   /** The name of a node in the history, by its address. */
   readonly nameOf: (address: string) => string;
 }
@@ -124,18 +124,18 @@ export class Ledger {
 
   /** The validity left when the q-th grant was read, so that a pause after the decision is not held against the lock. */
   #validityAtQuorumMs(holder: string): number {
-    const { quorum, ttlMs, rules } = this.#terms;
+    const { quorum, ttlMs, clockWindowMs } = this.#terms;
     const latencies = (this.#grants.get(holder) ?? []).flatMap(({ verdict, latencyMs }) =>
       verdict === "granted" && latencyMs !== undefined ? [latencyMs] : [],
     );
     const decisive = latencies.sort((a, b) => a - b)[quorum - 1];
-    return decisive === undefined ? 0 : validityMs(ttlMs, rules) - decisive;
+    return decisive === undefined ? 0 : validityMs(ttlMs, clockWindowMs) - decisive;
   }
 
   /** Each node executed the request between the start of the attempt and now. */
   #recordGrants({ keys, holder }: Lease, at: number, until: number): void {
-    const { ttlMs, rules, nameOf } = this.#terms;
-    const beganAt = Math.min(at, until - validityMs(ttlMs, rules));
+    const { ttlMs, clockWindowMs, nameOf } = this.#terms;
+    const beganAt = Math.min(at, until - validityMs(ttlMs, clockWindowMs));
     for (const { node, verdict } of this.#grants.get(holder) ?? []) {
       if (verdict !== "granted") continue;
       const vote = { type: "vote", request: "acquire", vote: "granted" } as const;

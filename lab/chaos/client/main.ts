@@ -3,8 +3,7 @@
 import { subscribe } from "node:diagnostics_channel";
 
 import { CHANNEL_NAME, createLocker, type HoldfastEvent } from "../../../src/index.ts";
-import { resolveOptions } from "../../../src/options/settings.ts";
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf, withDefaults } from "../../../src/for-lab.ts";
 import { hideSecrets } from "../../hide-secrets.ts";
 import { Prng } from "../../sim/prng.ts";
 import { takeTurns, type TurnsPlan } from "../load/turns.ts";
@@ -20,7 +19,7 @@ import { workerIn } from "./worker.ts";
 
 hideSecrets();
 const terms = JSON.parse(process.argv[2] ?? "{}") as ClientTerms;
-const rules = resolveOptions(terms.locker);
+const { ttlMs, clockWindowMs } = withDefaults(terms.locker);
 const prng = new Prng(`${terms.seed}/${terms.name}/${terms.life}`);
 const nameOf = (address: string): string => terms.nodeNames[address] ?? address;
 const { name, life, quorum, work } = terms;
@@ -64,8 +63,8 @@ const client = participant(
       now: monotonicMs,
       record,
       quorum,
-      ttlMs: rules.ttlMs,
-      rules,
+      ttlMs,
+      clockWindowMs,
       nameOf,
       watch,
     },

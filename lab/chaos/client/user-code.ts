@@ -1,7 +1,8 @@
 /** What a process that runs a user's code needs in order to record it: a worker's process, or one of a program. */
+import { lockRequestIn } from "../../../src/for-lab.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import type { Note } from "../run/notes.ts";
-import { holdfastKeysIn } from "../wire/lock-commands.ts";
+import { decoded } from "../wire/lock-commands.ts";
 import { type Tap, tapSockets } from "../wire/tap.ts";
 import { rerouteSockets } from "./reroute.ts";
 import type { ClientTerms } from "./terms.ts";
@@ -37,9 +38,9 @@ export class UserCodeWatch {
     tapSockets({
       dialled: (host, port) => this.#dialled(host, port),
       sent: (command, port) => {
-        const keys = holdfastKeysIn(command);
-        if (keys === undefined) return this.onCommand?.(command, port);
-        this.wanted(keys);
+        const request = lockRequestIn(command);
+        if (request === undefined) return this.onCommand?.(command, port);
+        this.wanted(request.keys.map(decoded));
         return undefined;
       },
     });

@@ -2,7 +2,7 @@
 import { promiseHooks } from "node:v8";
 
 import type { LossCause } from "../../../src/index.ts";
-import type { LeaseControl } from "../../../src/lease/lease-control.ts";
+import type { WatchedLease } from "../../../src/for-lab.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import type { UserCodeWatch } from "./user-code.ts";
 
@@ -21,10 +21,10 @@ export class WorkWatch {
   #isRunning = false;
   #isLost = false;
 
-  constructor(op: string, control: LeaseControl, watch: UserCodeWatch) {
+  constructor(op: string, lease: WatchedLease, watch: UserCodeWatch) {
     this.#op = op;
     this.#watch = watch;
-    control.watchBody = (body) => this.#run(body);
+    lease.aroundBody((body) => this.#run(body));
     setImmediate(() => {
       this.#isFirstTurn = false;
       this.#stopWatching?.();

@@ -1,7 +1,7 @@
 /** Loads and runs a user's worker as a scenario's client. */
 
 import type { Locker } from "../../../src/index.ts";
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import type { HoldTerms } from "./client-history.ts";
 
 export type { HoldTerms } from "./client-history.ts";

@@ -1,6 +1,5 @@
 /** Parses the arguments of `chaos`. Conflicting options are rejected, so that a CI job does not pass for the wrong reason. */
-import { didYouMean } from "../../../src/options/suggestion.ts";
-import { addressesIn } from "../../../src/redis/address/redis-url.ts";
+import { addressesIn, didYouMean } from "../../../src/for-lab.ts";
 import { folded } from "../../folded.ts";
 import { orUsage, parsedFlags, repeatedFlag, UsageError } from "../../usage.ts";
 import type { ApplicationFlags } from "../application/application.ts";

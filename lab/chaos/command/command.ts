@@ -1,6 +1,6 @@
 /** The `chaos` command: runs the standard suite, a selection or random scenarios, and writes a report. */
 
-import { printable, printableJson } from "../../../src/support/text.ts";
+import { printable, printableJson } from "../../../src/for-lab.ts";
 import { folded } from "../../folded.ts";
 import { type CommandOutput, exitCodeOrUsage, orUsage } from "../../usage.ts";
 import { checkAdapterCommand } from "../adapters/command.ts";

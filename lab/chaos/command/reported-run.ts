@@ -3,7 +3,7 @@ import { setMaxListeners } from "node:events";
 import { availableParallelism } from "node:os";
 import { resolve } from "node:path";
 
-import { counted, printable, printableJson } from "../../../src/support/text.ts";
+import { counted, printable, printableJson } from "../../../src/for-lab.ts";
 import { linesOf } from "../../history/history.ts";
 import { folded } from "../../folded.ts";
 import { codeOfSignal, type CommandOutput, orUsage, whenStopped } from "../../usage.ts";

@@ -11,7 +11,7 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import { makeFolder } from "../../make-folder.ts";
 
 const HISTORIES = "histories";

@@ -2,7 +2,7 @@
 /** The built-in adapter, as a program: `adapter.js library NAME [fail-fast | failover TTL | operations SETTINGS]` or `adapter.js module PATH`. */
 import { createInterface } from "node:readline";
 
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import type { Greeting, Request } from "../adapters/messages.ts";
 import { type LoadSettings, openForOperations } from "./for-operations.ts";
 import type { Held } from "./bindings.ts";

@@ -1,6 +1,6 @@
 /** Each library behind the same three calls, with the settings of its README. The types are local: the libraries are not dependencies. */
 import type { Locker } from "../../../src/index.ts";
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 
 export interface Held {
   /** Undefined if the library does not say. */

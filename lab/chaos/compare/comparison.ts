@@ -1,5 +1,5 @@
 /** Plans a comparison of locks, and gives each lock one verdict. */
-import { counted, printable } from "../../../src/support/text.ts";
+import { counted, printable } from "../../../src/for-lab.ts";
 import { repairOf } from "../definition/faults.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import type { Fault, OwnScenario } from "../definition/scenario.ts";

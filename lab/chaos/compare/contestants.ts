@@ -1,8 +1,7 @@
 /** The locks of a comparison: known libraries, and a user's module or adapter, which is tried once to learn what it needs. */
 import { existsSync } from "node:fs";
 
-import { didYouMean } from "../../../src/options/suggestion.ts";
-import { messageOf, shownName } from "../../../src/support/text.ts";
+import { didYouMean, messageOf, shownName } from "../../../src/for-lab.ts";
 import type { Ability } from "../adapters/messages.ts";
 import { builtScript } from "../machine/processes.ts";
 import type { OwnScenario } from "../definition/scenario.ts";

@@ -7,7 +7,7 @@ import { pathToFileURL } from "node:url";
 import type { Redis, RedisOptions } from "ioredis";
 
 import { createLocker } from "../../../src/index.ts";
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import type { Ability } from "../adapters/messages.ts";
 import type { SentinelOptions } from "../servers/sentinels.ts";
 import {

@@ -1,8 +1,7 @@
 /** Reads a lock on independent Redis servers. Libraries store it as a string, a hash (Redisson) or a sorted set (Symfony). */
 import { Redis } from "ioredis";
 
-import { fenceKey } from "../../../src/node/key-names.ts";
-import { keySnapshotOf } from "../../../src/node/format/lock-record.ts";
+import { holderOn, type Send } from "../../../src/for-lab.ts";
 import type { GivenNode } from "../servers/given.ts";
 import { within } from "../machine/wait-for.ts";
 
@@ -41,7 +40,6 @@ export class RedisInspector {
 
   /** The holder on each server that replies in time and has the lock. */
   async holders(): Promise<string[]> {
-    this.#reads += this.#connections.length;
     const asked = this.#connections.map((redis) =>
       within(this.#holderOn(redis), ANSWER_MS).catch(() => undefined),
     );
@@ -78,10 +76,13 @@ export class RedisInspector {
   }
 
   async #holderOn(redis: Redis): Promise<string | undefined> {
+    const send: Send = (...words) => {
+      this.#reads++;
+      return redis.call(...words);
+    };
     // Redisson names the field differently on each server, so it cannot identify the holder.
-    if (this.#type === "hash") return (await redis.exists(this.#key)) === 1 ? "unknown" : undefined;
-    if (this.#type === "zset") return (await redis.zrange(this.#key, 0, "0"))[0];
-    const [value, record] = await redis.mget(this.#key, fenceKey(this.#key));
-    return keySnapshotOf(value, 0, record, Date.now() * 1_000).holder;
+    if (this.#type === "hash") return (await send("EXISTS", this.#key)) === 1 ? "unknown" : undefined;
+    if (this.#type === "zset") return ((await send("ZRANGE", this.#key, "0", "0")) as string[])[0];
+    return holderOn(send, this.#key);
   }
 }

@@ -1,5 +1,5 @@
 /** What a script can do in its world: call the lock of each client, inflict faults, and read the servers. Clients and nodes count from 1. */
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import { joined, type Span } from "../../history/spans.ts";
 import { Prng } from "../../sim/prng.ts";
 import type { AcquireTerms, Answer, Contender } from "../adapters/contender.ts";

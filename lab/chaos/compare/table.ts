@@ -1,5 +1,5 @@
 /** The figures of a comparison: a table for each scenario and a row for each lock. */
-import { printable } from "../../../src/support/text.ts";
+import { printable } from "../../../src/for-lab.ts";
 import { type Markup, tag } from "../report/markup.ts";
 import { anchorOf, figureCell, wideTable } from "../report/page.ts";
 import { marked } from "../report/table.ts";

@@ -1,44 +1,31 @@
 /** The default locker options of scenarios, scaled to a TTL of one second. */
-import { DRIFT_FACTOR, quarantineMs, type ValidityRules } from "../../../src/clock/validity.ts";
-import { resolveOptions } from "../../../src/options/settings.ts";
+import { withDefaults } from "../../../src/for-lab.ts";
+import { quarantineMs } from "../../sim/promised.ts";
 import type { LockerPlan, Scenario } from "./scenario.ts";
 
 export interface PlannedOptions extends Required<Omit<LockerPlan, "nodeTimeoutMs" | "addressMoveMs">> {
   readonly addressMoveMs: number | undefined;
   readonly nodeTimeoutMs: number | undefined;
-  readonly rules: ValidityRules;
 }
 
 export function lockerOptionsOf({ locker: plan = {} }: Pick<Scenario, "locker">): PlannedOptions {
   const { mode = "quorum", ttlMs = 1_000, maxTtlMs = ttlMs, clockWindowMs = 50, nodeTimeoutMs } = plan;
-  const rules = { driftFactor: DRIFT_FACTOR, clockWindowMs };
   const restartGuard = plan.restartGuard ?? "strict";
   const { addressMoveMs } = plan;
-  return { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard, addressMoveMs, rules };
+  return { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard, addressMoveMs };
 }
 
 /** A program keeps its own settings, so the referee assumes those of the library. */
 export function withLibraryDefaults(plan: LockerPlan): LockerPlan {
   const { mode = "quorum" } = plan;
-  const { ttlMs, namedTtlMs, clockWindowMs, restartGuard } = resolveOptions({
-    ...plan,
-    mode,
-    nodes: [ANY_NODE],
-  });
-  return {
-    ...plan,
-    mode,
-    ttlMs,
-    maxTtlMs: namedTtlMs,
-    clockWindowMs,
-    restartGuard: restartGuard === "trust" ? "trust" : "strict",
-  };
+  const { ttlMs, maxTtlMs, clockWindowMs, restartGuard } = withDefaults({ ...plan, mode, nodes: [ANY_NODE] });
+  return { ...plan, mode, ttlMs, maxTtlMs, clockWindowMs, restartGuard };
 }
 
 /** Stands in for the servers while options are checked. It is never dialled. */
 export const ANY_NODE = "redis://127.0.0.1:1";
 
 /** The minimum quarantine after data loss, allowing for a clock that is off by the window. */
-export function silentMs({ maxTtlMs, clockWindowMs, rules }: PlannedOptions): number {
-  return quarantineMs(maxTtlMs, rules) - clockWindowMs;
+export function silentMs({ maxTtlMs, clockWindowMs }: PlannedOptions): number {
+  return quarantineMs(maxTtlMs, clockWindowMs) - clockWindowMs;
 }

@@ -2,7 +2,7 @@
  * Generates scenarios from a seed, timed so that locks expire while held. None breaks an assumption: at most f clocks are wrong,
  * and a wrong clock is never simply reset.
  */
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import { Prng } from "../../sim/prng.ts";
 import { factsOf, isAboutNetwork, isAboutRedisCluster, repairOf } from "./faults.ts";
 import type {

@@ -2,8 +2,7 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 
-import { printable, shownName } from "../../../src/support/text.ts";
-import { didYouMean } from "../../../src/options/suggestion.ts";
+import { didYouMean, printable, shownName } from "../../../src/for-lab.ts";
 
 /** Returns the problems with the value. `place` is a path such as `steps[0].fault`. */
 export type Rule = (value: unknown, place: string) => string[];

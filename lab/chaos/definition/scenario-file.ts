@@ -1,9 +1,7 @@
 /** Loads a user's scenarios from a module or JSON file. */
 
-import { dataInFile, numberIn, withTexts } from "../../../src/options/data-file.ts";
-import { messageOf, shownName } from "../../../src/support/text.ts";
+import { dataInFile, messageOf, shownName, withParsedTexts } from "../../../src/for-lab.ts";
 import { orUsage, UsageError } from "../../usage.ts";
-import { flagIn } from "../../../src/support/variables.ts";
 import { isObject } from "./rules.ts";
 import { checkScenario } from "./scenario-form.ts";
 import type { Scenario } from "./scenario.ts";
@@ -25,10 +23,8 @@ const FREE_TEXT_FIELDS: readonly string[] = [
   "load",
 ];
 
-function parseField(text: string, field: string): unknown {
-  if (FREE_TEXT_FIELDS.includes(field) || /^[A-Z\d_]+$/.test(field)) return text;
-  const value = text.trim();
-  return numberIn(value) ?? flagIn(value) ?? value.toLowerCase();
+function isFreeText(field: string): boolean {
+  return FREE_TEXT_FIELDS.includes(field) || /^[A-Z\d_]+$/.test(field);
 }
 
 /** `file`: a module whose default export is a list of scenarios, or the same list as JSON. `complete` adds what the command line says. */
@@ -38,7 +34,9 @@ export async function scenariosInFile(
 ): Promise<readonly Scenario[]> {
   let list: unknown;
   try {
-    list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), parseField) : await defaultExportOf(file);
+    list = /\.jsonc?$/i.test(file)
+      ? withParsedTexts(dataInFile(file), isFreeText)
+      : await defaultExportOf(file);
   } catch (error) {
     // Drops the importing file from Node's message.
     const why = messageOf(error).replace(/ imported from .*/, "");

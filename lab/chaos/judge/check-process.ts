@@ -2,7 +2,7 @@
 /** Runs a user's check module in a process of its own: `check-process.js PATH`, with the run as JSON on standard input. */
 import { json } from "node:stream/consumers";
 
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import { problemsIn } from "./user-check.ts";
 import { urlOf } from "../subject/user-module.ts";
 

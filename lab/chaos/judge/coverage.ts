@@ -1,5 +1,5 @@
 /** Whether a scenario tested a user's code at all. One whose danger could not occur must not pass. */
-import { counted, quoted } from "../../../src/support/text.ts";
+import { counted, quoted } from "../../../src/for-lab.ts";
 import { eventsOf, type History, leasesOf } from "../../history/history.ts";
 import type { Span } from "../../history/spans.ts";
 import { isAboutClients, needsOperator } from "../definition/faults.ts";

@@ -1,6 +1,5 @@
 /** User-defined failure conditions, such as `overlap > 0 ms`. */
-import { shownName } from "../../../src/support/text.ts";
-import { didYouMean } from "../../../src/options/suggestion.ts";
+import { didYouMean, shownName } from "../../../src/for-lab.ts";
 import { UNITS } from "../../usage.ts";
 import { type ScenarioRecord, VERDICTS } from "../results/record.ts";
 import type { Figures } from "../results/result.ts";

@@ -1,5 +1,5 @@
 /** The verdict on a whole run. The exit code, JUnit, JSON and the report's first line all come from it. */
-import { counted, printable } from "../../../src/support/text.ts";
+import { counted, printable } from "../../../src/for-lab.ts";
 import { folded } from "../../folded.ts";
 import type { LockVerdict } from "../compare/comparison.ts";
 import type { Limit } from "./limits.ts";

@@ -1,5 +1,5 @@
 /** What every verdict says: whether a key had two holders, and whose they were. */
-import { counted } from "../../../src/support/text.ts";
+import { counted } from "../../../src/for-lab.ts";
 import { groupedBy } from "../../history/history.ts";
 import { duration, listed } from "../report/words.ts";
 import type { ScenarioRecord } from "../results/record.ts";

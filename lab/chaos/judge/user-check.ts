@@ -1,7 +1,7 @@
 /** Runs `expect.check`, the user's own test of what the workers did. */
 import { randomUUID } from "node:crypto";
 
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import { eventsOf } from "../../history/history.ts";
 import { builtScript } from "../machine/processes.ts";
 import { within } from "../machine/wait-for.ts";

@@ -1,5 +1,5 @@
 /** What a comparison of modes has found: each lock's figures over all faults, and the few sentences that follow from them. */
-import { counted } from "../../../src/support/text.ts";
+import { counted } from "../../../src/for-lab.ts";
 import { isDoubtful } from "../report/table.ts";
 import { duration, listed } from "../report/words.ts";
 import type { ScenarioRecord } from "../results/record.ts";

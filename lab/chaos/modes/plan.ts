@@ -1,11 +1,7 @@
 /** Which locks `chaos --modes` compares under which faults, and with which of the user's options. It never dials the user's servers. */
-import { dataInFile } from "../../../src/options/data-file.ts";
+import { dataInFile, didYouMean, shownName, variable, withDefaults } from "../../../src/for-lab.ts";
 import { loadConfig } from "../../../src/index.ts";
-import { resolveOptions } from "../../../src/options/settings.ts";
-import { didYouMean } from "../../../src/options/suggestion.ts";
-import { shownName } from "../../../src/support/text.ts";
 import { orUsage, UsageError } from "../../usage.ts";
-import { variable } from "../../../src/support/variables.ts";
 import { nodesOf, ownOptions, validOptions } from "../application/topology.ts";
 import { installed, type LibraryName } from "../compare/libraries.ts";
 import { ANY_NODE } from "../definition/locker-options.ts";
@@ -49,7 +45,7 @@ const WAIT_MAX_MS = 86_400_000;
 /** `only` names faults, locks or both. */
 export function planOfModes(env: NodeJS.ProcessEnv, only: readonly string[] = []): ModesPlan {
   const { given, restartGuard, row, servers } = configIn(env);
-  const times = orUsage(() => resolveOptions({ ...given, mode: "single", nodes: [ANY_NODE] }));
+  const times = orUsage(() => withDefaults({ ...given, mode: "single", nodes: [ANY_NODE] }));
   const modes = MODES.map((name): ComparedLock => {
     const usual = name === "trust" ? "trust" : "strict";
     const guard = name === row ? (restartGuard ?? usual) : usual;

@@ -1,5 +1,5 @@
 /** A comparison of modes for the terminal, the report and `summary.json`. */
-import { counted } from "../../../src/support/text.ts";
+import { counted } from "../../../src/for-lab.ts";
 import { folded } from "../../folded.ts";
 import { callsFile, callsPicture, type Grid } from "../report/calls.ts";
 import { columns } from "../report/columns.ts";

@@ -6,7 +6,7 @@ import {
   type QuorumOptions,
   QuorumUnreachableError,
 } from "../../../src/index.ts";
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import type { Readiness } from "../../history/history.ts";
 import { holdfast } from "../compare/bindings.ts";
 import type { Library } from "../compare/libraries.ts";

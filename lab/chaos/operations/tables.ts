@@ -1,5 +1,5 @@
 /** What the operations cost, as Markdown, which also reads well in a terminal. */
-import { counted } from "../../../src/support/text.ts";
+import { counted } from "../../../src/for-lab.ts";
 import { marked } from "../report/table.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { type Operation, OPERATIONS } from "./operations.ts";

@@ -1,6 +1,5 @@
 /** `chaos --operations`: a trial for each library in each operation. */
-import { didYouMean } from "../../../src/options/suggestion.ts";
-import { counted, shown } from "../../../src/support/text.ts";
+import { counted, didYouMean, shown } from "../../../src/for-lab.ts";
 import { groupedBy } from "../../history/history.ts";
 import { checkProgress } from "../../history/progress.ts";
 import { type Contestant, libraryContestant } from "../compare/contestants.ts";

@@ -1,8 +1,8 @@
 /** One client of a scenario in a real world: its process, its wall clock, and its own network to every node. */
 import { join } from "node:path";
 
-import { messageOf } from "../../../src/support/text.ts";
-import { quorumOf } from "../../../src/node/majority.ts";
+import { messageOf } from "../../../src/for-lab.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import type { ClientTerms } from "../client/terms.ts";
 import { makeScratch } from "../machine/scratch.ts";
 import type { Proxy } from "../network/proxy.ts";

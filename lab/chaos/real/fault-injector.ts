@@ -1,5 +1,5 @@
 /** Inflicts faults on real servers, clients and proxies, and writes each into the journal. */
-import { LETTER } from "../../../src/node/wire/opcodes.ts";
+import { lockRequestIn } from "../../../src/for-lab.ts";
 import type { Condition } from "../../history/history.ts";
 import {
   actionOf,
@@ -276,29 +276,28 @@ export class FaultInjector {
   }
 }
 
-/** Recognises a request on the wire by its opcode. */
 function triggerOf(cue: WireCue, key: string): Trigger {
   if ("hears" in cue) return { mark: /\r\nmessage\r\n/, from: "node", keeps: "down" };
-  const opcodes = `\\r\\n(?:${OPCODE})*${LETTER[cue.request]}\\d(?:${OPCODE})*\\r\\n`;
-  const mark = new RegExp(cue.request === "release" ? `${opcodes}|${LONE_RELEASE.source}` : opcodes, "i");
-  const asks = cue.request === "acquire" ? matchesAcquireOf(key) : undefined;
-  return {
-    mark: { test: (text) => mark.test(text) || asks?.(text) === true },
-    from: "client",
-    keeps: cue.moment === "before it arrives" ? "up" : "down",
+  const asks = cue.request === "acquire" ? matchesAcquireOf(key) : () => false;
+  const test = (text: string): boolean => {
+    const steps = commandsIn(text).flatMap((command) => lockRequestIn(command)?.steps ?? []);
+    return steps.length > 0 ? steps.includes(cue.request) : asks(text);
   };
+  return { mark: { test }, from: "client", keeps: cue.moment === "before it arrives" ? "up" : "down" };
 }
 
-const OPCODE = `[${Object.values(LETTER).join("")}]\\d`;
-const OPCODES = new RegExp(`\\r\\n(?:${OPCODE})+\\r\\n`, "i");
-/** A release that is sent alone has no opcode: it is the script call with four keys and two fields. */
-const LONE_RELEASE = /\*9\r\n\$7\r\nevalsha\r\n\$40\r\n\w+\r\n\$1\r\n4\r\n/;
+/** Unlike `RespReader`, this takes any piece of a stream. Every second line is a length. */
+function commandsIn(text: string): string[][] {
+  return text
+    .split(/^\*\d+\r\n/m)
+    .map((command) => command.split("\r\n").filter((_, line) => line % 2 === 1));
+}
+
 /** After this number of commands without a SET, the lock is assumed to be taken by a script. */
 const OTHERS_MAX = 5;
 
-/** Other libraries have no opcodes: most take a lock with SET or SETNX. */
+/** Most other libraries take a lock with SET or SETNX. */
 function matchesAcquireOf(key: string): (text: string) => boolean {
   let others = 0;
-  return (text) =>
-    text.includes(key) && !OPCODES.test(text) && (/\r\nset(nx)?\r\n/i.test(text) || ++others > OTHERS_MAX);
+  return (text) => text.includes(key) && (/\r\nset(nx)?\r\n/i.test(text) || ++others > OTHERS_MAX);
 }

@@ -8,9 +8,7 @@ import { setTimeout } from "node:timers/promises";
 
 import slotOf from "cluster-key-slot";
 
-import { fenceKey } from "../../../src/node/key-names.ts";
-import { keySnapshotOf } from "../../../src/node/format/lock-record.ts";
-import { messageOf } from "../../../src/support/text.ts";
+import { holderOn, messageOf } from "../../../src/for-lab.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";
 import { eraseOptions } from "../client/declare-new.ts";
@@ -308,7 +306,7 @@ export class RealWorld implements World {
   }
 
   async #client(name: string, number: number): Promise<ClientHandle> {
-    const { rules: _, addressMoveMs, ...options } = this.#options;
+    const { addressMoveMs, ...options } = this.#options;
     const locker = { ...options, ...(addressMoveMs !== undefined && { addressMoveMs }), owner: name };
     const replicaSet = this.replicaSet;
     const access = await this.#openAccess(this.#needs.has("break connections"));
@@ -383,20 +381,14 @@ export class RealWorld implements World {
     const views = this.servers.map(async (server, index) => {
       if (primary !== undefined && server !== primary) return [];
       try {
-        return [{ node: this.nodes[index] ?? "", holder: await this.#holderOn(server) }];
+        const holder = await holderOn((...words) => server.cli(...words), this.key);
+        return [{ node: this.nodes[index] ?? "", holder }];
       } catch (error) {
         if (/^(MOVED|CLUSTERDOWN) /.test(messageOf(error))) return [];
         throw error;
       }
     });
     return (await Promise.all(views)).flat();
-  }
-
-  /** An expired lock can still be stored (N10). */
-  async #holderOn(node: GivenNode): Promise<string | undefined> {
-    const [seconds] = (await node.cli("TIME")) as [string];
-    const [value, record] = (await node.cli("MGET", this.key, fenceKey(this.key))) as unknown[];
-    return keySnapshotOf(value, 0, record, Number(seconds) * 1_000_000).holder;
   }
 
   async #callAll(method: string, limitMs = ANSWER_MS, ...args: unknown[]): Promise<void> {

@@ -1,6 +1,5 @@
 /** The variables that lead a user's code to the servers of a scenario: holdfast's own, and those that the user names. */
-import { didYouMean } from "../../../src/options/suggestion.ts";
-import { VARIABLES } from "../../../src/options/variable-names.ts";
+import { didYouMean } from "../../../src/for-lab.ts";
 import type { LockerPlan, Work } from "../definition/scenario.ts";
 import type { Access } from "./access.ts";
 
@@ -43,8 +42,10 @@ export function variablesFor(
   const filled = (text: string) =>
     text.replace(BRACED, (all, name: string) => (isPlaceholder(name) ? String(values[name] ?? "") : all));
   return Object.fromEntries([
-    ...VARIABLES.flatMap(([option, name]) =>
-      options[option] === undefined ? [] : [[name, String(options[option])]],
+    ...Object.entries(options).flatMap(([option, value]) =>
+      value === undefined
+        ? []
+        : [[`HOLDFAST_${option.replaceAll(/[A-Z]/g, "_$&").toUpperCase()}`, String(value)]],
     ),
     ...(copy?.port === undefined ? [] : [["PORT", String(copy.port)]]),
     ...Object.entries(env).map(([name, text]) => [name, filled(text)]),

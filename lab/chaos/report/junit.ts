@@ -1,5 +1,5 @@
 /** The verdicts as JUnit XML. */
-import { printable } from "../../../src/support/text.ts";
+import { printable } from "../../../src/for-lab.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
 import type { RunCheck } from "../judge/run-verdict.ts";

@@ -1,5 +1,5 @@
 /** Compares two runs, scenario by scenario. */
-import { counted, printable } from "../../../src/support/text.ts";
+import { counted, printable } from "../../../src/for-lab.ts";
 import type { ScenarioRecord } from "../results/record.ts";
 import type { StoredSummary } from "../results/stored-summary.ts";
 import { marked } from "./table.ts";

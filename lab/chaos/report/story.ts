@@ -1,5 +1,5 @@
 /** A scenario as text: its faults in plain words, and the output of each process with the faults in between. */
-import { printable } from "../../../src/support/text.ts";
+import { printable } from "../../../src/for-lab.ts";
 import { eventsOf } from "../../history/history.ts";
 import type { OutputLine, PlayedScenario } from "../results/result.ts";
 import { type Content, type Markup, tag } from "./markup.ts";

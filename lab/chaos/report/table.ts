@@ -1,5 +1,5 @@
 /** The figures of a run as a table, for the page and, as plain text, for the terminal. */
-import { printable } from "../../../src/support/text.ts";
+import { printable } from "../../../src/for-lab.ts";
 import { folded } from "../../folded.ts";
 import type { Figures, PlayedScenario, ScenarioResult } from "../results/result.ts";
 import type { ScenarioRecord } from "../results/record.ts";

@@ -1,5 +1,5 @@
 /** Formats figures for people. */
-import { counted } from "../../../src/support/text.ts";
+import { counted } from "../../../src/for-lab.ts";
 import type { Outcome } from "../definition/scenario.ts";
 import type { Evidence, LockFailure, UsedSettings } from "../results/result.ts";
 

@@ -2,8 +2,7 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 
-import { decodeText } from "../../../src/options/data-file.ts";
-import { messageOf, shown, shownName } from "../../../src/support/text.ts";
+import { decodeText, messageOf, shown, shownName } from "../../../src/for-lab.ts";
 import { type ScenarioRecord, VERDICTS } from "./record.ts";
 import type { Figures } from "./result.ts";
 

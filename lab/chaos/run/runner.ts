@@ -1,5 +1,5 @@
 /** The one runner: plays a scenario's course in a world, closes the world, and has the result judged. */
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 import { Defect } from "../client/worker.ts";
 import type { Scenario } from "../definition/scenario.ts";
 import { type Doubt, doubt } from "../judge/doubt.ts";

@@ -1,10 +1,10 @@
 /** Faults caused by Redis commands. Each is undone by its counterpart here or by a restart. */
 import type { Redis } from "ioredis";
 
-import { noticeChannel } from "../../../src/node/key-names.ts";
-import { claimantIn } from "../../../src/node/format/claims.ts";
+import { holderOn } from "../../../src/for-lab.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ChaosNode } from "./server-node.ts";
+import { NOTICE_CHANNELS } from "./users.ts";
 
 /** Added to the command timeout, so that a deliberate sleep does not trip it. */
 const MARGIN_MS = 10_000;
@@ -79,7 +79,7 @@ export async function forgeNotices(node: ChaosNode, ms: number): Promise<void> {
   await node.connected(async (redis) => {
     const end = Date.now() + ms;
     while (Date.now() < end) {
-      const channels = (await redis.pubsub("CHANNELS", noticeChannel("*"))) as string[];
+      const channels = (await redis.pubsub("CHANNELS", NOTICE_CHANNELS)) as string[];
       const locks = (await redis.keys("*")).filter((key) => !key.includes(":"));
       for (const channel of channels) for (const key of locks) await redis.publish(channel, key);
       await sleep(FORGERY_PAUSE_MS);
@@ -123,7 +123,7 @@ export async function keepKeys(
 
 /**
  * Resolves to the value that is in the way, if any. A lock stays, since its holder would still be at work when the stranger leaves.
- * A reservation (Q9) is replaced: among slow clients, the key goes from one to the next and is never free.
+ * Any other value, such as a reservation (Q9), is replaced: among slow clients, the key goes from one to the next and is never free.
  */
 async function takeOrExtend(redis: Redis, key: string): Promise<string | null> {
   const { name, ttlMs } = STRANGER;
@@ -131,7 +131,9 @@ async function takeOrExtend(redis: Redis, key: string): Promise<string | null> {
   const replace = (value: string) =>
     redis.eval(COMPARE_AND_SET, 1, key, name, ttlMs, value).catch(() => null) as Promise<string | null>;
   const found = await replace(name);
-  return found !== null && claimantIn(found) !== undefined ? replace(found) : found;
+  if (found === null) return null;
+  const holder = await holderOn((...words) => redis.call(...words), key).catch(() => found);
+  return holder === undefined ? replace(found) : found;
 }
 
 /** Ends all connections, and allows only one; only a restart of the server undoes this. */

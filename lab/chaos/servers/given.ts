@@ -1,7 +1,7 @@
 /** User-supplied servers, such as staging nodes. They are only read; faults affect only the network path to them. */
 import { Redis } from "ioredis";
 
-import { escapedUrl } from "../../../src/redis/address/redis-url.ts";
+import { escapedUrl } from "../../../src/for-lab.ts";
 import { ONE_SHOT } from "./connected.ts";
 
 export interface GivenNode {

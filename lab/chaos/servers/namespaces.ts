@@ -6,7 +6,7 @@ import { undoWhenWeExit } from "../machine/mortality.ts";
 import { onPath } from "../machine/on-path.ts";
 import { type Cluster, started, together } from "./cluster.ts";
 import { type ClusterOptions, ServerNode, type ServerPlace } from "./server-node.ts";
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 
 const PORT = 6379;
 /** Each cluster has one third octet of 10.77.0.0/16. */

@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { onPath } from "../machine/on-path.ts";
-import { messageOf } from "../../../src/support/text.ts";
+import { messageOf } from "../../../src/for-lab.ts";
 
 const NANOS_PER_MS = 1_000_000n;
 const REAL_RATE = 1_000_000_000n;

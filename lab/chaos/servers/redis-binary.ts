@@ -3,8 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { isAbsolute } from "node:path";
 
-import { messageOf, shown } from "../../../src/support/text.ts";
-import { variable } from "../../../src/support/variables.ts";
+import { messageOf, shown, variable } from "../../../src/for-lab.ts";
 import { onPath } from "../machine/on-path.ts";
 
 export function findRedisServer(): string {

@@ -1,7 +1,7 @@
 /** Real Sentinels that monitor one primary and its replicas, and what an operator does to them. */
 import { randomUUID } from "node:crypto";
 
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import { waitFor } from "../machine/wait-for.ts";
 import { type Proxy, startProxy } from "../network/proxy.ts";
 import { startCluster, startNode } from "./cluster.ts";

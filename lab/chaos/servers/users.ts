@@ -6,8 +6,11 @@ export const RESTRICTED_USER = "holdfast";
 /** Has every permission, for libraries that document no list. */
 export const UNRESTRICTED_USER = "app";
 
+/** Those on which waiters hear of releases. */
+export const NOTICE_CHANNELS = "holdfast:wake:*";
+
 export const SERVER_PERMISSIONS: string = [
-  "~* &holdfast:wake:*",
+  `~* &${NOTICE_CHANNELS}`,
   "+evalsha +eval +script|load +script|exists +info +time +get +mget +set +del +pexpire +pttl",
   "+zadd +zrem +zrank +zcard +zpopmin +publish +subscribe +unsubscribe +client|setname +select",
 ].join(" ");

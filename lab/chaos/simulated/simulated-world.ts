@@ -200,7 +200,7 @@ export class SimulatedWorld implements World {
   #start(index: number): Participant {
     const name = this.clients[index] ?? "";
     const life = (this.#members[index]?.life ?? 0) + 1;
-    const { mode: _, addressMoveMs: _moveMs, rules, ...options } = this.#options;
+    const { mode: _, addressMoveMs: _moveMs, ...options } = this.#options;
     const client = this.#simulation.start(name, { ...options, observer: (event) => work.heard(event) });
     const prng = this.#prng.fork(`${name} ${life}`);
     const work: Participant = participant(
@@ -219,7 +219,7 @@ export class SimulatedWorld implements World {
           record: (event) => this.journal.add(event),
           quorum: quorumOf(this.nodes.length),
           ttlMs: options.ttlMs,
-          rules,
+          clockWindowMs: options.clockWindowMs,
           nameOf: (address) => address.replace(/:.*$/, ""),
         },
         now: () => this.now(),

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { validateHeaderName, validateHeaderValue } from "node:http";
 
-import { shownName } from "../../../src/support/text.ts";
+import { shownName } from "../../../src/for-lab.ts";
 
 export interface ServiceRequest {
   readonly method: string;

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { threadId } from "node:worker_threads";
 
-import { quorumOf } from "../../../src/node/majority.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import type { Hold } from "../client/trap.ts";
 import { type Claim, ClientHistory, type HistoryTerms } from "../client/client-history.ts";
 import type { Note } from "../run/notes.ts";

@@ -2,7 +2,6 @@
  * Recognises the commands of locks other than holdfast's: `SET NX`, `SETNX`, `DEL`, `DELEX` and `DELIFEQ`, and short scripts such as those
  * of redlock and redis-semaphore. A script is known by the commands in its source. That is a guess, so two holders of such a lock are only a warning.
  */
-import { FENCE_SUFFIX, QUEUE_SUFFIX, READERS_SUFFIX } from "../../../src/node/key-names.ts";
 import type { Value } from "./resp.ts";
 
 export interface LockCommand {
@@ -89,21 +88,11 @@ export function suspectedKeysIn(
   return [...callsIn(source ?? "")].some((call) => !READS.test(call)) ? words.slice(2).map(decoded) : [];
 }
 
-/** The keys of the locks that a script call of holdfast is about; undefined for any other command. */
-export function holdfastKeysIn(command: readonly string[]): string[] | undefined {
-  if (!/^eval/i.test(command[0] ?? "")) return undefined;
-  const keys = keysOfScript(command);
-  const isOwn = (key: string) =>
-    [FENCE_SUFFIX, QUEUE_SUFFIX, READERS_SUFFIX].some((end) => key.endsWith(end));
-  const hasFence = keys.some((key) => key.includes("{") && key.endsWith(FENCE_SUFFIX));
-  return hasFence ? keys.filter((key) => !isOwn(key) && !key.startsWith("holdfast:")) : undefined;
-}
-
 function keysOfScript(command: readonly string[]): string[] {
   return command.slice(3, 3 + Number(command[2])).map(decoded);
 }
 
-function decoded(bytes: string): string {
+export function decoded(bytes: string): string {
   return Buffer.from(bytes, "latin1").toString();
 }
 

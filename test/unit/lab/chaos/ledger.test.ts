@@ -7,7 +7,6 @@ import { check } from "../../../../lab/history/checkers.ts";
 import { type HistoryEvent, leasesOf } from "../../../../lab/history/history.ts";
 
 const TTL_MS = 1_000;
-const RULES = { driftFactor: 0.01, clockWindowMs: 50 };
 const MIN_VALIDITY_MS = 100;
 
 function ledgerOf(history: HistoryEvent[], now: () => number): Ledger {
@@ -18,7 +17,7 @@ function ledgerOf(history: HistoryEvent[], now: () => number): Ledger {
     record: (event) => history.push(event),
     quorum: 2,
     ttlMs: TTL_MS,
-    rules: RULES,
+    clockWindowMs: 50,
     nameOf: (address) => address,
   });
 }
