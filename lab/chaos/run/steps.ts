@@ -273,22 +273,26 @@ export class Steps implements Course {
     const [from, place] = [world.now(), world.journal.length];
     await world.inflict(fault);
     const now = world.now();
-    const repaired: Fault[] = [];
-    for (const [other, needed] of this.#activeFaults) {
-      const left = leftOf(needed, fault);
-      if (left === undefined) repaired.push(other);
-      else this.#activeFaults.set(other, left);
-    }
-    for (const other of repaired) {
-      this.#activeFaults.delete(other);
-      for (const placed of this.#placed) if (placed.fault === other) placed.to = now;
-    }
+    const repaired = this.#endFaults(fault, now);
     this.#noteChange(fault, repaired, place);
     const repair = repairOf(fault);
     if (repair !== undefined) this.#activeFaults.set(fault, repair);
     if (repaired.some((other) => repairOf(other)?.do === fault.do) || REPAIRS.has(fault.do)) return;
     const ms = factsOf(fault).passes && "ms" in fault ? (fault.ms ?? 0) : 0;
     this.#placed.push({ fault, from, to: repair ? Infinity : now + ms + INSTANT_FAULT_MS });
+  }
+
+  /** Returns the faults that need no repair after `done`. */
+  #endFaults(done: Fault, now: number): Fault[] {
+    const repaired: Fault[] = [];
+    for (const [fault, needed] of this.#activeFaults) {
+      const left = leftOf(needed, done);
+      if (left === undefined) repaired.push(fault);
+      else this.#activeFaults.set(fault, left);
+    }
+    for (const fault of repaired) this.#activeFaults.delete(fault);
+    for (const placed of this.#placed) if (repaired.includes(placed.fault)) placed.to = now;
+    return repaired;
   }
 
   /** `place`: the length of the journal before the fault. */
