@@ -111,20 +111,28 @@ async function unsafe(): Promise<void> {
     .filter(({ owner }) => Object.hasOwn(UNSAFE, owner));
   const sitesOf = (owner: string) => guarding.filter((site) => site.owner === owner);
   const kinds = Object.entries(UNSAFE).filter(([owner]) => isWholeRun || sitesOf(owner).some(isChosen));
-  const titles = kinds.map(([, [, script]]) => script);
-  const suite = new Suite(testFiles("test/scripted"), guarding, { stepsMax: LONG_STEPS, titles });
   let shown = 0;
-  await share(kinds, runners, async ([owner, [kind, script]], runner) => {
-    const sites = sitesOf(owner);
-    for (const site of sites) {
-      const violation = await violationIn(suite.failuresWith(site, runner, script));
-      if (violation === undefined) continue;
-      shown++;
-      return note(`shown that ${kind}, by ${site.name}: ${described(violation)}`);
-    }
-    fail(`"${script}" doesn't show that ${kind}, with any of the ${sites.length} mutants of ${owner}`);
-  });
-  summarize(suite, kinds, `unsafe: the scripts show ${shown} of ${kinds.length} kinds of bug`);
+  // A switch in the Lua is a command, which would slow down the scripts for every other kind too.
+  for (const isLua of [false, true]) {
+    const isInLanguage = (owner: string) => owner.includes(".lua") === isLua;
+    const own = kinds.filter(([owner]) => isInLanguage(owner));
+    const switches = guarding.filter(({ owner }) => isInLanguage(owner));
+    const titles = own.map(([, [, script]]) => script);
+    const suite = new Suite(testFiles("test/scripted"), switches, { stepsMax: LONG_STEPS, titles });
+    await share(own, runners, async ([owner, [kind, script]], runner) => {
+      const sites = sitesOf(owner);
+      for (const site of sites) {
+        const violation = await violationIn(suite.failuresWith(site, runner, script));
+        if (violation === undefined) continue;
+        shown++;
+        return note(`shown that ${kind}, by ${site.name}: ${described(violation)}`);
+      }
+      fail(`"${script}" doesn't show that ${kind}, with any of the ${sites.length} mutants of ${owner}`);
+    });
+    noteLeftOut(suite);
+  }
+  judged += kinds.length;
+  console.log(`unsafe: the scripts show ${shown} of ${kinds.length} kinds of bug`);
 }
 
 async function outside(): Promise<void> {
@@ -175,8 +183,12 @@ function testFiles(...folders: readonly string[]): string[] {
 
 function summarize(suite: Suite, subjects: readonly unknown[], summary: string): void {
   judged += subjects.length;
-  for (const test of suite.leftOut) note(`left out ${described(test)}`);
+  noteLeftOut(suite);
   console.log(summary);
+}
+
+function noteLeftOut({ leftOut }: Suite): void {
+  for (const test of leftOut) note(`left out ${described(test)}`);
 }
 
 function note(line: string): void {
