@@ -12,12 +12,12 @@ const acquire =
   () =>
     stage.bid(holder, { ...bid, ttlMs });
 
-/** The round comes when 300 ms of a lock of 1 s have passed. */
+/** The round comes when 400 ms of a lock of 1 s have passed. */
 const later =
   (bid: Bid, round: (lease: Lease, ttlMs: number, stage: Stage) => Promise<unknown>): Round =>
   async (stage, holder, ttlMs) => {
     const lease = await stage.take(holder, bid);
-    await stage.pass(300);
+    await stage.pass(400);
     return () => round(lease, ttlMs, stage);
   };
 
