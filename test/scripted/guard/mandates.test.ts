@@ -10,7 +10,7 @@ import {
   failOverAndRestart,
   inCluster,
 } from "./deployments.ts";
-import { type Options, range, story, storyBySteps, tolerate, ttl } from "./scene.ts";
+import { type Options, story, storyBySteps, tolerate, ttl } from "./scene.ts";
 
 const DEPLOYMENTS: Record<string, (options: Options) => Deployment> = {
   "behind Sentinel": behindSentinels,
