@@ -56,7 +56,9 @@ export class Registration {
   /** Whether the grants of other servers wait for this one. */
   get isAwaited(): boolean {
     const { kind } = this.node.status;
-    return kind !== "unreachable" && kind !== "excluded" && !this.#isOverdue;
+    // A connection that was only reset is about to be back.
+    const isAway = kind === "unreachable" && this.#connection.phase !== "reconnecting";
+    return !isAway && kind !== "excluded" && !this.#isOverdue;
   }
 
   stopWaiting(): void {

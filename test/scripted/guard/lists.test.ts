@@ -137,8 +137,6 @@ story(
     await scene.pass(30_000);
     const lease = await scene.hold(scene.start("bob", list(second)));
     alice.process.continue();
-    // A server that it hasn't dialed again yet is one that it can't reach, which is a known limit.
-    await scene.pass(1_000);
     await scene.run(scene.seek(alice, { waitMs: 8_000 }));
     expect(lease.isHeld(), "the rival's lease goes on").toBe(true);
   },
