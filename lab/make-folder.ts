@@ -1,7 +1,7 @@
 import { mkdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
-import { messageOf, shown } from "../src/support/text.ts";
+import { messageOf, shown } from "../src/for-lab.ts";
 
 /** Creates each parent in turn: recursive `mkdirSync` loops forever where mkdir keeps failing with ENOENT, as under /proc. */
 export function makeFolder(path: string): void {

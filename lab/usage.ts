@@ -2,9 +2,7 @@
 import { constants } from "node:os";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 
-import { StopRequests } from "../src/locker/stop-requests.ts";
-import { didYouMean } from "../src/options/suggestion.ts";
-import { messageOf } from "../src/support/text.ts";
+import { didYouMean, messageOf, StopRequests } from "../src/for-lab.ts";
 
 export interface CommandOutput {
   readonly line: (text: string) => void;

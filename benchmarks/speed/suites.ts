@@ -138,7 +138,10 @@ const SHARDS_MS = 200;
 
 async function pairsOnShards(count: number): Promise<number> {
   const simulation = new Simulation({ seed: `shards ${count}`, nodes: 3 * count });
-  for (const server of simulation.servers) server.requestMs = REQUEST_MS;
+  for (const server of simulation.servers) {
+    server.requestMs = REQUEST_MS;
+    server.weightOf = (words) => words.filter((word) => word.startsWith("work:")).length;
+  }
   const names = simulation.servers.map(({ name }) => name);
   const homes = Array.from({ length: count }, (_, index) => names.slice(3 * index, 3 * index + 3));
   const fleet = Object.fromEntries(homes.map((servers, index) => [`shard-${index}`, servers]));

@@ -27,7 +27,7 @@ export interface AnsweredCall {
 
 export interface Answers {
   readonly calls: readonly AnsweredCall[];
-  /** Calls at the same time, on keys of their own that no server reserves. They are recorded under the keys that they mirror. */
+  /** Calls at the same time, on keys of their own. They are recorded under the keys that they mirror. */
   readonly controls: readonly AnsweredCall[];
   /** How long after a call was told "held" the winner may learn that it has won. */
   readonly graceMs: number;

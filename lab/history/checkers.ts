@@ -159,7 +159,7 @@ function grantedByQuorumInTime(history: History): Violation[] {
     if (event.type !== "acquired") return [];
     const granted =
       event.adopts === undefined ? (grants.get(event.holder)?.size ?? 0) : keptBy(history, event).size;
-    if (granted < event.quorum)
+    if (granted < event.quorum && !(event.adopts !== undefined && isReclaimed(history, event)))
       return [violation("S6", event.at, `${event.op} has ${granted} grants of ${event.quorum}`)];
     if (event.remainingMs + NOISE_MS >= event.minValidityMs) return [];
     const detail = `${event.op} has ${event.remainingMs} ms left of ${event.minValidityMs} that were asked for`;
@@ -174,6 +174,29 @@ function keptBy(history: History, { op, at, holder }: HistoryEvent & { type: "ac
     (vote) => vote.holder === holder && isExtensionWithin(vote, { startedAt: began, at }),
   );
   return new Set(kept.map(({ node }) => node));
+}
+
+/** E4 for an adoption. */
+function isReclaimed(
+  history: History,
+  { op, at, holder, quorum }: HistoryEvent & { type: "acquired" },
+): boolean {
+  const startedAt = history.find((event) => event.type === "acquiring" && event.op === op)?.at ?? at;
+  const votes = eventsOf(history, "vote").filter((vote) => vote.holder === holder);
+  return isGrantedByAll(votes, { startedAt, at }, quorum);
+}
+
+/** E4: every node has extended the lock, or has got it back after a data loss. */
+function isGrantedByAll(
+  votes: readonly VoteFact[],
+  round: { startedAt: number; at: number },
+  quorum: number,
+): boolean {
+  const reclaims = votes.filter(
+    ({ at, isReclaim }) => isReclaim && at >= round.startedAt - NOISE_MS && at <= round.at + NOISE_MS,
+  );
+  const grants = [...reclaims, ...votes.filter((vote) => isExtensionWithin(vote, round))];
+  return reclaims.length > 0 && new Set(grants.map(({ node }) => node)).size >= 2 * quorum - 1;
 }
 
 /** An adopted lock is the same lease in another process. A client that reports a fence again has extended its claim. */
@@ -222,7 +245,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
       if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
     }
     const quorum = quorums.get(event.op) ?? 0;
-    if (counted.size >= quorum) return [];
+    if (counted.size >= quorum || isGrantedByAll(votes.get(lease.holder) ?? [], event, quorum)) return [];
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
     return [violation("S8", event.at, detail)];
   });

@@ -58,7 +58,7 @@ export type HistoryEvent =
       readonly isStored: boolean;
     })
   | { readonly at: number; readonly type: "crashed"; readonly client: string }
-  /** How many nodes could have granted the lease's keys to another client, just before its validity ended. */
+  /** How many nodes could have granted the lease's keys to another client, just before its validity ended; at least. */
   | {
       readonly at: number;
       readonly type: "open-nodes";
@@ -182,6 +182,8 @@ export interface VoteFact {
   readonly from?: string;
   /** Only of an acquire that puts the lock of a lease back on the node (K4). */
   readonly isTopUp?: true;
+  /** Only of a top-up: the node has lost data since it last had the lock. It counts for a round that every node grants (E4). */
+  readonly isReclaim?: true;
   /** `granted`, or the reason of the refusal; `owed` is a release that left no whole tombstone (R2). */
   readonly vote: string;
   /** The holder of each key before and after the request; null for a free key. */

@@ -35,6 +35,8 @@ const IN_A_ROW = { turns: 3, roundTrips: 3 };
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
 /** An earlier call for several keys loses its races too, and may then not take the turn that would end the run. */
 const TURNS_PER_SEVERAL_KEYS = 2;
+/** How long after a call began `overtakenCalls` allows an open time to last. */
+const OPEN = { roundTrips: 10, extraMs: 2_000 };
 /** A wanted key goes to some call within these round trips, and one timer of Q5. */
 const IDLE = { roundTrips: 8, extraMs: 750 };
 
@@ -47,6 +49,17 @@ export function starvedCalls(calls: readonly TimedCall[]): Starved[] {
     .filter(({ isCovered }) => isCovered)
     .map((call) => ({ call, turns: longestRun(call, calls, turns) }))
     .filter((each) => each.turns > 0 && each.turns > turnsAllowed(each.call, calls));
+}
+
+/** L8 for calls of which nobody knows whether they fell into an open time. The first turns after a call has queued count as such. */
+export function overtakenCalls(calls: readonly TimedCall[]): Starved[] {
+  return starvedCalls(calls).filter(({ call }) => {
+    const openUntil = call.began + OPEN.roundTrips * call.roundTripMs + OPEN.extraMs;
+    const judged = calls.map((each) =>
+      each === call ? each : { ...each, isCovered: false, isInOpenTime: each.ended < openUntil },
+    );
+    return starvedCalls(judged).length > 0;
+  });
 }
 
 function turnsAllowed(call: TimedCall, calls: readonly TimedCall[]): number {

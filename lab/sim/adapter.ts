@@ -1,14 +1,12 @@
-/** The client library of a simulated process. Reconnecting is left to the production code (redis/session/dialled-connection.ts). */
-import type { Cause } from "../../src/support/cause.ts";
-import type { Timer } from "../../src/clock/clock.ts";
-import { afterRunning } from "../../src/clock/running-time.ts";
-import type { Dialler, Session, SessionTerms } from "../../src/redis/connection.ts";
-import { troubleOf } from "../../src/redis/trouble.ts";
+/** The client library of a simulated process. Reconnecting is left to the production code. */
+import { type Knock, knocking, type SimulatedNode, type SimulatedSession } from "../../src/for-lab.ts";
+import type { SessionTerms } from "../../src/index.ts";
 import type { Subscriber } from "./channels.ts";
 import type { Network, Stream } from "./network.ts";
 import type { Prng } from "./prng.ts";
 import type { SimProcess } from "./process.ts";
 import type { Reply, ServerSide, SimServer } from "./server.ts";
+import type { Timer } from "./virtual-clock.ts";
 
 export interface Place {
   readonly process: SimProcess;
@@ -19,7 +17,7 @@ export interface Place {
   readonly password?: () => string;
 }
 
-export class SimAdapter implements Dialler {
+export class SimAdapter implements SimulatedNode {
   readonly name: string;
   /** Suppresses CLIENT SETNAME, which would only delay later messages. */
   readonly connectionName = "simulated";
@@ -32,17 +30,13 @@ export class SimAdapter implements Dialler {
     this.#place = place;
   }
 
-  open(terms: SessionTerms): Promise<Session> {
+  open(terms: SessionTerms): Promise<SimulatedSession> {
     return this.#connect(this.#place.password?.() ?? "", terms);
   }
 
-  readonly knock = (terms: Omit<SessionTerms, "ended">): Promise<Cause> =>
-    this.#connect(undefined, { ...terms, ended: () => {} }).then(
-      () => "other",
-      (error: unknown) => troubleOf(error).cause,
-    );
+  readonly knock: Knock = knocking((terms) => this.#connect(undefined, terms));
 
-  #connect(password: string | undefined, terms: SessionTerms): Promise<Session> {
+  #connect(password: string | undefined, terms: SessionTerms): Promise<SimulatedSession> {
     const session = new SimSession(this.#place, password, terms, () => this.#sessions.delete(session));
     this.#sessions.add(session);
     return session.opened;
@@ -69,8 +63,8 @@ interface Pending {
   readonly failed: (error: unknown) => void;
 }
 
-class SimSession implements Session, ServerSide {
-  readonly opened: Promise<Session>;
+class SimSession implements SimulatedSession, ServerSide {
+  readonly opened: Promise<SimulatedSession>;
   isSubscriber = false;
   usedAt = 0;
   readonly #place: Place;
@@ -103,9 +97,7 @@ class SimSession implements Session, ServerSide {
     this.opened = new Promise((answered, failed) => {
       this.#settleOpened = { answered: () => answered(this), failed };
     });
-    this.#dialling = afterRunning(process.timers, terms.connectTimeoutMs, () =>
-      this.fail("connect ETIMEDOUT"),
-    );
+    this.#dialling = process.afterRunning(terms.connectTimeoutMs, () => this.fail("connect ETIMEDOUT"));
     terms.signal.addEventListener("abort", () => this.#end("given up", true), { once: true });
     this.#toServer.send(process.localNow, () => this.#arriveAtServer(password));
   }

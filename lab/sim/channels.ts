@@ -1,6 +1,6 @@
 /** Pub/sub of a simulated server, which carries the release notices. */
-import type { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { Prng } from "./prng.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 
 /** One subscription. `isConnected` is the server's view, which lags behind the client's. */
 export interface Subscriber {

@@ -3,7 +3,6 @@ import { createHash, randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 
-import { monotonicMs } from "../../src/clock/machine-time.ts";
 import { linesOf } from "../history/history.ts";
 import { makeFolder } from "../make-folder.ts";
 import { folded } from "../folded.ts";
@@ -96,7 +95,7 @@ function variantsIn(list: string): Variant[] {
 
 async function runMany(args: Arguments, output: CommandOutput): Promise<number> {
   const { seeds, from, variants, first, out } = args;
-  const began = monotonicMs();
+  const began = process.uptime();
   output.line(`${seeds} runs from seed ${from}`);
   const threads = Math.max(1, Math.min(availableParallelism(), seeds));
   if (out !== undefined) orUsage(() => makeFolder(out));
@@ -114,7 +113,7 @@ async function runMany(args: Arguments, output: CommandOutput): Promise<number> 
   );
   const summary = parts.reduce(added, emptySummary());
   const flags = variants.length === 0 ? "" : ` --with ${JSON.stringify(variants.join(","))}`;
-  print(summary, monotonicMs() - began, flags, output);
+  print(summary, (process.uptime() - began) * 1_000, flags, output);
   return summary.failures.length > 0 ? 1 : 0;
 }
 

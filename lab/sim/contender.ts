@@ -1,6 +1,5 @@
 /** One locker of a swarm run, and the traits that set it apart from the other lockers of its process. */
-import type { HoldfastEvent } from "../../src/events.ts";
-import type { Locker } from "../../src/locker/locker.ts";
+import type { HoldfastEvent, Locker } from "../../src/index.ts";
 import { endOfFaults, type Trait } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { SimProcess } from "./process.ts";

@@ -1,11 +1,10 @@
 /** Faults that only variants inject: redirected addresses, unrelated programs, and rare server events. */
-import type { Timer } from "../../src/clock/clock.ts";
+import type { Target } from "./nemesis.ts";
 import { type ExtraFault, placesOf, shortestQuarantineMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
-import { FOREIGN_PREFIX } from "./recorder.ts";
-import type { Target } from "./nemesis.ts";
 import type { SimServer } from "./server.ts";
 import type { Client, SimLockerOptions } from "./simulation.ts";
+import type { Timer } from "./virtual-clock.ts";
 
 export interface FaultContext extends Target {
   readonly prng: Prng;
@@ -78,7 +77,7 @@ export class ExtraFaults {
   /** Starts a short-lived process that has its own keys and options. */
   #startForeign(kind: Kind, { name: server }: SimServer): void {
     const { simulation, plan } = this.#context;
-    const name = `${FOREIGN_PREFIX}-${kind}-${++this.#foreignStarts}`;
+    const name = `stranger-${kind}-${++this.#foreignStarts}`;
     this.#context.recorder.fault("a stranger comes", name);
     const options = { ttlMs: plan.ttlMs, clockWindowMs: plan.clockWindowMs, ...KINDS[kind] };
     const alone = options.mode === "single" ? { knows: [server], clockWindowMs: 0 } : placesOf(plan);

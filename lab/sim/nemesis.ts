@@ -1,14 +1,14 @@
 /** Injects and heals faults at random times. Records each data loss and the end of its quarantine for the checkers. */
-import type { Timer } from "../../src/clock/clock.ts";
 import type { Condition } from "../history/history.ts";
-import type { WriteRefusal } from "./redis/commands.ts";
 import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
 import { type ClockFault, type Fault, isClockFault, isExtra, shortestQuarantineMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { RunContext } from "./recorder.ts";
+import type { WriteRefusal } from "./redis/commands.ts";
 import type { Disk, SimServer } from "./server.ts";
 import type { Host } from "./simulation.ts";
+import type { Timer } from "./virtual-clock.ts";
 import { WrongClocks } from "./wrong-clocks.ts";
 
 export interface Target extends RunContext {
@@ -334,12 +334,6 @@ export class Nemesis {
 
   /** A wrong clock cancels the deadline: the node may vote early, but that vote never counts with a correct node's (C4). */
   #mustBeSilentUntil({ name }: SimServer, silentUntil: number): void {
-    const { plan, recorder } = this.#target;
-    recorder.add({
-      type: "memory-lost",
-      node: name,
-      silentUntil,
-      ...(plan.nodes % 2 === 1 && { mayExtend: true }),
-    });
+    this.#target.recorder.add({ type: "memory-lost", node: name, silentUntil, mayExtend: true });
   }
 }

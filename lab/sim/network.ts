@@ -2,8 +2,8 @@
  * The simulated network. Messages have random delays and, as in TCP, keep their order only within a connection.
  * A cut path buffers its messages until it heals, so a request may arrive long after its sender gave up.
  */
-import type { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { Prng } from "./prng.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 
 /** How long messages take, one way, in ms. */
 export interface Weather {
@@ -15,6 +15,8 @@ export interface Weather {
 }
 
 export const CALM: Weather = { delayMsMin: 0.1, delayMsMax: 0.5, stormChance: 0, stormMs: 0 };
+
+const NEARBY_MS = 0.0001;
 
 /** One direction between two hosts. */
 export class Path {
@@ -75,6 +77,8 @@ export class Network {
   weather: Weather = CALM;
   /** Extra one-way delay of all messages to and from a process or server, in ms. */
   readonly distanceMs: Map<string, number> = new Map();
+  /** @internal Processes whose messages take next to no time, whatever the weather. */
+  readonly nearby: Set<string> = new Set();
   readonly #prng: Prng;
   readonly #paths = new Map<string, Path>();
 
@@ -112,6 +116,7 @@ export class Network {
   }
 
   delayMs(ends: readonly string[] = []): number {
+    if (ends.some((end) => this.nearby.has(end))) return NEARBY_MS;
     const { delayMsMin, delayMsMax, stormChance, stormMs } = this.weather;
     const chance = this.#prng.next();
     // Cubed: most delays are near the minimum, as on a real network.

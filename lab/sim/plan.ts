@@ -1,19 +1,12 @@
 /** Draws a run's fleet, workload and faults from its seed. Swarm testing: each run enables only some faults, because they mask each other. */
-import {
-  DRIFT_FACTOR,
-  leadMs,
-  quarantineMs,
-  type ValidityRules,
-  validityMs,
-} from "../../src/clock/validity.ts";
-import type { LockerOptions } from "../../src/options/options.ts";
-import { quorumOf } from "../../src/node/majority.ts";
+import type { LockerOptions } from "../../src/index.ts";
 import type { Property } from "../history/checkers.ts";
 import type { HistoryEvent } from "../history/history.ts";
 import type { ProgressProperty } from "../history/progress.ts";
+import type { NoticeFaults } from "./channels.ts";
 import type { Weather } from "./network.ts";
 import type { Prng } from "./prng.ts";
-import type { NoticeFaults } from "./channels.ts";
+import { leadMs, quarantineMs, quorumOf, validityMs } from "./promised.ts";
 import type { HostOptions, SimLockerOptions, Simulation } from "./simulation.ts";
 import type { Topology } from "./topologies/topology.ts";
 
@@ -277,13 +270,9 @@ export function endOfFaults({ idleMs, faultyMs }: Plan): number {
   return idleMs + faultyMs;
 }
 
-function rulesOf(clockWindowMs: number): ValidityRules {
-  return { driftFactor: DRIFT_FACTOR, clockWindowMs };
-}
-
 /** N2: the shortest quarantine that any client of the run imposes. */
 export function shortestQuarantineMs({ isStrict, maxTtlMs, quarantineTtlMs, clockWindowMs }: Plan): number {
-  return isStrict ? quarantineMs(quarantineTtlMs ?? Math.min(...maxTtlMs), rulesOf(clockWindowMs)) : 0;
+  return isStrict ? quarantineMs(quarantineTtlMs ?? Math.min(...maxTtlMs), clockWindowMs) : 0;
 }
 
 /** The names of the shards, each with the names of its servers. */
@@ -353,7 +342,7 @@ const RETRY_MS_MAX = 750;
 
 /** How long a lock may stay on a node with a correct clock after its last grant or extension. */
 export function longestLockMs({ maxTtlMs, clockWindowMs }: Plan): number {
-  return quarantineMs(Math.max(...maxTtlMs), rulesOf(clockWindowMs));
+  return quarantineMs(Math.max(...maxTtlMs), clockWindowMs);
 }
 
 /** The bound of L1. Covers reconnects, quarantines, locks of dead clients and the other clients' turns. */
@@ -366,7 +355,7 @@ function drawTimes(prng: Prng): { ttlMs: number; clockWindowMs: number } {
   for (;;) {
     const ttlMs = prng.int(500, 3_000);
     const clockWindowMs = prng.pick([100, 100, 50, 20]);
-    const validity = validityMs(ttlMs, rulesOf(clockWindowMs));
+    const validity = validityMs(ttlMs, clockWindowMs);
     if (validity >= 0.55 * ttlMs) return { ttlMs, clockWindowMs };
   }
 }

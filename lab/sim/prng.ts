@@ -1,6 +1,5 @@
 /** Seeded random numbers. Integer arithmetic makes them the same on every machine. */
-import { assert } from "../../src/support/assert.ts";
-import type { Entropy } from "../../src/clock/clock.ts";
+import type { MachineTerms } from "../../src/for-lab.ts";
 
 const UINT32 = 2 ** 32;
 
@@ -55,7 +54,7 @@ export class Prng {
   }
 
   pick<T>(choices: readonly T[]): T {
-    assert(choices.length > 0, "there is nothing to pick from");
+    if (choices.length === 0) throw new Error("bug: there is nothing to pick from");
     return choices[this.int(0, choices.length - 1)] as T;
   }
 
@@ -71,7 +70,7 @@ export class Prng {
   }
 }
 
-export function entropyFrom(prng: Prng): Entropy {
+export function entropyFrom(prng: Prng): Pick<MachineTerms, "random" | "unique"> {
   return { random: () => prng.next(), unique: () => prng.hex(16) };
 }
 

@@ -1,13 +1,13 @@
 /** A simulated client process, with a monotonic, a wall and a boot clock. It runs only on deliveries, so a pause just delays them. */
-import type { Clock } from "../../src/clock/clock.ts";
-import type { Alarm, ClockSource } from "../../src/clock/system-clock.ts";
-import type { VirtualClock } from "../../src/clock/virtual-clock.ts";
+import type { SimulatedClocks } from "../../src/for-lab.ts";
+import type { Timer, VirtualClock } from "./virtual-clock.ts";
 
 /** Any wall-clock time would do. */
 const WALL_START_MS = 1_800_000_000_000;
 const UPTIME_MS = 10_000;
 /** /proc/uptime counts in hundredths of a second. */
 const BOOT_GRID_MS = 10;
+const TIMEOUT_PARTS = 8;
 const UNPACED = { pace: 1, before: 1, since: -Infinity };
 
 export class SimProcess {
@@ -60,19 +60,24 @@ export class SimProcess {
   }
 
   /** Runs `run` after `delayMs` on the machine's monotonic clock. */
-  after(delayMs: number, run: () => void): Alarm {
-    const timer = this.#clock.at(this.localNow + delayMs / this.#rate, () => this.deliver(run));
-    return { cancel: () => timer.cancel(), hold: () => {} };
+  after(delayMs: number, run: () => void): Timer {
+    return this.#clock.at(this.localNow + delayMs / this.#rate, () => this.deliver(run));
   }
 
-  /** @internal For the timeouts of a simulated client library. */
-  get timers(): Clock {
-    const now = () => this.localNow;
+  /** @internal A timeout of a client library. It runs in parts, so that a pause of the process uses up only one of them (L12). */
+  afterRunning(ms: number, run: () => void): Timer {
+    let [left, isCancelled] = [TIMEOUT_PARTS, false];
+    let timer: Timer;
+    const next = (): void => {
+      if (left-- === 0) run();
+      else timer = this.after(ms / TIMEOUT_PARTS, () => this.deliver(() => isCancelled || next()));
+    };
+    next();
     return {
-      now,
-      coarseNow: now,
-      at: (instant, run) => this.after(instant - now(), run),
-      whenRead: (run) => this.deliver(run),
+      cancel() {
+        isCancelled = true;
+        timer.cancel();
+      },
     };
   }
 
@@ -158,7 +163,7 @@ export class SimProcess {
     this.#waiting = [];
   }
 
-  clocks(): ClockSource {
+  clocks(): SimulatedClocks {
     const elapsed = () => {
       // At most one pause per turn, so that `localNow` stays close to the virtual clock.
       const ms = this.localNow > this.#clock.now() ? 0 : this.hesitate();
@@ -169,7 +174,7 @@ export class SimProcess {
       monotonicMs: () => UPTIME_MS + (elapsed() - this.#suspendedMs) * this.#rate,
       wallMs: () => Math.floor(WALL_START_MS + this.#wallStepMs + elapsed() * this.#rate),
       bootMs: () => UPTIME_MS + Math.floor((elapsed() * this.#rate) / BOOT_GRID_MS) * BOOT_GRID_MS,
-      alarm: (delayMs, ring) => this.after(delayMs, ring),
+      alarm: (delayMs, ring) => ({ ...this.after(delayMs, ring), hold: () => {} }),
       close: () => {},
     };
   }

@@ -1,30 +1,44 @@
 /** Writes the history of a run: the votes of the servers, the faults, and the calls and leases of each locker. */
-import type { VirtualClock } from "../../src/clock/virtual-clock.ts";
-import type { HoldfastEvent } from "../../src/events.ts";
-import type { Lease } from "../../src/lease/lease.ts";
-import type { Vote } from "../../src/node/lock-node.ts";
-import { slotIn } from "../../src/node/slot-names.ts";
-import { quorumOf } from "../../src/node/majority.ts";
-import type { HistoryEvent, Operation } from "../history/history.ts";
-import { type Plan, shardsOf, shortestQuarantineMs } from "./plan.ts";
-import type { Execution } from "./server.ts";
+import type { HoldfastEvent, Lease } from "../../src/index.ts";
+import type { History, HistoryEvent, Operation } from "../history/history.ts";
+import type { Plan } from "./plan.ts";
+import { quorumOf } from "./promised.ts";
+import { RIVAL_LEAD_MS, RIVAL_START_MS, rivalGets } from "./rival.ts";
+import { POOL } from "./semaphores.ts";
 import type { Client, Simulation } from "./simulation.ts";
-
-/** The name prefix of processes that use the servers but are not checked. */
-export const FOREIGN_PREFIX = "stranger";
-/** S5 is probed this long before a validity ends. */
-const PROBE_LEAD_MS = 0.01;
+import { Votes } from "./votes.ts";
 
 type Without<Event, Field extends string> = Event extends unknown ? Omit<Event, Field> : never;
 
-export class Recorder {
-  readonly events: HistoryEvent[] = [];
-  operations = 0;
-  readonly #clock: VirtualClock;
+interface Held {
+  readonly lease: Lease;
+  readonly process: string;
+  until: number;
+}
 
-  constructor({ clock, servers }: Simulation) {
-    this.#clock = clock;
-    for (const server of servers) server.executed = (execution) => this.#executed(execution);
+export class Recorder {
+  /** All facts but the votes. */
+  readonly events: HistoryEvent[] = [];
+  readonly votes: Votes;
+  /** By holder. */
+  readonly leases: Map<string, Readonly<Held>> = new Map();
+  operations = 0;
+  readonly #clock: Simulation["clock"];
+
+  constructor(simulation: Simulation) {
+    this.#clock = simulation.clock;
+    this.votes = new Votes(simulation, () => this.events.length);
+  }
+
+  /** A vote is known only once its attempt has become a lease, so each is put back in its place. */
+  history(): History {
+    const placed = Map.groupBy(this.votes.placed, ({ index }) => index);
+    const votesAt = (index: number) =>
+      (placed.get(index) ?? []).map(({ vote }) => vote).sort((a, b) => a.at - b.at);
+    return [
+      ...this.events.flatMap((event, index) => [...votesAt(index), event]),
+      ...votesAt(this.events.length),
+    ];
   }
 
   add(event: Without<HistoryEvent, "at">, at: number = this.#clock.now()): void {
@@ -34,29 +48,6 @@ export class Recorder {
   fault(fault: string, target: string): void {
     this.add({ type: "fault", fault, target });
   }
-
-  #executed({ server, request, vote, before, after, readers }: Execution): void {
-    const { op, keys, holder } = request;
-    if (holder.startsWith(FOREIGN_PREFIX)) return;
-    this.add({
-      type: "vote",
-      node: server,
-      request: op,
-      keys,
-      holder,
-      ...(op === "exchange" && { from: request.from }),
-      ...(op === "acquire" && request.isTopUp === true && { isTopUp: true }),
-      vote: wordFor(vote),
-      before: before.map((each) => each ?? null),
-      after: after.map((each) => each ?? null),
-      ...(readers && { readers }),
-    });
-  }
-}
-
-function wordFor(vote: Vote): string {
-  if (vote.kind !== "granted") return vote.reason;
-  return vote.owesTombstone === true ? "owed" : "granted";
 }
 
 export interface RunContext {
@@ -75,7 +66,9 @@ export interface NamedLocker extends Pick<Client, "process" | "locker"> {
 export class LockerRecorder {
   readonly #client: NamedLocker;
   readonly #run: RunContext;
-  readonly #held = new Map<Operation, { readonly lease: Lease; until: number }>();
+  readonly #held = new Map<Operation, Held>();
+  readonly #holders = new Map<Operation, string>();
+  readonly #beganAt = new Map<Operation, number>();
   readonly #jumps: { readonly at: number; readonly ms: number }[] = [];
 
   constructor(client: NamedLocker, run: RunContext) {
@@ -86,7 +79,9 @@ export class LockerRecorder {
   add(fact: Without<Extract<HistoryEvent, { client: string }>, "at" | "client">, at?: number): void {
     const { name, process } = this.#client;
     this.#run.recorder.add({ client: name, ...fact }, at ?? process.localNow);
-    if (fact.type === "crashed") this.#held.clear();
+    if (fact.type === "crashed") return this.#held.clear();
+    if (fact.type === "shared") this.#run.recorder.votes.downgraded(this.#holders.get(fact.op) ?? "");
+    if (fact.type === "releasing") this.#run.recorder.votes.releasing(this.#holders.get(fact.op) ?? "");
     if (fact.type === "releasing" || fact.type === "detached") this.#held.delete(fact.op);
   }
 
@@ -97,6 +92,7 @@ export class LockerRecorder {
 
   acquiring(keys: readonly string[], mustSucceed = false, waitMs?: number): Operation {
     const op = `${this.#client.name}#${++this.#run.recorder.operations}`;
+    this.#beganAt.set(op, this.#run.simulation.clock.now());
     this.add({
       type: "acquiring",
       op,
@@ -110,25 +106,33 @@ export class LockerRecorder {
   /** `adopts`: the operation that detached this lease. */
   acquired(op: Operation, lease: Lease, minValidityMs: number, adopts?: Operation): void {
     const { process, name, keyPrefix } = this.#client;
-    const { plan, simulation } = this.#run;
+    const { plan, simulation, recorder } = this.#run;
     const until = this.#untilOf(lease);
-    const slot = slotIn(lease.key);
     // S6 judges the validity at the grant, so a pause since then is added back.
     const pausedMs = (process.localNow - simulation.clock.now()) * process.rateOf(name);
-    this.#held.set(op, { lease, until });
+    const remainingMs = process.undisturbed(() => lease.remainingMs()) + pausedMs;
+    const [held, keys, shared] = [
+      { lease, process: process.name, until },
+      this.nodeKeys(lease.keys),
+      this.nodeKeys(lease.shared),
+    ];
+    this.#held.set(op, held);
+    this.#holders.set(op, lease.holder);
+    recorder.leases.set(lease.holder, held);
+    recorder.votes.acquired({ holder: lease.holder, keys, shared, remainingMs }, this.#beganAt.get(op) ?? 0);
     this.add({
       type: "acquired",
       op,
-      keys: this.nodeKeys(lease.keys),
+      keys,
       holder: lease.holder,
       fence: lease.fence,
       quorum: quorumOf(plan.nodes),
       until,
-      remainingMs: process.undisturbed(() => lease.remainingMs()) + pausedMs,
+      remainingMs,
       minValidityMs,
       ...(adopts !== undefined && { adopts }),
-      ...(lease.shared.length > 0 && { shared: this.nodeKeys(lease.shared) }),
-      ...(slot && { semaphore: { key: keyPrefix + slot.key, permits: plan.permits } }),
+      ...(shared.length > 0 && { shared }),
+      ...(lease.key.includes(POOL) && { semaphore: { key: keyPrefix + POOL, permits: plan.permits } }),
     });
     this.#planProbe(op);
   }
@@ -189,22 +193,21 @@ export class LockerRecorder {
     return process.localNow + process.undisturbed(() => lease.remainingMs()) / process.rateOf(name);
   }
 
-  /** S5: just before the validity ends, counts the nodes that could grant the keys to another holder. */
+  /** S5: a rival that gets a key before the validity ends has had a quorum of open nodes. */
   #planProbe(op: Operation): void {
     const { plan, simulation, recorder } = this.#run;
     const held = this.#held.get(op);
-    if (plan.topology !== undefined) return;
+    if (plan.topology !== undefined || plan.broken.length > 0 || plan.unchecked.includes("S5")) return;
     // A holder cannot rely on a validity that ended while it was paused.
-    if (held === undefined || held.until - PROBE_LEAD_MS <= this.#client.process.localNow) return;
+    if (held === undefined || held.until - RIVAL_LEAD_MS <= this.#client.process.localNow) return;
     const { until, lease } = held;
-    simulation.clock.at(until - PROBE_LEAD_MS, () => {
-      if (this.#held.get(op)?.until !== until) return;
-      const terms = { clockWindowMs: plan.clockWindowMs, silenceMs: shortestQuarantineMs(plan) };
-      const home = this.#client.locker.shardOf(lease.key);
-      const [, names = []] = shardsOf(plan).find(([shard]) => plan.shards === 1 || shard === home) ?? [];
-      const keys = this.nodeKeys(lease.keys);
-      const open = names.filter((name) => simulation.server(name).isOpenTo(keys, lease.holder, terms)).length;
-      recorder.add({ type: "open-nodes", op, open, quorum: quorumOf(plan.nodes) });
-    });
+    const isDue = () => this.#held.get(op)?.until === until;
+    const rivalry = { keyPrefix: this.#client.keyPrefix, keys: lease.keys, until, isDue };
+    const quorum = quorumOf(plan.nodes);
+    const ask = async (): Promise<void> => {
+      const hasWon = await rivalGets(simulation, plan, rivalry);
+      if (hasWon !== undefined) recorder.add({ type: "open-nodes", op, open: hasWon ? quorum : 0, quorum });
+    };
+    simulation.clock.at(until - RIVAL_START_MS, () => isDue() && void ask());
   }
 }

@@ -1,5 +1,5 @@
 /** A simulated primary with replicas, named by Sentinels or by an address. The test decides when each of them learns of a failover. */
-import type { Dialler, SentinelAccess } from "../../src/redis/connection.ts";
+import type { SimulatedNode, SimulatedSentinels } from "../../src/for-lab.ts";
 import type { SimAdapter } from "./adapter.ts";
 import { type Reply, SimServer } from "./server.ts";
 import type { Simulation } from "./simulation.ts";
@@ -7,7 +7,7 @@ import type { Simulation } from "./simulation.ts";
 const PRIMARY_NAME = "locks";
 export const PORT = 6379;
 
-/** Answers the questions of redis/sentinel/sentinel-peer.ts. It can be killed, paused and cut off like any server. */
+/** Answers a client's questions. It can be killed, paused and cut off like any server. */
 export class SimSentinel extends SimServer {
   /** What it reports as `num-other-sentinels`. */
   others = 0;
@@ -36,9 +36,9 @@ export class SimSentinel extends SimServer {
     this.publish("+switch-master", `${PRIMARY_NAME} ${primary.name} ${PORT}`);
   }
 
-  override execute(command: string, args: readonly (string | number)[], client?: string): Reply {
+  protected override replyTo([command, question = ""]: readonly string[]): Reply {
     if (command !== "SENTINEL") return { error: `ERR unknown command '${command}'` };
-    return { value: this.#reply(String(args[0])) };
+    return { value: this.#reply(question.toUpperCase()) };
   }
 
   #reply(question: string): unknown {
@@ -73,7 +73,7 @@ function fieldsOf(fields: Record<string, string | number>): string[] {
 }
 
 /** The node of a client that lists these hosts as its Sentinels. `open` connects to a Sentinel or a server. */
-export function sentinelDialler(listed: readonly string[], open: SentinelAccess["open"]): Dialler {
+export function sentinelDialler(listed: readonly string[], open: SimulatedSentinels["open"]): SimulatedNode {
   return {
     name: `sentinel:${PRIMARY_NAME}`,
     connectionName: "simulated",
@@ -120,7 +120,7 @@ export class SimReplicaSet {
     names.set(SimReplicaSet.BY_SENTINEL, (adapterTo) => this.#bySentinel(simulation, adapterTo));
   }
 
-  #bySentinel(simulation: Simulation, adapterTo: (server: SimServer) => SimAdapter): Dialler {
+  #bySentinel(simulation: Simulation, adapterTo: (server: SimServer) => SimAdapter): SimulatedNode {
     const hostOf = (host: string) =>
       this.sentinels.find(({ name }) => name === host) ?? simulation.server(host);
     const listed = this.sentinels.map(({ name }) => name);

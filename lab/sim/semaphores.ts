@@ -1,5 +1,7 @@
-import type { Locker } from "../../src/locker/locker.ts";
-import type { Semaphore } from "../../src/locker/semaphore/semaphore.ts";
+import type { Locker, Semaphore } from "../../src/index.ts";
+
+/** The key of the semaphore of a run. */
+export const POOL = "pool";
 
 /** Lockers hold semaphore state weakly. Without this reference, garbage collection would make runs nondeterministic. */
 const kept = new WeakMap<Locker, Semaphore>();

@@ -1,36 +1,18 @@
-/** A simulated Redis server with its own wall clock and the commands that holdfast uses. It runs the real scripts. */
-import { leadMs } from "../../src/clock/validity.ts";
-import type { VirtualClock } from "../../src/clock/virtual-clock.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import { isSameIncarnation, type ServerFacts } from "../../src/node/format/admission.ts";
-import { isReservation } from "../../src/node/format/claims.ts";
-import { OPEN_TIME, OPEN_TIME_SCORE } from "../../src/node/format/queue.ts";
-import { isHeldBy, READERS } from "../../src/node/format/readers.ts";
-import { LIST_SUFFIX, MARKER_KEY, QUEUE_SUFFIX, taggedKey } from "../../src/node/key-names.ts";
-import type { Marker } from "../../src/node/lock-node.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { ADMIT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { ADMIT } from "../../src/node/wire/opcodes.ts";
-import { decodeAdmission } from "../../src/node/wire/replies.ts";
-import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
-import { type Execution, observeVote } from "./executions.ts";
-import type { Prng } from "./prng.ts";
-import { Commands, type Surroundings, type WriteRefusal } from "./redis/commands.ts";
-import { historyOf, infoOf } from "./redis/info.ts";
-import { Keyspace } from "./redis/keyspace.ts";
-import { isFailure, type Value } from "./redis/lua.ts";
-import { dropClaim, parseVote, shaOf } from "./scripts.ts";
+/** A simulated Redis server with its own wall clock. It runs whatever scripts it is given, and knows nothing of their meaning. */
+import { hash } from "node:crypto";
 
-export type { Execution };
+import slotOf from "cluster-key-slot";
+
+import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
+import type { Prng } from "./prng.ts";
+import { type Surroundings, unsupported } from "./redis/command.ts";
+import { Commands, type WriteRefusal } from "./redis/commands.ts";
+import { infoText, type Sections } from "./redis/info.ts";
+import { Keyspace, sizeOf } from "./redis/keyspace.ts";
+import { isFailure, type Value } from "./redis/lua.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 
 export type ServerState = "up" | "paused" | "dead";
-
-/** A node can grant a lock if its clock is within `clockWindowMs` and its incarnation is older than `silenceMs`. */
-export interface OpenTerms {
-  readonly clockWindowMs: number;
-  readonly silenceMs: number;
-}
 
 /** The data that a restarted server loads from its disk. */
 export type Disk = "everything" | "nothing" | "old-snapshot";
@@ -38,18 +20,21 @@ export type Disk = "everything" | "nothing" | "old-snapshot";
 /** Wall clocks start here; any time would do. */
 const EPOCH_MS = 1_800_000_000_000;
 
-/** For INFO: the limit of a server that evicts or is full, unless it has its own, and the size of a listed key. */
+/** For INFO: the limit of a server that evicts or is full, unless it has its own, and the size of a key and of each of its elements. */
 const SOME_LIMIT_BYTES = 1_000_000;
-const KEY_BYTES = 500;
+const [KEY_BYTES, ELEMENT_BYTES] = [400, 100];
 
-const UNOBSERVED = (): void => {};
-const NOT_BEFORE = Object.keys(ADMIT).indexOf("notBeforeUs");
+/** As on a managed service, clients may try these and are refused. */
+const DISABLED = new Set(["CONFIG", "ACL", "CLIENT", "COMMAND"]);
+
+/** By script, since every server loads the same ones. */
+const SHAS = new Map<string, string>();
 
 /** The facts that INFO reports about the process. `calls` counts the commands that made it a replica or a master. */
-class Facts implements ServerFacts {
+class Facts {
   readonly runId: string;
   readonly replicationId: string;
-  readonly wasReplica = false;
+  readonly wasReplica: boolean = false;
   readonly isReplica: boolean = false;
   readonly calls: number = 0;
   readonly evictedKeys: number = 0;
@@ -63,15 +48,12 @@ class Facts implements ServerFacts {
   /** FLUSHALL and SWAPDB. */
   flushes = 0;
   readonly startedAt: number;
+  primarySince: number;
 
   constructor(prng: Prng, startedAt: number) {
-    this.startedAt = startedAt;
+    this.startedAt = this.primarySince = startedAt;
     this.runId = prng.hex(40);
     this.replicationId = prng.hex(40);
-  }
-
-  get history(): string {
-    return `${this.calls}`;
   }
 }
 
@@ -86,8 +68,13 @@ export interface ObservedCommand {
   readonly words: readonly string[];
   /** The commands that its script ran, in order, with their names in upper case. */
   readonly calls: readonly (readonly string[])[];
+  /** The commands that wrote: some of `calls`, or the command itself. */
+  readonly writes: readonly (readonly string[])[];
   readonly reply: Reply;
 }
+
+/** @internal Called before each command. What it returns is called afterwards. */
+export type Watcher = (words: readonly string[]) => ((command: ObservedCommand) => void) | undefined;
 
 /** @internal A client's connection, as its server sees it. */
 export interface ServerSide {
@@ -112,10 +99,8 @@ export class SimServer {
   state: ServerState = "up";
   /** Called after each command, before its reply is sent. */
   onCommand: ((command: ObservedCommand) => void) | undefined;
-  /** Called with every request of a script, right after its execution. */
-  executed: (execution: Execution) => void = UNOBSERVED;
-  /** @internal G6: called when a client begins a new incarnation, because it heard from another one `agoMs` ago. */
-  superseded: (agoMs: number) => void = () => {};
+  /** @internal The simulation's own observers, which leave `onCommand` to its user. */
+  readonly watchers: Watcher[] = [];
   noticeWeather: NoticeFaults = NO_NOTICE_FAULTS;
   /** The writes that the server refuses now: at maxmemory, or without its replicas or its disk. */
   refuses: WriteRefusal | undefined;
@@ -141,14 +126,16 @@ export class SimServer {
   beforeCommand: (() => void) | undefined;
   /** @internal */
   readonly connections: Set<ServerSide> = new Set();
-  /** Whether INFO reports a memory policy that may evict locks. `evict` evicts one in any case. */
+  /** Whether INFO reports `evictionPolicy`, and not `noeviction`. `evict` evicts a key in any case. */
   mayEvict = false;
+  /** Which keys `evict` chooses from: all, or those with a ttl. */
+  evictionPolicy: "allkeys-random" | "volatile-random" = "allkeys-random";
   /** @internal The limit that INFO reports. Only `refuses` enforces it. */
   maxMemory = 0;
-  /** How long each script request blocks the server, in ms. Default 0. */
+  /** How long each call of a script blocks the server, in ms. Default 0. */
   requestMs = 0;
-  /** @internal The keys for which the server ignores all claims (Q9), so that a run can compare keys with and without them. */
-  ignoresClaimsOn: (key: string) => boolean = () => false;
+  /** @internal How many times `requestMs` a call with these words takes. */
+  weightOf: (words: readonly string[]) => number = () => 1;
   readonly #channels: Channels;
   readonly #clock: VirtualClock;
   readonly #prng: Prng;
@@ -157,14 +144,13 @@ export class SimServer {
   #snapshot = new Keyspace();
   /** The database that SWAPDB exchanges with `#data`; empty at first. */
   #otherDatabase: Keyspace | undefined;
-  /** The keys of all requests: candidates for eviction. */
-  readonly #locks = new Set<string>();
   readonly #facts: Facts;
   #clockBase = { at: 0, wallMs: EPOCH_MS, rate: 1 };
   /** The commands in the sockets of a stopped or busy process. */
   #backlog: (() => void)[] = [];
   #busyUntil = 0;
   #starts = 0;
+  #losses = 0;
 
   constructor(name: string, clock: VirtualClock, prng: Prng) {
     this.name = name;
@@ -175,8 +161,23 @@ export class SimServer {
   }
 
   /** The facts that INFO reports about the process, which outlive a flush. */
-  get facts(): ServerFacts {
+  get facts(): Readonly<{ runId: string; replicationId: string; wasReplica: boolean; evictedKeys: number }> {
     return this.#facts;
+  }
+
+  /** @internal When it last started or was promoted. */
+  get primarySince(): number {
+    return this.#facts.primarySince;
+  }
+
+  /** @internal How often it may have lost data. */
+  get losses(): number {
+    return this.#losses;
+  }
+
+  /** @internal */
+  get data(): Keyspace {
+    return this.#data;
   }
 
   /** @internal */
@@ -228,52 +229,9 @@ export class SimServer {
     return this.#data.textOf(key, this.nowUs());
   }
 
-  /** The holder of the key on this server now. */
-  holderOf(key: string): string | undefined {
-    const nowUs = this.nowUs();
-    const [value, { holder }] = [this.#data.textOf(key, nowUs), this.#data.snapshotOf(key, nowUs)];
-    return value !== undefined && isReservation(value) ? value : holder;
-  }
-
-  /** @internal For how much longer the key is open to all clients, whatever the waiters claim (Q10). */
-  openMsOf(key: string): number {
-    const score =
-      this.#data.setOf(taggedKey(key) + QUEUE_SUFFIX, this.nowUs())?.scoreOf(OPEN_TIME) ?? OPEN_TIME_SCORE;
-    return Math.max(0, (score - OPEN_TIME_SCORE) / 2 - this.nowUs() / 1_000);
-  }
-
-  /** Whether the holder has the key on this server now, alone or with other readers. */
-  isHeldBy(key: string, holder: string): boolean {
-    return isHeldBy(this.#data.snapshotOf(key, this.nowUs()), holder);
-  }
-
-  /** Whether the server could grant one of these keys to a client other than `holder`. */
-  isOpenTo(keys: readonly string[], holder: string, { clockWindowMs, silenceMs }: OpenTerms): boolean {
-    const marker = this.#markerFor(keys[0] ?? "");
-    const { runId, replicationId, wasReplica, evictedKeys } = this.#facts;
-    const facts = {
-      runId,
-      replicationId,
-      wasReplica,
-      evictedKeys,
-      history: historyOf(this.#facts, this.cluster !== undefined),
-    };
-    if (this.state === "dead" || marker === undefined || !isSameIncarnation(marker, facts)) return false;
-    const isOld = marker.declared === "init" || this.nowUs() >= marker.sinceUs + silenceMs * 1_000;
-    const isInTime = clockWindowMs === 0 || Math.abs(this.skewMs) <= clockWindowMs;
-    // N7, N8: a fence or floor that is B ahead of the clock leaves no proposal to accept. N4 and N11 rely on that after an early expiry.
-    const proposalMax = this.nowUs() + leadMs(clockWindowMs) * 1_000;
-    const isFree = (key: string) => {
-      const state = this.#data.snapshotOf(key, this.nowUs());
-      return !isHeldBy(state, holder) && Math.max(state.fence, marker.floor) < proposalMax;
-    };
-    return isOld && isInTime && keys.some(isFree);
-  }
-
-  /** In a cluster, each hash slot has a marker of its own. */
-  #markerFor(key: string): Marker | undefined {
-    const name = this.cluster === undefined ? MARKER_KEY : ownKeysOf(tagOf(slotOf(key))).marker;
-    return parseMarker(this.#data.textOf(name, this.nowUs()));
+  /** Whether any name, value, field or member contains the text, such as the `holder` of a shared lease. Looking changes nothing. */
+  stores(text: string): boolean {
+    return this.#data.contains(text, this.nowUs());
   }
 
   forgetScripts(): void {
@@ -306,25 +264,31 @@ export class SimServer {
     this.#work();
   }
 
-  /** FLUSHALL: deletes all data, including the marker. The run id stays. */
+  /** FLUSHALL: deletes all data. The run id stays. */
   flush(): void {
     this.#facts.flushes++;
+    this.#losses++;
     this.#data = new Keyspace();
     this.#otherDatabase = undefined;
   }
 
-  /** SWAPDB: exchanges the database of the locks with another one; a second call brings the first back, marker and all. */
+  /** SWAPDB: exchanges the database of the locks with another one; a second call brings the first back. */
   swapDatabases(): void {
     this.#facts.flushes++;
+    this.#losses++;
     [this.#data, this.#otherDatabase] = [this.#otherDatabase ?? new Keyspace(), this.#data];
   }
 
-  /** Evicts one lock that is held, as a memory policy may do. */
-  evict(): void {
-    const held = [...this.#locks].filter((key) => this.holderOf(key) !== undefined);
-    const victim = held[this.#prng.int(0, held.length - 1)];
-    if (victim === undefined) return;
-    this.deleteIfEqual(victim, this.holderOf(victim) ?? "");
+  /** Evicts this key, or a random one that `evictionPolicy` allows. Does nothing if there is none. */
+  evict(key?: string): void {
+    const isAllowed = (name: string) =>
+      this.evictionPolicy === "allkeys-random" || this.#data.entries.get(name)?.endMs !== Infinity;
+    const names = this.#data
+      .names(this.nowUs())
+      .filter((name) => (key === undefined ? isAllowed(name) : name === key));
+    if (names.length === 0) return;
+    this.#data.entries.delete(this.#prng.pick(names));
+    this.#losses++;
     Object.assign(this.#facts, { evictedKeys: this.#facts.evictedKeys + 1 });
   }
 
@@ -333,12 +297,12 @@ export class SimServer {
     const nowUs = this.nowUs();
     if (this.#data.peek(key, nowUs) === undefined)
       this.#data.entries.set(key, { value, endMs: Math.floor(nowUs / 1_000) + ttlMs });
-    return this.holderOf(key) === value;
+    return this.get(key) === value;
   }
 
-  /** @internal Removes a lock as an eviction or another library does: without a tombstone or a notice. */
-  deleteIfEqual(key: string, holder: string): void {
-    if (holder !== READERS && this.#data.textOf(key, this.nowUs()) === holder) this.#data.entries.delete(key);
+  /** @internal The release of another library. */
+  deleteIfEqual(key: string, value: string): void {
+    if (this.get(key) === value) this.#data.entries.delete(key);
   }
 
   /** The number of connected subscribers, over all channels. */
@@ -373,6 +337,7 @@ export class SimServer {
   copyFrom(primary: SimServer): void {
     Object.assign(this.#facts, { replicationId: primary.facts.replicationId });
     this.#data = primary.#data.copy();
+    this.#losses++;
   }
 
   /** @internal A replica reports that it has the whole stream. Its first report follows a new sync. */
@@ -384,6 +349,7 @@ export class SimServer {
   /** @internal Resharding: the keys of a hash slot leave `source` for this server. */
   importSlot(slot: number, source: SimServer): void {
     this.#data.take(source.#data, (name) => slotOf(name) === slot);
+    this.#losses++;
   }
 
   /** @internal CLIENT KILL, or the end of the process on a host that stays up. */
@@ -396,7 +362,13 @@ export class SimServer {
     const calls = this.#facts.calls + 1;
     const replicationId = this.#prng.hex(40);
     if (this.#facts.isReplica) this.refuses = undefined;
-    Object.assign(this.#facts, { replicationId, wasReplica: true, isReplica: false, calls });
+    Object.assign(this.#facts, {
+      replicationId,
+      wasReplica: true,
+      isReplica: false,
+      calls,
+      primarySince: this.#clock.now(),
+    });
   }
 
   /** A first replica attaches (any backup does so), or an idle backlog is freed: the replication id changes, and no data is lost. */
@@ -445,168 +417,141 @@ export class SimServer {
     }
   }
 
-  /** Executes a command at once, whatever the server's state. */
+  /** Executes a command at once, whatever the server's state. Throws if the simulation lacks the command. */
   execute(command: string, args: readonly (string | number)[], client = ""): Reply {
-    const calls: (readonly string[])[] = [];
-    const reply = this.#execute(command, args, calls);
-    this.onCommand?.({ client, words: [command, ...args.map(String)], calls, reply });
+    const words = [command.toUpperCase(), ...args.map(String)];
+    const watching = this.watchers.map((watch) => watch(words));
+    const commands = new Commands(this.#data, this.surroundings, this.nowUs());
+    const reply = this.replyTo(words, commands);
+    const observed = { client, words, calls: commands.calls, writes: commands.writes, reply };
+    for (const observe of [...watching, this.onCommand]) observe?.(observed);
     return reply;
   }
 
-  #execute(command: string, args: readonly (string | number)[], calls: (readonly string[])[]): Reply {
-    switch (command) {
-      case "TIME":
-        return { value: [String(Math.floor(this.nowUs() / 1e6)), String(this.nowUs() % 1e6)] };
-      case "INFO":
-        return { value: this.#info() };
-      case "WAIT":
-        return { value: this.replicas };
-      case "PUBLISH":
-        this.#facts.offset++;
-        return {
-          value: Number(this.#channels.publish(String(args[0]), String(args[1]), this.noticeWeather)),
+  /** @internal */
+  get surroundings(): Surroundings {
+    const { refuses, isReplica, cluster } = this;
+    return {
+      refuses,
+      isReplica,
+      info: (...sections) => infoText(this.#sections(), sections),
+      cluster: (subcommand) => {
+        const reply = cluster?.describe(subcommand) ?? {
+          error: "ERR This instance has cluster support disabled",
         };
-      case "CLUSTER":
-        return (
-          this.cluster?.describe(String(args[0])) ?? {
-            error: "ERR This instance has cluster support disabled",
-          }
-        );
-      case "SCRIPT":
-        return { value: this.#askForScript(String(args[0]), String(args[1])) };
-      default:
-        return this.#onKeys(command, args.map(String), calls);
-    }
+        return "error" in reply ? { err: reply.error } : (reply.value as Value);
+      },
+      publish: (channel, message) => this.#channels.publish(channel, message, this.noticeWeather),
+      refusalOf: cluster && ((key) => cluster.refusalOf(key)),
+      random: () => this.#prng.next(),
+    };
+  }
+
+  /** @internal */
+  protected replyTo(words: readonly string[], commands: Commands): Reply {
+    const value = this.#run(words, commands);
+    if (isFailure(value)) return { error: value.err };
+    return { value: typeof value === "object" && value !== null && "ok" in value ? value.ok : value };
+  }
+
+  #run(words: readonly string[], commands: Commands): Value {
+    const [command = "", first = "", ...rest] = words;
+    if (DISABLED.has(command)) return { err: `ERR unknown command '${command}'` };
+    if (/^EVAL(SHA)?(_RO)?$/.test(command)) return this.#evaluate(words, commands);
+    if (command === "WAIT") return this.replicas;
+    if (command === "SCRIPT") return this.#askForScript(first.toUpperCase(), rest);
+    if (command === "INFO") this.#makeNoise();
+    const value = commands.run(words);
+    if (command === "PUBLISH" || commands.writes.length > 0) this.#facts.offset++;
+    return value;
   }
 
   #restore(disk: Disk): void {
     const kept = disk === "old-snapshot" ? this.#snapshot : this.#data;
     this.#data = disk === "nothing" ? new Keyspace() : kept.copy();
+    this.#losses++;
   }
 
-  #askForScript(command: string, script: string): unknown {
-    return command === "EXISTS" ? [this.#scripts.has(script) ? 1 : 0] : this.#load(script);
+  #askForScript(subcommand: string, args: readonly string[]): Value {
+    if (subcommand === "EXISTS") return args.map((sha) => Number(this.#scripts.has(sha)));
+    return subcommand === "LOAD" ? this.#load(args[0] ?? "") : unsupported(`SCRIPT ${subcommand}`);
   }
 
   #load(text: string): string {
-    const sha = shaOf(text);
+    const sha = SHAS.get(text) ?? hash("sha1", text);
+    SHAS.set(text, sha);
     this.#scripts.set(sha, text);
     return sha;
   }
 
-  #onKeys(command: string, [first = "", ...words]: string[], calls: (readonly string[])[]): Reply {
-    const script = this.#scripts.get(command === "EVAL" ? this.#load(first) : first);
-    if (command === "EVALSHA" && script === undefined)
-      return { error: "NOSCRIPT No matching script. Please use EVAL." };
-    const error = this.cluster?.refusalOf(script === undefined ? first : (words[1] ?? ""));
-    if (error !== undefined) return { error };
-    const commands = new Commands(this.#data, this.#surroundings(), this.nowUs(), calls);
-    const value =
-      script === undefined
-        ? commands.run([command, first, ...words])
-        : this.#evaluate(commands, script, words);
-    return isFailure(value) ? { error: value.err } : { value };
-  }
-
-  #surroundings(): Surroundings {
-    const { refuses, isReplica } = this;
-    return {
-      refuses,
-      isReplica,
-      info: (section) => infoOf(section, this.#facts, { isReplica, isCluster: this.cluster !== undefined }),
-      publish: (channel, message) => this.#channels.publish(channel, message, this.noticeWeather),
-    };
-  }
-
-  #evaluate(commands: Commands, script: string, words: string[]): Value {
+  #evaluate([command = "", first = "", ...words]: readonly string[], commands: Commands): Value {
+    const script = this.#scripts.get(command.includes("SHA") ? first : this.#load(first));
+    if (script === undefined) return { err: "NOSCRIPT No matching script. Please use EVAL." };
     this.#facts.offset++;
-    if (script === VOTE_SCRIPT) return this.#vote(commands, words);
-    return script === ADMIT_SCRIPT ? this.#admit(commands, words) : commands.evaluate(script, words);
+    if (this.requestMs > 0) this.#busyUntil = this.#clock.now() + this.requestMs * this.weightOf(words);
+    return commands.evaluate(script, words, command.endsWith("_RO"));
   }
 
-  #admit(commands: Commands, words: readonly string[]): Value {
-    const [nowUs, notBeforeUs] = [this.nowUs(), Number(words[2 + NOT_BEFORE])];
-    const sinceUs = parseMarker(this.#data.textOf(words[1] ?? "", nowUs))?.sinceUs ?? Infinity;
-    const reply = commands.evaluate(ADMIT_SCRIPT, words);
-    if (sinceUs < notBeforeUs && decodeAdmission(reply)?.kind === "admitted")
-      this.superseded((nowUs - notBeforeUs) / 1_000);
-    return reply;
-  }
-
-  #vote(commands: Commands, words: string[]): Value {
-    const call = parseVote(words);
-    this.#busyUntil = this.#clock.now() + this.requestMs * call.parts.length;
-    for (const part of call.parts) {
-      for (const key of part.request.keys) this.#locks.add(key);
-      if (part.request.keys.some(this.ignoresClaimsOn)) dropClaim(part, words);
-    }
-    if (this.executed === UNOBSERVED) return commands.evaluate(VOTE_SCRIPT, words);
-    const place = {
-      name: this.name,
-      data: this.#data,
-      surroundings: this.#surroundings(),
-      nowUs: this.nowUs(),
-    };
-    const executionsIn = observeVote(call, words, place);
-    const reply = commands.evaluate(VOTE_SCRIPT, words);
-    for (const execution of executionsIn(reply)) this.executed(execution);
-    return reply;
-  }
-
-  #info(): string {
+  #makeNoise(): void {
     if (this.hasNoisyLogins) this.#facts.refusedLogins++;
     if (this.hasNoisyKnocks) this.#facts.knocks++;
-    const { runId, isReplica, replicationId, evictedKeys } = this.#facts;
-    return [
-      `run_id:${runId}`,
-      `role:${isReplica ? "slave" : "master"}`,
-      `master_replid:${replicationId}`,
-      `master_repl_offset:${this.offset}`,
-      ...(this.cluster === undefined ? [] : ["redis_mode:cluster"]),
-      `uptime_in_seconds:${Math.floor(this.uptimeMs / 1_000)}`,
-      `sync_full:${this.#facts.syncs}`,
-      "sync_partial_ok:0",
-      `connected_slaves:${this.acknowledged.size}`,
-      ...(this.hasBacklog ? this.#replicationInfo() : []),
-      `evicted_keys:${evictedKeys}`,
-      `rejected_connections:${this.#facts.refusedConnections}`,
-      `errorstat_WRONGPASS:count=${this.#facts.refusedLogins}`,
-      `errorstat_NOPROTO:count=${this.#facts.knocks}`,
-      `cmdstat_flushall:calls=${this.#facts.flushes}`,
-      ...this.#memoryInfo(),
-      "",
-    ].join("\r\n");
+  }
+
+  #sections(): Sections {
+    const [facts, isCluster] = [this.#facts, this.cluster !== undefined];
+    return {
+      server: () => [
+        `redis_mode:${isCluster ? "cluster" : "standalone"}`,
+        `run_id:${facts.runId}`,
+        `uptime_in_seconds:${Math.floor(this.uptimeMs / 1_000)}`,
+      ],
+      memory: () => this.#memoryInfo(),
+      stats: () => [
+        `rejected_connections:${facts.refusedConnections}`,
+        `sync_full:${facts.syncs}`,
+        "sync_partial_ok:0",
+        `evicted_keys:${facts.evictedKeys}`,
+      ],
+      replication: () => this.#replicationInfo(),
+      commandstats: () => [
+        "cmdstat_info:calls=1",
+        `cmdstat_${isCluster ? "cluster|failover" : "replicaof"}:calls=${facts.calls}`,
+        `cmdstat_flushall:calls=${facts.flushes}`,
+      ],
+      errorstats: () => [
+        `errorstat_NOPROTO:count=${facts.knocks}`,
+        `errorstat_WRONGPASS:count=${facts.refusedLogins}`,
+      ],
+      cluster: () => [`cluster_enabled:${Number(isCluster)}`],
+    };
   }
 
   #memoryInfo(): string[] {
     const isFull = this.refuses === "growth";
     const limit = this.maxMemory || (isFull || this.mayEvict ? SOME_LIMIT_BYTES : 0);
-    const used = this.#listedKeys() * KEY_BYTES;
+    let used = 0;
+    for (const { value } of this.#data.entries.values()) used += KEY_BYTES + ELEMENT_BYTES * sizeOf(value);
     return [
       `used_memory:${isFull ? limit + 1 : Math.min(used, limit || Infinity)}`,
       `maxmemory:${limit}`,
-      `maxmemory_policy:${this.mayEvict ? "allkeys-lru" : "noeviction"}`,
+      `maxmemory_policy:${this.mayEvict ? this.evictionPolicy : "noeviction"}`,
     ];
   }
 
-  /** lua/record-list.lua describes the scores. That of the tally is negative. */
-  #listedKeys(): number {
-    let count = 0;
-    for (const name of this.#data.entries.keys())
-      if (name.endsWith(LIST_SUFFIX))
-        for (const [, score] of this.#data.setOf(name, this.nowUs())?.members ?? [])
-          count += score < 0 ? 0 : 1 + (score % 1_000);
-    return count;
-  }
-
   #replicationInfo(): string[] {
+    const { isReplica, replicationId, wasReplica } = this.#facts;
+    const replicas = this.hasBacklog ? [...this.acknowledged] : [];
     return [
-      ...[...this.acknowledged].map(
+      `role:${isReplica ? "slave" : "master"}`,
+      `connected_slaves:${this.acknowledged.size}`,
+      ...replicas.map(
         ([ip, offset], index) =>
           `slave${index}:ip=${this.replicaAddress ?? ip},state=online,offset=${offset}`,
       ),
-      "repl_backlog_active:1",
-      `master_replid2:${Number(this.#facts.wasReplica)}`,
+      `master_replid:${replicationId}`,
+      `master_replid2:${(wasReplica && this.hasBacklog ? "1" : "0").repeat(40)}`,
+      `master_repl_offset:${this.offset}`,
+      `repl_backlog_active:${Number(this.hasBacklog)}`,
     ];
   }
 }

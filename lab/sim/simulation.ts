@@ -1,17 +1,12 @@
 /** Simulated servers, network and processes that run holdfast and your code on a virtual clock. The same seed gives the same run. */
-import { SystemClock } from "../../src/clock/system-clock.ts";
-import { VirtualClock } from "../../src/clock/virtual-clock.ts";
-import type { Environment } from "../../src/locker/environment.ts";
-import { Locker } from "../../src/locker/locker.ts";
-import { MemoryNode } from "../../src/node/memory/memory-node.ts";
-import type { LockerOptions, QuorumOptions } from "../../src/options/options.ts";
-import type { Dialler } from "../../src/redis/connection.ts";
-import { Servers } from "../../src/redis/servers.ts";
+import { type LockerExtras, SimulatedMachine, type SimulatedNode } from "../../src/for-lab.ts";
+import type { Locker, LockerOptions, QuorumOptions } from "../../src/index.ts";
 import { SimAdapter } from "./adapter.ts";
 import { Network } from "./network.ts";
 import { entropyFrom, Prng } from "./prng.ts";
 import { SimProcess } from "./process.ts";
 import { SimServer } from "./server.ts";
+import { VirtualClock } from "./virtual-clock.ts";
 
 export interface SimulationOptions {
   /** Decides every random choice of the simulation. */
@@ -53,7 +48,7 @@ export type HostOptions = Omit<SimLockerOptions, "clockRate" | "mode"> & {
 
 /** @internal A process that runs any number of lockers. They share its adapters and its registry of servers. */
 export interface Host extends Omit<Client, "locker"> {
-  readonly createLocker: (options: HostOptions, more?: Partial<Environment>) => Locker;
+  readonly createLocker: (options: HostOptions, extras?: LockerExtras) => Locker;
 }
 
 export class Simulation {
@@ -64,13 +59,12 @@ export class Simulation {
   /** @internal Names of nodes that are no server's own, such as the address of a replica set. */
   readonly names: Map<
     string,
-    (adapterTo: (server: SimServer) => SimAdapter, process: SimProcess) => Dialler
+    (adapterTo: (server: SimServer) => SimAdapter, process: SimProcess) => SimulatedNode
   > = new Map();
   /** @internal The password in the configuration of a process. */
   passwordOf: (process: string) => string = () => "";
   /** @internal Receives the warnings of the processes that start afterwards. */
-  warn: Environment["warn"] = () => {};
-  #schedules: { readonly process: SimProcess; readonly neglected: () => readonly string[] }[] = [];
+  warn: (code: string, message: string) => void = () => {};
 
   constructor({ seed, nodes = 5 }: SimulationOptions) {
     this.prng = new Prng(String(seed));
@@ -111,22 +105,24 @@ export class Simulation {
     const named = new Map(
       [...this.names].map(([address, diallerOf]) => [address, diallerOf(adapterTo, process)]),
     );
-    const nodeOf = (address: string): Dialler => named.get(address) ?? adapterTo(this.server(address));
-    const watchSchedule = (neglected: () => readonly string[]) =>
-      this.#schedules.push({ process, neglected });
-    const areServersNew = () => this.servers.every(({ starts }) => starts === 0);
-    const environment = { ...environmentOf(process, prng), watchSchedule, areServersNew, warn: this.warn };
+    const nodeOf = (address: string): SimulatedNode => named.get(address) ?? adapterTo(this.server(address));
+    const machine = new SimulatedMachine({
+      clocks: process.clocks(),
+      micros: () => process.micros(),
+      ...entropyFrom(prng),
+      warn: this.warn,
+      areServersNew: () => this.servers.every(({ starts }) => starts === 0),
+    });
     return {
       process,
-      createLocker: ({ mode = "quorum", knows, shards, ...options }, more) => {
+      createLocker: ({ mode = "quorum", knows, shards, ...options }, extras) => {
         const sharded = Object.entries(shards ?? {}).map(([shard, names]) => [shard, names.map(nodeOf)]);
         const names = knows ?? this.servers.map((server) => server.name);
         const fleet = shards
           ? { shards: Object.fromEntries(sharded) as object }
           : { nodes: names.map(nodeOf) };
         const all = { mode, owner: name, ...options, ...(mode !== "memory" && fleet) } as LockerOptions;
-        // N11: short enough that records are forgotten within a run.
-        return new Locker(all, { ...environment, ...more, forgetAfterMs: 3 * (options.ttlMs ?? 10_000) });
+        return machine.createLocker(all, extras);
       },
       crash: () => {
         for (const adapter of adapters.values()) adapter.abandon();
@@ -141,14 +137,6 @@ export class Simulation {
         adapter?.break("notices");
       },
     };
-  }
-
-  /** @internal Describes each server that has no vote at some locker, needs no operator, and has no next step. Call between events. */
-  neglected(): string[] {
-    this.#schedules = this.#schedules.filter(({ process }) => process.isAlive);
-    return this.#schedules.flatMap(({ process, neglected }) =>
-      process.undisturbed(neglected).map((text) => `in ${process.name}, ${text}`),
-    );
   }
 
   /** Lets time pass until `work` has settled. Rejects when no event is left that could settle `work`, or after `limitMs` (default: no limit). */
@@ -171,16 +159,4 @@ export class Simulation {
   pass(ms: number): Promise<void> {
     return this.clock.advance(ms);
   }
-}
-
-function environmentOf(process: SimProcess, prng: Prng): Omit<Environment, "warn"> {
-  const servers = new Servers(new SystemClock(process.clocks()), () => prng.next());
-  let memory: MemoryNode | undefined;
-  return {
-    clocks: () => process.clocks(),
-    entropy: entropyFrom(prng),
-    memory: () => (memory ??= new MemoryNode(() => process.micros())),
-    servers: () => servers,
-    ignoresGarbage: true,
-  };
 }

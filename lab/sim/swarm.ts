@@ -1,5 +1,4 @@
 /** One seeded run: a faulty phase, then healing and recovery, then the check of its history. */
-import type { Timer } from "../../src/clock/clock.ts";
 import { check, CHECKERS, type Property, UNCONDITIONAL, type Violation } from "../history/checkers.ts";
 import { FencedStore } from "../history/fenced-store.ts";
 import type { History } from "../history/history.ts";
@@ -66,8 +65,6 @@ function progressOf({ topology, unchecked }: Plan): readonly ProgressProperty[] 
 const GRACE_MS = 30_000;
 /** L2 and L4 apply once the lockers have connected and measured the nodes' clocks. */
 const WARM_UP_MS = 1_000;
-/** The shortest pause between two steps for a server without a vote. */
-const WATCH_MS = 250;
 
 /** A process of the run, with the lockers that it has created and those that will join late. */
 interface Member extends Host {
@@ -87,7 +84,6 @@ class SwarmRun {
   readonly #retired: Member[] = [];
   readonly #ready = new Set<Contender>();
   readonly #errors: Violation[] = [];
-  #watch: Timer | undefined;
   #listChanges = 0;
   #starts = 0;
 
@@ -124,7 +120,6 @@ class SwarmRun {
     const target = { ...this.#site, clients: this.#clients, restart: (host: Host) => this.#restart(host) };
     const nemesis = new Nemesis(target, this.#prng.fork("nemesis"));
     if (plan.hasPace) clock.at(clock.now() + WARM_UP_MS, () => recorder.add(paceOf(plan, simulation)));
-    this.#watchSchedules();
     nemesis.begin();
     this.#topology?.begin(target);
     for (const client of this.#clients) this.#begin(client);
@@ -136,12 +131,13 @@ class SwarmRun {
     await this.#topology?.probeRecovery().catch(this.#report);
     await this.#recover().catch(this.#report);
     await this.#close().catch(this.#report);
+    const history = recorder.history();
     const violations = [
-      ...check(recorder.events, propertiesOf(plan)),
-      ...checkProgress(recorder.events, progressOf(plan)),
+      ...check(history, propertiesOf(plan)),
+      ...checkProgress(history, progressOf(plan)),
       ...this.#errors,
     ];
-    return { plan, history: recorder.events, violations, virtualMs: clock.now() - plan.idleMs };
+    return { plan, history, violations, virtualMs: clock.now() - plan.idleMs };
   }
 
   /** An idle process reads its clock every second, 86,400 times a day. So it runs only until it may have become quiet, and is then stopped. */
@@ -152,14 +148,6 @@ class SwarmRun {
     for (const { process } of this.#clients) process.stop(ms);
     this.#topology?.rest(ms);
     await simulation.pass(ms);
-  }
-
-  /** A server without a vote must have a next step, or need an operator. The first finding ends the watch. */
-  #watchSchedules(): void {
-    const simulation = this.#simulation;
-    const [at, [detail]] = [simulation.clock.now(), simulation.neglected()];
-    if (detail !== undefined) this.#errors.push({ property: "run", at, detail });
-    else this.#watch = simulation.clock.at(at + WATCH_MS, () => this.#watchSchedules());
   }
 
   /** Rolls out the next list of nodes, once every lock taken under the previous list has expired. */
@@ -257,7 +245,6 @@ class SwarmRun {
 
   async #close(): Promise<void> {
     const { clock } = this.#simulation;
-    this.#watch?.cancel();
     const all = [...this.#retired, ...this.#clients].flatMap(({ lockers }) => lockers);
     await this.#simulation.run(
       Promise.all([...all.map((each) => each.close()), this.#topology?.close()]),

@@ -1,5 +1,5 @@
 /** A seeded run without faults, in which clients at uneven distances compete for one lock or semaphore (L8). */
-import type { Lease } from "../../src/lease/lease.ts";
+import type { Lease } from "../../src/index.ts";
 import type { TimedCall } from "../history/overtaking.ts";
 import { Prng } from "./prng.ts";
 import { semaphoreOf } from "./semaphores.ts";
@@ -64,9 +64,14 @@ export function turnsPlanOf(seed: string, contest: (typeof CONTESTS)[number]): T
   };
 }
 
-export async function runTurns(plan: TurnsPlan): Promise<TimedCall[]> {
+export interface Turn extends TimedCall {
+  readonly holder: string | undefined;
+}
+
+/** `prepare` may observe the servers. */
+export async function runTurns(plan: TurnsPlan, prepare?: (simulation: Simulation) => void): Promise<Turn[]> {
   const simulation = new Simulation({ seed: plan.seed, nodes: plan.servers });
-  const inOpenTime = watchOpenTimes(simulation);
+  prepare?.(simulation);
   const contestants = plan.rivals.map(
     (rival, index) => new Contestant(simulation, plan, rival, `p${index + 1}`),
   );
@@ -76,29 +81,13 @@ export async function runTurns(plan: TurnsPlan): Promise<TimedCall[]> {
   const until = simulation.clock.now() + plan.durationMs;
   await simulation.run(Promise.all(contestants.map((each) => each.compete(until))));
   await simulation.run(Promise.all(contestants.map(({ client }) => client.locker.close())));
-  const calls = contestants.flatMap((contestant) => contestant.calls);
-  return calls.map(({ holder, ...call }) => ({ ...call, isInOpenTime: inOpenTime.has(holder) }));
-}
-
-/** Gathers the holders that a server grants a key which was last released in its open time (Q10). */
-function watchOpenTimes({ servers }: Simulation): ReadonlySet<string | undefined> {
-  const holders = new Set<string>();
-  for (const server of servers) {
-    const isOpen = new Map<string, boolean>();
-    server.executed = ({ request: { op, keys, holder }, vote, before }) => {
-      if (op === "acquire" && vote.kind === "granted" && keys.some((key) => isOpen.get(key)))
-        holders.add(holder);
-      if (op === "release" && before.includes(holder))
-        for (const key of keys) isOpen.set(key, server.openMsOf(key) > 0);
-    };
-  }
-  return holders;
+  return contestants.flatMap((contestant) => contestant.calls);
 }
 
 class Contestant {
   readonly name: string;
   readonly client: Client;
-  readonly calls: (TimedCall & { readonly holder: string | undefined })[] = [];
+  readonly calls: Turn[] = [];
   readonly #simulation: Simulation;
   readonly #permits: number;
   readonly #rival: Rival;

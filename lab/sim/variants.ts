@@ -1,18 +1,18 @@
 /** The variants of `--with`, which modify a plan. Each has its own random stream, so adding one changes no other run. */
-import { quorumOf } from "../../src/node/majority.ts";
+import { NO_NOTICE_FAULTS } from "./channels.ts";
+import { CALM } from "./network.ts";
 import {
+  DATA_LOSSES,
   drawUnit,
   type Fault,
   FENCES,
-  DATA_LOSSES,
   type Plan,
   RIGHT_CLOCKS,
   TIMING_FAULTS,
   withoutClockFaults,
 } from "./plan.ts";
-import { NO_NOTICE_FAULTS } from "./channels.ts";
-import { CALM } from "./network.ts";
 import type { Prng } from "./prng.ts";
+import { quorumOf } from "./promised.ts";
 import { isTopologyVariant, type TopologyVariant, withTopology } from "./topologies/topology.ts";
 
 type Change = (plan: Plan, prng: Prng) => Partial<Plan>;

@@ -2,28 +2,29 @@
  * What a locker does in a swarm run: it acquires in every way that the library offers, holds for a random time, writes to a fenced
  * resource, and sometimes misuses its lease, for example by writing after it expired.
  */
-import { slotOf } from "../../src/cluster/slots.ts";
+import slotOf from "cluster-key-slot";
+
 import {
+  type AcquireOptions,
   AcquireTimeoutError,
   ConfigError,
+  type Lease,
   LeaseLostError,
+  type LeaseToken,
   LockerClosedError,
   OptionRangeError,
   QuorumUnreachableError,
-} from "../../src/errors.ts";
-import type { Lease } from "../../src/lease/lease.ts";
-import type { LeaseToken } from "../../src/lease/terms.ts";
-import type { Semaphore } from "../../src/locker/semaphore/semaphore.ts";
-import { MANDATE_MS } from "../../src/redis/mandate/authority.ts";
-import type { AcquireOptions } from "../../src/options/options.ts";
+  type Semaphore,
+} from "../../src/index.ts";
 import type { FencedStore } from "../history/fenced-store.ts";
-import { STALE_MS } from "../history/truth.ts";
 import type { Operation } from "../history/history.ts";
+import { STALE_MS } from "../history/truth.ts";
 import type { Contender } from "./contender.ts";
 import { permitsOf } from "./plan.ts";
 import type { Prng } from "./prng.ts";
+import { MANDATE_MS } from "./promised.ts";
 import type { RunContext } from "./recorder.ts";
-import { semaphoreOf } from "./semaphores.ts";
+import { POOL, semaphoreOf } from "./semaphores.ts";
 
 export interface Site extends RunContext {
   readonly resource: FencedStore;
@@ -36,7 +37,6 @@ type CallOptions = Omit<AcquireOptions, "retry"> & { readonly minValidityMs: num
 
 /** With `isInStep`, sections begin at multiples of this time. */
 const STEP_MS = 5_000;
-export const POOL = "pool";
 /** The longest times of a section, in ttls. */
 const HOLDS = [0, 0.02, 0.1, 0.5, 2];
 const MIXED_HOLDS = [0.02, 0.1, 0.5, 2, 6];

@@ -1,8 +1,7 @@
 /** The faults of the servers' clocks. At most f are wrong at once, as S1 allows. */
-import { CONFIRMING_MS, CONFIRMING_WINDOWS } from "../../src/clock/node-time.ts";
-import { UNSLEWED } from "../../src/clock/validity.ts";
 import type { FaultContext } from "./extra-faults.ts";
 import type { ClockFault } from "./plan.ts";
+import { datingMs, UNSLEWED } from "./promised.ts";
 import type { SimServer } from "./server.ts";
 
 /** The largest errors of a correct clock: its offset as a fraction of the window, and its rate. */
@@ -45,7 +44,7 @@ export class WrongClocks {
       const now = simulation.clock.now();
       this.#countsUntil.set(server, now + attemptMs + 3 * plan.clockWindowMs);
       // The oldest reading that can confirm τ. A client measures that by its own clock, which may be slow.
-      const spanMs = CONFIRMING_MS + 2 * CONFIRMING_WINDOWS * plan.clockWindowMs;
+      const spanMs = datingMs(plan.clockWindowMs);
       this.#repaired.push({
         server,
         errors,

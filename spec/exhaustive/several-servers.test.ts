@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
 import * as real from "../../src/redis/address/several-servers.ts";
 import type { Dialler } from "../../src/redis/connection.ts";
 import type { Reader } from "../../src/redis/reader.ts";

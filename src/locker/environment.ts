@@ -48,7 +48,7 @@ export interface Environment extends Embedding {
   readonly areServersNew?: () => boolean;
   /** For the simulation, whose runs must not depend on the garbage collector: no lease counts as dropped (K15). */
   readonly ignoresGarbage?: boolean;
-  /** For the simulation: called for each fleet. */
+  /** For tests of the schedule: called for each fleet. */
   readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
   readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;

@@ -81,6 +81,7 @@ const EVENTS = {
     holder: text,
     from: optional(text),
     isTopUp: optional(flag),
+    isReclaim: optional(flag),
     vote: text,
     before: holders,
     after: holders,

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 
 import { linesOf } from "../../lab/history/history.ts";
-import { DOCTORED } from "../unit/lab/history/histories.ts";
+import { DOCTORED } from "./histories.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-judge-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 
 import { runSeed } from "../../lab/sim/swarm.ts";
-import { DOCTORED, EXCUSED, KEPT, MORE_DOCTORED } from "../unit/lab/history/histories.ts";
-import { PROGRESSING, STALLED } from "../unit/lab/history/probed-histories.ts";
+import { DOCTORED, EXCUSED, KEPT, MORE_DOCTORED } from "./histories.ts";
+import { PROGRESSING, STALLED } from "./probed-histories.ts";
 import { askJudge } from "./ask-judge.ts";
 
 describe("the independent checker on faulty histories", () => {

@@ -121,7 +121,8 @@ export function invalidGrant({ at, quorum, remainingMs, minValidityMs }, lease, 
     .filter(({ keys }) => lease.keys.every((key) => keys.includes(key)))
     .map(({ node }) => node);
   const count = new Set(nodes).size;
-  if (count < quorum)
+  const meanwhile = votes.filter((vote) => vote.at <= at && vote.at >= lease.askedAt);
+  if (count < quorum && !(lease.adopts !== undefined && isReclaimed(nodes, meanwhile, quorum)))
     return {
       at,
       refusal: new Refusal("S6", `${lease.op} had the votes of ${count} nodes, and needed ${quorum}`),
@@ -154,9 +155,21 @@ export function invalidExtension({ at, startedAt, startedBy }, { op, acquiredAt 
     if (votedAt >= begunBy && !hadLock && holdsAllKeys(after, holder)) interrupted.add(node);
     if (request === "extend" && hadLock && !interrupted.has(node)) nodes.add(node);
   }
-  if (nodes.size >= quorum) return undefined;
+  if (nodes.size >= quorum || isReclaimed([...nodes], inTime, quorum)) return undefined;
   const why = `${op} was extended on ${nodes.size} nodes that had its lock all the time, and needed ${quorum}`;
   return { at, refusal: new Refusal("S8", why) };
+}
+
+/**
+ * Nodes that lost their data count if no node is missing (E4).
+ *
+ * @param {readonly string[]} kept the nodes that had the lock
+ * @param {readonly Fact[]} votes those of the round
+ * @param {number} quorum
+ */
+function isReclaimed(kept, votes, quorum) {
+  const restored = votes.filter(({ isReclaim }) => isReclaim).map(({ node }) => node);
+  return restored.length > 0 && new Set([...kept, ...restored]).size >= 2 * quorum - 1;
 }
 
 /**

@@ -1,9 +1,11 @@
 /** The library's node with one shared key (J1–J6). */
+import { SortedSet } from "../../lab/sim/redis/sorted-set.ts";
 import type { LuaNode } from "../unit/support/lua-node.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { type MakeNode, type Message, messagesByColumn } from "./node-table.ts";
 import type { Manner } from "./orders.ts";
 import { admittedState, KEY, START_US, TERMS, TTL_MS } from "./specimen-nodes.ts";
+import { snapshotOf } from "../unit/support/snapshots.ts";
 
 /** Two states count as one if no sequence of this length tells them apart. */
 const LOOKAHEAD = 3;
@@ -17,7 +19,7 @@ export function readersNode(manners: readonly Manner[]): MakeNode {
       ({ kind, attempt }) => kind !== "share" || manners[attempt] === "downgrades",
     );
     const readHolders = (node: LuaNode) => {
-      const seen = node.data.snapshotOf(KEY, START_US);
+      const seen = snapshotOf(node.data, KEY, START_US);
       const holders = seen.readers ?? (seen.holder === undefined ? [] : [{ holder: seen.holder }]);
       return {
         holders: holders.map(({ holder }) => Number(holder)).sort((one, other) => one - other),
@@ -29,7 +31,7 @@ export function readersNode(manners: readonly Manner[]): MakeNode {
     const futureReplies = (node: LuaNode, depth: number): string => {
       const stored = [...node.data.entries].map(([name, { value }]) => [
         name,
-        typeof value === "string" ? value : value.members,
+        value instanceof SortedSet ? value.members : value,
       ]);
       const name = JSON.stringify([proposals, depth, stored]);
       const replies = futures.get(name) ?? explore(node, depth);

@@ -3,6 +3,7 @@ import { IDS, LuaNode } from "../unit/support/lua-node.ts";
 import type { ScriptTerms } from "../../src/node/format/terms.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 import type { MakeNode } from "./node-table.ts";
+import { snapshotOf } from "../unit/support/snapshots.ts";
 
 export const KEY = "key";
 export const TTL_MS = 1_000;
@@ -24,7 +25,7 @@ export const productionNode: MakeNode = (proposals) => {
   const state = admittedState();
   let nowUs = START_US;
   const holder = () => {
-    const seen = state.data.snapshotOf(KEY, nowUs).holder;
+    const seen = snapshotOf(state.data, KEY, nowUs).holder;
     return seen === undefined ? undefined : Number(seen);
   };
   const request = (attempt: number) => ({
@@ -56,7 +57,7 @@ export const productionNode: MakeNode = (proposals) => {
     },
     memory() {
       const present = holder();
-      const { fence } = state.data.snapshotOf(KEY, nowUs);
+      const { fence } = snapshotOf(state.data, KEY, nowUs);
       return { holders: present === undefined ? [] : [present], fence: Math.max(0, fence - START_US) };
     },
   };

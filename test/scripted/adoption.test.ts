@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import type { Lease, LeaseToken } from "../../src/index.ts";
 import { type Client, Simulation } from "../../lab/sim/index.ts";
 import { extent } from "../harness/extent.ts";
+import { holdersOf } from "./support/sim-world.ts";
 
 const TTL_MS = 2_000;
 
@@ -81,7 +82,7 @@ test("adopt() fails if only a minority has the lock, and doesn't restore it on t
   await expect(simulation.run(b.locker.adopt(token))).rejects.toMatchObject({ code: "LEASE_LOST" });
   await simulation.pass(50);
   // The leftover on the third node is released too.
-  expect(simulation.servers.map((server) => server.holderOf("k"))).toEqual([undefined, undefined, undefined]);
+  expect(simulation.servers.map((server) => server.get("k"))).toEqual([undefined, undefined, undefined]);
 });
 
 test("adopt() doesn't count nodes on which the lock has already expired", async () => {
@@ -93,11 +94,7 @@ test("adopt() doesn't count nodes on which the lock has already expired", async 
   await expect(simulation.run(lease.extend())).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
   const token = await simulation.run(lease.detach());
   await simulation.pass(TTL_MS - 500);
-  expect(simulation.servers.map((server) => server.holderOf("k"))).toEqual([
-    undefined,
-    undefined,
-    lease.holder,
-  ]);
+  expect(await holdersOf(simulation, "k")).toEqual([undefined, undefined, lease.holder]);
   await expect(simulation.run(b.locker.adopt(token))).rejects.toMatchObject({ code: "LEASE_LOST" });
 });
 

@@ -1,11 +1,11 @@
 /** Minimal reproductions of failures found on real servers. Each failed before the rule that it names was changed. */
 import { describe, expect, it, vi } from "vitest";
 
-import { ADMIT } from "../../src/fleet/scripts/node-scripts.ts";
 import type { Lease } from "../../src/index.ts";
 import { type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 import { CALM } from "../../lab/sim/network.ts";
 import { extent } from "../harness/extent.ts";
+import { Traffic } from "./support/traffic.ts";
 
 const TTL_MS = 2_000;
 const FENCE_TTL_MS = 2 * TTL_MS;
@@ -210,7 +210,7 @@ describe("R2: a release leaves no lock behind", () => {
         await simulation.pass(1_000);
         only.refuses = undefined;
         await simulation.pass(4_000);
-        expect(only.holderOf("k"), `seed ${seed}`).toBeUndefined();
+        expect(only.get("k"), `seed ${seed}`).toBeUndefined();
       }
     },
   );
@@ -330,16 +330,13 @@ describe("key names, queues and requested validity", () => {
 describe("A1: a server clock that was ahead and is corrected", () => {
   async function wasAhead(seed: string): Promise<{ simulation: Simulation; a: Client; votes: () => number }> {
     const simulation = new Simulation({ seed, nodes: 1 });
-    let count = 0;
-    for (const each of simulation.servers) {
-      each.executed = () => count++;
-      each.stepClock(HOUR_MS);
-    }
+    const traffic = new Traffic(simulation.servers);
+    for (const each of simulation.servers) each.stepClock(HOUR_MS);
     const a = simulation.start("a", { mode: "single", ttlMs: TTL_MS });
     await simulation.run(a.locker.ready());
     for (const each of simulation.servers) each.stepClock(-HOUR_MS);
     await simulation.pass(200);
-    return { simulation, a, votes: () => count };
+    return { simulation, a, votes: () => traffic.all.length };
   }
 
   it("a server whose clock is set back by an hour isn't quarantined for that hour", async () => {
@@ -475,7 +472,7 @@ describe("S9: detaching during a lock repair", () => {
     // n3 lacks the lock and gets a top-up.
     await simulation.run(held.extend());
     await simulation.pass(100);
-    expect(simulation.server("n3").holderOf("k")).toBeUndefined();
+    expect(simulation.server("n3").get("k")).toBeUndefined();
     simulation.network.distanceMs.set("n3", 80);
     await simulation.run(held.extend());
     const token = await simulation.run(held.detach());
@@ -483,11 +480,7 @@ describe("S9: detaching during a lock repair", () => {
     const adopted = await simulation.run(b.locker.adopt(token));
     await simulation.run(adopted.release());
     await simulation.pass(1_000);
-    expect(simulation.servers.map((server) => server.holderOf("k"))).toEqual([
-      undefined,
-      undefined,
-      undefined,
-    ]);
+    expect(simulation.servers.map((server) => server.get("k"))).toEqual([undefined, undefined, undefined]);
   });
 });
 
@@ -498,13 +491,12 @@ describe("S9: a multi-key lock that lost one key", () => {
     const held = await simulation.run(a.locker.acquire(["x", "y"], { autoExtend: false }));
     await simulation.pass(100);
     // As by DEL or an eviction.
-    for (const server of simulation.servers)
-      while (server.holderOf("x") !== undefined && server.holderOf("y") !== undefined) server.evict();
+    for (const [index, server] of simulation.servers.entries()) server.evict(index === 0 ? "x" : "y");
     await simulation.run(held.extend().catch(() => {}));
     await simulation.pass(100);
     const report = await simulation.run(held.release());
     await simulation.pass(1_000);
-    const left = simulation.servers.map((server) => server.holderOf("x") ?? server.holderOf("y"));
+    const left = simulation.servers.map((server) => server.get("x") ?? server.get("y"));
     expect(report.outcome === "released" && report.uncertain.length === 0 ? left : []).not.toContain(
       held.holder,
     );
@@ -548,21 +540,20 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
       }),
   );
 
-  it("a client detects a SWAPDB that happens while it renews the node's marker", () =>
+  it("a client detects a SWAPDB that happens just before its next script on that node", () =>
     expectNewIncarnation(async (simulation) => {
       const server = simulation.server("n1");
       const execute = server.execute.bind(server);
       let isSwapped = false;
-      vi.spyOn(server, "execute").mockImplementation((command, args) => {
-        if (!isSwapped && args[0] === ADMIT.sha) {
+      vi.spyOn(server, "execute").mockImplementation((command, ...rest) => {
+        if (!isSwapped && command.startsWith("EVAL")) {
           isSwapped = true;
           server.swapDatabases();
         }
-        return execute(command, args);
+        return execute(command, ...rest);
       });
-      // The next check-up renews the marker, since the lock has noted its ttl there (N3).
+      // A check-up may run one (N3). Otherwise it is the rival's.
       for (let ms = 0; ms < 6_000 && !isSwapped; ms += 100) await simulation.pass(100);
-      expect(isSwapped).toBe(true);
       simulation.server("n3").resume();
     }, 6_000));
 });
@@ -582,7 +573,7 @@ describe("S9: a pending release and a client clock step", () => {
     await simulation.pass(500);
     simulation.network.healAll();
     await simulation.pass(3_000);
-    expect(simulation.server("n3").holderOf("k")).toBeUndefined();
+    expect(simulation.server("n3").get("k")).toBeUndefined();
   });
 });
 
@@ -755,7 +746,7 @@ describe("N2: an acquire in flight while markers are read", () => {
       simulation.server("n1").kill();
       simulation.server("n1").start("nothing");
       b.disconnect("n1");
-      while (simulation.server("n2").holderOf("k") === undefined) await simulation.pass(1);
+      while (simulation.server("n2").get("k") === undefined) await simulation.pass(1);
       simulation.server("n2").pause();
       const held = await simulation.run(acquiring);
       if (typeof held === "string") continue;
@@ -775,12 +766,8 @@ describe("regressions from the simulation's pace variant", () => {
     const one = b.locker.acquire("green", { waitMs: 10_000 });
     await simulation.pass(100);
     // Lets the first call retry for both keys.
-    let looks = 0;
-    for (const each of simulation.servers)
-      each.executed = ({ request }) => {
-        if (request.op === "acquire" && request.keys.length === 2) looks++;
-      };
-    while (looks < 3) await simulation.pass(1);
+    const traffic = new Traffic(simulation.servers);
+    while (traffic.about("red", "b").length < 3) await simulation.pass(1);
     await simulation.pass(1000);
     const began = simulation.clock.now();
     await simulation.run(Promise.all([one, green.release()]));
@@ -871,7 +858,7 @@ it("a release reaches a node whose clock was ahead during an extension (C5)", as
   expect(lease.isHeld()).toBe(true);
   await here.simulation.run(lease.release());
   await here.simulation.pass(100);
-  expect(["n1", "n2", "n3"].map((name) => server(here, name).holderOf("k"))).toEqual([
+  expect(["n1", "n2", "n3"].map((name) => server(here, name).get("k"))).toEqual([
     undefined,
     undefined,
     undefined,

@@ -3,14 +3,15 @@ import { expect, test } from "vitest";
 
 import { CALM } from "../../lab/sim/network.ts";
 
-import { client, NODE_TIMEOUT_MS, TTL_MS, world } from "../unit/support/sim-world.ts";
+import { client, NODE_TIMEOUT_MS, TTL_MS, world } from "./support/sim-world.ts";
+import { slowDown } from "./support/traffic.ts";
 
 test("a lease survives an overloaded server whose replies exceed the node timeout", async () => {
   const here = await world("a b", { clockWindowMs: 0 }, 1);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("k", { autoExtend: true }));
   // Answers take several node timeouts.
-  for (const server of here.simulation.servers) server.requestMs = 5;
+  slowDown(here.simulation.servers, 5, /^(k|other\d+)$/);
   const end = here.now() + 5 * TTL_MS;
   const others = Array.from({ length: 30 }, async (_, index) => {
     while (here.now() < end)
@@ -38,7 +39,7 @@ test.each([1, 3])(
       delayMsMax: NODE_TIMEOUT_MS,
     };
     const lease = await here.simulation.run(locker.acquire("k", { waitMs: 5 * TTL_MS }));
-    expect(here.votes.get("acquire granted")).toBe(2 * nodes);
+    expect(here.traffic.grants("k").length).toBe(2 * nodes);
     await here.simulation.run(lease.release());
   },
 );

@@ -6,7 +6,7 @@
 import { expect, test } from "vitest";
 
 import { extent } from "../harness/extent.ts";
-import { fleets, leaseOn, NODE_TIMEOUT_MS, WINDOW_MS } from "../unit/support/fleet-states.ts";
+import { fleets, leaseOn, NODE_TIMEOUT_MS, WINDOW_MS } from "./support/fleet-states.ts";
 
 const CALLS = ["extend", "refresh", "verify", "downgrade"] as const;
 /** Before a late request arrives, after it has, and after the first timeout. */

@@ -59,11 +59,7 @@ test("E4: a lease outlives the failover of its slot, beside a rival", async () =
   await site.watch(3_000);
   cluster.failOver(site.servers[0]);
   await site.watch(30_000);
-  expect([lease.isHeld(), site.servers[3].holderOf(KEY), site.leases.length]).toEqual([
-    true,
-    lease.holder,
-    1,
-  ]);
+  expect([lease.isHeld(), site.servers[3].get(KEY), site.leases.length]).toEqual([true, lease.holder, 1]);
 });
 
 test("T1: a new process waits for a failover if the primary refuses its login, and the replica accepts it", async () => {
@@ -79,7 +75,7 @@ test("T1: a new process waits for a failover if the primary refuses its login, a
   await simulation.pass(1_000);
   cluster.failOver(n1);
   const lease = await simulation.run(waiting);
-  expect(simulation.server("n4").holderOf(KEY)).toBe(lease.holder);
+  expect(simulation.server("n4").get(KEY)).toBe(lease.holder);
 });
 
 test("L10: a slot's first call waits out a young outage of its primary, and only a dial in an old one", async () => {

@@ -1,18 +1,16 @@
-/** D4: the slots of a primary share its readings, and each is judged by the marker in its replies. n1 serves two slots. */
+/** D4: the slots of a primary share its readings, and each has its own quarantine. n1 serves two slots. */
+import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
 import { Recorder } from "../../lab/sim/recorder.ts";
 import { planOf } from "../../lab/sim/swarm.ts";
 import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import type { Marker } from "../../src/node/lock-node.ts";
-import { markerText, parseMarker } from "../../src/node/marker-text.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { Site } from "./support/site.ts";
+import { Traffic } from "./support/traffic.ts";
+import { ROUND_TRIP_MS } from "./support/sim-world.ts";
 
 /** The higher slot is the home of n1. */
 const [KEY = ""] = ["red", "amber"].sort((a, b) => slotOf(a) - slotOf(b));
-const MARKER_KEY = ownKeysOf(tagOf(slotOf(KEY))).marker;
 const [TTL_MS, QUARANTINE_MS] = [2_000, 4_020];
 
 async function startCluster() {
@@ -30,55 +28,34 @@ async function startCluster() {
   await simulation.pass(60_000);
   const { locker } = site.start("alice");
   await simulation.run(locker.ready());
-  const editMarker = (changes: Partial<Marker>) => {
-    const { value } = n1.execute("MGET", [MARKER_KEY]) as { value: unknown[] };
-    n1.execute("SET", [MARKER_KEY, markerText({ ...parseMarker(value[0])!, ...changes })]);
-  };
   const msUntilLocked = async (meanwhile?: () => Promise<void>) => {
     const began = simulation.clock.now();
     const locked = locker.using(KEY, () => simulation.clock.now() - began);
     await meanwhile?.();
     return simulation.run(locked, 200_000);
   };
-  return { simulation, n1, locker, editMarker, msUntilLocked };
+  return { site, simulation, n1, locker, msUntilLocked };
 }
 
-test("the first lock in a slot takes one call, and the slot is not read before or afterwards", async () => {
+test("the first lock in a slot takes one call, and so does its release", async () => {
   const { simulation, n1, msUntilLocked } = await startCluster();
   await simulation.pass(3_000);
-  const execute = n1.execute.bind(n1);
-  const commands: string[] = [];
-  n1.execute = (command, args) => {
-    if (args.includes(MARKER_KEY)) commands.push(command);
-    return execute(command, args);
-  };
-  await msUntilLocked();
-  expect(commands).toEqual(["EVALSHA"]);
-  await simulation.pass(60_000);
-  expect(commands).not.toContain("MGET");
+  const traffic = new Traffic([n1]);
+  expect(await msUntilLocked()).toBeCloseTo(ROUND_TRIP_MS);
+  expect(traffic.about(KEY)).toHaveLength(2);
 });
 
-test.each<[string, Partial<Marker>]>([
-  ["came from another server", { incarnation: `${"f".repeat(40)}:${"f".repeat(40)}:1` }],
-  ["is of an earlier term of this server", { replicationId: "f".repeat(40), history: "other" }],
-])("a slot whose marker %s has its own quarantine, which a default wait outlasts", async (_, changes) => {
-  const { editMarker, msUntilLocked, locker } = await startCluster();
-  editMarker(changes);
+test("a slot that has lost its keys has its own quarantine, which a default wait outlasts", async () => {
+  const { simulation, n1, locker, msUntilLocked } = await startCluster();
+  simulation.server("n2").importSlot(slotOf(KEY), n1);
   const ms = await msUntilLocked();
   expect([ms >= QUARANTINE_MS, ms < QUARANTINE_MS + 1_000]).toEqual([true, true]);
   expect(locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "admitted"]);
 });
 
-test("a grant doesn't count in the longer quarantine that the marker's client has recorded (G15)", async () => {
-  const { n1, editMarker, msUntilLocked } = await startCluster();
-  const options = "restartGuard=strict clockWindowMs=0 quarantineTtlMs=30000 nodes=1";
-  editMarker({ declared: undefined, sinceUs: n1.nowUs() - 10_000_000, options });
-  expect(await msUntilLocked()).toBeGreaterThan(22_000);
-});
-
 test("a jump of the clock doesn't shorten the quarantine of a slot (G8)", async () => {
-  const { simulation, n1, editMarker, msUntilLocked } = await startCluster();
-  editMarker({ declared: undefined, sinceUs: n1.nowUs() });
+  const { simulation, n1, msUntilLocked } = await startCluster();
+  simulation.server("n2").importSlot(slotOf(KEY), n1);
   const jump = () => simulation.pass(500).then(() => n1.stepClock(60_000));
   expect(await msUntilLocked(jump)).toBeGreaterThan(QUARANTINE_MS - 50);
 });
@@ -92,12 +69,12 @@ test("nor that of a slot which the client hasn't used since its primary was flus
   expect(await msUntilLocked()).toBeGreaterThan(QUARANTINE_MS - 1_000);
 });
 
-test("a grant doesn't count under a marker from before an eviction (G2)", async () => {
-  const { simulation, n1, locker, editMarker, msUntilLocked } = await startCluster();
-  await simulation.run(locker.acquire(`{${KEY}}:victim`));
-  n1.evict();
-  await simulation.pass(30_000);
-  await simulation.run(locker.ready());
-  editMarker({ evictedKeys: 0 });
-  expect(await msUntilLocked()).toBeGreaterThan(QUARANTINE_MS);
+test("a slot grants no lock that its primary has evicted (G2)", async () => {
+  const { site, simulation, n1, locker, msUntilLocked } = await startCluster();
+  n1.mayEvict = true;
+  await simulation.run(locker.using(`{${KEY}}:wakes`, () => {}));
+  await simulation.pass(6_000);
+  await simulation.run(site.start("bob").locker.acquire(KEY, { autoExtend: false }));
+  n1.evict(KEY);
+  expect(await msUntilLocked()).toBeGreaterThan(TTL_MS - 10);
 });

@@ -2,8 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { slotKey } from "../../src/node/slot-names.ts";
-import { client, world } from "../unit/support/sim-world.ts";
+import { client, world } from "./support/sim-world.ts";
 
 test.each([{ permits: 2 }, { all: true }])(
   "S6: a call with %j resolves at its grant, although the release of a collected slot waits for a paused server",
@@ -21,8 +20,12 @@ test.each([{ permits: 2 }, { all: true }])(
     const [n2, n3] = [simulation.server("n2"), simulation.server("n3")];
     // `world` waits only for a quorum.
     await simulation.pass(1_000);
-    const permit = await simulation.run(bob.locker.semaphore("pool", { permits: 2 }).acquire());
-    const freeSlot = [0, 1].map((slot) => slotKey("pool", slot)).find((key) => key !== permit.key)!;
+    const pool = bob.locker.semaphore("pool", { permits: 2 });
+    const [permit, spare] = [await simulation.run(pool.acquire()), await simulation.run(pool.acquire())];
+    const freeSlot = spare.key;
+    await simulation.run(spare.release());
+    await simulation.pass(10);
+    released.length = 0;
 
     // Alice collects the free slot without n3, so its release will need both n1 and n2.
     n3.isFull = true;
@@ -32,10 +35,7 @@ test.each([{ permits: 2 }, { all: true }])(
     await simulation.pass(100);
     n3.isFull = false;
     await simulation.pass(2_000);
-    expect([n2.holderOf(freeSlot), n3.holderOf(freeSlot)]).toEqual([
-      expect.stringMatching(/^alice/),
-      undefined,
-    ]);
+    expect([n2.get(freeSlot), n3.get(freeSlot)]).toEqual([expect.stringMatching(/^alice/), undefined]);
 
     // n1 and n3 grant her the other slot, and then both.
     n2.pause();

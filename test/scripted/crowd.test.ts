@@ -5,7 +5,8 @@
  */
 import { expect, test } from "vitest";
 
-import { world, type World } from "../unit/support/sim-world.ts";
+import { TTL_MS, world, type World } from "./support/sim-world.ts";
+import { slowDown } from "./support/traffic.ts";
 
 /** Lockers connected to three servers on which each request takes time. */
 async function crowd(lockers: number): Promise<World> {
@@ -13,7 +14,7 @@ async function crowd(lockers: number): Promise<World> {
   const here = await world(names.join(" "), {}, 3);
   await here.simulation.pass(3_000);
   here.simulation.network.weather = { delayMsMin: 0.1, delayMsMax: 0.4, stormChance: 0, stormMs: 0 };
-  for (const server of here.simulation.servers) server.requestMs = 0.1;
+  slowDown(here.simulation.servers, 0.1, /^k$/);
   return here;
 }
 
@@ -32,14 +33,17 @@ test("400 contenders for one key all get it quickly, with a bounded number of re
   const here = await crowd(400);
   // Takes 0.5 s and 4,000 refusals. If the losers at the probed node did not back off: 3 s and 40,000.
   expect(await turns(here)).toBeLessThan(1_500);
-  expect(here.votes.get("acquire held")).toBeLessThan(10_000);
+  expect(here.traffic.asks("k").length - here.traffic.grants("k").length).toBeLessThan(10_000);
 });
 
 test.each([0, 1, 2])(
   "a dead client's leftover lock on server %i alone doesn't delay contenders",
   async (index) => {
     const here = await crowd(30);
-    expect(here.simulation.servers[index]?.setIfAbsent("k", "dead#1.unique", 60_000)).toBe(true);
+    const dead = here.simulation.start("dead", { ttlMs: TTL_MS });
+    const { holder } = await here.simulation.run(dead.locker.acquire("its own"));
+    dead.crash();
+    expect(here.simulation.servers[index]?.setIfAbsent("k", holder, 60_000)).toBe(true);
     expect(await turns(here)).toBeLessThan(400);
   },
 );

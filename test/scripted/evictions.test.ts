@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import type { SimLockerOptions } from "../../lab/sim/index.ts";
-import { client, reasonOf, timed, TTL_MS, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, timed, TTL_MS, world } from "./support/sim-world.ts";
 
 /** Both clients have read the policy, and `holder` has the key. */
 async function held(nodes: number, options: SimLockerOptions = {}) {
@@ -13,7 +13,7 @@ async function held(nodes: number, options: SimLockerOptions = {}) {
   const [holder, rival] = [client(here, 0).locker, client(here, 1).locker];
   await simulation.run(rival.using("other", () => {}));
   const lease = await simulation.run(holder.acquire("k"));
-  const evict = () => simulation.servers.forEach((server) => server.evict());
+  const evict = () => simulation.servers.forEach((server) => server.evict("k"));
   return { here, simulation, holder, rival, lease, evict };
 }
 
@@ -56,7 +56,10 @@ describe.each([1, 3])("on %i servers", (nodes) => {
   test("E4: a lease outlives the eviction of another key", async () => {
     const { simulation, holder, rival } = await held(nodes);
     const kept = await simulation.run(holder.acquire("kept", { autoExtend: true }));
-    for (const { facts } of simulation.servers) Object.assign(facts, { evictedKeys: 1 });
+    for (const server of simulation.servers) {
+      server.setIfAbsent("cached", "a page", TTL_MS);
+      server.evict("cached");
+    }
     await simulation.run(rival.using("other", () => {}));
     await simulation.pass(2 * TTL_MS);
     expect(kept.isHeld()).toBe(true);
@@ -88,7 +91,7 @@ test("a call with the default wait fails on a server that keeps evicting", async
   let isSettled = false;
   const evictAll = () => {
     server?.setIfAbsent("k", "cache", TTL_MS);
-    server?.evict();
+    server?.evict("k");
     if (!isSettled) simulation.clock.at(here.now() + 100, evictAll);
   };
   evictAll();

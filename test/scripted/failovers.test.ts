@@ -7,6 +7,7 @@ import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import type { SimServer } from "../../lab/sim/server.ts";
 import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
+import { Traffic } from "./support/traffic.ts";
 
 const { BY_ADDRESS, BY_SENTINEL } = SimReplicaSet;
 const TTL_MS = 1_000;
@@ -197,14 +198,17 @@ describe("with Sentinels", () => {
     b.demote(a);
     b.promote();
     nameAll(b, 1);
-    while (a.holderOf("k") !== undefined) await simulation.pass(10);
-    const executed = vi.spyOn(a, "executed");
+    const inspector = simulation.start("inspector", {
+      mode: "single",
+      knows: [a.name],
+      readOnly: true,
+    }).locker;
+    while ((await simulation.run(inspector.inspect("k"))).nodes[0]?.holder !== undefined)
+      await simulation.pass(10);
+    const traffic = new Traffic([a]);
     requests.heal();
     const { outcome } = await simulation.run(attempt);
-    expect(executed.mock.calls[0]?.[0]).toMatchObject({
-      request: { op: "acquire" },
-      vote: { kind: "granted" },
-    });
+    expect(traffic.grants("k", "rival")).not.toEqual([]);
     expect(lease.isHeld()).toBe(true);
     expect(outcome, "S1: two holders").not.toBe("acquired");
     expect(outcome).toBe("unknown");

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
+import { Traffic } from "./support/traffic.ts";
 
 const TTL_MS = 2_000;
 /** After this time, a marker is no longer that of a client which starts together with the next. */
@@ -148,8 +149,8 @@ describe("first-use on nodes that were never admitted", () => {
     const simulation = new Simulation({ seed: "lost answer", nodes: 3 });
     const client = simulation.start("a", OPTIONS);
     const [server] = simulation.servers;
-    const isAdmitted = () => server?.isOpenTo(["k"], "", { clockWindowMs: 0, silenceMs: 0 }) === true;
-    while (!isAdmitted()) await simulation.pass(0.01);
+    const traffic = new Traffic([simulation.server("n1")]);
+    while (traffic.all.every(({ writes }) => writes.length === 0)) await simulation.pass(0.01);
     const answers = simulation.network.path("n1", "a");
     answers.cut();
     await simulation.run(client.locker.acquire("k", { autoExtend: true }));

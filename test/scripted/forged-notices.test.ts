@@ -1,21 +1,27 @@
 /** C9: whoever may publish on a server can wake a waiter, but not make it flood the servers. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 
-import { client, reasonOf, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, world } from "./support/sim-world.ts";
 
 test("a flood of forged notifications makes a waiter retry at most about 50 times a second", async () => {
   const here = await world("holder waiter", {}, 3);
   const { simulation } = here;
   const server = simulation.server("n1");
-  const subscribe = vi.spyOn(server, "subscribe");
+  // The forger repeats a real notice.
+  let notice: readonly string[] = [];
+  server.onCommand = ({ calls }) => (notice = calls.find(([name]) => name === "PUBLISH") ?? notice);
+  const first = await simulation.run(client(here, 0).locker.acquire("k"));
+  const turn = client(here, 1).locker.using("k", () => {});
+  await simulation.pass(100);
+  await simulation.run(Promise.all([first.release(), turn]));
+  const [, channel = "", message = ""] = notice;
   const lease = await simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
   const waitMs = 3_000;
   const waiting = reasonOf(client(here, 1).locker.acquire("k", { waitMs }));
   await simulation.pass(10);
-  const [channel = ""] = subscribe.mock.lastCall ?? [];
 
   for (let ms = 0; ms < waitMs; ms += 5) {
-    server.publish(channel, "k");
+    server.publish(channel, message);
     await simulation.pass(5);
   }
 

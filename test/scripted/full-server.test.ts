@@ -1,9 +1,10 @@
 /** T2: a server at `maxmemory` is reported as one that can't vote, and returns by itself. */
 import { expect, test } from "vitest";
 
-import { QUIET_CHECK_MS } from "../../src/fleet/schedule/activity.ts";
-import { CHECK_UP_MS } from "../../src/fleet/schedule/next-step.ts";
-import { client, reasonOf, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, world } from "./support/sim-world.ts";
+
+/** G13: how often a locker checks its servers, and how often once it is quiet. */
+const [CHECK_UP_MS, QUIET_CHECK_MS] = [5_000, 285_000];
 
 async function quorum() {
   const events: string[] = [];

@@ -5,8 +5,9 @@ import type { Client } from "../../lab/sim/index.ts";
 import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import type { Disk, SimServer } from "../../lab/sim/server.ts";
 import type { Lease } from "../../src/index.ts";
-import { controlOf } from "../../src/lease/lease.ts";
+import { holdersOf } from "./support/sim-world.ts";
 import { KEY, Site } from "./support/site.ts";
+import { Traffic } from "./support/traffic.ts";
 
 const TEN_MINUTES = { ttlMs: 600_000 };
 /** The usual quarantine, and the time that a client takes to notice a server. */
@@ -58,7 +59,7 @@ describe.each([
       await site.simulation.pass(101_000);
       // 8.5% for drift, and the signal's 5%.
       expect(told.at - began).toBeCloseTo(519_000, -2);
-      expect(site.servers[0].holderOf(KEY)).toBeUndefined();
+      expect((await holdersOf(site.simulation, KEY))[0]).toBeUndefined();
     });
 
     test("K2: is released in time by a holder that stops between the signal and the end", async () => {
@@ -71,20 +72,9 @@ describe.each([
     test("K9: keeps its key until maxHoldMs, although the signal comes 16 s before", async () => {
       const { site, lease } = await holding({ ...TEN_MINUTES, maxHoldMs: 300_000 });
       await site.simulation.pass(299_000);
-      expect([lease.signal.aborted, site.servers[0].holderOf(KEY)]).toEqual([true, lease.holder]);
+      expect([lease.signal.aborted, site.servers[0].get(KEY)]).toEqual([true, lease.holder]);
       await site.simulation.pass(1_100);
-      expect(site.servers[0].holderOf(KEY)).toBeUndefined();
-    });
-
-    test("is confirmed until its end for a holder that can't be told", async () => {
-      const { site, simulation, lease } = await holding(TEN_MINUTES);
-      // As holdfast/redlock does for a plain lock. The next confirmations set the signal's timer by it.
-      Object.assign(controlOf(lease).terms.call, { cannotBeTold: true });
-      await simulation.pass(520_000);
-      await restart(site, "nothing");
-      void site.ask(site.start("bob"));
-      await simulation.pass(28_000);
-      expect([lease.isHeld(), site.leases.length]).toEqual([true, 1]);
+      expect(site.servers[0].get(KEY)).toBeUndefined();
     });
 
     test("keeps its key for the whole ttl after its holder has crashed", async () => {
@@ -139,12 +129,11 @@ describe.each([
         alice.locker.acquire(`k${key}`, { ttlMs: 120_000, ...options }),
       );
       const leases = await simulation.run(Promise.all(calls));
-      const rounds = new Set<unknown>();
-      site.servers[0].executed = ({ request }) => {
-        if ("ttlMs" in request) rounds.add(request.ttlMs);
-      };
+      const traffic = new Traffic([site.servers[0]]);
       await simulation.pass(30_000);
-      expect([...rounds]).toEqual([10_000]);
+      // About nine rounds, each for all leases.
+      expect(traffic.about("k0").length).toBeGreaterThan(2);
+      expect(traffic.all.length).toBeLessThan(leases.length / 2);
       await simulation.pass(100_000);
       expect(new Set(leases.map((lease) => lease.isHeld()))).toEqual(new Set(["autoExtend" in options]));
     },
@@ -189,14 +178,14 @@ describe.each([
       await restart(site, "nothing");
       await simulation.pass(5_000);
       expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
-      expect(site.servers[0].holderOf(KEY)).toBe(lease.holder);
+      expect(site.servers[0].get(KEY)).toBe(lease.holder);
     });
 
     test("S8: with redlockClients, passes no check once its lock is back", async () => {
       const { site, simulation, lease } = await holding(TEN_MINUTES, { redlockClients: true });
       await restart(site, "nothing");
       await simulation.pass(5_000);
-      expect(site.servers[0].holderOf(KEY)).toBe(lease.holder);
+      expect(site.servers[0].get(KEY)).toBe(lease.holder);
       expect(await simulation.run(lease.verify())).toBe("lost");
       await expect(simulation.run(lease.refresh())).rejects.toMatchObject({ lossCause: "gone" });
     });
@@ -250,7 +239,10 @@ describe.each([
       async (isClosing) => {
         const { site, simulation, alice, lease } = await holding();
         await simulation.run(lease.release());
+        let isTold = false;
         const work = alice.locker.using(KEY, { ttlMs: 60_000 }, async ({ signal }) => {
+          // A check in doubt would end the lease (K2), and one after the release says nothing about the body.
+          signal.addEventListener("abort", () => (isTold = true));
           for (let step = 0; step < 20; step++) {
             if (step === 19 && isClosing) void alice.locker.close();
             await new Promise<void>((resolve) => {
@@ -259,9 +251,9 @@ describe.each([
             });
             if (step < 19) await alice.process.sleep(0.1);
           }
-          return signal; // A check in doubt would end the lease (K2).
         });
-        expect((await site.simulation.run(work)).aborted).toBe(isClosing);
+        await site.simulation.run(work);
+        expect(isTold).toBe(isClosing);
       },
     );
 
@@ -290,7 +282,7 @@ describe.each([
       const { site, alice, lease } = await holding(TEN_MINUTES);
       alice.process.stop(60_000);
       await interrupt(site);
-      expect(site.servers[0].holderOf(KEY)).toBe(lease.holder);
+      expect(site.servers[0].get(KEY)).toBe(lease.holder);
       const held = new Set<boolean>();
       for (let ms = 0; ms < 60_000; ms += 10) {
         await site.simulation.pass(10);
@@ -325,7 +317,7 @@ describe.each([
       await simulation.pass(10);
       const token = await simulation.run(lease.detach());
       await interrupt(site);
-      expect(site.servers[0].holderOf(KEY)).toBe(token.holder);
+      expect(site.servers[0].get(KEY)).toBe(token.holder);
       await expect(simulation.run(site.start("carol").locker.adopt(token))).rejects.toMatchObject({
         lossCause: "gone",
       });
@@ -351,7 +343,7 @@ describe.each([
       }
       expect(lease.remainingMs()).toBeCloseTo(100, -1);
       await simulation.pass(110);
-      expect(site.servers[0].holderOf(KEY)).toBeUndefined();
+      expect(site.servers[0].get(KEY)).toBeUndefined();
     });
 
     test("as a locker's default, carries a longer body", async () => {

@@ -2,14 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { extent, isWhole } from "../harness/extent.ts";
-import {
-  client,
-  NODE_TIMEOUT_MS,
-  ROUND_TRIP_MS,
-  timed,
-  type World,
-  world,
-} from "../unit/support/sim-world.ts";
+import { client, NODE_TIMEOUT_MS, ROUND_TRIP_MS, timed, type World, world } from "./support/sim-world.ts";
 
 const SEEDS = extent(4, 20);
 
@@ -135,7 +128,7 @@ describe("a node that has just hung", () => {
       await turns(here);
       server?.resume();
       await here.simulation.pass(20 * ROUND_TRIP_MS);
-      expect(here.simulation.servers.map((each) => each.holderOf("k"))).toEqual(Array(3).fill(undefined));
+      expect(here.simulation.servers.map((each) => each.get("k"))).toEqual(Array(3).fill(undefined));
     }
   });
 
@@ -149,7 +142,7 @@ describe("a node that has just hung", () => {
     const { firstMs } = await turns(here);
     expect(firstMs).toBeGreaterThanOrEqual(NODE_TIMEOUT_MS / 2);
     expect(firstMs).toBeLessThan(NODE_TIMEOUT_MS);
-    expect(here.votes.get("acquire granted")).toBe(2);
+    expect(here.traffic.grants("k").length).toBe(2);
   });
 });
 
@@ -170,7 +163,7 @@ describe("a consistently slow node", () => {
         b?.locker.attempt("k") ?? Promise.reject(new Error("no client")),
       );
       expect(outcome).toMatchObject({ outcome: "held", holder: lease.holder });
-      const asked = (here.votes.get("acquire held") ?? 0) + (here.votes.get("acquire granted") ?? 0);
+      const asked = here.traffic.about("k").length;
       expect(asked).toBe(2 + 3);
     }
   });

@@ -1,10 +1,8 @@
 /** K3: one request extends many leases, and the failure of one does not affect the others. */
 import { expect, test } from "vitest";
 
-import { VOTE } from "../../src/fleet/scripts/node-scripts.ts";
-import type { Lease } from "../../src/index.ts";
-import { controlOf } from "../../src/lease/lease.ts";
-import { client, reasonOf, timed, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
+import type { HoldfastEvent, Lease, LeaseLostError } from "../../src/index.ts";
+import { client, reasonOf, timed, TTL_MS, type World, world } from "./support/sim-world.ts";
 
 const LEASES = 50;
 /** For nodes that answer after 300 ms. */
@@ -16,6 +14,22 @@ async function manyOf(here: World): Promise<Lease[]> {
   return here.simulation.run(Promise.all(keys.map((key) => locker.acquire(key, { autoExtend: true }))));
 }
 
+function causeOf({ signal }: Lease): string | undefined {
+  return (signal.reason as LeaseLostError | undefined)?.lossCause;
+}
+
+/** Gathers the key of each extension. */
+function extensionsInto(keys: string[]) {
+  return { observer: (event: HoldfastEvent) => void (event.type === "extended" && keys.push(...event.keys)) };
+}
+
+/** Stops while the replies to the first extensions are in flight. */
+async function untilExtending({ simulation, traffic }: World): Promise<void> {
+  await simulation.pass(10);
+  traffic.clear();
+  while (traffic.about("k0").length === 0) await simulation.pass(0.05);
+}
+
 function lostOf(leases: readonly Lease[]): string[] {
   return leases.filter((lease) => !lease.isHeld()).map(({ key }) => key);
 }
@@ -23,19 +37,18 @@ function lostOf(leases: readonly Lease[]): string[] {
 test.each([1, 3])(
   "batches the extensions of many leases into one request to each of %i nodes",
   async (nodes) => {
-    const here = await world("a", {}, nodes);
+    const extended: string[] = [];
+    const here = await world("a", extensionsInto(extended), nodes);
     const leases = await manyOf(here);
-    let calls = 0;
-    for (const server of here.simulation.servers) {
-      const execute = server.execute.bind(server);
-      server.execute = (command, args) => {
-        if (args[0] === VOTE.sha) calls++;
-        return execute(command, args);
-      };
-    }
+    here.traffic.clear();
     await here.simulation.pass(3 * TTL_MS);
     expect(lostOf(leases)).toEqual([]);
-    expect(Math.min(...leases.map(controlOf).map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
+    const calls = here.traffic.all.filter(({ words }) =>
+      leases.some(({ holder }) => words.join().includes(holder)),
+    ).length;
+    expect(
+      Math.min(...leases.map(({ key }) => extended.filter((each) => each === key).length)),
+    ).toBeGreaterThanOrEqual(8);
     // Nine batches, rather than nine calls per lease.
     expect(calls).toBeGreaterThanOrEqual(nodes * 8);
     expect(calls).toBeLessThan(nodes * 12);
@@ -46,8 +59,8 @@ test("a batched extension restores a lock that one node lost, and no lease is lo
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   const [server] = here.simulation.servers;
-  server?.evict();
-  const gone = () => leases.filter(({ key, holder }) => server?.holderOf(key) !== holder).length;
+  server?.evict("k7");
+  const gone = () => leases.filter(({ key, holder }) => server?.get(key) !== holder).length;
   expect(gone()).toBe(1);
   await here.simulation.pass(2 * TTL_MS);
   expect(gone()).toBe(0);
@@ -57,16 +70,11 @@ test("a batched extension restores a lock that one node lost, and no lease is lo
 test("an evicted lock ends only its own lease in an extension batch", async () => {
   const here = await world("a", { allowEviction: true }, 1);
   const leases = await manyOf(here);
-  here.simulation.servers[0]?.evict();
+  here.simulation.servers[0]?.evict("k7");
   await here.simulation.pass(TTL_MS);
   const lost = lostOf(leases);
   expect(lost).toHaveLength(1);
-  expect(
-    leases
-      .map(controlOf)
-      .find(({ lease }) => lease.key === lost[0])
-      ?.loss(),
-  ).toMatchObject({ lossCause: "gone" });
+  expect(leases.flatMap((lease) => causeOf(lease) ?? [])).toEqual(["gone"]);
   await here.simulation.pass(2 * TTL_MS);
   expect(lostOf(leases)).toEqual(lost);
 });
@@ -91,28 +99,28 @@ test("a holder learns about waiters for its key from its next batched extension"
 });
 
 test("a release waits for a batched extension in flight, and leaves no lock", async () => {
-  const here = await world("a", {}, 3);
+  const extended: string[] = [];
+  const here = await world("a", extensionsInto(extended), 3);
   const leases = await manyOf(here);
-  // Stops while the replies are in flight.
-  while (!here.votes.has("extend granted")) await here.simulation.pass(0.05);
-  expect(leases.map(controlOf).map(({ extensions }) => extensions)).toEqual(leases.map(() => 0));
+  await untilExtending(here);
+  expect(extended).toEqual([]);
   const { value } = await timed(here, Promise.all(leases.map((lease) => lease.release())));
   expect(value.map(({ outcome }) => outcome)).toEqual(leases.map(() => "released"));
   await here.simulation.pass(10);
   for (const server of here.simulation.servers)
-    expect(leases.filter(({ key }) => server.holderOf(key) !== undefined)).toEqual([]);
+    expect(leases.filter(({ key }) => server.get(key) !== undefined)).toEqual([]);
   expect(await here.simulation.run(reasonOf(client(here, 0).locker.close()))).toBeUndefined();
 });
 
 test("extension replies that are read after the leases expired don't revive them (K3)", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
-  while (!here.votes.has("extend granted")) await here.simulation.pass(0.05);
+  await untilExtending(here);
   // Longer than what is left of the old validities, shorter than the new ones would be.
   client(here, 0).process.stop(0.8 * TTL_MS);
   await here.simulation.pass(0.8 * TTL_MS + 10);
   expect(lostOf(leases)).toHaveLength(LEASES);
-  expect(leases.map((lease) => controlOf(lease).loss()?.lossCause)).toEqual(leases.map(() => "expired"));
+  expect(leases.map(causeOf)).toEqual(leases.map(() => "expired"));
 });
 
 test("one evicted lock doesn't endanger the other leases in its batch, even at high latency", async () => {
@@ -123,7 +131,7 @@ test("one evicted lock doesn't endanger the other leases in its batch, even at h
   );
   const leases = await manyOf(here);
   here.simulation.network.weather = { delayMsMin: 150, delayMsMax: 150, stormChance: 0, stormMs: 0 };
-  here.simulation.servers[0]?.evict();
+  here.simulation.servers[0]?.evict("k7");
   await here.simulation.pass(5 * FAR_TTL_MS);
   expect(lostOf(leases)).toHaveLength(1);
 });

@@ -26,7 +26,7 @@ test.each(["strict", "trust"] as const)(
 
     restart("n3", "nothing");
     await simulation.pass(6_000);
-    expect(simulation.server("n3").holderOf("k")).toBe(lease.holder);
+    expect(simulation.server("n3").get("k")).toBe(lease.holder);
 
     restart("n1", "nothing");
     restart("n2", "everything");

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 
 import { type Lease, LeaseLostError } from "../../src/index.ts";
 import { extent } from "../harness/extent.ts";
-import { fleets, leaseOn, NODE_TIMEOUT_MS, SLOW_REPLY_MS } from "../unit/support/fleet-states.ts";
+import { fleets, leaseOn, NODE_TIMEOUT_MS, SLOW_REPLY_MS } from "./support/fleet-states.ts";
 
 /** "extended", the cause of the loss, or the name of another error. */
 function outcomeOf(lease: Lease): Promise<string> {

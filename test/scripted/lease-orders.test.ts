@@ -7,8 +7,8 @@
 import { describe, expect, test } from "vitest";
 
 import type { Lease, LeaseLostError } from "../../src/index.ts";
-import { permutationsOf } from "../unit/support/permutations.ts";
-import { client, type World, world } from "../unit/support/sim-world.ts";
+import { permutationsOf } from "./support/permutations.ts";
+import { client, type World, world } from "./support/sim-world.ts";
 
 const TTL_MS = 10_000;
 
@@ -83,7 +83,7 @@ describe.each(ORDERS)("with replies after %d, %d and %d ms", (...repliesMs) => {
     for (const [index, [, second]] of PAIRS.entries()) {
       const { key, holder } = leases[index]!;
       const goesOn = GOING_ON.includes(second);
-      const servers = simulation.servers.filter((server) => server.isHeldBy(key, holder)).length;
+      const servers = simulation.servers.filter((server) => server.get(key) !== undefined && server.stores(holder)).length;
       expect({ key, outcomes: outcomes[index], isHeld: leases[index]!.isHeld(), servers }).toEqual({
         key,
         outcomes: [goesOn ? "done" : expect.stringMatching(/^(done|released)$/), "done"],

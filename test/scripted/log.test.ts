@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { logObserver } from "../../src/index.ts";
-import { client, TTL_MS, world } from "../unit/support/sim-world.ts";
+import { client, TTL_MS, world } from "./support/sim-world.ts";
 
 test("logObserver says how long before its end a lease without a quorum was reported lost", async () => {
   const lines: string[] = [];

@@ -1,16 +1,15 @@
 /** What the rolling restart and the replacements of docs/operations.md cost a service under load. */
 import { describe, expect, test } from "vitest";
 
-import { sleep } from "../../src/clock/latch.ts";
-import type { Environment } from "../../src/locker/environment.ts";
-import { TTL_MS } from "../../src/options/safety-terms.ts";
 import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 import { REPLACEMENTS, STEP_WAIT_MS, stepsOf } from "../harness/maintenance-steps.ts";
 import { type Cost, NO_COST, startLoad } from "../harness/steady-load.ts";
 
+/** The default. */
+const TTL_MS = 10_000;
 /** Like holdfast/redlock on several servers, it quarantines a server for longer than it relies on a lease. */
 const LONG_QUARANTINE = { maxTtlMs: 2 * TTL_MS };
-const FACADE = { notesWholeTtl: true, horizonMs: TTL_MS };
+const FACADE = { guardsAsRedlock: true };
 
 /** The first `inUse` servers are declared new. */
 async function startServers(nodes: number, inUse: number) {
@@ -23,8 +22,9 @@ async function startServers(nodes: number, inUse: number) {
 }
 
 /** One process of the service, under load. */
-async function deploy(simulation: Simulation, options: SimLockerOptions, more?: Partial<Environment>) {
+async function deploy(simulation: Simulation, options: SimLockerOptions, extras?: typeof FACADE) {
   const alarms: string[] = [];
+  simulation.warn = (_, message) => void alarms.push(message);
   const host = simulation.startHost(`service ${simulation.clock.now()}`);
   const locker = host.createLocker(
     {
@@ -33,9 +33,20 @@ async function deploy(simulation: Simulation, options: SimLockerOptions, more?: 
         if (event.type === "mixed-options") alarms.push(event.others);
       },
     },
-    { ...more, warn: (_, message) => void alarms.push(message) },
+    extras,
   );
-  const pause = (ms: number, signal: AbortSignal) => sleep(simulation.clock, ms, [signal]);
+  simulation.warn = () => {};
+  const { clock } = simulation;
+  const pause = (ms: number, signal: AbortSignal) =>
+    new Promise<void>((resolve) => {
+      const end = () => {
+        signal.removeEventListener("abort", end);
+        timer.cancel();
+        resolve();
+      };
+      const timer = clock.at(clock.now() + (signal.aborted ? 0 : ms), end);
+      signal.addEventListener("abort", end);
+    });
   const load = await simulation.run(startLoad(locker, TTL_MS, pause));
   const exit = async (): Promise<Cost> => {
     const cost = await simulation.run(load.stop());

@@ -1,13 +1,11 @@
 /** P1, P5: a primary gets its mandate and keeps its record, whatever a refusal, a new Sentinel or a late request did. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 
 import type { Locker } from "../../src/index.ts";
 import { Simulation } from "../../lab/sim/index.ts";
 import { sentinelDialler, SimReplicaSet } from "../../lab/sim/replica-set.ts";
-import { parseMandate } from "../../src/redis/mandate/record.ts";
-import { MARKER_KEY } from "../../src/node/key-names.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { ONE_WAY_MS } from "../unit/support/sim-world.ts";
+import { ONE_WAY_MS } from "./support/sim-world.ts";
+import { Traffic } from "./support/traffic.ts";
 
 /** Longer than the quarantine of a new primary, and than the time between two check-ups. */
 const SETTLE_MS = 10_000;
@@ -107,17 +105,13 @@ test("L6: a process that reaches only a Sentinel that has just started begins no
   expect(bobsNodes[0]?.detail).toContain("may not have heard of epoch 1");
 });
 
-test("L5: a MANDATE that arrives late, for an earlier incarnation, begins no quarantine for later processes", async () => {
+test("L5: a request that arrives late, for an earlier incarnation, begins no quarantine for later processes", async () => {
   const { simulation, primary, start, lock } = afterFailover();
-  const incarnation = () => {
-    const { value } = primary.execute("MGET", [MARKER_KEY]) as { value: unknown[] };
-    return parseMarker(value[0])?.incarnation;
-  };
-  // Alice's MANDATE follows her ADMIT, and is held up. She is paused, so her connection stays open.
+  // What follows Alice's first write is held up: the record of her mandate. She is paused, so her connection stays open.
+  const traffic = new Traffic([primary]);
   const requests = simulation.network.path("alice", primary.name);
   const alice = start("alice");
-  while (incarnation() === undefined) await simulation.clock.step(Infinity);
-  const earlier = incarnation();
+  while (traffic.all.every(({ writes }) => writes.length === 0)) await simulation.clock.step(Infinity);
   requests.cut();
   await simulation.pass(10);
   alice.process.stop(10 * SETTLE_MS);
@@ -128,12 +122,10 @@ test("L5: a MANDATE that arrives late, for an earlier incarnation, begins no qua
   const bob = start("bob");
   await simulation.pass(SETTLE_MS);
   expect(await lock(bob.locker)).toBe("locked");
-  expect(incarnation()).not.toBe(earlier);
 
-  const execute = vi.spyOn(primary, "execute");
+  traffic.clear();
   requests.heal();
   await simulation.pass(10);
-  const records = execute.mock.results.map(({ value: reply }) => parseMandate(reply.value));
-  expect(records).toContainEqual(expect.objectContaining({ incarnation: earlier }));
+  expect(traffic.of("alice")).not.toEqual([]);
   expect(await lock(start("carol").locker)).toBe("locked");
 });

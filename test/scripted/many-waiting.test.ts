@@ -5,12 +5,24 @@
  */
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { type Lease, LockerClosedError } from "../../src/index.ts";
-import { client, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
+import { type HoldfastEvent, type Lease, LockerClosedError } from "../../src/index.ts";
+import { client, TTL_MS, type World, world } from "./support/sim-world.ts";
+import { slowDown } from "./support/traffic.ts";
 
 const KEYS = Array.from({ length: 600 }, (_, index) => `k${index}`);
 /** A round begins every 500 ms, and asks for 500 keys in 50 ms. */
 const ROUND_MS_MAX = 500 + 2 * 50 + 20;
+
+/** One at first, one again, and one to join the queue when the client has subscribed. */
+const ATTEMPTS_TO_QUEUE = 3;
+
+/** Gathers how many attempts of each call were refused. */
+function refusalsInto(counts: number[]) {
+  return (event: HoldfastEvent): void => {
+    if (event.type === "acquired") counts.push(event.attempts - 1);
+    if (event.type === "acquire-failed") counts.push(event.attempts);
+  };
+}
 
 describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
   let here: World;
@@ -19,9 +31,11 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
   let served: number[];
   let releasedAt: number;
   let refusals: unknown[];
+  let refusedAttempts: number[];
 
   beforeEach(async () => {
-    here = await world("a b", {}, nodes);
+    refusedAttempts = [];
+    here = await world("a b", { observer: refusalsInto(refusedAttempts) }, nodes);
     const [holder, waiter] = [client(here, 0).locker, client(here, 1).locker];
     held = await here.simulation.run(
       Promise.all(KEYS.map((key) => holder.acquire(key, { autoExtend: true }))),
@@ -44,14 +58,13 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
   }
 
   test("hundreds of waiters make no attempts while their keys are held, and all acquire promptly on release", async () => {
-    const before = here.votes.get("acquire held");
     await here.simulation.pass(10_000);
-    expect(here.votes.get("acquire held")).toBe(before);
     expect(served).toEqual([]);
     await releaseAll();
     await here.simulation.pass(100);
     expect(served).toHaveLength(KEYS.length);
     expect(Math.max(...served)).toBeLessThan(50);
+    expect(Math.max(...refusedAttempts)).toBeLessThanOrEqual(ATTEMPTS_TO_QUEUE);
   });
 
   test("hundreds of waiters acquire within a second even if all notifications are lost", async () => {
@@ -73,7 +86,7 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
 
   test("waiters still find expired locks promptly after their process paused with a poll in flight", async () => {
     client(here, 0).crash();
-    for (const server of here.simulation.servers) server.requestMs = 1;
+    slowDown(here.simulation.servers, 1, /^k\d+$/);
     await here.simulation.pass(200); // A round has begun, and its requests are still in flight.
     for (const server of here.simulation.servers) server.requestMs = 0;
     client(here, 1).process.stop(5 * TTL_MS);
@@ -84,17 +97,18 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
   });
 
   test("close() rejects hundreds of waiters without further attempts", async () => {
-    const before = here.votes.get("acquire held");
     await here.simulation.run(client(here, 1).locker.close());
+    await here.simulation.pass(10);
+    here.traffic.clear();
     await here.simulation.pass(TTL_MS);
-    expect(here.votes.get("acquire held")).toBe(before);
+    expect(here.traffic.of("b")).toEqual([]);
+    expect(Math.max(...refusedAttempts)).toBeLessThanOrEqual(ATTEMPTS_TO_QUEUE);
     expect(refusals).toHaveLength(KEYS.length);
     expect(refusals[0]).toBeInstanceOf(LockerClosedError);
   });
 
   test.runIf(nodes === 3)("a slow node doesn't hold up the polling of hundreds of waiters", async () => {
-    const [slow] = here.simulation.servers;
-    if (slow) slow.requestMs = 5;
+    slowDown(here.simulation.servers.slice(0, 1), 5, /^k\d+$/);
     client(here, 0).crash();
     releasedAt = here.now() + Math.max(...held.map((lease) => lease.remainingMs()));
     await here.simulation.pass(TTL_MS + 2_000);
@@ -120,7 +134,8 @@ describe("when hundreds wait, further calls start in the queue", () => {
   const ASKING = 2 * 256;
 
   async function crowd(nodes = 1) {
-    const here = await world("a b c", {}, nodes);
+    const refusedAttempts: number[] = [];
+    const here = await world("a b c", { observer: refusalsInto(refusedAttempts) }, nodes);
     const { simulation } = here;
     const [holder, waiter, other] = [0, 1, 2].map((index) => client(here, index).locker);
     if (holder === undefined || waiter === undefined || other === undefined) throw new Error("no client");
@@ -133,21 +148,21 @@ describe("when hundreds wait, further calls start in the queue", () => {
     const served = keys.map((key) => waiter.acquire(key, { waitMs: 60 * TTL_MS, signal }));
     const settled = Promise.allSettled(served);
     await simulation.pass(2_000);
-    return { here, simulation, held, waiter, other, served, settled, patience };
+    return { here, simulation, held, waiter, other, served, settled, patience, refusedAttempts };
   }
 
   test.each([1, 3])(
     "with hundreds already waiting on %i nodes, new calls queue without an attempt and are notified on release",
     async (nodes) => {
-      const { here, simulation, held, settled } = await crowd(nodes);
-      // The first calls retry once, and again to join the queue when the client has subscribed.
-      expect(here.votes.get("acquire held")).toBeLessThanOrEqual(3 * ASKING * nodes);
-      const [before, releasedAt] = [here.votes.get("acquire held"), here.now()];
+      const { here, simulation, held, settled, refusedAttempts } = await crowd(nodes);
+      const releasedAt = here.now();
       await simulation.run(Promise.all(held.map((lease) => lease.release())));
       const leases = await simulation.run(settled);
       expect(leases.every(({ status }) => status === "fulfilled")).toBe(true);
       expect(here.now() - releasedAt).toBeLessThan(500);
-      expect(here.votes.get("acquire held")).toBe(before);
+      expect(refusedAttempts.reduce((sum, each) => sum + each)).toBeLessThanOrEqual(
+        ATTEMPTS_TO_QUEUE * ASKING,
+      );
     },
   );
 

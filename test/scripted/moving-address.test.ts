@@ -5,7 +5,8 @@ import type { Lease } from "../../src/index.ts";
 import type { Client } from "../../lab/sim/index.ts";
 import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import type { SimServer } from "../../lab/sim/server.ts";
-import { Site } from "./support/site.ts";
+import { KEY, Site } from "./support/site.ts";
+import { Traffic } from "./support/traffic.ts";
 
 const OPTIONS = { mode: "single", knows: [SimReplicaSet.BY_ADDRESS], ttlMs: 2_000 } as const;
 
@@ -49,15 +50,12 @@ describe("P1: a client that has missed the move still reaches the old primary, a
 
   /** Alice asks n1 while Bob holds the key, and n2 afterwards. Returns the number of locks that n1 granted her. */
   async function askBoth(site: Site, alice: Client, bobsLease: Lease): Promise<number> {
-    let grants = 0;
-    site.servers[0].executed = ({ request, vote }) => {
-      if (request.op === "acquire" && vote.kind === "granted") grants++;
-    };
+    const traffic = new Traffic([site.servers[0]]);
     void site.ask(alice);
     await site.watch(7_000, bobsLease);
     site.simulation.network.healAll();
     await site.watch(15_000);
-    return grants;
+    return traffic.grants(KEY, "alice").length;
   }
 
   test("the vote that shows a first replica needs a mandate itself", async () => {

@@ -4,24 +4,22 @@ import { describe, expect, test } from "vitest";
 import { QuorumUnreachableError } from "../../src/index.ts";
 import type { SimLockerOptions, SimServer } from "../../lab/sim/index.ts";
 import { extent } from "../harness/extent.ts";
-import { client, reasonOf, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, TTL_MS, type World, world } from "./support/sim-world.ts";
 
 const HOUR_MS = 3_600_000;
 const WAIT_MS = extent(2_000, 4_000);
 /** A burst plus 50 attempts per second, each of which may be repeated once (C6). */
 const ATTEMPTS_A_SECOND_MAX = 2 * (50 + 16);
+/** A second request may undo an attempt, or leave the queue. */
+const REQUESTS_AN_ATTEMPT = 2;
 
-/** The most acquires that any one node received. */
+/** The most requests for the key that any one node got from the last client, in a second. Those that delete it are no attempts. */
 async function asked(here: World, ms: number, during: Promise<unknown>): Promise<number> {
-  const counts = new Map<string, number>();
-  for (const server of here.simulation.servers) {
-    server.executed = ({ request }) => {
-      if (request.op === "acquire" || request.op === "exchange")
-        counts.set(server.name, (counts.get(server.name) ?? 0) + 1);
-    };
-  }
+  here.traffic.clear();
   await here.simulation.run(during);
-  return Math.max(0, ...counts.values()) / (ms / 1_000);
+  const asks = here.traffic.asks("k", here.clients.at(-1)?.process.name);
+  const byServer = Map.groupBy(asks, ({ server }) => server).values();
+  return Math.max(0, ...byServer.map(({ length }) => length)) / (ms / 1_000);
 }
 
 /** Every clock was an hour ahead while the key was used, and is right again. */
@@ -42,7 +40,7 @@ describe("nodes whose fences are in the future", () => {
       const here = await world("a b", {}, nodes);
       await setRight(here);
       const waiting = reasonOf(client(here, 1).locker.acquire("k", { waitMs: WAIT_MS }));
-      expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(20);
+      expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(REQUESTS_AN_ATTEMPT * 20);
       const error = await here.simulation.run(waiting);
       expect(error).toBeInstanceOf(QuorumUnreachableError);
       expect(String(error)).toMatch(/its fences are 359\d{4} ms ahead of its clock/);
@@ -94,7 +92,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
     test("one failing acquire is limited to about 60 attempts a second", async () => {
       const here = await ready();
       const waiting = reasonOf(client(here, 1).locker.acquire("k", { waitMs: WAIT_MS }));
-      expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(ATTEMPTS_A_SECOND_MAX);
+      expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(REQUESTS_AN_ATTEMPT * ATTEMPTS_A_SECOND_MAX);
       const error = await here.simulation.run(waiting);
       expect((error as { attempts?: number }).attempts ?? 0).toBeLessThan((WAIT_MS / 1_000) * 60 + 16);
     });
@@ -110,7 +108,9 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
         }
         await Promise.all(calls);
       };
-      expect(await asked(here, WAIT_MS, come())).toBeLessThan(2 * ATTEMPTS_A_SECOND_MAX);
+      expect(await asked(here, WAIT_MS, come())).toBeLessThan(
+        2 * REQUESTS_AN_ATTEMPT * ATTEMPTS_A_SECOND_MAX,
+      );
     });
 
     test("a failing tryAcquire sends at most eight requests to a node", async () => {

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Attempt, Lease, Locker } from "../../src/index.ts";
 import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
-import { reasonOf } from "../unit/support/sim-world.ts";
+import { reasonOf } from "./support/sim-world.ts";
 
 const MODES = [
   ["single", 1],
@@ -390,7 +390,7 @@ describe.each(MODES)("in %s mode", (mode, nodes) => {
       const ended = Promise.all(calls.map(reasonOf)).then((reasons) => Promise.reject(reasons));
       expect(await failureOf(ended)).toEqual({ code: ["stopped", "stopped"], ms: expect.closeTo(atMs, 0) });
       await simulation.pass(3_000);
-      expect(simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(nodes).fill(undefined));
+      expect(simulation.servers.map((server) => server.get("k"))).toEqual(Array(nodes).fill(undefined));
     },
   );
 
@@ -432,8 +432,9 @@ test("a semaphore whose reading of the slots meets a stall doesn't call its free
   const last = await simulation.run(semaphore.acquire());
   await simulation.run(last.release());
   await simulation.run(other.acquire(last.key));
-  simulation.server("n1").executed = ({ vote }) => {
-    if (vote.kind === "refused") stall(600);
+  let stalls = 0;
+  simulation.server("n1").onCommand = ({ words, writes }) => {
+    if (words.includes(last.key) && writes.length === 0 && stalls++ === 0) stall(600);
   };
   expect((await simulation.run(semaphore.attempt())).outcome).toBe("acquired");
 });

@@ -138,7 +138,7 @@ describe.each([
           if (fault === "forced release") await operator.locker.forceRelease("job");
         };
         const { remembered = true } = await simulation.run(client.locker.oncePer(periodMs, "job", job));
-        const codes = warnings.mock.calls.map(([, { code }]) => code);
+        const codes = warnings.mock.calls.map(([, options]) => options?.code);
         warnings.mockRestore();
         client.crash();
         expect(codes.includes("HOLDFAST_JOB_UNRECORDED"), fault).toBe(!remembered);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { client, reasonOf, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, world } from "./support/sim-world.ts";
 
 test("T1: a call whose deadline cuts its last attempt short says that the quarantine before it is past", async () => {
   const here = await world("alice", { mode: "single", restartGuard: "strict" }, 1);
@@ -20,7 +20,7 @@ test("T1: a call whose deadline cuts its last attempt short says that the quaran
   simulation.network.path(server.name, "alice").cut();
   const error = await simulation.run(failure);
 
-  expect(here.votes.get("acquire granted")).toBe(1);
+  expect(here.traffic.grants("k").length).toBe(1);
   const detail = expect.stringMatching(/^was in quarantine at the last attempt, \d+ ms ago$/);
   expect(error).toMatchObject({ code: "QUORUM_UNREACHABLE", nodes: [{ reason: "quarantined", detail }] });
 });

@@ -32,7 +32,7 @@ test.each(Object.entries(WAYS))(
     next.promote();
     for (const sentinel of set.sentinels) sentinel.switchTo(next, 1);
     await simulation.pass(TTL_MS / 2);
-    expect([holder.nodes()[0]?.state, next.holderOf("k")]).toEqual(["quarantined", old.holderOf("k")]);
+    expect([holder.nodes()[0]?.state, next.get("k")]).toEqual(["quarantined", old.get("k")]);
 
     const prolonged = prolong(lease, holder).catch(() => lease);
     const other = await simulation.run(rival.acquire("k", { waitMs: TTL_MS }));

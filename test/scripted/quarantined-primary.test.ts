@@ -39,7 +39,7 @@ test("it extends no lease that ends while a rival still has a mandate for the ol
   n2.copyFrom(n1);
   failOver();
   await site.watch(100, lease);
-  const [nodes, copiedHolder] = [alice.locker.nodes(), n2.holderOf(KEY)];
+  const [nodes, copiedHolder] = [alice.locker.nodes(), n2.get(KEY)];
   await site.watch(2_000, lease);
   site.expectOneHolderAtATime();
   expect(nodes).toMatchObject([{ address: "n2:6379", state: "quarantined" }]);
@@ -53,7 +53,7 @@ test("E5: a lease reclaims the lock that it lacks, and goes on", async () => {
   failOver();
   void site.ask(site.start("bob"));
   await site.watch(12_000, lease);
-  expect([lease.isHeld(), n2.holderOf(KEY)]).toEqual([true, lease.holder]);
+  expect([lease.isHeld(), n2.get(KEY)]).toEqual([true, lease.holder]);
   await site.watch(7_000);
   site.expectOneHolderAtATime();
 });

@@ -1,7 +1,7 @@
 /** Readers and writers on simulated servers that fail: who waits for whom, and for how long. */
 import { expect, test } from "vitest";
 
-import { client, TTL_MS, world } from "../unit/support/sim-world.ts";
+import { client, TTL_MS, world } from "./support/sim-world.ts";
 
 const READ = { shared: true };
 

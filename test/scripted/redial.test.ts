@@ -70,10 +70,10 @@ test("a release that a demoted server has refused frees the key within 2 s of it
   before.demote(before);
   await simulation.run(lease.release());
   await simulation.pass(1_000);
-  expect(before.holderOf("k")).toBe(lease.holder);
+  expect(before.get("k")).toBe(lease.holder);
   before.promote();
   await simulation.pass(SOON_MS);
-  expect(before.holderOf("k")).toBeUndefined();
+  expect(before.get("k")).toBeUndefined();
 });
 
 test.each<[string, (server: SimServer, isOn: boolean) => unknown]>([

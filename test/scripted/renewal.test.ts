@@ -48,7 +48,7 @@ describe("leaving `await using`", () => {
     const lease = await site.take(await site.open("alice"), { autoExtend: undefined, ...options });
     await work(lease, site);
     const error = await site.simulation.run(lease[Symbol.asyncDispose]().catch((thrown: unknown) => thrown));
-    return { error, holder: site.servers[0].holderOf(KEY) };
+    return { error, holder: site.servers[0].get(KEY) };
   }
 
   test("releases a held lease", async () => {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { client, TTL_MS, world } from "../unit/support/sim-world.ts";
+import { client, TTL_MS, world } from "./support/sim-world.ts";
 
 const STEP_MS = 1.5 * TTL_MS;
 /** An idle locker makes its last two check-ups after about 5 s and 9 s. */

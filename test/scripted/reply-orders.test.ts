@@ -5,8 +5,8 @@
 import { describe, expect, test } from "vitest";
 
 import type { Attempt } from "../../src/index.ts";
-import { permutationsOf } from "../unit/support/permutations.ts";
-import { client, reasonOf, timed, type World, world } from "../unit/support/sim-world.ts";
+import { permutationsOf } from "./support/permutations.ts";
+import { client, reasonOf, timed, type World, world } from "./support/sim-world.ts";
 
 const CALLERS = ["a", "b"];
 
@@ -98,7 +98,7 @@ test.each([
     const outcomes = (await play(here, `k${index}`, order)).map(({ outcome }) => outcome);
     expect({ ...order, outcomes }).toMatchObject({ outcomes: ["held", "held"] });
     expect(here.now() - began).toBeLessThan(800);
-    const left = simulation.servers.slice(0, 2).map((server) => server.holderOf(`k${index}`));
+    const left = simulation.servers.slice(0, 2).map((server) => server.get(`k${index}`));
     expect(left).toEqual([holders[index], undefined]);
   }
 });

@@ -104,7 +104,7 @@ test("one call of extend() puts the lock on a server that missed the acquire, an
   await simulation.pass(4_000);
   servers[1]?.kill();
   await simulation.run(lease.extend());
-  expect(servers[0]?.holderOf("k")).toBe(lease.holder);
+  expect(servers[0]?.get("k")).toBe(lease.holder);
 });
 
 test("restoring a lock moves no validity", async () => {
@@ -113,7 +113,7 @@ test("restoring a lock moves no validity", async () => {
   const endOf = () => simulation.clock.now() + lease.remainingMs();
   const before = endOf();
   await restart(servers.slice(0, 1), "nothing");
-  expect(servers[0]?.holderOf("k")).toBe(lease.holder);
+  expect(servers[0]?.get("k")).toBe(lease.holder);
   expect(endOf()).toBeCloseTo(before, 3);
 });
 
@@ -198,7 +198,7 @@ test("a release by another client is final, if a majority then restarts from a d
   const token = { keys, holder: lease.holder, fence, proposal: fence, ttlMs: TTL_MS };
   await simulation.run(rival.adopt(token).then((adopted) => adopted.release()));
   await restart(servers.slice(1), "old-snapshot");
-  expect(servers[1]?.holderOf("k")).toBe(lease.holder);
+  expect(servers[1]?.get("k")).toBe(lease.holder);
   await simulation.pass(TTL_MS);
   expect(lease.isHeld()).toBe(false);
 });

@@ -1,10 +1,8 @@
 /** K3, K4, L7: a minority's restart costs no lease, however many there are, and whenever one began. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 
 import type { SimServer } from "../../lab/sim/server.ts";
-import { controlOf } from "../../src/lease/lease.ts";
-import type { VotedLock } from "../../src/quorum/held-lock.ts";
-import { client, TTL_MS, world, type World } from "../unit/support/sim-world.ts";
+import { client, TTL_MS, world, type World } from "./support/sim-world.ts";
 
 const STRICT = { restartGuard: "strict" } as const;
 
@@ -23,15 +21,16 @@ test("leases that a server lacks are still extended in batches, and each gets it
   const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
   const leases = await simulation.run(Promise.all(keys.map((key) => client(here, 0).locker.acquire(key))));
 
-  const extensions = leases.map((lease) => vi.spyOn(controlOf(lease).lock as VotedLock, "extend"));
+  here.traffic.clear();
   await simulation.pass(TTL_MS);
   first?.start("nothing");
   await simulation.pass(3 * TTL_MS);
 
-  expect(extensions.flatMap(({ mock }) => mock.calls)).toEqual([]);
-  expect(
-    leases.filter((lease) => lease.isHeld() && first?.holderOf(lease.key) === lease.holder),
-  ).toHaveLength(200);
+  // Twelve rounds of a few requests each.
+  expect(here.traffic.all.filter(({ server }) => server === "n2").length).toBeLessThan(12 * 6);
+  expect(leases.filter((lease) => lease.isHeld() && first?.get(lease.key) === lease.holder)).toHaveLength(
+    200,
+  );
 });
 
 test("batched leases get their locks back on a server that lost them without a restart", async () => {
@@ -43,7 +42,7 @@ test("batched leases get their locks back on a server that lost them without a r
   await simulation.pass(10);
   for (const { key, holder } of leases) simulation.servers[2]?.deleteIfEqual(key, holder);
   await simulation.pass(TTL_MS);
-  expect(leases.map(({ key }) => simulation.servers[2]?.holderOf(key))).toEqual(
+  expect(leases.map(({ key }) => simulation.servers[2]?.get(key))).toEqual(
     leases.map(({ holder }) => holder),
   );
 });
@@ -83,10 +82,14 @@ test("J6, K3: readers are extended in batches, also after a downgrade, and stay 
   );
   await simulation.pass(TTL_MS / 2);
   await simulation.run(leases[0].downgrade());
-  const extensions = leases.map((lease) => vi.spyOn(controlOf(lease).lock as VotedLock, "extend"));
+  here.traffic.clear();
   await simulation.pass(3 * TTL_MS);
 
-  expect(extensions.flatMap(({ mock }) => mock.calls)).toEqual([]);
+  // Nine rounds, each for all three.
+  const extensions = here.traffic.all.filter(({ words }) =>
+    leases.some(({ holder }) => words.join().includes(holder)),
+  );
+  expect(extensions.filter(({ server }) => server === "n1").length).toBeLessThan(12);
   expect(leases.map((lease) => lease.isHeld())).toEqual([true, true, true]);
   for (const key of ["w", "r"]) {
     expect(await simulation.run(theirs.tryAcquire(key))).toBeUndefined();

@@ -1,7 +1,7 @@
 /** Where no notification can come, the user's `retry` sets the delay between attempts (docs/usage.md). */
 import { expect, test } from "vitest";
 
-import { reasonOf, timed, world } from "../unit/support/sim-world.ts";
+import { reasonOf, timed, world } from "./support/sim-world.ts";
 
 /** The holder is another library, which sends no notifications. */
 async function waitWith(notify: boolean) {

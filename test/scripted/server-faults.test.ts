@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { QuorumUnreachableError } from "../../src/index.ts";
-import { client, reasonOf, TTL_MS, world } from "../unit/support/sim-world.ts";
+import { client, reasonOf, TTL_MS, world } from "./support/sim-world.ts";
 import { type SimLockerOptions } from "../../lab/sim/index.ts";
 
 /** `holder` has the key on every server, and extends it automatically. */
@@ -38,7 +38,7 @@ test("if a majority hangs, acquire fails and the holder is signalled before its 
 test("the holder is signalled at its next extension if the key was deleted on a quorum", async () => {
   // Otherwise the guard would quarantine servers that evict.
   const { simulation, servers, lease } = await held(3, { allowEviction: true });
-  for (const server of servers) server.evict();
+  for (const server of servers) server.evict("k");
   await simulation.pass(TTL_MS / 3);
   expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
   expect(lease.isHeld()).toBe(false);

@@ -24,15 +24,22 @@ function delayTime({ simulation }: Site, server: SimServer, process: string, ms:
   );
 }
 
-/** Runs `before` and `after` around the first command that matches and succeeds. */
-function around(server: SimServer, command: RegExp, before: () => void, after: () => void): void {
+/** Runs `before` and `after` around the first command that matches and succeeds, after `skipped` such commands. */
+function around(
+  server: SimServer,
+  command: RegExp,
+  before: () => void,
+  after: () => void,
+  skipped = 0,
+): void {
   const execute = server.execute.bind(server);
+  let left = skipped;
   server.execute = (...call) => {
-    if (!command.test(call.flat().join(" "))) return execute(...call);
-    before();
+    if (!command.test(call.slice(0, 2).flat().join(" "))) return execute(...call);
+    if (left === 0) before();
     const reply = execute(...call);
-    after();
-    if (!("error" in reply)) server.execute = execute;
+    if (left === 0) after();
+    if (!("error" in reply) && left-- === 0) server.execute = execute;
     return reply;
   };
 }
@@ -112,34 +119,38 @@ describe("failovers", () => {
     },
   );
 
-  test("P5: in a quorum, a new primary's clock is 5 s behind while it records its first mandate", async () => {
-    const site = new Site(4, { knows: ["sentinel", "n3", "n4"], ttlMs: 10_000 });
-    const set = new SimReplicaSet(site.simulation);
-    const [, n2, n3, n4] = site.servers;
-    for (const server of [n3, n4]) {
-      server.start("nothing");
-      Object.assign(server, { refuses: undefined, hasBacklog: false });
-    }
-    const alice = await site.open("alice");
-    n2.promote();
-    await site.simulation.run(
-      site.start("tool", { mode: "single", restartGuard: "trust", knows: ["n2"] }).locker.ready(),
-    );
-    site.cut("alice", n2, n4);
-    await site.simulation.pass(20_000);
-    const lease = await site.take(alice);
-    site.cut("alice", ...set.sentinels);
-    switchTo(set, n2, 1);
-    around(
-      n2,
-      /^EVAL.*\{mandate\}/s,
-      () => n2.stepClock(-5_000),
-      () => n2.setClockRight(),
-    );
-    void site.ask(site.start("bob"));
-    await site.watch(16_000, lease);
-    site.expectOneHolderAtATime();
-  });
+  test.each([1, 2, 3, 4])(
+    "P5: in a quorum, a new primary's clock is 5 s behind during its script number %i",
+    async (number) => {
+      const site = new Site(4, { knows: ["sentinel", "n3", "n4"], ttlMs: 10_000 });
+      const set = new SimReplicaSet(site.simulation);
+      const [, n2, n3, n4] = site.servers;
+      for (const server of [n3, n4]) {
+        server.start("nothing");
+        Object.assign(server, { refuses: undefined, hasBacklog: false });
+      }
+      const alice = await site.open("alice");
+      n2.promote();
+      await site.simulation.run(
+        site.start("tool", { mode: "single", restartGuard: "trust", knows: ["n2"] }).locker.ready(),
+      );
+      site.cut("alice", n2, n4);
+      await site.simulation.pass(20_000);
+      const lease = await site.take(alice);
+      site.cut("alice", ...set.sentinels);
+      switchTo(set, n2, 1);
+      around(
+        n2,
+        /^EVAL/,
+        () => n2.stepClock(-5_000),
+        () => n2.setClockRight(),
+        number - 1,
+      );
+      void site.ask(site.start("bob"));
+      await site.watch(16_000, lease);
+      site.expectOneHolderAtATime();
+    },
+  );
 });
 
 describe("a restarted node whose clock is 0.9 s behind", () => {
@@ -385,7 +396,7 @@ describe("a node whose clock jumps ahead", () => {
     n1.resetConnections();
     n1.start("old-snapshot");
     await site.until(1_520);
-    expect([alice.locker.nodes()[0]?.state, n1.holderOf(KEY)]).toEqual(["quarantined", lease.holder]);
+    expect([alice.locker.nodes()[0]?.state, n1.get(KEY)]).toEqual(["quarantined", lease.holder]);
     await extendTwice(site, lease);
     await letBobWin(site);
     site.expectOneHolderAtATime();

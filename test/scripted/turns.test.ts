@@ -5,112 +5,13 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { stalledCalls, starvedCalls, type TimedCall } from "../../lab/history/overtaking.ts";
+import { overtakenCalls, stalledCalls, starvedCalls, type TimedCall } from "../../lab/history/overtaking.ts";
 import { type Client, Simulation } from "../../lab/sim/simulation.ts";
-import { CONTESTS, HOLD_MS_MAX, type Rival, runTurns, turnsPlanOf } from "../../lab/sim/turns.ts";
-import { extent } from "../harness/extent.ts";
-import { SEED } from "../harness/seed.ts";
-
-function rival(roundTripsMs: readonly number[], more: Partial<Rival> = {}): Rival {
-  return {
-    roundTripsMs,
-    holdMs: 20,
-    pauseMs: 0,
-    loops: 1,
-    keys: ["a"],
-    isReader: false,
-    polls: false,
-    ...more,
-  };
-}
-
-function run(rivals: readonly Rival[], permits = 0, durationMs = 4_000): Promise<TimedCall[]> {
-  return runTurns({ seed: "1", servers: rivals[0]?.roundTripsMs.length ?? 1, permits, rivals, durationMs });
-}
-
-const broken = (calls: readonly TimedCall[]) => [...starvedCalls(calls), ...stalledCalls(calls, HOLD_MS_MAX)];
-const turnsOf = (calls: readonly TimedCall[], name: string) =>
-  calls.filter(({ client, isGranted }) => isGranted && client === name).length;
+import { runTurns } from "../../lab/sim/turns.ts";
+import { testTurns } from "./support/turns.ts";
 
 describe("L8: no waiter starves", () => {
-  test.each(CONTESTS)("at random distances: %s", async (contest) => {
-    for (let index = 0; index < extent(1, 4); index++) {
-      const plan = turnsPlanOf(`${SEED}-${index}`, contest);
-      expect(broken(await runTurns(plan)), JSON.stringify(plan)).toEqual([]);
-    }
-  });
-
-  test("a near client that loses two races against a nearer one stays within the bound", async () => {
-    expect(broken(await runTurns(turnsPlanOf("777-17", "several keys")))).toEqual([]);
-  });
-
-  test("a distant client that loses races for two permits stays within the bound", async () => {
-    expect(broken(await runTurns(turnsPlanOf("433767102-3", "semaphore")))).toEqual([]);
-  });
-
-  test("a near client whose probe meets a distant one's reservation stays within the bound", async () => {
-    expect(broken(await runTurns(turnsPlanOf("91-462", "exclusive")))).toEqual([]);
-  });
-
-  test("a near client stays within the bound if three short holds fit into one race that it loses", async () => {
-    expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toEqual([]);
-  });
-
-  test("a client behind two calls for several keys stays within the bound", async () => {
-    expect(broken(await runTurns(turnsPlanOf("6304-0", "several keys")))).toEqual([]);
-  });
-
-  test("a client stays within the bound if each of its races needs a second proposal", async () => {
-    expect(broken(await runTurns(turnsPlanOf("n7", "exclusive")))).toEqual([]);
-  });
-
-  const [near, far] = [
-    [0, 0, 80],
-    [80, 80, 0],
-  ];
-  test.each<[string, Rival[], number?]>([
-    ["beside two busy clients", [rival(far), rival(near), rival(near)]],
-    ["on one server", [rival([80]), rival([0]), rival([0])]],
-    ["beside a client that hands the lock over", [rival(far), rival(near, { loops: 3 })]],
-    [
-      "if the key is mostly free, and its proposal always too old",
-      [rival([80]), rival([0], { holdMs: 0, pauseMs: 20 })],
-    ],
-    [
-      "beside single tries that are near every server",
-      [rival([200, 30, 200]), rival([1, 1, 1], { polls: true, loops: 3 })],
-    ],
-    ["as a reader", [rival(far, { isReader: true }), rival(near), rival(near, { isReader: true })]],
-    ["for a permit", [rival(far), rival(near), rival(near), rival(near)], 2],
-    [
-      "for two busy keys",
-      [rival(far, { keys: ["a", "b"] }), rival(near), rival(near, { keys: ["b"], holdMs: 33 })],
-    ],
-  ])("a distant client gets its turns %s", async (_, rivals, permits) => {
-    const calls = await run(rivals, permits);
-    expect(broken(calls)).toEqual([]);
-    expect(turnsOf(calls, "p1")).toBeGreaterThanOrEqual(3);
-  });
-
-  test.each([
-    [[30, 30, 0], 5],
-    [[30, 30, 30], 0],
-  ])("a client at %j ms gets a busy permit while the one that it claims stays held", async (ms, pauseMs) => {
-    const others = [rival([0, 0, 0], { holdMs: 1, pauseMs }), rival([0, 0, 0], { holdMs: 3_000 })];
-    expect(starvedCalls(await run([rival(ms, { holdMs: 5, pauseMs: 5 }), ...others], 2))).toEqual([]);
-  });
-
-  test("three regions, each near a server of its own, get equal shares", async () => {
-    const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])]);
-    const turns = ["p1", "p2", "p3"].map((name) => turnsOf(calls, name));
-    expect(Math.min(...turns)).toBeGreaterThanOrEqual(Math.max(5, Math.max(...turns) - 2));
-  });
-
-  test("a waiter for a permit doesn't idle all slots", async () => {
-    const rivals = Array.from({ length: 8 }, () => rival([10], { holdMs: 10 }));
-    // A turn takes 30 ms, so three slots allow 200.
-    expect((await run(rivals, 3, 2_000)).length).toBeGreaterThan(160);
-  });
+  testTurns({ runTurns, starvedCalls: overtakenCalls });
 });
 
 describe("Q9: a waiter that can't take its turn", () => {
@@ -195,6 +96,11 @@ describe("the judge", () => {
     ["another key", later(4, { keys: ["b"] }), []],
   ])("counts overtaking: %s", (_, others, turns) => {
     expect(starvedCalls([waits, ...others]).map((each) => each.turns)).toEqual(turns);
+  });
+
+  test("finds a call that later ones overtake for seconds", () => {
+    const during = (ms: number) => [call("waits", 0, ms + 101), ...later(ms / 10)];
+    expect([overtakenCalls(during(1_000)).length, overtakenCalls(during(3_000)).length]).toEqual([0, 1]);
   });
 
   test("finds a wanted key that no call gets", () => {

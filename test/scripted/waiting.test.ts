@@ -18,7 +18,7 @@ import {
   TTL_MS,
   type World,
   world,
-} from "../unit/support/sim-world.ts";
+} from "./support/sim-world.ts";
 
 /** The longest time between two polls of a waiter. */
 const RECHECK_MS_MAX = 750;
@@ -58,12 +58,8 @@ describe("calls within one process", () => {
     expect(fences).toEqual([...new Set(fences)].sort((a, b) => a - b));
     expect(new Set(leases.map(({ holder }) => holder)).size).toBe(10);
     for (const gap of gaps) expect(gap).toBeCloseTo(ROUND_TRIP_MS, 3);
-    // One acquire, nine exchanges, one release, on each of five nodes.
-    expect(Object.fromEntries(here.votes)).toEqual({
-      "acquire granted": 5,
-      "exchange granted": 45,
-      "release granted": 5,
-    });
+    // One acquire, nine handovers, one release, on each of five nodes.
+    expect([here.traffic.about("k").length, here.traffic.grants("k").length]).toEqual([55, 50]);
   });
 
   test("an aborted local waiter leaves the queue at once, and the next one moves up", async () => {
@@ -191,7 +187,7 @@ describe("local hand-overs", () => {
     expect(await here.simulation.run(next)).toBeInstanceOf(QuorumUnreachableError);
     network.healAll();
     await here.simulation.pass(50);
-    expect(servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
+    expect(servers.map((server) => server.get("k"))).toEqual(Array(5).fill(undefined));
   });
 
   test("a node that missed a local hand-over has the old lock removed when it reconnects", async () => {
@@ -205,17 +201,14 @@ describe("local hand-overs", () => {
     expect(outcome).toBe("released");
     expect(uncertain).toContain("n5");
     const second = await here.simulation.run(next);
-    expect(servers.map((server) => server.holderOf("k"))).toEqual([
-      ...Array(4).fill(second.holder),
-      lease.holder,
-    ]);
+    expect(servers.map((server) => server.get("k"))).toEqual([...Array(4).fill(second.holder), lease.holder]);
     // It loses the connection, and with it whatever was on the way.
     servers[4]?.kill();
     network.healAll();
     servers[4]?.start("everything");
     await here.simulation.run(locker.ready());
     await here.simulation.pass(300);
-    expect(servers[4]?.holderOf("k")).not.toBe(lease.holder);
+    expect(servers[4]?.get("k")).not.toBe(lease.holder);
     expect(second.isHeld()).toBe(true);
   });
 
@@ -245,7 +238,7 @@ describe("local hand-overs", () => {
     await here.simulation.run(Promise.all([extension, released]));
     const second = await here.simulation.run(next);
     await here.simulation.pass(10);
-    const holders = here.simulation.servers.map((server) => server.holderOf("k"));
+    const holders = here.simulation.servers.map((server) => server.get("k"));
     expect(holders).toEqual(Array(5).fill(second.holder));
   });
 });
@@ -256,13 +249,13 @@ describe("between processes", () => {
     const { lease, waiting } = await heldAndWaitedFor(here);
     const third = client(here, 2).locker.acquire("k", { waitMs: 10 * TTL_MS });
     await here.simulation.pass(50);
-    here.votes.clear();
+    here.traffic.clear();
     const [{ value, tookMs }] = await Promise.all([timed(here, waiting), lease.release()]);
     // The release to the nodes, the notice back, and the attempt.
     expect(tookMs).toBeLessThan(2 * ROUND_TRIP_MS + 0.001);
     expect(value.fence).toBeGreaterThan(lease.fence);
     // The third was not even woken.
-    expect(here.votes.get("acquire held")).toBeUndefined();
+    expect(here.traffic.of("c")).toEqual([]);
     const { tookMs: again } = await timed(here, Promise.all([value.release(), third]));
     expect(again).toBeLessThan(2 * ROUND_TRIP_MS + 0.001);
   });
@@ -270,11 +263,11 @@ describe("between processes", () => {
   test("a waiter makes at most four attempts to join the queue, and at most four a second after that", async () => {
     const here = await world("a b");
     await heldAndWaitedFor(here);
-    const asked = (here.votes.get("acquire held") ?? 0) / 5;
+    const asked = here.traffic.about("k", "b").length / 5;
     expect(asked).toBeLessThanOrEqual(4); // One at first, one to join the queue, and the rest while subscribing.
-    here.votes.clear();
+    here.traffic.clear();
     await here.simulation.pass(1_000);
-    expect((here.votes.get("acquire held") ?? 0) / 5).toBeLessThanOrEqual(4);
+    expect(here.traffic.about("k", "b").length / 5).toBeLessThanOrEqual(4);
   });
 
   test.each([
@@ -358,7 +351,7 @@ describe("between processes", () => {
     const error = await here.simulation.run(reasonOf(locker.acquire("k", { waitMs: 600 })));
     expect(error).toMatchObject({ code: "QUORUM_UNREACHABLE" });
     await here.simulation.pass(TTL_MS);
-    expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
+    expect(here.simulation.servers.map((server) => server.get("k"))).toEqual(Array(5).fill(undefined));
   });
 
   test("a single try on slow servers makes no more attempts after a quiet time than before", async () => {
@@ -366,10 +359,10 @@ describe("between processes", () => {
     here.simulation.network.weather = { delayMsMin: 90, delayMsMax: 90, stormChance: 0, stormMs: 0 };
     const grantsAfter = async (quietMs: number) => {
       await here.simulation.pass(quietMs);
-      here.votes.clear();
+      here.traffic.clear();
       const error = await here.simulation.run(reasonOf(client(here, 0).locker.acquire("k", { waitMs: 0 })));
       expect(String(error)).toContain("too little validity");
-      return here.votes.get("acquire granted");
+      return here.traffic.grants("k").length;
     };
     const usual = await grantsAfter(0);
     expect(await grantsAfter(600_000)).toBe(usual);
@@ -450,7 +443,7 @@ describe("between processes", () => {
         await (await locker.acquire("k", { waitMs: 60_000 })).release();
       });
       await here.simulation.run(Promise.all(turns), 2_000);
-      const requests = [...here.votes.values()].reduce((sum, each) => sum + each, 0) / (100 * 5);
+      const requests = here.traffic.all.length / (100 * 5);
       expect(requests).toBeLessThan(12);
     },
   );
@@ -518,9 +511,10 @@ describe("with notify: false", () => {
   test("with notify: false, a waiter polls at the retry strategy's interval", async () => {
     const here = await world("a b", { notify: false, retry: fixedRetry(100) });
     const { waiting } = await heldAndWaitedFor(here, 1_000);
-    here.votes.clear();
+    here.traffic.clear();
     await here.simulation.pass(500);
-    expect(here.votes.get("acquire held")).toBe(5 * 5);
+    // An attempt that is refused writes nothing.
+    expect(here.traffic.about("k", "b").filter(({ writes }) => writes.length === 0)).toHaveLength(5 * 5);
     expect(await here.simulation.run(reasonOf(waiting))).toBeInstanceOf(AcquireTimeoutError);
   });
 
@@ -562,7 +556,7 @@ describe("cleanup", () => {
     await here.simulation.run(client(here, 0).locker.close());
     await here.simulation.pass(30_000);
     expect(here.simulation.clock.pending).toBe(0);
-    expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
+    expect(here.simulation.servers.map((server) => server.get("k"))).toEqual(Array(5).fill(undefined));
   });
 
   test("aborting an acquire while its attempt is in flight leaves no lock", async () => {
@@ -573,8 +567,8 @@ describe("cleanup", () => {
     giveUp.abort(new Error("too late"));
     expect(await here.simulation.run(reason)).toEqual(new Error("too late"));
     await here.simulation.pass(5 * ROUND_TRIP_MS);
-    expect(here.votes.get("acquire granted")).toBe(5);
-    expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
+    expect(here.traffic.grants("k").length).toBe(5);
+    expect(here.simulation.servers.map((server) => server.get("k"))).toEqual(Array(5).fill(undefined));
   });
 
   test("closing a locker while an attempt is in flight leaves no lock", async () => {
@@ -585,7 +579,7 @@ describe("cleanup", () => {
     await here.simulation.run(locker.close());
     expect(await reason).toBeInstanceOf(LockerClosedError);
     await here.simulation.pass(1);
-    expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
+    expect(here.simulation.servers.map((server) => server.get("k"))).toEqual(Array(5).fill(undefined));
   });
 
   test("subscriptions end a few seconds after the last waiter is done", async () => {

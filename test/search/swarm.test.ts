@@ -1,9 +1,9 @@
 /** Runs whole simulations. A failure prints the command that replays it. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 
+import { SimAdapter } from "../../lab/sim/adapter.ts";
 import { TRAITS } from "../../lab/sim/plan.ts";
 import { runSeed } from "../../lab/sim/swarm.ts";
-import { Server } from "../../src/redis/server.ts";
 import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 
@@ -35,11 +35,16 @@ describe.each([
 });
 
 test("by default, simulated lockers of one process share their servers and contend for the same keys", async () => {
-  const join = vi.spyOn(Server.prototype, "join");
-  onTestFinished(() => join.mockRestore());
-  const { plan, history } = await runSeed("2", [], { faults: new Map(), traits: [] });
-  expect(join).toHaveBeenCalledTimes(plan.clients * plan.nodes * plan.lockersPerClient);
-  expect(new Set(join.mock.contexts).size).toBe(plan.clients * plan.nodes);
+  const open = vi.spyOn(SimAdapter.prototype, "open");
+  onTestFinished(() => open.mockRestore());
+  // Without the rivals of S5, which are processes too.
+  const calm = { faults: new Map(), traits: [], unchecked: ["S5"] } as const;
+  const { plan, history } = await runSeed("2", [], calm);
+  const connections = open.mock.calls.length;
+  open.mockClear();
+  await runSeed("2", [], { ...calm, lockersPerClient: 1 });
+  expect(plan.lockersPerClient).toBeGreaterThan(1);
+  expect(connections).toBeLessThan(1.5 * open.mock.calls.length);
   const leases = history.filter((event) => event.type === "acquired");
   const holders = leases.filter(({ keys }) => keys.includes("red")).map(({ client }) => client);
   expect(holders).toEqual(expect.arrayContaining(["c1", "c1b"]));

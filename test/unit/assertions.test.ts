@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { assert } from "../../src/support/assert.ts";
 import type { ClockSource } from "../../src/clock/system-clock.ts";
 import { SystemClock } from "../../src/clock/system-clock.ts";
-import { VirtualClock } from "../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
 import { LockPresence } from "../../src/quorum/lock-presence.ts";
 import { Quorum } from "../../src/quorum/polling.ts";

@@ -1,21 +1,21 @@
 /** Runs scenarios on simulated servers and a virtual clock. Unsupported faults, such as memory limits, are not run. */
-import { quorumOf } from "../../../src/node/majority.ts";
+import type { Condition } from "../../history/history.ts";
 import { Prng } from "../../sim/prng.ts";
+import { quorumOf } from "../../sim/promised.ts";
 import type { SimServer } from "../../sim/server.ts";
 import { type Client, Simulation } from "../../sim/simulation.ts";
+import { type Participant, participant } from "../client/participant.ts";
 import type { ResourceState } from "../client/resource.ts";
+import type { Worker } from "../client/worker.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { factsOf } from "../definition/faults.ts";
-import { clientOf, Journal } from "../run/journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../definition/locker-options.ts";
-import type { Stall } from "../machine/stalls.ts";
 import type { Fault, Scenario } from "../definition/scenario.ts";
-import type { Catch, Interception, LeftLock, World } from "../run/world.ts";
-import { type Participant, participant } from "../client/participant.ts";
-import type { Worker } from "../client/worker.ts";
+import type { Stall } from "../machine/stalls.ts";
+import { clientOf, Journal } from "../run/journal.ts";
 import type { ClientNote } from "../run/notes.ts";
+import type { Catch, Interception, LeftLock, World } from "../run/world.ts";
 import { type Subject, subjectOf } from "../subject/subject.ts";
-import type { Condition } from "../../history/history.ts";
 
 const KEY = "chaos";
 /** A scenario that exceeds this is stuck. */
@@ -160,15 +160,17 @@ export class SimulatedWorld implements World {
   }
 
   holders(): Promise<(string | undefined)[]> {
-    return Promise.resolve(this.#simulation.servers.map((server) => server.holderOf(KEY)));
+    return Promise.resolve(this.#simulation.servers.map((server) => server.get(KEY)));
   }
 
-  locksLeft(): Promise<LeftLock[]> {
-    const locks = this.#simulation.servers.flatMap((server) => {
-      const holder = server.holderOf(KEY);
-      return holder === undefined ? [] : [{ node: server.name, key: KEY, holder }];
-    });
-    return Promise.resolve(locks.filter(({ holder }) => !this.#killed.has(clientOf(holder))));
+  /** The plain key may outlast its lock, so a locker reads the servers. */
+  async locksLeft(): Promise<LeftLock[]> {
+    const { locker } = this.#simulation.start("inspector", { readOnly: true });
+    const { nodes } = await locker.inspect(KEY).finally(() => locker.close());
+    const locks = nodes.flatMap(({ node, holder }) =>
+      holder === undefined ? [] : [{ node, key: KEY, holder }],
+    );
+    return locks.filter(({ holder }) => !this.#killed.has(clientOf(holder)));
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,5 @@
 /** A process of an ordinary day. It makes calls in every form, and records what each was told. */
-import { AcquireTimeoutError } from "../../../src/errors.ts";
-import type { Lease } from "../../../src/lease/lease.ts";
-import type { Locker } from "../../../src/locker/locker.ts";
+import { AcquireTimeoutError, type Lease, type Locker } from "../../../src/index.ts";
 import { type AnsweredCall, REDLOCK } from "../../history/answers.ts";
 import type { SimProcess } from "../process.ts";
 import { semaphoreOf } from "../semaphores.ts";

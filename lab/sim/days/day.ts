@@ -1,5 +1,4 @@
 /** An ordinary day: lockers with default options, servers in three zones, and troubles that a plain Redlock gets through. */
-import { eventsOf } from "../../history/history.ts";
 import { CALM } from "../network.ts";
 import { Prng } from "../prng.ts";
 import { Recorder } from "../recorder.ts";
@@ -69,7 +68,6 @@ export class Site {
   readonly day: Day;
   readonly simulation: Simulation;
   readonly prng: Prng;
-  readonly #recorder: Recorder;
   readonly #options: HostOptions;
   /** With the Sentinels. */
   readonly #hosts: readonly SimServer[];
@@ -81,13 +79,12 @@ export class Site {
     this.day = day;
     this.simulation = simulation;
     this.prng = simulation.prng.fork("work");
-    this.#recorder = new Recorder(simulation);
     this.#hosts = this.#primaries = simulation.servers;
     this.#options = { mode: layout === "single" ? "single" : "quorum" };
     const plan = layout === "sentinel" || layout === "cluster" ? planOf(seed, [layout]) : undefined;
     if (plan?.topology === undefined) return;
     const topology = { ...plan.topology, downAfterMs: DOWN_AFTER_MS };
-    const run = { plan, simulation, recorder: this.#recorder };
+    const run = { plan, simulation, recorder: new Recorder(simulation) };
     const deployment = new DEPLOYMENTS[topology.kind](topology, run, simulation.prng.fork("deployment"));
     deployment.begin();
     this.#hosts = deployment.hosts;
@@ -165,12 +162,19 @@ export class Site {
       }
   }
 
-  /** By holder: when the last server deleted its lock. */
-  deletions(): Map<string, number> {
-    const votes = eventsOf(this.#recorder.events, "vote");
-    const deleting = votes.filter(
-      ({ request, before, holder }) => request === "release" && before.includes(holder),
-    );
-    return new Map(deleting.map(({ holder, at }) => [holder, at]));
+  /** From now on, by holder: when the last server removed it from its plain key. */
+  watchDeletions(): ReadonlyMap<string, number> {
+    const { clock, servers } = this.simulation;
+    const deletedAt = new Map<string, number>();
+    for (const server of servers)
+      server.watchers.push((words) => {
+        const values = words.map((word) => server.get(word));
+        return () => {
+          for (const [index, value] of values.entries())
+            if (value !== undefined && server.get(words[index] ?? "") !== value)
+              deletedAt.set(value, clock.now());
+        };
+      });
+    return deletedAt;
   }
 }

@@ -1,7 +1,7 @@
 /** The Redlock algorithm as redis.io describes it: SET NX on every server, a majority, and no queue. It is the yardstick of a day. */
-import { quorumOf } from "../../../src/node/majority.ts";
 import type { Network, Stream } from "../network.ts";
 import type { SimProcess } from "../process.ts";
+import { quorumOf } from "../promised.ts";
 import type { SimServer } from "../server.ts";
 
 const TTL_MS = 10_000;

@@ -1,8 +1,7 @@
 /** The work of an ordinary day, and its verdict. */
-import { isReservation } from "../../../src/node/format/claims.ts";
 import { type Answers, type Finding, judgeAnswers, REDLOCK } from "../../history/answers.ts";
-import type { HostOptions } from "../simulation.ts";
-import { Caller, CONTROL_PREFIX, type Form } from "./caller.ts";
+import type { HostOptions, Simulation } from "../simulation.ts";
+import { Caller, type Form } from "./caller.ts";
 import { type Day, Site } from "./day.ts";
 
 export interface DayRun extends Answers {
@@ -29,25 +28,16 @@ const OVERTIME_MS = 60_000;
 /** The winner of a race learns of it within the first time, or within the second if a stall or a pause comes between. */
 const GRACE_MS = { prompt: 500, delayed: 5_000 };
 
-export async function runDay(day: Day): Promise<DayRun> {
+/** `prepare` may change how the servers treat the keys of the controls, which begin with `CONTROL_PREFIX`. */
+export async function runDay(day: Day, prepare?: (simulation: Simulation) => void): Promise<DayRun> {
   const site = new Site(day);
   const { simulation } = site;
-  for (const server of simulation.servers) {
-    const { executed } = server;
-    server.ignoresClaimsOn = (key) => key.startsWith(CONTROL_PREFIX);
-    server.executed = (execution) => {
-      const { request, vote } = execution;
-      const isReserved = vote.kind === "refused" && vote.reason === "held" && isReservation(vote.holder);
-      if (isReserved && request.keys.some(server.ignoresClaimsOn))
-        throw new Error("bug: a control key is reserved");
-      executed(execution);
-    };
-  }
+  const deletions = site.watchDeletions();
+  prepare?.(simulation);
   await site.declareNew();
   const work = new Work(site);
   await simulation.run(Promise.race([work.run(), site.sleep(day.durationMs + OVERTIME_MS)]));
 
-  const deletions = site.deletions();
   const all = work.callers
     .flatMap(({ calls }) => calls)
     .map((call) => ({ ...call, goneAt: deletions.get(call.holder ?? "") ?? 0 }));

@@ -1,194 +1,159 @@
-/** The commands that holdfast's scripts use. test/contract/scripts.test.ts compares them with a real server's. */
+/** Runs commands and scripts by Redis's rules. test/contract/simulated-redis.test.ts compares them with a real server's. */
+import slotOf from "cluster-key-slot";
+
+import { ON_HASHES, ON_LISTS, ON_SETS, ON_SORTED_SETS } from "./collections.ts";
+import {
+  type Command,
+  type Database,
+  ErrorReply,
+  type Surroundings,
+  unsupported,
+  type Words,
+  wrongArity,
+} from "./command.ts";
 import type { Entry, Keyspace } from "./keyspace.ts";
-import { type Failure, runScript, type Value } from "./lua.ts";
-import { type Member, SortedSet } from "./sorted-set.ts";
+import { isFailure, runScript, type Value } from "./lua.ts";
+import { ON_KEYS, ON_SERVER, ON_STRINGS } from "./strings.ts";
 
-/** `growth`: at maxmemory. `everything`: on a replica, with too few replicas, or after a disk error. */
-export type WriteRefusal = "growth" | "everything";
+export type WriteRefusal = NonNullable<Surroundings["refuses"]>;
 
-/** What a command needs of its server, besides the keys. */
-export interface Surroundings {
-  readonly refuses: WriteRefusal | undefined;
-  readonly isReplica: boolean;
-  /** The text of a section of INFO, or of CLUSTER INFO. */
-  info(section: string): string;
-  /** Returns whether the channel has a subscriber. Without a message, it only checks. */
-  publish(channel: string, message?: string): boolean;
-}
+const COMMANDS: ReadonlyMap<string, Command> = new Map(
+  [ON_STRINGS, ON_KEYS, ON_SERVER, ON_HASHES, ON_SETS, ON_LISTS, ON_SORTED_SETS].flatMap((table) =>
+    Object.entries(table),
+  ),
+);
 
-const OK = { ok: "OK" };
-const WRONG_TYPE = { err: "WRONGTYPE Operation against a key holding the wrong kind of value" };
-const READ_ONLY = { err: "READONLY You can't write against a read only replica." };
-const REFUSALS: Record<WriteRefusal, Failure> = {
-  growth: { err: "OOM command not allowed when used memory > 'maxmemory'." },
-  everything: { err: "NOREPLICAS Not enough good replicas to write." },
+const READ_ONLY = "READONLY You can't write against a read only replica.";
+const REFUSALS: Record<WriteRefusal, string> = {
+  growth: "OOM command not allowed when used memory > 'maxmemory'.",
+  everything: "NOREPLICAS Not enough good replicas to write.",
 };
 
-const GROWING = new Set(["SET", "SETRANGE", "ZADD"]);
-const WRITING = new Set([...GROWING, "DEL", "PEXPIRE", "ZREM", "ZPOPMIN", "ZREMRANGEBYSCORE"]);
-
-type Words = readonly string[];
+const FLAGS = new Set(["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]);
+/** These may have written although they reply with 0. */
+const COUNTING = /^(HSET|ZADD|H?INCR(BY)?|DECR(BY)?)$/;
 
 /** One script or one command, during which the time stands still. */
-export class Commands {
-  readonly #data: Keyspace;
-  readonly #server: Surroundings;
-  readonly #nowUs: number;
-  readonly #nowMs: number;
-  readonly #calls: Words[];
+export class Commands implements Database {
+  readonly data: Keyspace;
+  readonly server: Surroundings;
+  readonly nowUs: number;
+  readonly nowMs: number;
+  /** The commands that the script has run, with their names in upper case. */
+  readonly calls: Words[] = [];
+  /** The commands that have written, by their replies. */
+  readonly writes: Words[] = [];
   /** At maxmemory, Redis rejects a write only if it is the script's first. */
-  #hasWritten = false;
+  #mayGrow = false;
+  /** Of the script that is running. Without a `#!lua` line, it has no `flags`. */
+  #script:
+    { readonly flags: Words | undefined; readonly isReadOnly: boolean; slot: number | undefined } | undefined;
 
-  constructor(data: Keyspace, server: Surroundings, nowUs: number, calls: Words[] = []) {
-    this.#calls = calls;
-    this.#data = data;
-    this.#server = server;
-    this.#nowUs = nowUs;
-    this.#nowMs = Math.floor(nowUs / 1_000);
+  constructor(data: Keyspace, server: Surroundings, nowUs: number) {
+    this.data = data;
+    this.server = server;
+    this.nowUs = nowUs;
+    this.nowMs = Math.floor(nowUs / 1_000);
   }
 
   /** `words` are those of EVAL after the script: the number of keys, the keys and the arguments. */
-  evaluate(script: string, words: Words): Value {
+  evaluate(script: string, words: Words, isReadOnly = false): Value {
     const end = 1 + Number(words[0]);
-    return runScript(script, words.slice(1, end), words.slice(end), (command) => {
-      this.#calls.push(command);
-      return this.run(command);
+    if (!(end >= 1 && end <= words.length))
+      return { err: "ERR Number of keys can't be greater than number of args" };
+    const [keys, flags] = [words.slice(1, end), flagsOf(script)];
+    const err = this.#misrouted(keys) ?? (flags && this.#refusalOfScript(flags, isReadOnly));
+    if (err !== undefined) return { err };
+    this.#script = {
+      flags,
+      isReadOnly: isReadOnly || flags?.includes("no-writes") === true,
+      slot: undefined,
+    };
+    this.#mayGrow = flags !== undefined;
+    const body = flags === undefined ? script : `--${script}`;
+    return runScript(body, keys, words.slice(end), ([name = "", ...args]) => {
+      const call = [name.toUpperCase(), ...args];
+      this.calls.push(call);
+      return this.run(call);
     });
   }
 
+  /** The command's name is in upper case. */
   run(words: Words): Value {
-    const [command = ""] = words;
-    if (!WRITING.has(command)) return this.#read(command, words);
-    const { refuses, isReplica } = this.#server;
-    if (isReplica) return READ_ONLY;
-    if (refuses === "everything" || (refuses === "growth" && !this.#hasWritten && GROWING.has(command)))
-      return REFUSALS[refuses];
-    this.#hasWritten = true;
-    if (command === "SET") return this.#set(words);
-    if (command === "SETRANGE") return this.#setRange(words);
-    if (command === "PEXPIRE") return this.#expire(words);
-    if (command !== "DEL") return this.#onSortedSet(words);
-    return words.slice(1).filter((name) => this.#find(name) && this.#data.entries.delete(name)).length;
-  }
-
-  #read(command: string, words: Words): Value {
-    const [, first = "", second = ""] = words;
-    switch (command) {
-      case "TIME":
-        return [`${Math.floor(this.#nowUs / 1e6)}`, `${this.#nowUs % 1e6}`];
-      case "MGET":
-        return words.slice(1).map((name) => {
-          const value = this.#find(name)?.value;
-          return typeof value === "string" ? value : null;
-        });
-      case "GET": {
-        const value = this.#find(first)?.value ?? null;
-        return value instanceof SortedSet ? WRONG_TYPE : value;
-      }
-      case "PTTL": {
-        const endMs = this.#find(first)?.endMs;
-        return endMs === undefined ? -2 : endMs === Infinity ? -1 : endMs - this.#nowMs;
-      }
-      case "OBJECT":
-        return encodingOf(this.#find(second));
-      case "INFO":
-        return this.#server.info(first);
-      case "CLUSTER":
-        return this.#server.info("cluster");
-      case "PUBLISH":
-        return Number(this.#server.publish(first, second));
-      case "PUBSUB":
-        return [second, Number(this.#server.publish(second))];
-      default:
-        return this.#onSortedSet(words);
+    const [name = "", ...args] = words;
+    const command = COMMANDS.get(name) ?? unsupported(`command ${name}`);
+    const err = this.#refusalOf(name, command, args);
+    if (err !== undefined) return { err };
+    if (command.effect !== "reads") this.#mayGrow = true;
+    try {
+      const reply = command.run(this, args);
+      if (command.effect !== "reads" && hasWritten(name, reply)) this.writes.push(words);
+      return reply;
+    } catch (error) {
+      if (error instanceof ErrorReply) return { err: error.message };
+      throw error;
     }
   }
 
-  /** Reading an expired key deletes it, even if the clock goes back later. */
-  #find(name: string): Entry | undefined {
-    const entry = this.#data.entries.get(name);
-    if (entry === undefined || entry.endMs >= this.#nowMs) return entry;
-    this.#data.entries.delete(name);
+  find(name: string): Entry | undefined {
+    const entry = this.data.entries.get(name);
+    if (entry === undefined || entry.endMs >= this.nowMs) return entry;
+    this.data.entries.delete(name);
     return undefined;
   }
 
-  /** `SET key value [PX ttl [NX | XX]]` */
-  #set([, name = "", value = "", , ttl, condition]: Words): Value {
-    if (ttl !== undefined && !/^[1-9]\d*$/.test(ttl))
-      return { err: "ERR invalid expire time in 'set' command" };
-    if (condition === (this.#find(name) === undefined ? "XX" : "NX")) return null;
-    this.#data.entries.set(name, { value, endMs: this.#nowMs + Number(ttl ?? Infinity) });
-    return OK;
+  #refusalOf(name: string, { arity, effect, keysIn }: Command, args: Words): string | undefined {
+    if (arity > 0 ? args.length + 1 !== arity : args.length + 1 < -arity) return wrongArity(name);
+    const misrouted = this.server.refusalOf && this.#misrouted(keysIn(args));
+    if (misrouted !== undefined || effect === "reads") return misrouted;
+    if (this.#script?.isReadOnly === true)
+      return "ERR Write commands are not allowed from read-only scripts.";
+    return this.#refusalOfWrite(effect === "grows" && !this.#mayGrow);
   }
 
-  /** `SETRANGE key offset text`, within or at the end of a key that exists. */
-  #setRange([, name = "", offset, text = ""]: Words): Value {
-    const entry = this.#find(name);
-    if (typeof entry?.value !== "string") return WRONG_TYPE;
-    const value =
-      entry.value.slice(0, Number(offset)) + text + entry.value.slice(Number(offset) + text.length);
-    this.#data.entries.set(name, { ...entry, value, isRaw: true });
-    return value.length;
+  #refusalOfWrite(grows: boolean): string | undefined {
+    const { refuses, isReplica } = this.server;
+    if (isReplica) return READ_ONLY;
+    return refuses === "everything" || (refuses === "growth" && grows) ? REFUSALS[refuses] : undefined;
   }
 
-  /** `PEXPIRE key ttl [GT]` */
-  #expire([, name = "", ttl, condition]: Words): Value {
-    const [entry, endMs] = [this.#find(name), this.#nowMs + Number(ttl)];
-    if (!Number.isInteger(endMs)) return { err: "ERR value is not an integer or out of range" };
-    if (entry === undefined || (condition === "GT" && endMs <= entry.endMs)) return 0;
-    if (endMs <= this.#nowMs) this.#data.entries.delete(name);
-    else this.#data.entries.set(name, { value: entry.value, endMs });
-    return 1;
+  /** A script with flags is judged before it runs. */
+  #refusalOfScript(flags: Words, isReadOnly: boolean): string | undefined {
+    const unknown = flags.find((flag) => !FLAGS.has(flag));
+    if (unknown !== undefined) return `ERR Unexpected flag in script shebang: ${unknown}`;
+    if (flags.includes("no-cluster") && this.server.refusalOf !== undefined)
+      return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
+    if (flags.includes("no-writes")) return undefined;
+    if (isReadOnly) return "ERR Can not execute a script with write flag using *_ro command.";
+    return this.#refusalOfWrite(!flags.includes("allow-oom"));
   }
 
-  #onSortedSet([command = "", name = "", ...rest]: Words): Value {
-    const run = SORTED_SET[command];
-    if (run === undefined) return { err: `ERR unknown command '${command}'` };
-    const entry = this.#find(name) ?? { value: new SortedSet(), endMs: Infinity };
-    if (typeof entry.value === "string") return WRONG_TYPE;
-    const reply = run(entry.value, rest);
-    if (entry.value.members.length === 0) this.#data.entries.delete(name);
-    else this.#data.entries.set(name, entry);
-    return reply;
+  /** In a cluster, the keys of one command share a slot that the server serves. So do all keys of a script with flags. */
+  #misrouted(keys: Words): string | undefined {
+    const [{ refusalOf }, [first], script] = [this.server, keys, this.#script];
+    if (refusalOf === undefined || first === undefined) return undefined;
+    const slot = slotOf(first);
+    const isSpread = keys.some((key) => slotOf(key) !== slot);
+    if (script === undefined)
+      return isSpread ? "CROSSSLOT Keys in request don't hash to the same slot" : refusalOf(first);
+    if (isSpread || refusalOf(first) !== undefined)
+      return "ERR Script attempted to access a non local key in a cluster node";
+    const mayCross = script.flags?.includes("allow-cross-slot-keys") ?? true;
+    return mayCross || (script.slot ??= slot) === slot
+      ? undefined
+      : "ERR Script attempted to access keys that do not hash to the same slot";
   }
 }
 
-/** `OBJECT ENCODING key`, for a short string. */
-function encodingOf(entry: Entry | undefined): Value {
-  if (typeof entry?.value !== "string") return null;
-  return entry.isRaw === true ? "raw" : /^\d+$/.test(entry.value) ? "int" : "embstr";
+function flagsOf(script: string): Words | undefined {
+  if (!script.startsWith("#!")) return undefined;
+  const [, flags = ""] =
+    /^#!lua(?: +flags=(\S*))? *\n/.exec(script) ??
+    unsupported(`script that begins with ${script.split("\n", 1).join("")}`);
+  return flags.split(",").filter((flag) => flag !== "");
 }
 
-const SORTED_SET: Record<string, (set: SortedSet, words: Words) => Value> = {
-  ZADD: add,
-  ZCARD: (set) => set.members.length,
-  ZCOUNT: (set, [least = "", most = ""]) => set.between(least, most).length,
-  ZRANK: (set, [name = ""]) => set.rankOf(name) ?? null,
-  ZSCORE: (set, [name = ""]) => set.scoreOf(name)?.toString() ?? null,
-  ZRANGE: (set, [first, last]) => withScores(set.members.slice(Number(first), Number(last) + 1 || undefined)),
-  ZREM: (set, names) => names.filter((name) => set.delete(name)).length,
-  ZPOPMIN: (set) => withScores(set.members.slice(0, 1).filter(([name]) => set.delete(name))),
-  ZREMRANGEBYSCORE: (set, [least = "", most = ""]) =>
-    set.between(least, most).filter(([name]) => set.delete(name)).length,
-};
-
-/** `ZADD key [NX | XX] [INCR] score member …` */
-function add(set: SortedSet, words: Words): Value {
-  const condition = words[0] === "NX" || words[0] === "XX" ? words[0] : undefined;
-  const increments = words[condition === undefined ? 0 : 1] === "INCR";
-  let [added, last]: [number, Value] = [0, null];
-  for (let at = Number(condition !== undefined) + Number(increments); at < words.length; at += 2) {
-    const name = words[at + 1] ?? "";
-    const old = set.scoreOf(name);
-    const score = Number(words[at]) + (increments ? (old ?? 0) : 0);
-    if (Number.isNaN(score)) return { err: "ERR value is not a valid float" };
-    if (condition === (old === undefined ? "XX" : "NX")) continue;
-    set.set(name, score);
-    [added, last] = [added + Number(old === undefined), `${score}`];
-  }
-  return increments ? last : added;
-}
-
-function withScores(members: readonly Member[]): string[] {
-  return members.flatMap(([name, score]) => [name, `${score}`]);
+function hasWritten(name: string, reply: Value): boolean {
+  if (reply === 0) return COUNTING.test(name);
+  return reply !== null && !isFailure(reply) && !(Array.isArray(reply) && reply.length === 0);
 }

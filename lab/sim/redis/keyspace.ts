@@ -1,15 +1,14 @@
-/** The keys of a simulated server, and what an observer sees in them. Looking changes nothing. */
-import { keySnapshotOf, OTHER_TYPE } from "../../../src/node/format/lock-record.ts";
-import { READERS } from "../../../src/node/format/readers.ts";
-import { fenceKey, readersKey } from "../../../src/node/key-names.ts";
-import type { NodeSnapshot } from "../../../src/node/lock-node.ts";
-import type { SortedSet } from "./sorted-set.ts";
+/** The keys of a simulated server. Looking changes nothing. */
+import { SortedSet } from "./sorted-set.ts";
+
+/** A string, a hash, a set, a list or a sorted set. */
+export type Stored = string | Map<string, string> | Set<string> | string[] | SortedSet;
 
 export interface Entry {
-  readonly value: string | SortedSet;
+  readonly value: Stored;
   /** The last ms in which the key exists. */
   readonly endMs: number;
-  /** SETRANGE has written it, and it hasn't been serialized since. */
+  /** It was changed in place, and hasn't been serialized since. */
   readonly isRaw?: boolean;
 }
 
@@ -22,9 +21,7 @@ export class Keyspace {
     const copy = new Keyspace();
     for (const name of names) {
       const entry = this.entries.get(name);
-      if (entry === undefined) continue;
-      const { value, endMs } = entry;
-      copy.entries.set(name, { value: typeof value === "string" ? value : value.copy(), endMs });
+      if (entry !== undefined) copy.entries.set(name, { value: copyOf(entry.value), endMs: entry.endMs });
     }
     return copy;
   }
@@ -43,6 +40,10 @@ export class Keyspace {
       if (this.peek(name, nowUs) === undefined) this.entries.delete(name);
   }
 
+  names(nowUs: number): string[] {
+    return [...this.entries.keys()].filter((name) => this.peek(name, nowUs) !== undefined);
+  }
+
   peek(name: string, nowUs: number): Entry | undefined {
     const entry = this.entries.get(name);
     return entry !== undefined && entry.endMs >= Math.floor(nowUs / 1_000) ? entry : undefined;
@@ -55,17 +56,40 @@ export class Keyspace {
 
   setOf(name: string, nowUs: number): SortedSet | undefined {
     const value = this.peek(name, nowUs)?.value;
-    return typeof value === "string" ? undefined : value;
+    return value instanceof SortedSet ? value : undefined;
   }
 
-  /** A lock, as a client would read it. */
-  snapshotOf(key: string, nowUs: number): NodeSnapshot["keys"][number] {
-    const nowMs = Math.floor(nowUs / 1_000);
-    const { value, endMs = nowMs } = this.peek(key, nowUs) ?? {};
-    const lock = typeof value === "object" ? OTHER_TYPE : value;
-    const snapshot = keySnapshotOf(lock, endMs - nowMs, this.textOf(fenceKey(key), nowUs), nowUs);
-    if (snapshot.holder !== READERS) return snapshot;
-    const readers = this.setOf(readersKey(key), nowUs)?.between(`${nowMs}`, "+inf") ?? [];
-    return { ...snapshot, readers: readers.map(([holder, end]) => ({ holder, remainingMs: end - nowMs })) };
+  /** Whether any name, value, field or member contains the text. */
+  contains(text: string, nowUs: number): boolean {
+    for (const [name, { value, endMs }] of this.entries)
+      if (endMs >= Math.floor(nowUs / 1_000) && [name, ...textsIn(value)].some((each) => each.includes(text)))
+        return true;
+    return false;
   }
+}
+
+export function typeOf(value: Stored): "string" | "hash" | "set" | "list" | "zset" {
+  if (typeof value === "string") return "string";
+  if (value instanceof SortedSet) return "zset";
+  if (value instanceof Map) return "hash";
+  return value instanceof Set ? "set" : "list";
+}
+
+/** The number of its elements; 1 for a string. */
+export function sizeOf(value: Stored): number {
+  if (typeof value === "string") return 1;
+  if (value instanceof SortedSet) return value.members.length;
+  return Array.isArray(value) ? value.length : value.size;
+}
+
+function textsIn(value: Stored): readonly string[] {
+  if (typeof value === "string") return [value];
+  return value instanceof SortedSet ? value.members.map(([name]) => name) : [...value].flat();
+}
+
+function copyOf(value: Stored): Stored {
+  if (typeof value === "string") return value;
+  if (value instanceof SortedSet) return value.copy();
+  if (value instanceof Map) return new Map(value);
+  return value instanceof Set ? new Set(value) : [...value];
 }

@@ -2,7 +2,10 @@
  * Runs a script as Redis does, in Lua 5.1 compiled to WebAssembly. It calls Lua's C API itself: the loader of that binary's package is
  * asynchronous, and a simulation isn't.
  */
+import { hash } from "node:crypto";
+
 import { LUA_BINARY } from "./lua-binary.ts";
+import { HOST, PRELUDE } from "./prelude.ts";
 
 /** A reply of Redis. */
 export type Value = string | number | null | { readonly ok: string } | Failure | readonly Value[];
@@ -25,6 +28,12 @@ export function runScript(text: string, keys: readonly string[], args: readonly 
   return (interpreter ??= new Interpreter()).run(text, keys, args, call);
 }
 
+/** What the prelude asks for. */
+function serve([, request, text = ""]: readonly string[]): Value {
+  if (request === "sha1") return hash("sha1", text);
+  throw new Error(`the simulated Redis has no ${text}: add it to lab/sim/redis`);
+}
+
 /** Node's types lack it. */
 declare const WebAssembly: {
   Module: {
@@ -37,7 +46,7 @@ declare const WebAssembly: {
 type CFunction = (...args: number[]) => number;
 
 type Api = Record<
-  | `lua_${"createtable" | "error" | "getfield" | "gettop" | "objlen" | "pcall"}`
+  | `lua_${"createtable" | "error" | "getfield" | "gettop" | "pcall"}`
   | `lua_${"pushboolean" | "pushcclosure" | "pushlstring" | "pushnumber" | "rawgeti"}`
   | `lua_${"rawseti" | "setfield" | "settop" | "toboolean" | "tolstring" | "tonumber" | "type"}`
   | `luaL_${"loadbuffer" | "newstate" | "openlibs" | "ref"}`
@@ -55,7 +64,7 @@ type Api = Record<
 
 /** From lua.h. */
 const [REGISTRY, GLOBALS] = [-10_000, -10_002];
-const [BOOLEAN, NUMBER, STRING, TABLE] = [1, 3, 4, 5];
+const [NIL, BOOLEAN, NUMBER, STRING, TABLE] = [0, 1, 3, 4, 5];
 const PAGE_BYTES = 65_536;
 /** C's longjmp, by which Lua raises an error. */
 const LONG_JUMP = new Error("bug: a Lua error left its script");
@@ -104,6 +113,8 @@ class Interpreter {
       api.lua_setfield(state, -2, this.#names[name]);
     }
     api.lua_setfield(state, GLOBALS, redis);
+    const reply = this.run(PRELUDE, [], [], () => null);
+    if (isFailure(reply)) throw new Error(`bug: ${reply.err}`);
   }
 
   run(text: string, keys: readonly string[], args: readonly string[], call: Call): Value {
@@ -151,7 +162,7 @@ class Interpreter {
     }
     let reply: Value;
     try {
-      reply = this.#call(words);
+      reply = words[0] === HOST ? serve(words) : this.#call(words);
     } catch (error) {
       this.#thrown = { error };
       return api.lua_error(state);
@@ -184,7 +195,7 @@ class Interpreter {
     }
   }
 
-  /** As Redis replies: a number loses its fraction, and a status is its text. `index` is that of the top of the stack. */
+  /** As Redis replies: a number loses its fraction, a list ends at its first nil, and a status is its text. `index` is that of the top of the stack. */
   #valueAt(index: number): Value {
     const [api, state] = [this.#api, this.#state];
     const type = api.lua_type(state, index);
@@ -198,9 +209,16 @@ class Interpreter {
     };
     const err = pop(api.lua_getfield(state, index, this.#names.err));
     if (typeof err === "string") return { err };
-    const items = { length: api.lua_objlen(state, index) };
-    if (items.length > 0) return Array.from(items, (_, item) => pop(api.lua_rawgeti(state, index, item + 1)));
-    return pop(api.lua_getfield(state, index, this.#names.ok)) ?? [];
+    const ok = pop(api.lua_getfield(state, index, this.#names.ok));
+    if (typeof ok === "string") return ok;
+    const items: Value[] = [];
+    for (;;) {
+      api.lua_rawgeti(state, index, items.length + 1);
+      const isLast = api.lua_type(state, index + 1) === NIL;
+      const item = pop(undefined);
+      if (isLast) return items;
+      items.push(item);
+    }
   }
 
   #textAt(index: number): string {

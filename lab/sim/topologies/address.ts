@@ -1,7 +1,7 @@
 /** A primary with two replicas behind one address, which a provider moves. Open connections stay where they are (P3). */
-import { MANDATE_MS } from "../../../src/redis/mandate/authority.ts";
 import type { SimAdapter } from "../adapter.ts";
 import type { Prng } from "../prng.ts";
+import { MANDATE_MS } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import { SimReplicaSet } from "../replica-set.ts";
 import type { Disk, SimServer } from "../server.ts";

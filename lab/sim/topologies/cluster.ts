@@ -2,14 +2,15 @@
  * A Redis Cluster of three primaries with one replica each. Every server has its own view of the elections, and learns from those that
  * it reaches. The cluster serves only a few hash slots, since a strict client admits every slot that is served (D3).
  */
-import { slotOf } from "../../../src/cluster/slots.ts";
-import { quorumOf } from "../../../src/node/majority.ts";
-import type { ClientAdapter } from "../../../src/redis/connection.ts";
+import slotOf from "cluster-key-slot";
+
+import type { ClientAdapter } from "../../../src/index.ts";
 import type { Prng } from "../prng.ts";
+import { quorumOf } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import { PORT } from "../replica-set.ts";
+import { POOL } from "../semaphores.ts";
 import type { Disk, Reply, SimServer } from "../server.ts";
-import { POOL } from "../workload.ts";
 import { Deployment } from "./deployment.ts";
 import type { Topology } from "./topology.ts";
 
@@ -95,6 +96,10 @@ export class ClusterDeployment extends Deployment {
       this.#isOk(view) &&
       this.primaries.every((primary) => this.reaches(server, primary));
     return this.#electing.size === 0 && [...this.#views].every(isInformed);
+  }
+
+  override groupOf(server: SimServer): readonly SimServer[] {
+    return this.members.filter((other) => this.#views.get(other)?.shard === this.#views.get(server)?.shard);
   }
 
   override get keyTags(): readonly string[] {
@@ -235,7 +240,7 @@ export class ClusterDeployment extends Deployment {
     const state = this.#isOk(view) ? "ok" : "fail";
     const met = server.facts.runId === view.joinedAs ? "cluster_stats_messages_meet_received:1\r\n" : "";
     return {
-      value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\n${met}`,
+      value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\ncluster_stats_messages_sent:1\r\n${met}`,
     };
   }
 

@@ -1,9 +1,9 @@
 /** Servers with their replication, and whatever replaces a primary. Subclasses decide when, and tell the clients in their own way. */
-import type { Timer } from "../../../src/clock/clock.ts";
 import type { Prng } from "../prng.ts";
 import type { RunContext } from "../recorder.ts";
 import type { Disk, SimServer } from "../server.ts";
 import type { Simulation } from "../simulation.ts";
+import type { Timer } from "../virtual-clock.ts";
 import type { Topology } from "./topology.ts";
 
 /** How often replicas catch up and monitors look. A crash loses the writes since the last tick. */
@@ -66,6 +66,11 @@ export abstract class Deployment {
   /** A prefix for each group of keys that can fail by itself. */
   get keyTags(): readonly string[] {
     return [""];
+  }
+
+  /** The servers that replace one another, with this one. */
+  groupOf(server: SimServer): readonly SimServer[] {
+    return this.topology.kind !== "standalone" && this.members.includes(server) ? this.members : [server];
   }
 
   begin(): void {

@@ -1,11 +1,10 @@
 /** Injects the faults of a topology at random times, and ends each after a random time. They overlap freely. */
-import type { Timer } from "../../../src/clock/clock.ts";
-import { MANDATE_MS } from "../../../src/redis/mandate/authority.ts";
-import { ownerIn } from "../../../src/node/holder-parts.ts";
 import type { Prng } from "../prng.ts";
+import { MANDATE_MS, validityMs } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import type { SimSentinel } from "../replica-set.ts";
 import type { SimServer } from "../server.ts";
+import type { Timer } from "../virtual-clock.ts";
 import { AddressDeployment } from "./address.ts";
 import { ANNOUNCEMENT_MS_MAX, ClusterDeployment } from "./cluster.ts";
 import type { Deployment } from "./deployment.ts";
@@ -126,7 +125,7 @@ export class TopologyFaults {
     this.#after(prng.pick([0, 0, ANNOUNCEMENT_MS_MAX]) * prng.next(), () =>
       this.#cut([winner.name, ...side], rest, forMs),
     );
-    const rivals = this.#target.clients().filter((name) => name !== holderOn(old));
+    const rivals = this.#target.clients().filter((name) => name !== this.#holderOn(old));
     this.#after(prng.between(0, forMs / 4), () => this.#target.restartOneOf(rivals));
   }
 
@@ -189,7 +188,7 @@ export class TopologyFaults {
     this.#strand([primary.name, ...stale, ...clients], prng.between(1.2, 1.8) * this.#quarantineMs);
     // The replicas lack what the old primary grants meanwhile.
     this.#after(prng.pick([0, 0, 500]) * prng.next(), () => deployment.failOver(primary));
-    const rivals = clients.filter((name) => name !== holderOn(primary));
+    const rivals = clients.filter((name) => name !== this.#holderOn(primary));
     if (prng.chance(0.7))
       this.#after(prng.between(0.1, 0.35) * MANDATE_MS, () => this.#delayRequests(rivals, primary));
   }
@@ -227,8 +226,7 @@ export class TopologyFaults {
     const { simulation, plan } = this.#target;
     const paths = clients.map((client) => simulation.network.path(client, primary.name));
     const heal = () => paths.forEach((path) => path.heal());
-    const healWhenFree = (): void =>
-      primary.holderOf(CONTENDED) === undefined ? heal() : this.#after(20, healWhenFree);
+    const healWhenFree = (): void => (this.#isTakenOn(primary) ? this.#after(20, healWhenFree) : heal());
     for (const path of paths) path.cut();
     this.#until(heal, plan.ttlMs);
     healWhenFree();
@@ -341,7 +339,7 @@ export class TopologyFaults {
 
   /** The holder of the contended key, or its rivals, or any processes. */
   #leftBehind(primary: SimServer): string[] {
-    const owner = holderOn(primary);
+    const owner = this.#holderOn(primary);
     const clients = this.#target.clients();
     const holder = clients.filter((name) => name === owner);
     const rivals = clients.filter((name) => name !== owner);
@@ -350,14 +348,25 @@ export class TopologyFaults {
       : this.#someClients();
   }
 
+  /** The process whose lease has the contended key on this server. */
+  #holderOn(server: SimServer): string | undefined {
+    return this.#target.recorder.leases.get(server.get(CONTENDED) ?? "")?.process;
+  }
+
+  /** The plain key may outlast its lock, which ends shortly after the lease. */
+  #isTakenOn(server: SimServer): boolean {
+    const { recorder, simulation, plan } = this.#target;
+    const value = server.get(CONTENDED);
+    const marginMs = plan.ttlMs - validityMs(plan.ttlMs, plan.clockWindowMs);
+    return (
+      value !== undefined &&
+      simulation.clock.now() <= (recorder.leases.get(value)?.until ?? Infinity) + marginMs
+    );
+  }
+
   #someClients(): string[] {
     return this.#prng.some(this.#target.clients(), 0.4);
   }
-}
-
-/** The process that holds the contended key on this server. */
-function holderOn(server: SimServer): string | undefined {
-  return ownerIn(server.holderOf(CONTENDED) ?? "");
 }
 
 function isOfSentinels(fault: TopologyFault): fault is OwnFault<"sentinel"> {

@@ -2,10 +2,9 @@
  * An operator who does one thing at a time, and waits for the servers to settle after it. Routine operations must cost no call (L5),
  * and no lease whose validity they fit into (L7). The others make the servers unfit until the operator has repaired them.
  */
-import { DRIFT_FACTOR, validityMs } from "../../../src/clock/validity.ts";
-import { MANDATE_MS } from "../../../src/redis/mandate/authority.ts";
 import { endOfFaults } from "../plan.ts";
 import type { Prng } from "../prng.ts";
+import { MANDATE_MS, validityMs } from "../promised.ts";
 import type { Disk } from "../server.ts";
 import { ClusterDeployment } from "./cluster.ts";
 import { TICK_MS } from "./deployment.ts";
@@ -63,8 +62,7 @@ export class Operator {
     const { plan, probes, sleep, probeRecovery } = this.#stage;
     const { spares = EVERY_PROCESS, needsMs = 0 } = operation;
     // A lease is extended after a third of its ttl, and aborts 5% before its end (K2, K3).
-    const leftMs =
-      validityMs(plan.ttlMs, { ...plan, driftFactor: DRIFT_FACTOR }) - (1 / 3 + 0.05) * plan.ttlMs;
+    const leftMs = validityMs(plan.ttlMs, plan.clockWindowMs) - (1 / 3 + 0.05) * plan.ttlMs;
     const release = plan.isStrict && needsMs < leftMs ? await probes.holdThroughout() : undefined;
     // The operation may come at any point between two extensions.
     await sleep(this.#prng.between(TICK_MS, plan.ttlMs / 3));

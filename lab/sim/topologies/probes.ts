@@ -1,14 +1,16 @@
 /** Asks a running, an idle and a new process for free keys, and records what they get and what they say (L5, L6, T1, T2). */
-import { QuorumUnreachableError, AcquireTimeoutError } from "../../../src/errors.ts";
-import type { HoldfastEvent } from "../../../src/events.ts";
-import type { Locker } from "../../../src/locker/locker.ts";
-import type { FleetNodeState } from "../../../src/node/fleet.ts";
-import { quorumOf } from "../../../src/node/majority.ts";
-import { safetyValuesOf } from "../../../src/options/safety-terms.ts";
+import {
+  AcquireTimeoutError,
+  type FleetNodeState,
+  type HoldfastEvent,
+  type Locker,
+  QuorumUnreachableError,
+} from "../../../src/index.ts";
 import type { Operation, ProbeFact, Readiness } from "../../history/history.ts";
 import { optionsOfClient, type Plan } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import type { SimProcess } from "../process.ts";
+import { nodeTimeoutMsOf, quorumOf } from "../promised.ts";
 import { LockerRecorder, type RunContext } from "../recorder.ts";
 import type { Deployment } from "./deployment.ts";
 
@@ -99,8 +101,8 @@ export class Probes {
 }
 
 /** A single try must fail if its round trip exceeds the node timeout (C3), however fit the servers are. */
-function repliesInTime({ delays, mode, nodeTimeoutMs, ttlMs }: Plan): boolean {
-  return 2 * delays.delayMsMax < safetyValuesOf({ mode, nodeTimeoutMs, ttlMs }).nodeTimeoutMs;
+function repliesInTime({ delays, nodeTimeoutMs, ttlMs }: Plan): boolean {
+  return 2 * delays.delayMsMax < (nodeTimeoutMs ?? nodeTimeoutMsOf(ttlMs));
 }
 
 type Terms = Pick<ProbeFact, "round" | "waitMs" | "mustSucceed">;

@@ -2,8 +2,8 @@
  * A primary with two replicas, and the Sentinels that watch it. Each Sentinel has its own view, and learns from the hello messages of
  * those that it reaches. Unlike real ones, two Sentinels that force a failover never choose the same epoch.
  */
-import { quorumOf } from "../../../src/node/majority.ts";
 import type { Prng } from "../prng.ts";
+import { quorumOf } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import { sentinelDialler, SimReplicaSet, SimSentinel } from "../replica-set.ts";
 import type { Disk, SimServer } from "../server.ts";

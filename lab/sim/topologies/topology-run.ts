@@ -1,14 +1,15 @@
 /** What a run on a topology has beside the workload: the deployment, its faults or its operator, and the probes. */
-import { MANDATE_MS } from "../../../src/redis/mandate/authority.ts";
 import { steadyAt, steadyTimesOf } from "../../history/steady.ts";
 import type { Target } from "../nemesis.ts";
 import type { Prng } from "../prng.ts";
+import { MANDATE_MS } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import type { Host } from "../simulation.ts";
 import { AddressDeployment } from "./address.ts";
 import { ClusterDeployment } from "./cluster.ts";
 import { type Deployment, Standalone, TICK_MS } from "./deployment.ts";
 import { TopologyFaults } from "./faults.ts";
+import { watchLateNews } from "./late-news.ts";
 import { Operator } from "./operator.ts";
 import { Probes } from "./probes.ts";
 import { SentinelDeployment } from "./sentinels.ts";
@@ -110,7 +111,7 @@ export class TopologyRun {
     if (topology.isRoutine)
       this.#run.recorder.add({ type: "steady", isFit: true, settleMs, returnMs: settleMs });
     if (this.#run.plan.isStrict)
-      for (const server of this.#run.simulation.servers) server.superseded = (ms) => this.#noteLateNews(ms);
+      watchLateNews(this.#run.simulation, this.#deployment, (usedAt) => this.#noteLateNews(usedAt));
     probes.run().catch(this.#report);
     if (topology.isRoutine)
       this.#operating = new Operator(stage, prng.fork("operator")).work().catch(this.#report);
@@ -122,13 +123,13 @@ export class TopologyRun {
    * G6: a quiet or paused process tells only now that it used another server during the last fault. The quarantine begins again, and so do
    * the times of L5. A server counts as used until its last mandate ends. Later claims get no such allowance.
    */
-  #noteLateNews(agoMs: number): void {
+  #noteLateNews(usedAt: number): void {
     const { recorder, simulation, plan } = this.#run;
     const now = simulation.clock.now();
     const steady = steadyAt(steadyTimesOf(recorder.events), now);
     if (steady?.isFit !== true) return;
     const faultEndedAt = steady.from === this.#lateNews?.at ? this.#lateNews.faultEndedAt : steady.from;
-    if (now - agoMs >= faultEndedAt + MANDATE_MS) return;
+    if (usedAt >= faultEndedAt + MANDATE_MS) return;
     this.#lateNews = { at: now, faultEndedAt };
     recorder.add({ type: "steady", isFit: true, ...documentedTimesOf(plan, this.#topology) });
   }

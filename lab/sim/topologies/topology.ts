@@ -1,11 +1,10 @@
 /** Turns a plan for independent servers into one for Sentinels, a moving address or a cluster, or for a run with an operator. */
-import { DRIFT_FACTOR } from "../../../src/clock/validity.ts";
-import { MANDATE_MS } from "../../../src/redis/mandate/authority.ts";
 import type { SteadyFact } from "../../history/history.ts";
 import { NO_NOTICE_FAULTS } from "../channels.ts";
 import { CALM } from "../network.ts";
 import { drawIdleTime, drawUnit, type Fault, isClockFault, longestLockMs, type Plan } from "../plan.ts";
 import type { Prng } from "../prng.ts";
+import { DRIFT_FACTOR, MANDATE_MS } from "../promised.ts";
 import { PORT, SimReplicaSet } from "../replica-set.ts";
 import type { HostOptions } from "../simulation.ts";
 

@@ -5,7 +5,7 @@ import { PORT } from "../../../lab/sim/replica-set.ts";
 import { type HostOptions, Simulation } from "../../../lab/sim/simulation.ts";
 import { planOf } from "../../../lab/sim/swarm.ts";
 import { ClusterDeployment } from "../../../lab/sim/topologies/cluster.ts";
-import { ONE_WAY_MS } from "../../unit/support/sim-world.ts";
+import { ONE_WAY_MS } from "../support/sim-world.ts";
 
 export interface Mode {
   readonly name: string;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { AcquireTimeoutError } from "../../../src/index.ts";
-import { POOL } from "../../../lab/sim/workload.ts";
+import { POOL } from "../../../lab/sim/semaphores.ts";
 import { failure } from "../../harness/failure.ts";
 import { AT_ONCE_MS, MODES, play } from "./play.ts";
 

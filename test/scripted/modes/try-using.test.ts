@@ -13,7 +13,7 @@ import {
   type TryPermitOptions,
   UpgradeError,
 } from "../../../src/index.ts";
-import { POOL } from "../../../lab/sim/workload.ts";
+import { POOL } from "../../../lab/sim/semaphores.ts";
 import { aborted, failure } from "../../harness/failure.ts";
 import { Site } from "../support/site.ts";
 import { AT_ONCE_MS, KEY, MODES, play, TTL_MS } from "./play.ts";

@@ -1,5 +1,6 @@
 /** Simulated clients and servers on a virtual clock, with a constant network delay, for tests of waiting. */
 import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
+import { Traffic } from "./traffic.ts";
 
 export const TTL_MS = 2_000;
 export const ONE_WAY_MS = 0.2;
@@ -9,6 +10,8 @@ export const NODE_TIMEOUT_MS = TTL_MS / 20;
 export interface World {
   readonly simulation: Simulation;
   readonly clients: readonly Client[];
+  /** Since the clients were ready. */
+  readonly traffic: Traffic;
   now(): number;
 }
 
@@ -20,7 +23,7 @@ export async function world(names: string, options: SimLockerOptions = {}, nodes
   const [first] = clients;
   if (first !== undefined) await simulation.run(first.locker.init());
   await simulation.run(Promise.all(clients.map(({ locker }) => locker.ready())));
-  return { simulation, clients, now: () => simulation.clock.now() };
+  return { simulation, clients, traffic: new Traffic(simulation.servers), now: () => simulation.clock.now() };
 }
 
 export function client({ clients }: World, index: number): Client {
@@ -41,4 +44,13 @@ export function reasonOf(work: Promise<unknown>): Promise<unknown> {
     () => undefined,
     (error: unknown) => error,
   );
+}
+
+/** By server, the holder of a lock that has not expired. The plain key may outlast its lock, so a new process inspects it. */
+export async function holdersOf(simulation: Simulation, key: string): Promise<(string | undefined)[]> {
+  const mode = simulation.servers.length === 1 ? "single" : "quorum";
+  const { locker } = simulation.start("inspector", { mode, readOnly: true });
+  const { nodes } = await simulation.run(locker.inspect(key).finally(() => locker.close()));
+  if (nodes.some(({ answered }) => !answered)) throw new Error("a server did not answer");
+  return nodes.map(({ holder }) => holder);
 }

@@ -5,7 +5,7 @@ import type { AcquireOptions, Lease } from "../../../src/index.ts";
 import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
 import type { SimServer } from "../../../lab/sim/server.ts";
 import type { HostOptions } from "../../../lab/sim/simulation.ts";
-import { ONE_WAY_MS } from "../../unit/support/sim-world.ts";
+import { ONE_WAY_MS } from "./sim-world.ts";
 
 /** In a cluster, n1 serves it. */
 export const KEY = "red";

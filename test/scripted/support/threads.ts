@@ -1,8 +1,6 @@
 /** A simulated process with its thread for `maxBlockMs`: two hosts of one name, so that each can stand still without the other. */
 import type { SimProcess } from "../../../lab/sim/process.ts";
 import type { HostOptions, Simulation } from "../../../lab/sim/simulation.ts";
-import { Keeper } from "../../../src/locker/thread/keeper.ts";
-import type { FromThread, ThreadPort } from "../../../src/locker/thread/messages.ts";
 
 /** With a `threadsHost` of its own, the thread can be cut off alone. */
 export function startWithThread(
@@ -18,30 +16,18 @@ export function startWithThread(
   const later = (process: SimProcess, run: () => void) =>
     simulation.clock.at(simulation.clock.now(), () => process.deliver(run));
 
-  const openThread = async (): Promise<ThreadPort> => {
-    const inbox: FromThread[] = [];
-    let heard = (_message: FromThread): void => {};
-    const keeper = new Keeper(
-      (observer) => thread.createLocker({ ...options, observer }),
-      () => thread.process.clocks().monotonicMs(),
-      (message) => {
-        inbox.push(structuredClone(message));
-        later(main.process, () => inbox.splice(0, 1).forEach(heard));
-      },
-    );
-    return {
-      prepare: () => {},
-      post: (message) => later(thread.process, () => keeper.on(structuredClone(message))),
-      take: () => inbox.shift(),
-      listen: (...listeners) => ([heard, end] = listeners),
-      hold: () => {},
-      inNextTurn: () => {},
-      close: async () => {},
-    };
-  };
+  const locker = main.createLocker(options, {
+    thread: {
+      createLocker: (observer) => thread.createLocker({ ...options, observer }),
+      clocks: thread.process.clocks(),
+      inThread: (run) => later(thread.process, run),
+      inMainThread: (run) => later(main.process, run),
+      onEnd: (ended) => (end = ended),
+    },
+  });
 
   return {
-    locker: main.createLocker(options, { openThread }),
+    locker,
     main: main.process,
     thread: thread.process,
     /** The main thread runs no timer and reads no socket, but the script can call `each` in the middle of that. */

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import type { AcquireCall } from "../../../src/acquire/call.ts";
 import { Failures } from "../../../src/acquire/failures.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { LockerClosedError } from "../../../src/errors.ts";
 import { Events } from "../../../src/events.ts";
 import type { Fleet } from "../../../src/node/fleet.ts";

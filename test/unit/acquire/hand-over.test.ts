@@ -8,7 +8,7 @@ import { HandOver } from "../../../src/acquire/hand-over.ts";
 import { LocalQueue, type Turn } from "../../../src/acquire/local-queue.ts";
 import { AttemptPace } from "../../../src/acquire/pace.ts";
 import { OpenCalls } from "../../../src/clock/open-calls.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import type {
   AttemptRequest,

@@ -8,7 +8,7 @@ import { LocalQueue, PASS_HOLDER_MS, type Turn } from "../../../src/acquire/loca
 import { addTo, removeFrom } from "../../../src/acquire/rows.ts";
 import { Ticket } from "../../../src/acquire/ticket.ts";
 import { OpenCalls } from "../../../src/clock/open-calls.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { Gate } from "../../harness/gate.ts";
 
 const CLOSING = new AbortController().signal;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { AttemptPace } from "../../../src/acquire/pace.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import type { Denial } from "../../../src/quorum/contract.ts";
 
 function denied(heldNodeKeys: readonly string[] = [], why: Denial["why"] = "held"): Denial {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { ReleaseNotices } from "../../../src/acquire/release-notices.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { client, world } from "../support/sim-world.ts";
 
 const listening = { isListening: true, listen: () => {}, stopListening: () => {}, ask: () => {} };

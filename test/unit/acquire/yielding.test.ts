@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { AttemptPace } from "../../../src/acquire/pace.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 
 function setUp() {
   const clock = new VirtualClock(1_000);

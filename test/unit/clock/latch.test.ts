@@ -3,7 +3,7 @@ import { getEventListeners } from "node:events";
 import { expect, test } from "vitest";
 
 import { Latch, sleep, within } from "../../../src/clock/latch.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 
 test("waits share one listener on a signal, and leave no listener or timer behind", async () => {
   const [clock, abort] = [new VirtualClock(), new AbortController()];

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { ReplyWatch } from "../../../src/clock/running-time.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 
 test.each([
   [3, 0, 3],

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { afterRunning } from "../../../src/clock/running-time.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 
 function begun(ms: number): { readonly clock: VirtualClock; readonly isOver: () => boolean } {
   const clock = new VirtualClock();

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { keepAliveDuring, unrefed } from "../../../src/clock/unref.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 
 test("an unrefed clock has the same times, and timers that let the process exit", () => {
   const at = vi.fn(() => ({ cancel: () => {} }));

@@ -1,7 +1,7 @@
 /** Routing to masters, and when a client stops using one that may have been replaced (D1). */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/schedule/activity.ts";

@@ -98,11 +98,11 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     for (const server of servers) server.mayEvict = true;
     expect(await tryOnce()).toBe("unknown");
     await simulation.pass(100);
-    expect(servers.flatMap((server) => server.holderOf("k") ?? [])).toEqual([]);
+    expect(servers.flatMap((server) => server.get("k") ?? [])).toEqual([]);
   });
 
   test.each([
-    ["an eviction", (server: SimServer) => server.evict()],
+    ["an eviction", (server: SimServer) => server.evict("k")],
     ["a flush", (server: SimServer) => server.flush()],
     ["a promotion", (server: SimServer) => server.failOver("nothing")],
   ])("G14: a lock that was lost in %s is not granted again", async (_, lose) => {
@@ -198,7 +198,7 @@ describe("G14: after the primary behind an address was demoted during a quiet ti
     const { simulation, set, locker, promoted } = await demoted();
     set.addressed = promoted;
     const { holder } = await simulation.run(locker.acquire("k", { waitMs: 0 }));
-    expect(promoted.holderOf("k")).toBe(holder);
+    expect(promoted.get("k")).toBe(holder);
   });
 
   test("a read gets its reply from the new primary", async () => {

@@ -67,10 +67,10 @@ test("a release that the server refuses is repeated every 250 ms, and no longer 
   server.refuses = "everything";
   await simulation.run(lease.release());
   await simulation.pass(1_100);
-  expect([repeats.mock.calls.length, server.holderOf("k")]).toEqual([4, lease.holder]);
+  expect([repeats.mock.calls.length, server.get("k")]).toEqual([4, lease.holder]);
   server.refuses = undefined;
   await simulation.pass(3_000);
-  expect([repeats.mock.calls.length, server.holderOf("k")]).toEqual([5, undefined]);
+  expect([repeats.mock.calls.length, server.get("k")]).toEqual([5, undefined]);
   repeats.mockRestore();
 });
 

@@ -1,7 +1,7 @@
 /** The guard holds even under a node that sends every request. */
 import { describe, expect, test, vi } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { Authority, Confirmation } from "../../../src/redis/mandate/authority.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Clock } from "../../../src/clock/clock.ts";
 import { SystemClock } from "../../../src/clock/system-clock.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { mayEvict, readMarker } from "../../../src/fleet/guard/node-status.ts";
 import { infoOf } from "../support/guarded-nodes.ts";
 

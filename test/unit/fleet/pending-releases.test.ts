@@ -1,7 +1,7 @@
 /** Releases a node owes an answer to are asked again, when it makes sense, until they are done for good (rules C5, K5, R2). */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { PendingReleases, RETRIES_MAX } from "../../../src/fleet/schedule/pending-releases.ts";
 import type { Faulted, ReleaseRequest, Vote } from "../../../src/node/lock-node.ts";
 

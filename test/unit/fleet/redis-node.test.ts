@@ -3,7 +3,7 @@ import { setImmediate } from "node:timers/promises";
 
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";

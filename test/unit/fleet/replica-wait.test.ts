@@ -1,7 +1,7 @@
 /** A replica that leaves its master may be the new one (rule G10). */
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { REPLICA_LEFT, ReplicaWatch } from "../../../src/fleet/guard/replica-wait.ts";
 import { withoutGrant } from "../../../src/fleet/guard/votes.ts";
 import type { Vote } from "../../../src/node/lock-node.ts";

@@ -1,7 +1,7 @@
 /** Who must not vote, by what it says of itself (G2), and what of it may pass without an operator. */
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { mayEvict, type ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import {
   evictionObjection,

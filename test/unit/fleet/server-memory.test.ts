@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { isUnchanged, readServerInfo } from "../../../src/fleet/guard/server-info.ts";
 import { ServerMemory } from "../../../src/fleet/server-memory.ts";
 import type { Reader } from "../../../src/redis/reader.ts";

@@ -1,7 +1,7 @@
 /** Callers share a reading, and get none from a session that has ended. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { ServerReadings } from "../../../src/fleet/guard/server-readings.ts";
 import { markerText } from "../../../src/node/marker-text.ts";
 import type { Query } from "../../../src/redis/reader.ts";

@@ -1,7 +1,7 @@
 /** D4, D5: which votes of a hash slot count, on a primary whose replies the test gives. */
 import { expect, test, vi } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { SlotGuard, type SlotServer } from "../../../src/fleet/guard/slot-guard.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Faulted, Marker, Request, Vote } from "../../../src/node/lock-node.ts";

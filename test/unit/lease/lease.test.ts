@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from "vitest";
 
 import type { Instant } from "../../../src/clock/clock.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { LeaseLostError } from "../../../src/errors.ts";
 import { Events } from "../../../src/events.ts";
 import type { Question } from "../../../src/node/patience.ts";

@@ -1,7 +1,7 @@
 /** K4: a server's return starts few rounds at a time, and every lease gets one. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { Restoration } from "../../../src/lease/restoration.ts";
 
 const settled = () => new Promise((resolve) => setImmediate(resolve));

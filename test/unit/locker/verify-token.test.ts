@@ -23,6 +23,6 @@ test("verify() reports 'held' or 'gone' only with a quorum, and 'unknown' otherw
   }
   await simulation.pass(100);
   // One node still has the lock, too few to extend it.
-  expect(simulation.servers[0]?.holderOf("k")).toBe(lease.holder);
+  expect(simulation.servers[0]?.get("k")).toBe(lease.holder);
   expect(await ask()).toBe("gone");
 });

@@ -1,7 +1,7 @@
 /** The border of the kernel: whatever outside code does with a grant, it gets no second holder. */
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { type DetectedLoss, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import { extendTogether } from "../../../src/quorum/extend-together.ts";

@@ -1,7 +1,7 @@
 /** One round on nodes whose replies the test controls. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../../src/node/lock-node.ts";
 import { Quorum } from "../../../src/quorum/polling.ts";
 import { pollOf } from "../support/votes.ts";

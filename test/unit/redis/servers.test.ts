@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { SystemClock } from "../../../src/clock/system-clock.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import {
   ConnectionEndedError,
   type ConnectionTimes,

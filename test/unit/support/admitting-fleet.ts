@@ -1,6 +1,6 @@
 /** The restart guard on servers that run the admission rules, and reply at once. */
 import { NodeTime } from "../../../src/clock/node-time.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { Admission, type AdmissionListener } from "../../../src/fleet/guard/admission.ts";
 import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";

@@ -1,5 +1,5 @@
 /** Helpers for tests of the protocol on in-memory nodes and a virtual clock. */
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import type { Denial, Grant, HeldLock } from "../../../src/quorum/contract.ts";
 import { type TestNode, testNodes } from "./test-nodes.ts";
 

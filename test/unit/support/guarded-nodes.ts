@@ -1,5 +1,5 @@
 /** A `NodeGuard` without a connection: the test gives every reply. */
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import {
   type VoteCall,
   type GuardHost,

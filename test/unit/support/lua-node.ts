@@ -1,6 +1,6 @@
 /** The real scripts on a simulated server's keys, with a short call for each. The test gives the time of every call. */
 import { Commands, type WriteRefusal } from "../../../lab/sim/redis/commands.ts";
-import { infoOf } from "../../../lab/sim/redis/info.ts";
+import { infoOf } from "./info.ts";
 import { Keyspace } from "../../../lab/sim/redis/keyspace.ts";
 import { isFailure, type Value } from "../../../lab/sim/redis/lua.ts";
 import { SortedSet } from "../../../lab/sim/redis/sorted-set.ts";
@@ -18,6 +18,7 @@ import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../../src/node/
 import * as codec from "../../../src/node/wire/script-codec.ts";
 import { type ForgetCall, forgetCall } from "../../../src/node/wire/upkeep-codec.ts";
 import type { Wire } from "../../../src/node/wire/wire.ts";
+import { snapshotOf } from "./snapshots.ts";
 
 /** Returns whether the waiter is subscribed. Without a key, it only checks. */
 export type Notify = (waiter: string, key?: string) => boolean;
@@ -68,6 +69,8 @@ export class LuaNode {
       refuses: this.refuses,
       isReplica: false,
       info: (section: string) => this.info(section),
+      cluster: () => this.info("cluster"),
+      random: () => 0,
       publish: (channel: string, key?: string) => this.#notify(channel.slice(noticeChannel("").length), key),
     };
     return new Commands(this.data, surroundings, nowUs);
@@ -132,7 +135,7 @@ export class LuaNode {
   holders(keys: readonly string[], nowUs: number): (string | undefined)[] {
     return keys.map((key) => {
       const value = this.data.textOf(key, nowUs);
-      return isReservation(value ?? "") ? value : this.data.snapshotOf(key, nowUs).holder;
+      return isReservation(value ?? "") ? value : snapshotOf(this.data, key, nowUs).holder;
     });
   }
 

@@ -1,6 +1,6 @@
 /** The kernel on three nodes that reply only when the test says so. A validity is 2 ms less than its ttl, and τ is the client's time. */
 import { afterEachPause } from "../../../src/clock/running-time.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { type DetectedLoss, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import type { Faulted, LockNode, Request, Vote } from "../../../src/node/lock-node.ts";

@@ -1,6 +1,7 @@
 /** The world of the scripted tests, with a count of what its servers were asked. */
 import type { SimLockerOptions } from "../../../lab/sim/index.ts";
 import { world as plainWorld, type World as PlainWorld } from "../../scripted/support/sim-world.ts";
+import { onExecuted } from "./executions.ts";
 
 export {
   client,
@@ -21,10 +22,10 @@ export async function world(names: string, options: SimLockerOptions = {}, nodes
   const plain = await plainWorld(names, options, nodes);
   const votes = new Map<string, number>();
   for (const server of plain.simulation.servers) {
-    server.executed = ({ request, vote }) => {
+    onExecuted(server, ({ request, vote }) => {
       const word = `${request.op} ${vote.kind === "refused" ? vote.reason : vote.kind}`;
       votes.set(word, (votes.get(word) ?? 0) + 1);
-    };
+    });
   }
   return { ...plain, votes };
 }

@@ -1,7 +1,7 @@
 /** In-memory nodes on a virtual clock, which a test can silence, slow down or wipe. */
 import type { Instant } from "../../../src/clock/clock.ts";
 import { NodeTime } from "../../../src/clock/node-time.ts";
-import type { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import type { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { VotingProtocol } from "../../../src/quorum/lock-protocol.ts";
 import { Proposals } from "../../../src/quorum/proposals.ts";
 import { createShares } from "../../../src/redis/requests/limit.ts";
@@ -17,6 +17,7 @@ import { IDS, LuaNode } from "./lua-node.ts";
 import type { ScriptTerms } from "../../../src/node/format/terms.ts";
 import { Quorum } from "../../../src/quorum/polling.ts";
 import { admissionOf, serverOf } from "./admission.ts";
+import { snapshotOf } from "./snapshots.ts";
 
 const EPOCH_US = 1_800_000_000_000_000;
 const TERMS: ScriptTerms = {
@@ -53,7 +54,7 @@ export class TestNode implements LockNode {
   }
 
   holder(key: string): string | undefined {
-    return this.state.data.snapshotOf(key, this.nowUs).holder;
+    return snapshotOf(this.state.data, key, this.nowUs).holder;
   }
 
   /** Loses all data, and is admitted again without a quarantine. */

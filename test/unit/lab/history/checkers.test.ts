@@ -3,7 +3,15 @@ import { describe, expect, test } from "vitest";
 
 import { check, CHECKERS, type Property } from "../../../../lab/history/checkers.ts";
 import { type History, type HistoryEvent, leasesOf } from "../../../../lab/history/history.ts";
-import { DOCTORED, EXCUSED, KEPT, extended, lease, MORE_DOCTORED, releasing } from "./histories.ts";
+import {
+  DOCTORED,
+  EXCUSED,
+  KEPT,
+  extended,
+  lease,
+  MORE_DOCTORED,
+  releasing,
+} from "../../../judge/histories.ts";
 
 const ALL = Object.keys(CHECKERS) as Property[];
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { checkProgress, PROGRESS_PROPERTIES } from "../../../../lab/history/progress.ts";
-import { PROGRESSING, STALLED } from "./probed-histories.ts";
+import { PROGRESSING, STALLED } from "../../../judge/probed-histories.ts";
 
 test.each(PROGRESSING)("the progress checkers accept a history with %s", (_, history) => {
   expect(checkProgress(history)).toEqual([]);

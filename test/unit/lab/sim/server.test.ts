@@ -50,19 +50,19 @@ describe("a simulated server", () => {
   test("a simulated server stays admitted and keeps its locks when only its replication ID changes", async () => {
     const here = await holding("attach");
     here.server.renewReplicationId();
-    expect(here.server.facts).toMatchObject({ wasReplica: false, history: "0" });
+    expect(here.server.facts).toMatchObject({ wasReplica: false });
     expect(await stateSoon(here)).toBe("admitted");
-    expect(here.server.holderOf("k")).toBeDefined();
+    expect(here.server.get("k")).toBeDefined();
   });
 
   test("a simulated server loses its locks when demoted, and is quarantined after its promotion", async () => {
     const here = await holding("replica");
     here.server.demote(here.other);
-    expect(here.server.holderOf("k")).toBeUndefined();
+    expect(here.server.get("k")).toBeUndefined();
     await here.simulation.pass(6_000);
     expect(stateOf(here)).toBe("excluded");
     here.server.promote();
-    expect(here.server.facts).toMatchObject({ wasReplica: true, history: "2" });
+    expect(here.server.facts).toMatchObject({ wasReplica: true });
     // The next reconnect comes within 1 s.
     await here.simulation.pass(1_500);
     expect(stateOf(here)).toBe("quarantined");
@@ -85,13 +85,49 @@ describe("a simulated server", () => {
     expect(server.refuses).toBe("growth");
   });
 
-  test("a simulated eviction removes one lock and increments evicted_keys", async () => {
-    const here = await holding("evicted");
-    here.server.evict();
-    expect(here.server.holderOf("k")).toBeUndefined();
-    expect(here.server.facts.evictedKeys).toBe(1);
-    here.server.evict();
-    expect(here.server.facts.evictedKeys).toBe(1);
+  test("a simulated eviction removes any key, or one with a ttl, and increments evicted_keys", () => {
+    const server = new Simulation({ seed: 1, nodes: 1 }).server("n1");
+    server.execute("HSET", ["kept", "a", "b"]);
+    server.execute("SET", ["cached", "a", "PX", 1_000]);
+    const afterEviction = () => {
+      server.evict();
+      return [server.execute("KEYS", ["*"]), server.facts.evictedKeys];
+    };
+    server.evictionPolicy = "volatile-random";
+    expect([afterEviction(), afterEviction()]).toEqual(Array(2).fill([{ value: ["kept"] }, 1]));
+    server.evictionPolicy = "allkeys-random";
+    expect(afterEviction()).toEqual([{ value: [] }, 2]);
+  });
+
+  test.each([
+    ["XADD", "return redis.pcall('xadd', 's', '*', 'a', 'b')"],
+    ["BYLEX", "return redis.pcall('ZRANGE', 'z', '-', '+', 'BYLEX')"],
+    ["cjson.encode", "return pcall(cjson.encode, {})"],
+  ])("a simulated server throws if a script needs %s, which it lacks", (name, script) => {
+    const server = new Simulation({ seed: 1, nodes: 1 }).server("n1");
+    expect(() => server.execute("EVAL", [script, 0])).toThrow(name);
+  });
+
+  test("a simulated server of a cluster refuses keys of several slots, and of other servers", () => {
+    const server = new Simulation({ seed: 1, nodes: 1 }).server("n1");
+    server.cluster = {
+      describe: () => ({ value: "" }),
+      refusalOf: (key) => (key === "far" ? "MOVED 1 n2:6379" : undefined),
+    };
+    const getBoth = "redis.call('GET', 'a') return redis.call('GET', 'b')";
+    expect(
+      [
+        server.execute("MGET", ["{a}1", "{a}2"]),
+        server.execute("MGET", ["a", "b"]),
+        server.execute("EVAL", ["return 1", 2, "a", "b"]),
+        server.execute("EVAL", ["return 1", 1, "far"]),
+        server.execute("EVAL", ["return redis.call('GET', 'far')", 0]),
+        server.execute("EVAL", [getBoth, 0]),
+        server.execute("EVAL", [`#!lua\n${getBoth}`, 0]),
+      ].map((reply) =>
+        "error" in reply ? /CROSSSLOT|MOVED|non local|same slot/.exec(reply.error)?.[0] : "served",
+      ),
+    ).toEqual(["served", "CROSSSLOT", "CROSSSLOT", "MOVED", "non local", "served", "same slot"]);
   });
 
   test("a simulated server with an eviction policy votes until it evicts", async () => {
@@ -99,7 +135,7 @@ describe("a simulated server", () => {
     here.server.mayEvict = true;
     await here.simulation.pass(6_000);
     expect(stateOf(here)).toBe("admitted");
-    here.server.evict();
+    here.server.evict("k");
     await here.simulation.pass(TTL_MS / 2);
     expect(stateOf(here)).toBe("quarantined");
   });
@@ -107,12 +143,12 @@ describe("a simulated server", () => {
   test("a simulated SWAPDB hides the locks until it is swapped back, and a flush clears both databases", async () => {
     const here = await holding("swap");
     here.server.swapDatabases();
-    expect(here.server.holderOf("k")).toBeUndefined();
+    expect(here.server.get("k")).toBeUndefined();
     here.server.swapDatabases();
-    expect(here.server.holderOf("k")).toBeDefined();
+    expect(here.server.get("k")).toBeDefined();
     here.server.flush();
     here.server.swapDatabases();
-    expect(here.server.holderOf("k")).toBeUndefined();
+    expect(here.server.get("k")).toBeUndefined();
   });
 
   test("waitReplicas succeeds on a simulated server only if it has enough replicas", async () => {
@@ -134,20 +170,20 @@ test("a simulated address redirect affects only the process it was set for", asy
   await simulation.pass(200);
   await simulation.run(b.locker.acquire("x"));
   await simulation.run(a.locker.acquire("y"));
-  expect([server.holderOf("x"), other.holderOf("y")]).toEqual([undefined, undefined]);
-  expect([other.holderOf("x"), server.holderOf("y")]).not.toContain(undefined);
+  expect([server.get("x"), other.get("y")]).toEqual([undefined, undefined]);
+  expect([other.get("x"), server.get("y")]).not.toContain(undefined);
 });
 
 test("S5: a server that has granted a key early is open to others only once its clock nears that fence", async () => {
   const { simulation, server, a } = await holding("early", { restartGuard: "trust" });
-  const isOpen = () => server.isOpenTo(["k"], "a holder", { clockWindowMs: 0, silenceMs: 0 });
   a.crash();
   server.stepClock(5_000);
   const b = simulation.start("b", { mode: "single", knows: ["n1"], ttlMs: TTL_MS });
   await simulation.run(b.locker.using("k", () => {}));
   server.setClockRight();
-  await simulation.pass(3_900);
-  expect(isOpen()).toBe(false);
+  const isOpen = () => simulation.run(b.locker.tryAcquire("k", { waitMs: 10 }).then(Boolean, () => false));
+  await simulation.pass(3_800);
+  expect(await isOpen()).toBe(false);
   await simulation.pass(2_000);
-  expect(isOpen()).toBe(true);
+  expect(await isOpen()).toBe(true);
 });

@@ -55,7 +55,7 @@ describe("a simulation", () => {
     );
     simulation.network.heal("a", "n1");
     await simulation.pass(10);
-    expect(simulation.servers[0]?.holderOf("k")).toBeUndefined();
+    expect(simulation.servers[0]?.get("k")).toBeUndefined();
   });
 });
 
@@ -67,7 +67,7 @@ describe("batched requests", () => {
     const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
     const attempts = keys.map((key) => client.locker.tryAcquire(key).catch((error: unknown) => error));
     await simulation.pass(5);
-    const locked = () => servers.map((server) => keys.filter((key) => server.holderOf(key) !== undefined));
+    const locked = () => servers.map((server) => keys.filter((key) => server.get(key) !== undefined));
     expect(locked().map((each) => each.length)).toEqual([100, 100, 100]);
     for (const server of servers.slice(0, 2)) client.disconnect(server.name);
     for (const outcome of await simulation.run(Promise.all(attempts)))

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { historyOf, infoOf } from "../../../../lab/sim/redis/info.ts";
+import { historyOf, infoOf } from "../../support/info.ts";
 import { admit, type AdmitRequest } from "../../../../src/node/format/admission.ts";
 import { MARKER_KEY } from "../../../../src/node/key-names.ts";
 import type { ReportedFacts } from "../../../../src/node/wire/script-codec.ts";

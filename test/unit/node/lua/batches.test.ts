@@ -1,6 +1,7 @@
 /** A request does the same in a batch, alone, in the short form of a release, and through the modules for obstacles. */
 import { expect, test } from "vitest";
 
+import { SortedSet } from "../../../../lab/sim/redis/sorted-set.ts";
 import { Prng } from "../../../../lab/sim/prng.ts";
 import { scoreOf } from "../../../../src/node/format/claims.ts";
 import { OTHER_TYPE } from "../../../../src/node/format/lock-record.ts";
@@ -62,7 +63,7 @@ function storedIn({ state, nowUs, notices }: SteppedNode) {
     .filter(([name]) => name !== WAITING_KEY && name !== LIST)
     .map(
       ([name, { value, endMs }]) =>
-        [name, [typeof value === "string" ? value : value.members, endMs]] as const,
+        [name, [value instanceof SortedSet ? value.members : value, endMs]] as const,
     );
   return { notices, listed: new Set(listed), entries: new Map(entries) };
 }

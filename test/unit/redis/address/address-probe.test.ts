@@ -1,7 +1,7 @@
 /** Which lockers share the probe of an address (P3). */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { AddressProbe, type UnsentProbes } from "../../../../src/redis/address/address-probe.ts";
 import type { ConnectionTimes, Dialler, NodeInput } from "../../../../src/redis/connection.ts";
 import { madeFrom } from "../../../../src/redis/identity.ts";

@@ -6,7 +6,7 @@ import { createClient as createClient6 } from "redis";
 import { createClient } from "redis5";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { iovalkey } from "../../../../src/integrations/clients/iovalkey.ts";
 import { nodeRedis } from "../../../../src/integrations/clients/node-redis.ts";
 import type { SessionTerms } from "../../../../src/redis/connection.ts";

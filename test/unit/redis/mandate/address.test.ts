@@ -1,7 +1,7 @@
 /** P6: when a refused probe counts as a confirmation. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import {
   departedReplicasIn,
   RefusedProbes,

@@ -1,7 +1,7 @@
 /** Which servers need a mandate, which votes it covers (P1), and the quarantine of a new primary (P4, P5). */
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import type { SafetyTerms } from "../../../../src/node/configuration.ts";
 import { Mandate, type WriteRecord } from "../../../../src/redis/mandate/mandate.ts";
 import type { ServerInfo } from "../../../../src/fleet/guard/node-status.ts";

@@ -1,7 +1,7 @@
 /** P6: the counts of replicas get from a server's INFO to the rule for refused probes. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { readServerInfo } from "../../../../src/fleet/guard/server-info.ts";
 import type { Confirmation } from "../../../../src/redis/mandate/authority.ts";
 import { Mandate } from "../../../../src/redis/mandate/mandate.ts";

@@ -1,7 +1,7 @@
 /** Back-pressure (C8): the order in which attempts are admitted to a server. */
 import { expect, test, vi } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { createLimit, createShares } from "../../../../src/redis/requests/limit.ts";
 import { testProtocol, testNodes } from "../../support/test-nodes.ts";
 

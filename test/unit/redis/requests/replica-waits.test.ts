@@ -1,7 +1,7 @@
 /** G10: one WAIT at a time, which covers only what its session wrote before it. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { ReplicaWaits } from "../../../../src/redis/requests/replica-waits.ts";
 
 const REQUEST = { replicas: 1, timeoutMs: 50, countsOnline: false };

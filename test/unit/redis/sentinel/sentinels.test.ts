@@ -3,7 +3,7 @@ import { once } from "node:events";
 
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import type { DialTerms, SentinelAccess, Session } from "../../../../src/redis/connection.ts";
 import { Server } from "../../../../src/redis/server.ts";
 import type { Sentinels } from "../../../../src/redis/sentinel/sentinels.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { sleep } from "../../../../src/clock/latch.ts";
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import type { DialTerms, Session } from "../../../../src/redis/connection.ts";
 import { Credentials } from "../../../../src/redis/session/credentials.ts";
 import { DialledConnection } from "../../../../src/redis/session/dialled-connection.ts";

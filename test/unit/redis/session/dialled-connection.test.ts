@@ -1,7 +1,7 @@
 /** When a connection reconnects, and what happens to its previous session. */
 import { describe, expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { ConnectionEndedError, type Session, type SessionTerms } from "../../../../src/redis/connection.ts";
 import { DialledConnection } from "../../../../src/redis/session/dialled-connection.ts";
 

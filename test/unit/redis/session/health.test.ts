@@ -1,7 +1,7 @@
 /** A silent connection is dropped; one that only appears silent is kept. */
 import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
+import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
 import { DialledConnection } from "../../../../src/redis/session/dialled-connection.ts";
 
 const SILENCE_MS = 1_000;

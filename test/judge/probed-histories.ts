@@ -1,6 +1,6 @@
 /** Histories with probes for both judges: sound ones, and others that break a promise of progress or truth. */
-import type { History, HistoryEvent, ProbeFact } from "../../../../lab/history/history.ts";
-import type { ProgressProperty } from "../../../../lab/history/progress.ts";
+import type { History, HistoryEvent, ProbeFact } from "../../lab/history/history.ts";
+import type { ProgressProperty } from "../../lab/history/progress.ts";
 import { lease, releasing } from "./histories.ts";
 
 /** Fit from 0: processes have settled at 4 s, and locks must be back at 20 s. */

@@ -25,6 +25,7 @@ import { extent } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 import { skipFor } from "../harness/system.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
+import { snapshotOf } from "../unit/support/snapshots.ts";
 
 const START_US = 1_800_000_000_000_000;
 const LIST = MARKER_KEY + LIST_SUFFIX;
@@ -107,7 +108,7 @@ test("the list of records names every key that has one, and its tally counts the
       const entries = members.filter(([text]) => text !== LIST_TALLY);
       const listed = entries.flatMap(([text]) => decodeEntry(text).keys);
       expect(entries.length - (state.scoreOf(LIST, LIST_TALLY, nowUs) ?? 0)).toBe(listed.length);
-      const recorded = [...NAMES, ...MANY].filter((key) => state.data.snapshotOf(key, nowUs).fence > 0);
+      const recorded = [...NAMES, ...MANY].filter((key) => snapshotOf(state.data, key, nowUs).fence > 0);
       expect(listed).toEqual(expect.arrayContaining(recorded));
     }
   });

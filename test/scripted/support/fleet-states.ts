@@ -48,12 +48,8 @@ export async function leaseOn(fleet: string[], slowReplyMs = SLOW_REPLY_MS) {
   const inQuarantine = client.locker.nodes().map(({ state }) => state === "quarantined");
   expect(inQuarantine).toEqual(fleet.map((state) => /[GM]/.test(state)));
 
-  for (const server of serversThat(/m/i)) {
-    // As after a DEL, which no counter shows.
-    const { evictedKeys } = server.facts;
-    server.evict();
-    Object.assign(server.facts, { evictedKeys });
-  }
+  // As after a DEL, which no counter shows.
+  for (const server of serversThat(/m/i)) server.deleteIfEqual("k", lease.holder);
   for (const server of serversThat(/f/)) {
     server.kill();
     client.disconnect(server.name);

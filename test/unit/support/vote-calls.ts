@@ -1,12 +1,10 @@
 /** Reads the requests in a call of VOTE, for observers: the inverse of node/wire/script-codec.ts. */
-import { createHash } from "node:crypto";
-
-import { scoreOf } from "../../src/node/format/claims.ts";
-import type { ScriptTerms } from "../../src/node/format/terms.ts";
-import { ledgersOf, sealsOf } from "../../src/node/key-names.ts";
-import type { ReleaseRequest, Request } from "../../src/node/lock-node.ts";
-import { parseMarker } from "../../src/node/marker-text.ts";
-import { BID_FIELDS, CALL_HEAD, CALL_REST, LETTER } from "../../src/node/wire/opcodes.ts";
+import { scoreOf } from "../../../src/node/format/claims.ts";
+import type { ScriptTerms } from "../../../src/node/format/terms.ts";
+import { ledgersOf, sealsOf } from "../../../src/node/key-names.ts";
+import type { ReleaseRequest, Request } from "../../../src/node/lock-node.ts";
+import { parseMarker } from "../../../src/node/marker-text.ts";
+import { BID_FIELDS, CALL_HEAD, CALL_REST, LETTER } from "../../../src/node/wire/opcodes.ts";
 
 type Words = readonly string[];
 
@@ -142,13 +140,4 @@ export function dropClaim({ request, fieldsAt }: Part, words: string[]): void {
     words[fieldsAt + 3] = `${scoreOf(request.waiter.sinceUs)}`;
   if (request.op === "stay" && request.sinceUs !== undefined)
     words[fieldsAt + 1] = `${scoreOf(request.sinceUs)}`;
-}
-
-const shas = new Map<string, string>();
-
-/** Cached, since every simulated server loads the same scripts. */
-export function shaOf(text: string): string {
-  const sha = shas.get(text) ?? createHash("sha1").update(text).digest("hex");
-  shas.set(text, sha);
-  return sha;
 }

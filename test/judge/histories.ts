@@ -1,6 +1,6 @@
 /** Histories for the judges: sound ones, and others that were doctored to break one promise each. */
-import type { Property } from "../../../../lab/history/checkers.ts";
-import type { History, HistoryEvent } from "../../../../lab/history/history.ts";
+import type { Property } from "../../lab/history/checkers.ts";
+import type { History, HistoryEvent } from "../../lab/history/history.ts";
 
 const NODES = ["n1", "n2", "n3"];
 const QUORUM = 2;

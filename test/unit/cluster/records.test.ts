@@ -1,17 +1,17 @@
 /** N11 in a cluster whose primary n1 serves two hash slots, and has room for about 40 records. */
 import { expect, test } from "vitest";
 
-import { Recorder } from "../../lab/sim/recorder.ts";
-import { planOf } from "../../lab/sim/swarm.ts";
-import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
-import type { Client } from "../../lab/sim/index.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import { INSPECT_SCRIPT } from "../../src/node/scripts.ts";
-import { argumentsOf } from "../../src/node/wire/commands.ts";
-import { decodeSnapshot } from "../../src/node/wire/replies.ts";
-import { inspectCall } from "../../src/node/wire/script-codec.ts";
-import { Site } from "./support/site.ts";
+import { Recorder } from "../../../lab/sim/recorder.ts";
+import { planOf } from "../../../lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../../lab/sim/topologies/cluster.ts";
+import type { Client } from "../../../lab/sim/index.ts";
+import { ownKeysOf } from "../../../src/node/reserved-names.ts";
+import { slotOf, tagOf } from "../../../src/cluster/slots.ts";
+import { INSPECT_SCRIPT } from "../../../src/node/scripts.ts";
+import { argumentsOf } from "../../../src/node/wire/commands.ts";
+import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
+import { inspectCall } from "../../../src/node/wire/script-codec.ts";
+import { Site } from "../../scripted/support/site.ts";
 
 const ROOM = 40;
 const keysOf = (tag: string, count: number) => Array.from({ length: count }, (_, each) => `{${tag}}${each}`);

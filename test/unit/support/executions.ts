@@ -1,20 +1,24 @@
 /** What each request in a call of VOTE did to a server's locks. */
-import { failed } from "../../src/node/faults.ts";
-import { isHeldBy } from "../../src/node/format/readers.ts";
-import type { ScriptTerms } from "../../src/node/format/terms.ts";
-import type { Request, Vote } from "../../src/node/lock-node.ts";
-import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { decodeVotes } from "../../src/node/wire/replies.ts";
-import { Commands, type Surroundings } from "./redis/commands.ts";
-import type { Keyspace } from "./redis/keyspace.ts";
-import { isFailure, type Value } from "./redis/lua.ts";
-import type { Part, VoteCall } from "./scripts.ts";
+import { failed } from "../../../src/node/faults.ts";
+import { isHeldBy } from "../../../src/node/format/readers.ts";
+import type { ScriptTerms } from "../../../src/node/format/terms.ts";
+import type { Request, Vote } from "../../../src/node/lock-node.ts";
+import { VOTE_SCRIPT } from "../../../src/node/scripts.ts";
+import { decodeVotes } from "../../../src/node/wire/replies.ts";
+import { Commands } from "../../../lab/sim/redis/commands.ts";
+import type { Keyspace } from "../../../lab/sim/redis/keyspace.ts";
+import { isFailure, type Value } from "../../../lab/sim/redis/lua.ts";
+import { parseVote, type Part, type VoteCall } from "./vote-calls.ts";
+import { snapshotOf } from "./snapshots.ts";
+import { type Surroundings } from "../../../lab/sim/redis/command.ts";
+import { type SimServer } from "../../../lab/sim/server.ts";
+import { VOTE } from "../../../src/fleet/scripts/node-scripts.ts";
 
 /** The effect of one request on a server's locks. Requests that only touch the queue are not reported. */
 export interface Execution {
   readonly server: string;
   readonly request: Extract<Request, { readonly holder: string }>;
-  /** @internal What the client has asked the server to check. */
+  /** What the client has asked the server to check. */
   readonly terms?: ScriptTerms | undefined;
   readonly vote: Vote;
   /** The holder of each key, before and after. */
@@ -37,12 +41,32 @@ interface Place {
   readonly nowUs: number;
 }
 
+export function isVote([command, script]: readonly string[]): boolean {
+  return script === (command === "EVAL" ? VOTE_SCRIPT : VOTE.sha) && command?.startsWith("EVAL") === true;
+}
+
+/** Calls `executed` with every request of a call, right after its execution. */
+export function onExecuted(server: SimServer, executed: (execution: Execution) => void): void {
+  server.watchers.push((command) => {
+    if (!isVote(command)) return undefined;
+    const [words, { name, data, surroundings }] = [command.slice(2), server];
+    const executionsIn = observeVote(parseVote(words), words, {
+      name,
+      data,
+      surroundings,
+      nowUs: server.nowUs(),
+    });
+    return ({ reply }) => {
+      if ("error" in reply && /^(NOSCRIPT|MOVED|CLUSTERDOWN)/.test(reply.error)) return;
+      executionsIn("error" in reply ? { err: reply.error } : (reply.value as Value)).forEach((each) =>
+        executed(each),
+      );
+    };
+  });
+}
+
 /** Call it before the script runs, and its result with the reply. */
-export function observeVote(
-  call: VoteCall,
-  words: readonly string[],
-  place: Place,
-): (reply: Value) => Execution[] {
+function observeVote(call: VoteCall, words: readonly string[], place: Place): (reply: Value) => Execution[] {
   const { name, data, nowUs } = place;
   const { parts, terms } = call;
   const look = ({ request }: Part) => holdersFor(request, data, nowUs);
@@ -88,7 +112,7 @@ function votesIn(reply: Value, { parts, terms }: VoteCall, nowUs: number): reado
 function holdersFor(request: Request, data: Keyspace, nowUs: number): Holders {
   const holder = "holder" in request ? request.holder : "";
   const shared = "shared" in request ? (request.shared ?? []) : [];
-  const keys = request.keys.map((key) => data.snapshotOf(key, nowUs));
+  const keys = request.keys.map((key) => snapshotOf(data, key, nowUs));
   const holders = keys.map((key, index) => {
     if (isHeldBy(key, holder)) return holder;
     return key.readers !== undefined && shared.includes(request.keys[index] ?? "") ? undefined : key.holder;
