@@ -83,7 +83,9 @@ describe.each(ORDERS)("with replies after %d, %d and %d ms", (...repliesMs) => {
     for (const [index, [, second]] of PAIRS.entries()) {
       const { key, holder } = leases[index]!;
       const goesOn = GOING_ON.includes(second);
-      const servers = simulation.servers.filter((server) => server.get(key) !== undefined && server.stores(holder)).length;
+      const servers = simulation.servers.filter(
+        (server) => server.get(key) !== undefined && server.stores(holder),
+      ).length;
       expect({ key, outcomes: outcomes[index], isHeld: leases[index]!.isHeld(), servers }).toEqual({
         key,
         outcomes: [goesOn ? "done" : expect.stringMatching(/^(done|released)$/), "done"],

@@ -62,7 +62,7 @@ for (const [loss, happen] of Object.entries(LOSSES))
 // D4, G2, G19
 story("a slot's lock is evicted", pairs(RIVALS, [false, true]), async ([rival, isNoticed]) => {
   const { scene, old, bob } = await held(rival, ttl(10_000), true);
-  old.evict();
+  old.evict(KEY);
   if (isNoticed) await scene.pass(6_000);
   await scene.served(scene.seek(bob()));
 });

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { SimServer } from "../../../lab/sim/index.ts";
+import { KEY } from "../support/site.ts";
 import { behindAddress, failOver } from "./deployments.ts";
 import { hide, type Options, pairs, range, Scene, story, storyBySteps, ttl } from "./scene.ts";
 
@@ -92,7 +93,7 @@ storyBySteps(
     await scene.declare();
     await silentHolder(scene);
     const seeking = scene.seek(scene.start("bob"));
-    const isEarly = await scene.atStep(step, "bob", [server], () => server.evict());
+    const isEarly = await scene.atStep(step, "bob", [server], () => server.evict(KEY));
     await scene.served(seeking);
     return isEarly;
   },
@@ -107,7 +108,7 @@ storyBySteps(
     await scene.declare();
     const bob = await scene.join("bob");
     await silentHolder(scene);
-    server.evict();
+    server.evict(KEY);
     const seeking = scene.seek(bob);
     const isEarly = await scene.atStep(step, "bob", [server], () => replaceProcess(server));
     await scene.served(seeking);
@@ -125,7 +126,7 @@ test("a server's statistics are reset between two evictions", async () => {
   Object.assign(server.facts, { evictedKeys: 0 });
   await scene.pass(6_000);
   await silentHolder(scene);
-  server.evict();
+  server.evict(KEY);
   await scene.served(scene.seek(bob));
 });
 
@@ -138,7 +139,7 @@ test("a server that counts no evictions evicts a lock", async () => {
   await scene.locks(bob, 10_000);
   await scene.run(scene.seek(alice, { waitMs: 1_000 }));
   scene.isolate("alice");
-  server.evict();
+  server.evict(KEY);
   await scene.run(scene.seek(bob, { waitMs: 1_000 }));
 });
 
@@ -154,7 +155,7 @@ story(
     server.mayEvict = true;
     await scene.pass(6_500);
     await silentHolder(scene);
-    server.evict();
+    server.evict(KEY);
     await scene.served(scene.seek(bob));
   },
 );

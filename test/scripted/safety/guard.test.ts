@@ -110,7 +110,7 @@ testStories({
   async "a lock is evicted before the rival starts"(stage) {
     await stage.init(STRICT_SINGLE);
     const lease = await stage.take(await stage.start(STRICT_SINGLE));
-    stage.node("n2").evict();
+    stage.node("n2").evict("k");
     await stage.besiege(await stage.start(STRICT_SINGLE), lease);
   },
 
