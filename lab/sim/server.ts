@@ -439,7 +439,10 @@ export class SimServer {
         const reply = cluster?.describe(subcommand) ?? {
           error: "ERR This instance has cluster support disabled",
         };
-        return "error" in reply ? { err: reply.error } : (reply.value as Value);
+        if ("error" in reply) return { err: reply.error };
+        return subcommand === "INFO"
+          ? `${String(reply.value)}cluster_stats_messages_sent:1\r\n`
+          : (reply.value as Value);
       },
       publish: (channel, message) => this.#channels.publish(channel, message, this.noticeWeather),
       refusalOf: cluster && ((key) => cluster.refusalOf(key)),

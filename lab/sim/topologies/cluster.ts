@@ -240,7 +240,7 @@ export class ClusterDeployment extends Deployment {
     const state = this.#isOk(view) ? "ok" : "fail";
     const met = server.facts.runId === view.joinedAs ? "cluster_stats_messages_meet_received:1\r\n" : "";
     return {
-      value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\ncluster_stats_messages_sent:1\r\n${met}`,
+      value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\n${met}`,
     };
   }
 
