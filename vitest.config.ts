@@ -1,13 +1,14 @@
 // The folder of a test decides its project, and the project when it runs. test/README.md has the tiers.
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
+import { join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
 import type { Plugin } from "vite";
 import { defineConfig } from "vitest/config";
 
+import { chosenCore, CORE, inCore } from "./scripts/core.mjs";
 import { findServer } from "./scripts/find-server.mjs";
 import { SHIPPED } from "./scripts/sources.mjs";
 import SummaryReporter from "./scripts/summary-reporter.mjs";
@@ -66,8 +67,12 @@ const compiled: Plugin = {
   name: "compiled-sources",
   enforce: "pre",
   resolveId(source, importer = "") {
-    const file = resolve(dirname(importer), source);
-    if (!source.startsWith(".") || !file.endsWith(".ts") || !SHIPPED.some((folder) => isIn(folder, file)))
+    const file = inCore(source, importer);
+    if (
+      !source.startsWith(".") ||
+      !file.endsWith(".ts") ||
+      ![...SHIPPED, CORE].some((folder) => isIn(folder, file))
+    )
       return null;
     if (!isIn("test", importer) || reloads(importer)) return null;
     return join(root, "build", "tested", relative(root, file)).replace(/\.ts$/, ".js");
@@ -86,7 +91,7 @@ export default defineConfig(({ mode }) => {
   const notes = lacksServer ? ["not run: test/contract, which needs redis-server or valkey-server"] : [];
   return {
     resolve: { alias },
-    plugins: isCompiled ? [compiled] : [],
+    plugins: isCompiled ? [compiled, chosenCore] : [chosenCore],
     test: {
       server: { deps: { external: [/\/build\//] } },
       pool: "forks",

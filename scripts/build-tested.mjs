@@ -5,11 +5,13 @@ import { fileURLToPath } from "node:url";
 
 import "./lua.mjs";
 import { bundle } from "./bundle.mjs";
+import { chosenCore, CORE } from "./core.mjs";
 import { filesIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-const sources = SHIPPED.flatMap((folder) => filesIn(folder, ".ts"))
+const sources = [...new Set([...SHIPPED, CORE])]
+  .flatMap((folder) => filesIn(folder, ".ts"))
   .filter((file) => !file.endsWith(".d.ts"))
   .map(withoutEnding);
 
@@ -23,4 +25,5 @@ await bundle({
     preserveModules: true,
     preserveModulesRoot: root,
   },
+  plugins: [chosenCore],
 });
