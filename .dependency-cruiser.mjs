@@ -1,7 +1,8 @@
-// Which shipped file may import which. `npm run lint` checks it; .oxlintrc.json says which packages may be imported where.
+// Which file may import which. `npm run lint` checks it; .oxlintrc.json says which packages may be imported where.
 
+import { ENTRIES } from "./scripts/entries.mjs";
 import { kernelFiles } from "./scripts/kernel.mjs";
-import { SHIPPED } from "./scripts/sources.mjs";
+import { SHIPPED, SUITE } from "./scripts/sources.mjs";
 
 /** @import { IConfiguration, IForbiddenRuleType } from "dependency-cruiser" */
 
@@ -28,6 +29,10 @@ const LAB_LAYERS = [
   ["demo/"],
 ];
 
+const PUBLIC = patterns(
+  "src/",
+  Object.values(ENTRIES).map((entry) => `${entry}.ts`),
+);
 const KERNEL = patterns("src/", kernelFiles());
 
 /** @type {IConfiguration} */
@@ -44,6 +49,14 @@ export default {
       to: { dependencyTypes: ["local"], pathNot: KERNEL },
     },
     ...SHIPPED.map(outsideRule),
+    ...["lab", "cli"].map(entryRule),
+    {
+      name: "black-box",
+      comment: "These tests judge any core, so they import only its public entries (test/README.md).",
+      severity: "error",
+      from: { path: SUITE.map((folder) => `^${folder}/`) },
+      to: { path: ["^src/", "^test/(?:unit|internals)/"], pathNot: PUBLIC },
+    },
     {
       name: "unresolved",
       comment: "The imported file does not exist, so no other rule could check it.",
@@ -55,7 +68,7 @@ export default {
   options: {
     // Imports of types count too.
     tsPreCompilationDeps: true,
-    doNotFollow: { path: `^(?!(?:${SHIPPED.join("|")})/)` },
+    doNotFollow: { path: `^(?!(?:${[...SHIPPED, ...SUITE].join("|")})/)` },
   },
 };
 
@@ -71,6 +84,20 @@ function outsideRule(folder, index) {
     severity: "error",
     from: { path: `^${folder}/` },
     to: { dependencyTypes: ["local"], pathNot: SHIPPED.slice(0, index + 1).map((each) => `^${each}/`) },
+  };
+}
+
+/**
+ * @param {string} folder
+ * @returns {IForbiddenRuleType}
+ */
+function entryRule(folder) {
+  return {
+    name: `entry-${folder}`,
+    comment: `${folder}/ imports only the public entries of src/, and src/for-${folder}.ts.`,
+    severity: "error",
+    from: { path: `^${folder}/` },
+    to: { path: "^src/", pathNot: [...PUBLIC, ...patterns("src/", [`for-${folder}.ts`])] },
   };
 }
 

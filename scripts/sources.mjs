@@ -9,6 +9,18 @@ const repository = fileURLToPath(new URL("..", import.meta.url));
 /** What the package is made of: the library, the laboratory and the command line. */
 export const SHIPPED = ["src", "lab", "cli"];
 
+/** The tests that judge any core. */
+export const SUITE = [
+  "contract",
+  "scripted",
+  "integration",
+  "chaos",
+  "search",
+  "sim",
+  "judge",
+  "harness",
+].map((name) => `test/${name}`);
+
 /**
  * The files with this ending, at any depth. Installed packages are left out.
  *

@@ -6,7 +6,7 @@ import { dirname, join, resolve } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "lab", "--output-type", "err"];
+const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "lab", "test", "--output-type", "err"];
 const CHECK_KERNEL = ["scripts/check-kernel.mjs"];
 
 const [IN_KERNEL, LUA_IN_KERNEL] = ["/**\n * Kernel: S1.\n */\n", "--[[\n  Kernel: S1.\n]]\n"];
@@ -20,7 +20,11 @@ const SOURCES = {
   "quorum/contract.ts": "export type Contract = 1;",
   "redis/link.ts": 'import "../errors.ts";',
   "locker/locker.ts": 'import type { Contract } from "../quorum/contract.ts";',
-  "lab/sim/network.ts": 'import "../../src/locker/locker.ts";',
+  "index.ts": 'import "./locker/locker.ts";',
+  "for-lab.ts": 'import "./locker/locker.ts";',
+  "lab/sim/network.ts": 'import "../../src/for-lab.ts";',
+  "test/scripted/lease.test.ts": 'import "../../src/index.ts";',
+  "test/unit/tally.test.ts": 'import "../../src/quorum/tally.ts";',
   "lab/chaos/run.ts": 'import "../sim/network.ts";',
 };
 
@@ -28,10 +32,15 @@ const SOURCES = {
 function repository(added: Readonly<Record<string, string>> = {}): string {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-imports-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const file of [".dependency-cruiser.mjs", "scripts/kernel.mjs", "scripts/sources.mjs"])
+  for (const file of [
+    ".dependency-cruiser.mjs",
+    "scripts/entries.mjs",
+    "scripts/kernel.mjs",
+    "scripts/sources.mjs",
+  ])
     cpSync(file, join(folder, file));
   for (const [name, line] of [...Object.entries(SOURCES), ...Object.entries(added)]) {
-    const file = join(folder, name.startsWith("lab/") ? "" : "src", name);
+    const file = join(folder, /^(?:lab|test)\//.test(name) ? "" : "src", name);
     mkdirSync(dirname(file), { recursive: true });
     appendFileSync(file, `${line}\n`);
   }
@@ -61,11 +70,16 @@ test("reports each forbidden import with its rule", () => {
     "quorum/attempt.ts": 'import type { Failure } from "../errors.ts";',
     "quorum/tally.ts": 'import "./missing.ts";',
     "locker/locker.ts": 'import "../../scripts/kernel.mjs";',
+    "lab/chaos/run.ts": 'import "../../src/locker/locker.ts";',
+    "test/scripted/lease.test.ts": 'import "../../src/for-lab.ts"; import "../unit/tally.test.ts";',
     "extras/new.ts": 'import "../errors.ts";',
   });
   const { hasFailed, output } = run(folder, DEPCRUISE);
   expect(hasFailed).toBe(true);
   expect([...output.matchAll(/^ *error (.*)$/gm)].map(([, violation = ""]) => violation).sort()).toEqual([
+    "black-box: test/scripted/lease.test.ts → src/for-lab.ts",
+    "black-box: test/scripted/lease.test.ts → test/unit/tally.test.ts",
+    "entry-lab: lab/chaos/run.ts → src/locker/locker.ts",
     "kernel: src/quorum/attempt.ts → src/errors.ts",
     "layers: lab/sim/network.ts → lab/chaos/run.ts",
     "layers: src/errors.ts → src/locker/locker.ts",
