@@ -10,7 +10,7 @@
 # node stands on its own host, with its own disk and its own power.
 
 x-node: &node
-  image: redis:7-alpine
+  image: redis:8-alpine
   # No replication and no cluster: a quorum lock counts independent nodes, and a replica is not one.
   command:
     - redis-server

@@ -45,7 +45,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: redis
-          image: redis:7
+          image: redis:8
           command: [sh, /etc/holdfast/start.sh]
           ports: [{ name: redis, containerPort: 6379 }]
           env:

@@ -3,7 +3,7 @@ import { GenericContainer } from "testcontainers";
 
 import { createLocker } from "holdfast";
 
-const start = () => new GenericContainer("redis:7-alpine").withExposedPorts(6379).start();
+const start = () => new GenericContainer("redis:8-alpine").withExposedPorts(6379).start();
 const containers = await Promise.all([start(), start(), start()]);
 const nodes = containers.map((each) => `redis://${each.getHost()}:${each.getMappedPort(6379)}`);
 // "trust" is for tests: new or flushed servers vote at once.

@@ -1,13 +1,13 @@
 // `npm run matrix`: runs the quick unit tests on each Node version, the contract suite on each combination of Node, ioredis and server,
-// and the client adapter tests on each Node and server. Node comes from `npx node@26`; nothing is installed permanently.
-// Of the default servers one may be missing. It exits with 2 if a server that you name is missing, or if there is none.
+// and the other tests on real servers on each Node and server. Node comes from `npx node@26`; nothing is installed permanently.
+// Of the default servers, which .ci/release-tools installs, some may be missing. It exits with 2 if a server that you name is missing, or if there is none.
 //
 //   --node 26,27     --ioredis 5,6     --server redis-server,valkey-server (names on PATH, paths, or folders of servers)
 //   --all               every test on every combination instead
 //   --others            leave out what `npm run test:all` covers: this Node, with ioredis 6 and the server that it finds
 
 import { spawnSync } from "node:child_process";
-import { existsSync, readdirSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -26,13 +26,26 @@ const { values } = parseArgs({
 });
 
 const WIDTHS = [6, 9, 24, 19];
-const DEFAULT_SERVERS = "redis-server,valkey-server";
-const CLIENT_TESTS = "test/integration/clients.test.ts";
+const DEFAULT_SERVERS = "redis-server,newest-redis-server,valkey-server";
+/** The integration tests of packaging, pages, frameworks and processes. They ask nothing of a server that the others don't. */
+const SAME_ON_ANY_SERVER = [
+  "package,from-git,readme,docstrings,examples,other-languages,compare,bench-load,contender,scratch,no-redis,config-pipes",
+  "serve-page,screen,console,output,log,prometheus,frameworks,plugins,node-cron,cron-children,test-locker",
+  "run-*,lead-is-stopped,one-ctrl-c,close-on-signals,process,unref,async-context,fake-timers,dropped-leases,growth",
+].join();
 /** As arguments of vitest. */
 const SUITES = {
   unit: ["--project", "unit", "--tags-filter=!slow"],
-  contract: ["--project", "contract", "test/contract/"],
-  clients: ["--project", "integration", CLIENT_TESTS],
+  contract: ["--project", "contract"],
+  servers: [
+    ...["--project", "integration", "--project", "internals"],
+    ...[
+      "--exclude",
+      `test/integration/{${SAME_ON_ANY_SERVER}}.test.ts`,
+      "--exclude",
+      "test/integration/guides/**",
+    ],
+  ],
   all: ["--project", "*"],
 };
 
@@ -78,8 +91,8 @@ function runsOn(node, servers) {
   return [
     { node, ioredis: "6", suites: ["unit"] },
     ...(asked.includes("5") ? onServers("5", ["contract"]) : []),
-    // The tests of the client libraries cover all their versions. They are one file and mostly wait, so they share a run.
-    ...onServers("6", asked.includes("6") ? ["contract", "clients"] : ["clients"]),
+    // The tests of the client libraries cover all their versions.
+    ...onServers("6", asked.includes("6") ? ["contract", "servers"] : ["servers"]),
   ];
 }
 
@@ -108,8 +121,6 @@ function objectionTo(servers) {
     return `--node needs versions, such as 26,27; got "${values.node}"`;
   // Any other version would silently test ioredis 6.
   if (!/^[56](?:,[56])?$/.test(values.ioredis)) return `--ioredis needs 5, 6 or 5,6; got "${values.ioredis}"`;
-  // The contract would pass for them.
-  if (!existsSync(CLIENT_TESTS)) return `there is no ${CLIENT_TESTS}`;
   const missing = servers.filter(({ version }) => version === undefined).map(({ name }) => `"${name}"`);
   const mayGoOn = values.server === undefined ? missing.length < servers.length : missing.length === 0;
   return mayGoOn ? undefined : `found no server at ${missing.join(", ")}`;

@@ -44,6 +44,7 @@ export const checksWith = (seed) => ({
   spec: { run: ["spec"], inputs: ["spec/*.pml", "scripts/spec.mjs"] },
   proofs: { run: ["proofs"], inputs: [...TESTS, "spec"] },
   unit: project("unit", ["."]),
+  internals: project("internals", [...TESTS, "test/internals", "test/unit/support"]),
   releases: project("releases", [...TESTS, "test/releases", "test/stored", "CHANGELOG.md"]),
   search: project("search", [...TESTS, "test/search"]),
   projects: { run: ["projects"], inputs: [...TESTS, "test/projects"] },
@@ -67,7 +68,7 @@ export const checksWith = (seed) => ({
   },
   matrix: {
     run: ["matrix", "--others"],
-    inputs: [...TESTS, "test/unit", "test/scripted", "test/contract", "test/integration"],
+    inputs: [...TESTS, "test/unit", "test/scripted", "test/contract", "test/integration", "test/internals"],
   },
   sim: {
     run: ["sim", "--seeds", String(SIM_SEEDS), "--from", String(Number(seed) * SIM_SEEDS)],

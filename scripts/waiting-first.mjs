@@ -6,7 +6,7 @@ import { BaseSequencer } from "vitest/node";
 /** @import { TestSpecification } from "vitest/node" */
 
 /** The projects with real servers. */
-const WAITING = new Set(["contract", "integration", "releases"]);
+const WAITING = new Set(["contract", "integration", "internals", "releases"]);
 
 /** @param {TestSpecification} file */
 const rankOf = ({ project }) => (WAITING.has(project.name) ? 0 : 1);

@@ -37,7 +37,7 @@ jobs:
         command:
           - npm run test:slow
           - npm run proofs
-          - npm test -- --project integration
+          - npm test -- --project integration --project internals
           - npm test -- --project chaos
           - npm test -- --project tools
           - npm run projects -- old-peers pnpm pnpm-old-peers jest esbuild

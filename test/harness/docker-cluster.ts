@@ -14,7 +14,7 @@ import type { ChaosNode, ClusterOptions, Servers, ServerState } from "../../lab/
 type Engine = Awaited<ReturnType<typeof getContainerRuntimeClient>>;
 type Container = ReturnType<Engine["container"]["getById"]>;
 
-const IMAGE = process.env["HOLDFAST_REDIS_IMAGE"] ?? "redis:7-alpine";
+const IMAGE = process.env["HOLDFAST_REDIS_IMAGE"] ?? "redis:8-alpine";
 const REDIS_PORT = 6379;
 
 export function startDockerCluster(size: number, options: ClusterOptions = {}): Promise<Servers> {

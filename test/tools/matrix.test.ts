@@ -7,13 +7,12 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 
-const CLIENTS = "test/integration/clients.test.ts";
 const SERVER = "#!/bin/sh\necho Redis server v=7.0.0";
 const FILES = {
   "redis-server": SERVER,
+  "newest-redis-server": SERVER,
   "valkey-server": SERVER,
   ran: "",
-  [CLIENTS]: "",
   "node_modules/vitest/vitest.mjs": `import { appendFileSync } from "node:fs";
     const { HOLDFAST_TEST_IOREDIS: ioredis, HOLDFAST_REDIS_SERVER: server = "none" } = process.env;
     const projects = process.argv.filter((_, index) => process.argv[index - 1] === "--project");
@@ -21,10 +20,10 @@ const FILES = {
     console.log("tests: 1 passed");`,
 };
 
-function matrix(args: readonly string[], lacking?: string) {
+function matrix(args: readonly string[], ...lacking: string[]) {
   const { folder, remove } = makeScratch("matrix");
   onTestFinished(remove);
-  for (const [path, text] of Object.entries(FILES).filter(([each]) => each !== lacking)) {
+  for (const [path, text] of Object.entries(FILES).filter(([each]) => !lacking.includes(each))) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), text, { mode: 0o755 });
   }
@@ -34,14 +33,17 @@ function matrix(args: readonly string[], lacking?: string) {
 }
 
 test("--others leaves out only the combination of the other tests", () => {
-  const [unit, usual] = ["6 none unit", "6 redis-server contract integration"];
-  const old = ["5 redis-server contract", "5 valkey-server contract"];
-  const valkey = "6 valkey-server contract integration";
-  expect(matrix([])).toEqual({ status: 0, ran: [unit, ...old, usual, valkey] });
-  expect(matrix(["--others"])).toEqual({ status: 0, ran: [...old, valkey] });
+  const [usual, ...newest] = ["redis", "newest-redis", "valkey"].map(
+    (name) => `6 ${name}-server contract integration internals`,
+  );
+  const old = ["5 redis-server contract", "5 newest-redis-server contract", "5 valkey-server contract"];
+  expect(matrix([])).toEqual({ status: 0, ran: ["6 none unit", ...old, usual, ...newest] });
+  expect(matrix(["--others"])).toEqual({ status: 0, ran: [...old, ...newest] });
 });
 
-test("it doesn't pass if --others leaves nothing, or without the tests of the client libraries", () => {
-  expect(matrix(["--others", "--ioredis", "6"], "valkey-server")).toEqual({ status: 2, ran: [] });
-  expect(matrix([], CLIENTS)).toEqual({ status: 2, ran: [] });
+test("it doesn't pass if --others leaves nothing", () => {
+  expect(matrix(["--others", "--ioredis", "6"], "valkey-server", "newest-redis-server")).toEqual({
+    status: 2,
+    ran: [],
+  });
 });
