@@ -20,6 +20,7 @@ delete process.env["NODE_EXTRA_CA_CERTS"];
 
 /** Every other test is in the project `unit`, so none is forgotten. */
 const FOLDERS = {
+  scripted: ["test/scripted"],
   contract: ["test/contract"],
   integration: ["test/integration"],
   internals: ["test/internals"],
@@ -45,7 +46,7 @@ const common = {
   globalSetup: ["scripts/build-before-tests.mjs", "test/harness/leave-nothing.ts"],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
-  setupFiles: ["test/harness/seed-properties.ts", "test/harness/forget-warnings.ts"],
+  setupFiles: ["test/harness/seed-properties.ts"],
   maxConcurrency: 4,
 };
 
@@ -85,6 +86,7 @@ export default defineConfig(({ mode }) => {
   const isQuick = !isWhole && !namesTests;
   const lacksServer = isQuick && findServer() === undefined;
   const filesOf = (name: string, folders: readonly string[]) => {
+    if (name === "scripted") return testsIn(folders);
     if (isChanged) return editedIn(folders);
     return isQuick && (name !== "contract" || lacksServer) ? [] : testsIn(folders);
   };
@@ -115,6 +117,7 @@ export default defineConfig(({ mode }) => {
             include: testsIn(["test"]),
             exclude: testsIn(Object.values(FOLDERS).flat()),
             ...common,
+            setupFiles: [...common.setupFiles, "test/unit/support/forget-warnings.ts"],
           },
         },
         ...Object.entries(FOLDERS).map(([name, folders]) => ({
@@ -123,6 +126,8 @@ export default defineConfig(({ mode }) => {
             name,
             include: filesOf(name, folders),
             ...common,
+            // Some warnings come once in a process.
+            isolate: name === "integration" || name === "internals",
             ...(name === "releases" && {
               globalSetup: [...common.globalSetup, "test/releases/build-both.mjs"],
             }),

@@ -35,7 +35,7 @@ const SAME_ON_ANY_SERVER = [
 ].join();
 /** As arguments of vitest. */
 const SUITES = {
-  unit: ["--project", "unit", "--tags-filter=!slow"],
+  unit: ["--project", "unit", "--project", "scripted", "--tags-filter=!slow"],
   contract: ["--project", "contract"],
   servers: [
     ...["--project", "integration", "--project", "internals"],

@@ -45,6 +45,7 @@ export const checksWith = (seed) => ({
   proofs: { run: ["proofs"], inputs: [...TESTS, "spec"] },
   unit: project("unit", ["."]),
   internals: project("internals", [...TESTS, "test/internals", "test/unit/support"]),
+  scripted: project("scripted", [...TESTS, ...MANUAL, "test/scripted"]),
   releases: project("releases", [...TESTS, "test/releases", "test/stored", "CHANGELOG.md"]),
   search: project("search", [...TESTS, "test/search"]),
   projects: { run: ["projects"], inputs: [...TESTS, "test/projects"] },

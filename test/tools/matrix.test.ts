@@ -37,7 +37,7 @@ test("--others leaves out only the combination of the other tests", () => {
     (name) => `6 ${name}-server contract integration internals`,
   );
   const old = ["5 redis-server contract", "5 newest-redis-server contract", "5 valkey-server contract"];
-  expect(matrix([])).toEqual({ status: 0, ran: ["6 none unit", ...old, usual, ...newest] });
+  expect(matrix([])).toEqual({ status: 0, ran: ["6 none unit scripted", ...old, usual, ...newest] });
   expect(matrix(["--others"])).toEqual({ status: 0, ran: [...old, ...newest] });
 });
 
