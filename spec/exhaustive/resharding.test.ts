@@ -159,7 +159,8 @@ test("a rival can if the client asks the target without asking the owner", async
   expect(await search({ remembersTarget: true })).toHaveProperty("unsafe");
 });
 
-const PARTS = [MARKER, SEAL, LEDGER, "k", fenceKey("k"), readersKey("k")];
+const VERSION = `${MARKER}:{version}`;
+const PARTS = [MARKER, SEAL, VERSION, LEDGER, "k", fenceKey("k"), readersKey("k")];
 /** No client relies on a lock for longer, and a quarantine lasts as long. */
 const HORIZON_US = 500_000;
 /** A time with as many digits as a real one. */
@@ -286,7 +287,9 @@ function undoneMoves(intercept: SlotNode["intercept"] = () => undefined): string
   return Object.entries(STORIES).flatMap(([name, story]) =>
     cases.flatMap(({ isShared, moved, returned, how }) => {
       const [source, target] = [new Source(), new SlotNode("b")];
-      source.node.intercept = intercept;
+      // As on Redis 8.8, the seal's own encoding shows nothing.
+      source.node.intercept = (words) =>
+        intercept(words) ?? (words[0] === "OBJECT" && words[2] === SEAL ? "raw" : undefined);
       const steps = story(source, isShared);
       steps.next();
       target.data.take(how === "left" ? source.node.data : source.node.data.copy(), (key) =>
@@ -323,7 +326,7 @@ test.each<[string, SlotNode["intercept"], string]>([
   [
     "the ledger's version",
     ([command]) => (command === "SETRANGE" ? REFUSED : undefined),
-    `S1: a lock that has expired; ${PARTS.slice(2, -1).join()} stayed; ${PARTS.slice(2, -1).join()} came back`,
+    `S1: a lock that has expired; ${PARTS.slice(3, -1).join()} stayed; ${PARTS.slice(3, -1).join()} came back`,
   ],
   [
     "the readers' mark",

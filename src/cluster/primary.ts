@@ -20,7 +20,7 @@ import { SlotRecords } from "../fleet/schedule/slot-records.ts";
 import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { AdmitReply } from "../node/format/admission.ts";
-import { sealsOf } from "../node/key-names.ts";
+import { sealsOf, versionsOf } from "../node/key-names.ts";
 import type { Faulted } from "../node/lock-node.ts";
 import { SEALED } from "../node/marker-text.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
@@ -199,14 +199,16 @@ export class Primary implements SlotServer {
     return runScript(this.connection, ADMIT, call).then(decoded, (error: unknown) => faultOf(error));
   }
 
-  /** An ASK says that the seal has left, or was deleted before. */
+  /** An ASK says that a key has left, or was deleted before. A seal that comes back needs a version that never left. */
   async endIncarnation(slot: number): Promise<boolean> {
-    const deleted = this.#link?.call("DEL", ...sealsOf(ownKeysOf(tagOf(slot)).marker));
-    const isGone = deleted?.then(
-      () => true,
-      (error: unknown) => askedAddressOf(error) !== undefined,
+    const { marker } = ownKeysOf(tagOf(slot));
+    const areGone = [...sealsOf(marker), ...versionsOf(marker)].map(async (name) =>
+      this.#link?.call("DEL", name).then(
+        () => true,
+        (error: unknown) => askedAddressOf(error) !== undefined,
+      ),
     );
-    return isGone ?? false;
+    return (await Promise.all(areGone)).every(Boolean);
   }
 
   async atOwner([key, ...args]: Step): ReturnType<MovingSlot["atOwner"]> {

@@ -20,6 +20,11 @@ export function sealsOf(marker: string): string[] {
   return marker === MARKER_KEY ? [] : [`${marker}:{seal}`];
 }
 
+/** The same for the copy of the seal's version, which shows on any server that the seal has been away (D5). */
+export function versionsOf(marker: string): string[] {
+  return marker === MARKER_KEY ? [] : [`${marker}:{version}`];
+}
+
 /** The same for the slot's ledger, which shows whether a move has taken a lock (D5). */
 export function ledgersOf(marker: string): string[] {
   return marker === MARKER_KEY ? [] : [`${marker}:{ledger}`];

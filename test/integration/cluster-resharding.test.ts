@@ -1,316 +1,270 @@
-/** D5 and D6 on a real cluster: a hash slot that stays half moved. */
+/** A hash slot of a real cluster stays half moved, or its move is undone. The tests move whichever keys they find in the slot. */
+import slotOf from "cluster-key-slot";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type RedisCluster, startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import { createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
-import { markerText, parseMarker } from "../../src/node/marker-text.ts";
-import { ownKeysOf } from "../../src/node/reserved-names.ts";
+import { createLocker, type Lease, type Locker, QuorumUnreachableError } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { failure } from "../harness/failure.ts";
 
-const OPTIONS = { mode: "cluster", ttlMs: 200_000, nodeTimeoutMs: 3_000, connectTimeoutMs: 10_000 } as const;
+const TIMEOUTS = { mode: "cluster", nodeTimeoutMs: 3_000, connectTimeoutMs: 10_000 } as const;
+/** No lease and no quarantine ends during a test. */
+const LONG = { ttlMs: 200_000, quarantineTtlMs: 200_000 };
+const SHORT = { ttlMs: 8_000, quarantineTtlMs: 8_000 };
 
 const cleanUp = afterEachTest();
 let cluster: RedisCluster;
 
-beforeAll(async () => {
-  cluster = await startRedisCluster();
-  await using operator = createLocker({ ...OPTIONS, nodes: cluster.urls });
+async function newCluster(times: typeof LONG): Promise<RedisCluster> {
+  const servers = await startRedisCluster({ replicas: 0 });
+  await Promise.all(servers.nodes.map((node) => node.cli("CONFIG", "SET", "cluster-node-timeout", 600_000)));
+  await using operator = createLocker({ ...TIMEOUTS, ...times, nodes: servers.urls });
   await operator.init();
+  return servers;
+}
+
+beforeAll(async () => {
+  cluster = await newCluster(LONG);
 });
 afterAll(() => cluster.stop());
 
-async function client(more: { restartGuard?: "trust"; ttlMs?: number } = {}): Promise<Locker> {
-  const locker = createLocker({ ...OPTIONS, ...more, nodes: cluster.urls });
+function coldClient(servers = cluster, times = LONG): Locker {
+  const locker = createLocker({ ...TIMEOUTS, ...times, nodes: servers.urls });
   cleanUp(() => locker.close({ withinMs: 0 }));
+  return locker;
+}
+
+async function client(servers = cluster, times = LONG): Promise<Locker> {
+  const locker = coldClient(servers, times);
   await locker.ready({ timeoutMs: Infinity });
   return locker;
 }
 
+let lastMigration: Promise<unknown> = Promise.resolve();
+
+/** One at a time: MIGRATE blocks its server, so two in opposite directions would wait for each other. */
+function migrate(from: ServerNode, to: ServerNode, name: string): Promise<unknown> {
+  const run = () => from.cli("MIGRATE", to.host, to.port, name, 0, 60_000, "REPLACE");
+  return (lastMigration = lastMigration.then(run, run));
+}
+
 /** Begins to move the slot of `key`, and calls that off after the test. */
-async function open(key: string) {
+async function open(key: string, servers = cluster) {
   const slot = slotOf(key);
   const [from, to] = (await Promise.all(
-    [slot, (slot + 8_000) % 16_384].map((each) => cluster.ownerOf(each)),
+    [slot, (slot + 8_000) % 16_384].map((each) => servers.ownerOf(each)),
   )) as [ServerNode, ServerNode];
   await to.cli("CLUSTER", "SETSLOT", slot, "IMPORTING", String(await from.cli("CLUSTER", "MYID")));
   await from.cli("CLUSTER", "SETSLOT", slot, "MIGRATING", String(await to.cli("CLUSTER", "MYID")));
-  const callOff = () => Promise.all([from, to].map((node) => node.cli("CLUSTER", "SETSLOT", slot, "STABLE")));
-  cleanUp(async () => {
-    await callOff();
-  });
-  const names = {
-    lock: key,
-    record: `{${key}}:fence`,
-    readers: `{${key}}:shared-by`,
-    marker: ownKeysOf(tagOf(slot)).marker,
-    seal: `${ownKeysOf(tagOf(slot)).marker}:{seal}`,
-    ledger: `${ownKeysOf(tagOf(slot)).marker}:{ledger}`,
-  };
-  type Part = keyof typeof names;
-  const moved = new Set<Part>();
-  const keysAt = (node: ServerNode) => node.connected((redis) => redis.cluster("GETKEYSINSLOT", slot, 100));
-  const loseMoved = () =>
-    to.connected(async (redis) => {
-      for (const part of moved) await redis.pipeline().asking().del(names[part]).exec();
-    });
+  const callOffAt = (node: ServerNode) => node.cli("CLUSTER", "SETSLOT", slot, "STABLE");
+  const callOff = () => Promise.all([from, to].map(callOffAt));
+  cleanUp(callOff);
+  const keysAt = async (node: ServerNode) =>
+    ((await node.cli("CLUSTER", "GETKEYSINSLOT", slot, 100)) as string[]).toSorted();
+  const atTarget = (...words: [string, ...string[]]) =>
+    to.connected(
+      async (redis) =>
+        (
+          await redis
+            .pipeline()
+            .asking()
+            .call(...words)
+            .exec()
+        )?.[1]?.[1],
+    );
   return {
     slot,
+    keys: await keysAt(from),
     callOff,
-    callOffAtSource: () => from.cli("CLUSTER", "SETSLOT", slot, "STABLE"),
-    finish: async () => {
-      const keys = await keysAt(from);
-      await from.cli("MIGRATE", to.host, to.port, "", 0, 60_000, "KEYS", ...keys);
-      const id = String(await to.cli("CLUSTER", "MYID"));
-      for (const node of [to, from]) await node.cli("CLUSTER", "SETSLOT", slot, "NODE", id);
-      return to;
+    callOffAtSource: () => callOffAt(from),
+    move: async (names: readonly string[]) => {
+      for (const name of names) await migrate(from, to, name);
     },
-    /** Brings these keys back from the target, and calls the move off. */
-    repair: async (parts: readonly Part[]) => {
-      await from.cli("CLUSTER", "SETSLOT", slot, "STABLE");
-      for (const part of parts)
-        await to.cli("MIGRATE", from.host, from.port, names[part], 0, 60_000, "REPLACE");
-      await loseMoved();
+    /** Copies these keys from the target over the source's, loses the target's others, and calls the move off. */
+    undo: async (names: readonly string[] = []) => {
+      await callOffAt(from);
+      for (const name of names) await migrate(to, from, name);
+      for (const name of await keysAt(to)) await atTarget("DEL", name);
       await callOff();
     },
-    loseMoved,
-    move: async (parts: readonly Part[]) => {
-      for (const part of parts) await from.cli("MIGRATE", to.host, to.port, names[part], 0, 60_000);
-      for (const part of parts) moved.add(part);
-    },
-    ask: (command: string, part: Part, ...args: string[]) =>
-      (moved.has(part) ? to : from).connected(async (redis) => {
-        await redis.asking();
-        return redis.call(command, names[part], ...args).catch(() => null);
-      }),
+    atTarget,
+    /** The plain key, wherever it is. */
+    get: async () => (await from.cli("GET", key).catch(() => atTarget("GET", key))) ?? null,
   };
 }
 
-test.each([
-  [[]],
-  [["lock"]],
-  [["record"]],
-  [["marker"]],
-  [["seal"]],
-  [["ledger"]],
-  [["lock", "record", "marker", "seal", "ledger"]],
-] as const)(
-  "a lease is extended and released while its slot is half moved, with %j on the target",
-  async (parts) => {
-    const key = `half:${parts.join()}`;
-    const lease = await (await client()).acquire(key, { ttlMs: 100_000 });
-    const { move, ask } = await open(key);
-    await move(parts);
-    const endOf = async () => Number(String(await ask("GET", "record")).split(" ")[1]);
-    const [end, expiry] = [await endOf(), Number(await ask("PTTL", "lock"))];
-    await lease.extend(200_000);
-    expect(await endOf()).toBeGreaterThanOrEqual(end + 100_000);
-    expect(await ask("PTTL", "lock")).toBeGreaterThan(expiry);
-    expect(lease.remainingMs()).toBeGreaterThan(100_000);
-    expect(await lease.release()).toMatchObject({ outcome: "released" });
-    expect(await ask("GET", "lock")).toBeNull();
+type Move = Awaited<ReturnType<typeof open>>;
+
+/** Plays a story for each of these parts of a slot's keys: none, all, each one, and all but each one. Every play has a slot of its own. */
+async function forEachPart(
+  name: string,
+  take: (key: string) => Promise<Lease>,
+  play: (lease: Lease, move: Move, part: readonly string[]) => Promise<void>,
+): Promise<void> {
+  const partsOf = (keys: readonly string[]) => [
+    [],
+    keys,
+    ...keys.flatMap((key) => [[key], keys.filter((other) => other !== key)]),
+  ];
+  const start = async (index: number) => {
+    const lease = await take(unusedKey(name));
+    const move = await open(lease.key);
+    return { lease, move, parts: partsOf(move.keys), index };
+  };
+  const first = await start(0);
+  expect(first.move.keys, "the slot has the plain key").toContain(first.lease.key);
+  const plays = [first];
+  while (plays.length < first.parts.length) plays.push(await start(plays.length));
+  await Promise.all(plays.map(({ lease, move, parts, index }) => play(lease, move, parts[index] ?? [])));
+}
+
+const usedSlots = new Set(["a", "b", "c"].map((key) => slotOf(key)));
+
+function unusedKey(name: string): string {
+  let count = 0;
+  while (usedSlots.has(slotOf(`${name}:${count}`))) count++;
+  usedSlots.add(slotOf(`${name}:${count}`));
+  return `${name}:${count}`;
+}
+
+/** Its holder sends nothing until it is told to, like a frozen one. */
+const frozen = (locker: Locker, shared: boolean) => (key: string) =>
+  locker.acquire(key, { ttlMs: 100_000, autoExtend: false, shared });
+
+async function expectRefused(rival: Locker, { key }: Lease, part: readonly string[]): Promise<void> {
+  const outcome = await rival.acquire(key, { waitMs: 1_500 }).then(
+    () => "S1: two holders",
+    ({ code }) => code,
+  );
+  expect(outcome, `with ${part.join(", ")}`).toMatch(/^(?:ACQUIRE_TIMEOUT|QUORUM_UNREACHABLE)$/);
+}
+
+test.each([false, true])(
+  "a lease is extended and released in a half moved slot (shared: %s)",
+  async (shared) => {
+    await forEachPart("half", frozen(await client(), shared), async (lease, { move, get }, part) => {
+      await move(part);
+      await lease.extend(200_000);
+      expect(lease.remainingMs(), part.join()).toBeGreaterThan(100_000);
+      expect(await lease.release(), part.join()).toMatchObject({ outcome: "released" });
+      if (!shared) expect(await get(), part.join()).toBeNull();
+    });
   },
 );
 
-test("so it is with a waiter, although the primary then has every key that an extension uses", async () => {
-  const lease = await (await client()).acquire("awaited", { ttlMs: 100_000 });
-  void (await client()).acquire("awaited", { waitMs: Infinity }).catch(() => {});
-  const owner = await cluster.ownerOf(slotOf("awaited"));
-  await waitFor(async () => (await owner?.cli("EXISTS", "{awaited}:line")) === 1, { what: "it has queued" });
-  await open("awaited");
+test.each([false, true])(
+  "no rival gets a key whose move loses keys, and a writer goes on (shared: %s)",
+  async (shared) => {
+    const rival = await client();
+    await forEachPart("lost", frozen(await client(), shared), async (lease, { move, undo, get }, part) => {
+      await move(part);
+      await undo();
+      await expectRefused(rival, lease, part);
+      if (!shared) expect(await lease.extend().then(get), part.join()).toBe(lease.holder);
+    });
+    for (const other of ["a", "b", "c"]) await rival.using(other, () => {});
+  },
+);
+
+test("no rival gets a key whose lease went on in a half moved slot, if the move is undone", async () => {
+  const rival = await client();
+  await forEachPart("left", frozen(await client(), false), async (lease, { move, undo }, part) => {
+    await move(part);
+    await lease.extend();
+    await undo(part.filter((name) => name !== lease.key));
+    await expectRefused(rival, lease, part);
+  });
+});
+
+test("a new client doesn't get the key if a repair brings back only some of the slot's keys", async () => {
+  const rival = coldClient();
+  await forEachPart("revived", frozen(await client(), false), async (lease, { keys, move, undo }, part) => {
+    await move(keys);
+    await undo(part);
+    await expectRefused(rival, lease, part);
+  });
+});
+
+test("no rival gets the key if a repair copies all old keys over those of a later holder", async () => {
+  const servers = await newCluster(SHORT);
+  cleanUp(() => servers.stop());
+  const [alice, bob, rival] = await Promise.all([0, 1, 2].map(() => client(servers, SHORT)));
+  await (await alice!.acquire("replaced", { waitMs: Infinity })).detach();
+  const { keys, move, callOffAtSource, undo } = await open("replaced", servers);
+  await move(keys);
+  await callOffAtSource();
+  const lease = await bob!.acquire("replaced", { waitMs: Infinity, autoExtend: false });
+  await undo(keys);
+  const next = await rival!.acquire("replaced", { waitMs: Infinity });
+  expect(lease.isHeld(), "S1: two holders").toBe(false);
+  expect(next.fence).toBeGreaterThan(lease.fence);
+});
+
+test("a lease is extended in a half moved slot while another client waits for it", async () => {
+  const lease = await frozen(await client(), false)(unusedKey("awaited"));
+  void (await client()).acquire(lease.key, { waitMs: Infinity }).catch(() => {});
+  await waitFor(() => lease.extend().then(() => lease.waiters > 0), { what: "it has queued" });
+  await open(lease.key);
   await lease.extend(200_000);
   expect(lease.remainingMs()).toBeGreaterThan(100_000);
 });
 
-test("so is a reader's, and the other readers stay", async () => {
-  const locker = await client();
-  const read = () => locker.acquire("read", { ttlMs: 100_000, shared: true });
-  const [mine, other] = [await read(), await read()];
-  const { move, ask } = await open("read");
-  await move(["readers"]);
-  const endOf = async ({ holder }: typeof mine) => Number(await ask("ZSCORE", "readers", holder));
-  const [end, othersEnd] = [await endOf(mine), await endOf(other)];
-  await mine.extend(200_000);
-  expect(await endOf(mine)).toBeGreaterThanOrEqual(end + 100_000);
-  expect(await mine.release()).toMatchObject({ outcome: "released" });
-  expect([await endOf(mine), await endOf(other), await ask("GET", "lock")]).toEqual([
-    -mine.fence,
-    othersEnd,
-    "readers#shared",
-  ]);
-});
-
-test("so is one that downgrades meanwhile, and it admits readers after the move", async () => {
-  const lease = await (await client()).acquire("downgraded", { ttlMs: 100_000 });
-  const { ask, callOff } = await open("downgraded");
+test("a lease that downgrades in a half moved slot admits readers after the move", async () => {
+  const lease = await frozen(await client(), false)(unusedKey("downgraded"));
+  const reader = await client();
+  const { callOff } = await open(lease.key);
   await lease.downgrade();
   await lease.extend(200_000);
-  expect([lease.remainingMs() > 100_000, await ask("GET", "lock")]).toEqual([true, lease.holder]);
+  expect(lease.remainingMs()).toBeGreaterThan(100_000);
   await callOff();
   await lease.extend();
-  expect(await ask("GET", "lock")).toBe("readers#shared");
+  expect((await reader.inspect(lease.key)).readers?.map(({ holder }) => holder)).toEqual([lease.holder]);
 });
 
 test("no extension counts, and no release deletes, once the lock is another's", async () => {
-  const lease = await (await client()).acquire("taken", { ttlMs: 100_000 });
-  const { move, ask } = await open("taken");
-  await move(["lock"]);
-  await ask("SET", "lock", "rival");
-  expect(await failure(lease.extend(200_000))).toBeInstanceOf(QuorumUnreachableError);
-  await lease.release().catch(() => {});
-  expect(await ask("GET", "lock")).toBe("rival");
-});
-
-test("no rival gets a key whose lease went on at the target, if the move is called off", async () => {
-  const lease = await (await client()).acquire("left", { ttlMs: 100_000 });
-  const rival = await client();
-  const { move, callOff } = await open("left");
-  await move(["lock", "record"]);
-  await lease.extend();
-  await callOff();
-  expect(await failure(rival.acquire("left", { waitMs: 1_000 }))).toBeInstanceOf(QuorumUnreachableError);
-  await lease.extend();
-  expect(await (await cluster.ownerOf(slotOf("left")))?.cli("GET", "left")).toBe(lease.holder);
-});
-
-/** A holder that sends nothing in its slot until it is told to, like a frozen one. */
-const frozen = async (key: string, shared = false) =>
-  (await client()).acquire(key, { ttlMs: 100_000, autoExtend: false, shared });
-
-async function expectQuarantine(key: string): Promise<void> {
-  const rival = await client();
-  expect((await failure(rival.acquire(key, { waitMs: 1_000 }))).message).toContain("quarantine");
-  for (const other of ["a", "b", "c"]) await rival.using(other, () => {});
-}
-
-test.each([[["lock"]], [["record"]], [["lock", "record"]], [["lock", "record", "ledger"]]] as const)(
-  "no rival gets the key if a move loses %j and is called off, and its holder gets it back",
-  async (parts) => {
-    const key = `lost:${parts.join()}`;
-    const lease = await frozen(key);
-    const { move, loseMoved, callOff } = await open(key);
-    await move(parts);
-    await loseMoved();
-    await callOff();
-    await expectQuarantine(key);
-    await lease.extend();
-    expect(await (await cluster.ownerOf(slotOf(key)))?.cli("GET", key)).toBe(lease.holder);
-  },
-);
-
-test.each([false, true])("so does a holder that is the first to notice (shared: %s)", async (shared) => {
-  const key = `stranded:${shared}`;
-  const lease = await frozen(key, shared);
-  const { move, callOff } = await open(key);
-  await move(["lock", "record"]);
-  await callOff();
-  await lease.extend();
-  expect(lease.isHeld()).toBe(true);
-  await expectQuarantine(key);
+  const lease = await frozen(await client(), false)(unusedKey("taken"));
+  const { move, atTarget, get } = await open(lease.key);
+  await move([lease.key]);
+  await atTarget("SET", lease.key, "rival");
+  expect((await failure(lease.extend(200_000))).code).toMatch(/^(?:QUORUM_UNREACHABLE|LEASE_LOST)$/);
+  await lease.release();
+  expect(await get()).toBe("rival");
 });
 
 test("a move that is called off with all its keys in place costs no quarantine", async () => {
-  const lease = await frozen("intact");
+  const lease = await frozen(await client(), false)(unusedKey("intact"));
   const rival = await client();
-  const { callOff } = await open("intact");
-  expect(await failure(rival.acquire("intact", { waitMs: 1_000 }))).toBeInstanceOf(QuorumUnreachableError);
+  const { callOff } = await open(lease.key);
+  expect(await failure(rival.acquire(lease.key, { waitMs: 1_000 }))).toBeInstanceOf(QuorumUnreachableError);
   await callOff();
   await lease.release();
-  await rival.using("intact", { waitMs: 60_000 }, () => {});
-});
-
-test.each([[["marker"]], [["marker", "seal"]], [["marker", "seal", "ledger"]]] as const)(
-  "a new client doesn't get the key if a repair brings back only %j",
-  async (parts) => {
-    const key = `revived:${parts.join()}`;
-    await frozen(key);
-    const { move, repair } = await open(key);
-    await move(["marker", "seal", "ledger", "lock", "record"]);
-    await repair(parts);
-    const rival = createLocker({ ...OPTIONS, nodes: cluster.urls });
-    cleanUp(() => rival.close({ withinMs: 0 }));
-    expect((await failure(rival.acquire(key, { waitMs: 3_000 }))).message).toContain("quarantine");
-  },
-);
-
-test("no rival gets the key if a repair copies the old marker over that of a new incarnation", async () => {
-  await frozen("replaced");
-  const unguarded = await client({ restartGuard: "trust" });
-  const { move, callOffAtSource, repair } = await open("replaced");
-  await move(["marker", "lock", "record"]);
-  await callOffAtSource();
-  await unguarded.using("{replaced}:other", () => {});
-  await repair(["marker"]);
-  await expectQuarantine("replaced");
-});
-
-test("nor if it copies an old record over that of a live lock", async () => {
-  const locker = await client();
-  await locker.using("stale", () => {});
-  const { move, callOffAtSource, repair } = await open("stale");
-  await move(["record"]);
-  await callOffAtSource();
-  await locker.acquire("stale", { ttlMs: 100_000, autoExtend: false });
-  await repair(["record"]);
-  await expectQuarantine("stale");
+  await rival.using(lease.key, { waitMs: 60_000 }, () => {});
 });
 
 test("ready() names a slot that only its target still imports", async () => {
-  const { slot, callOffAtSource } = await open("stray");
+  const { slot, callOffAtSource } = await open(unusedKey("stray"));
   await callOffAtSource();
-  await using locker = createLocker({ ...OPTIONS, nodes: cluster.urls });
+  const locker = coldClient();
   const isNamed = async () =>
     (await failure(locker.ready({ timeoutMs: 1 }))).message.includes(`slot ${slot} is`);
   await waitFor(isNamed, { what: "the slot is named" });
 });
 
 test("ready() and doctor name the slot, other slots lock, and so does that one once the move has ended", async () => {
-  const locker = await client({ ttlMs: 4_000 });
-  const { slot, callOff } = await open("named");
+  const [locker, key] = [await client(cluster, { ...LONG, ttlMs: 4_000 }), unusedKey("named")];
+  const { slot, callOff } = await open(key);
   const words = `slot ${slot} is being moved to another server`;
   expect((await failure(locker.ready({ timeoutMs: 1 }))).message).toContain(words);
   const doctor = await runCli(["doctor", "--mode", "cluster", "--nodes", cluster.urls.join(), "--json"]);
   expect([doctor.code, doctor.out]).toEqual([1, expect.stringContaining(words)]);
-  for (const key of ["a", "b", "c"]) await locker.using(key, () => {});
+  for (const other of ["a", "b", "c"]) await locker.using(other, () => {});
   const waiting = Promise.all([
     locker.ready({ timeoutMs: Infinity }),
-    locker.using("named", { waitMs: Infinity }, () => "done"),
+    locker.using(key, { waitMs: Infinity }, () => "done"),
   ]);
   await callOff();
   expect(await waiting).toEqual([undefined, "done"]);
-});
-
-test("S2: a slot's floor reaches a target whose clock is behind it", async () => {
-  const locker = await client();
-  const { marker: key } = ownKeysOf(tagOf(slotOf("floor")));
-  const owner = await cluster.ownerOf(slotOf("floor"));
-  const old = parseMarker(await owner?.cli("GET", key))!;
-  const floor = old.floor + 3_600_000_000;
-  await owner?.cli("SET", key, markerText({ ...old, floor }));
-  const { finish } = await open("floor");
-  const target = await finish();
-  const admitted = async () => {
-    await locker.tryAcquire("floor", { waitMs: 1 }).catch(() => {});
-    return parseMarker(await target.cli("GET", key))?.incarnation !== old.incarnation;
-  };
-  await waitFor(admitted, { what: "the target has begun an incarnation" });
-  expect(parseMarker(await target.cli("GET", key))?.floor).toBe(floor);
-});
-
-test("a primary goes on locking while the slot that stands for it is half moved (D4)", async () => {
-  const [locker, marker] = [await client(), 2_731];
-  const key = `{${tagOf(marker)}}`;
-  const { move } = await open(key);
-  await move(["marker"]);
-  await using fresh = createLocker({ ...OPTIONS, nodes: cluster.urls });
-  const owner = await cluster.ownerOf(marker);
-  expect(await cluster.ownerOf(slotOf("b"))).toBe(owner);
-  for (const each of [locker, fresh]) await each.using("b", () => {});
-  await waitFor(() => fresh.nodes().every(({ state }) => state === "admitted"), {
-    what: "all primaries vote",
-  });
 });

@@ -20,7 +20,7 @@
 -- include mark.lua
 -- include seal.lua
 
-local seal, ledger = KEYS[#KEYS - 1], KEYS[#KEYS]
+local version_key, seal, ledger = KEYS[#KEYS - 2], KEYS[#KEYS - 1], KEYS[#KEYS]
 -- In the seal; nil unless that counts.
 local version
 -- By the position of a lock: the mark that it showed at the start of the call, and the one in the ledger.
@@ -66,7 +66,7 @@ end
 ]]
 local function check(records_end, now_us)
   local is_ended
-  is_ended, version = lacks_seal(values[1], seal)
+  is_ended, version = lacks_seal(values[1], seal, version_key)
   values[1] = not is_ended and values[1]
   local ledger_score = redis.pcall('ZSCORE', ledger, '')
   -- An ACL may refuse ZSCORE.
@@ -122,7 +122,8 @@ end
 local function write_version(needed_us, now_us)
   local next_version = math.max(needed_us + MARK_KEPT_US, (version or 0) + 1)
   local version_text = integer_text(next_version)
-  if version and tonumber(redis.pcall('SETRANGE', seal, #admitted_us_in(values[1]), '!' .. version_text)) then
+  if version and tonumber(redis.pcall('SETRANGE', version_key, 0, version_text)) then
+    redis.call('SETRANGE', seal, #admitted_us_in(values[1]), '!' .. version_text .. '!')
     redis.call('ZADD', ledger, '-' .. version_text, '')
   end
   -- A second later, since Redis may count from the start of the script.

@@ -10,7 +10,7 @@
     3…    two for each key of each request: its lock, and its record (store.lua)
     then  request by request, the queues and the readers of its keys
     then  the list of records, unless the client keeps every record for its fenceTtlMs (N11)
-    last  in a cluster, the slot's seal and its ledger (D5)
+    last  in a cluster, the slot's version, its seal and its ledger (D5)
 
   ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
     1   marker         the client's copy of the marker, or only the name of the incarnation, or its run id (D4)
@@ -192,7 +192,7 @@ if ledger then
 end
 
 -- The node itself lists the keys that got a record, since their client may end at any moment (N11).
-if call.new_records[1] and KEYS[next_set + (ledger and 2 or 0)] then
+if call.new_records[1] and KEYS[next_set + (ledger and 3 or 0)] then
   -- include record-list.lua
   -- A time in the future would keep a record beyond any limit, so the earlier clock counts.
   local is_tau_earlier = tau_us and tau_us <= now_us

@@ -12,6 +12,7 @@ import {
   ledgersOf,
   LIST_SUFFIX,
   sealsOf,
+  versionsOf,
   MARKER_KEY,
   OWN_KEYS,
   type OwnKeys,
@@ -191,7 +192,7 @@ export interface CallKeys extends Wire {
 export function callKeysOf({ marker, waiting }: OwnKeys, listsRecords = false): CallKeys {
   const first = wireOf([marker, waiting]);
   const lists = listsRecords ? [marker + LIST_SUFFIX] : [];
-  const last = wireOf([...lists, ...sealsOf(marker), ...ledgersOf(marker)]);
+  const last = wireOf([...lists, ...versionsOf(marker), ...sealsOf(marker), ...ledgersOf(marker)]);
   return { count: first.count + last.count, text: first.text, last: last.text };
 }
 

@@ -316,10 +316,11 @@ describe("what a node learns from a status or reply", () => {
     const ownKeys = { marker: "marker{1}", waiting: "waiting{1}" };
     expect(nodeOf({}, { ownKeys }).node.send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
     const lastKeys = (forgetAfterMs: number) =>
-      nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.slice(-3);
-    expect(lastKeys(1_000)).toEqual(["marker{1}:{records}", "marker{1}:{seal}", "marker{1}:{ledger}"]);
+      nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.slice(-4);
+    expect(lastKeys(1_000)).toEqual(["marker{1}:{records}", "marker{1}:{version}", "marker{1}:{seal}", "marker{1}:{ledger}"]);
     expect(lastKeys(Infinity)).toEqual([
       expect.not.stringContaining("records"),
+      "marker{1}:{version}",
       "marker{1}:{seal}",
       "marker{1}:{ledger}",
     ]);

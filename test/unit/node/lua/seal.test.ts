@@ -1,6 +1,7 @@
 /** A hash slot's seal (D5). */
 import { expect, test } from "vitest";
 
+import type { Entry } from "../../../../lab/sim/redis/keyspace.ts";
 import { LIST_SUFFIX, MARKER_KEY } from "../../../../src/node/key-names.ts";
 import { CLOSING_BRACE } from "../../../../src/node/lua/constants.ts";
 import { markerText } from "../../../../src/node/marker-text.ts";
@@ -104,3 +105,25 @@ test.each([true, false])(
     expect(node.data.entries.has(MARKER + LIST_SUFFIX)).toBe(listsRecords);
   },
 );
+
+const VERSION = `${MARKER}:{version}`;
+const isRaw = { isRaw: true, endMs: Infinity };
+
+test.each<[string, (version: number) => Entry | undefined, string]>([
+  ["missing", () => undefined, "unadmitted"],
+  ["ahead", (version) => ({ ...isRaw, value: `${version + 1}` }), "unadmitted"],
+  ["restored", (version) => ({ value: `${version}`, endMs: Infinity }), "unadmitted"],
+  [
+    "behind, as after a client that knows only the seal",
+    (version) => ({ ...isRaw, value: `${version - 1}` }),
+    "granted",
+  ],
+])("a slot whose copy of the version is %s", (_, change, expected) => {
+  const { node } = admitted();
+  node.lock("v", 2_000);
+  const entry = change(Number(node.data.textOf(VERSION, 0)));
+  if (entry === undefined) node.data.entries.delete(VERSION);
+  else node.data.entries.set(VERSION, entry);
+  expect(node.lock("w", 2_000_000)).toBe(expected);
+  expect(node.data.textOf(SEAL, 0) === undefined).toBe(expected === "unadmitted");
+});
