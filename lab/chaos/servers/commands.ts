@@ -80,7 +80,7 @@ export async function forgeNotices(node: ChaosNode, ms: number): Promise<void> {
     const end = Date.now() + ms;
     while (Date.now() < end) {
       const channels = (await redis.pubsub("CHANNELS", NOTICE_CHANNELS)) as string[];
-      const locks = (await redis.keys("*")).filter((key) => !key.includes(":"));
+      const locks = await redis.keys("*");
       for (const channel of channels) for (const key of locks) await redis.publish(channel, key);
       await sleep(FORGERY_PAUSE_MS);
     }
