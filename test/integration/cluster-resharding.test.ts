@@ -229,7 +229,7 @@ test("no extension counts, and no release deletes, once the lock is another's", 
   const { move, atTarget, get } = await open(lease.key);
   await move([lease.key]);
   await atTarget("SET", lease.key, "rival");
-  expect((await failure(lease.extend(200_000))).code).toMatch(/^(?:QUORUM_UNREACHABLE|LEASE_LOST)$/);
+  await expect(lease.extend(200_000)).rejects.toThrow(/code: (?:QUORUM_UNREACHABLE|LEASE_LOST)$/);
   await lease.release();
   expect(await get()).toBe("rival");
 });

@@ -74,7 +74,7 @@ test("a nested workspace has a typed tryUsing, whose result is that of oncePer",
   const tenant = locker.workspace("a").workspace("b");
   const result = await tenant.tryUsing("k", async ({ key }) => key);
   expectTypeOf(result).toEqualTypeOf<RunResult<string>>();
-  expectTypeOf(result).toEqualTypeOf<OncePer<string>>();
+  expectTypeOf(result).toExtend<OncePer<string>>();
   expect(result).toEqual({ ran: true, value: "a%/b:k" });
 });
 

@@ -1,7 +1,7 @@
 /** Reads the requests in a call of VOTE, for observers: the inverse of node/wire/script-codec.ts. */
 import { scoreOf } from "../../../src/node/format/claims.ts";
 import type { ScriptTerms } from "../../../src/node/format/terms.ts";
-import { ledgersOf, sealsOf } from "../../../src/node/key-names.ts";
+import { ledgersOf, sealsOf, versionsOf } from "../../../src/node/key-names.ts";
 import type { ReleaseRequest, Request } from "../../../src/node/lock-node.ts";
 import { parseMarker } from "../../../src/node/marker-text.ts";
 import { BID_FIELDS, CALL_HEAD, CALL_REST, LETTER } from "../../../src/node/wire/opcodes.ts";
@@ -73,7 +73,14 @@ function partsOf(words: Words, allOpcodes: string, head: Head): Part[] {
     const request = requestOf(letter, { keys, shared: shared.length > 0 ? shared : undefined }, fields, head);
     const alone = () => {
       const [, marker = ""] = words;
-      const declared = [...words.slice(1, 3), ...names, ...sets, ...sealsOf(marker), ...ledgersOf(marker)];
+      const declared = [
+        ...words.slice(1, 3),
+        ...names,
+        ...sets,
+        ...versionsOf(marker),
+        ...sealsOf(marker),
+        ...ledgersOf(marker),
+      ];
       return [
         `${declared.length}`,
         ...declared,

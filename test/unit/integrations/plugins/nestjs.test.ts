@@ -207,7 +207,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
     }
     const held = () => defer(() => setImmediate().then(() => currentLease()?.isHeld()));
 
-    test.each([
+    test.each<[string, () => unknown, unknown]>([
       ["knows of no signal", () => 1, 1],
       ["reads its signal", () => currentLease()?.signal.aborted, "LEASE_LOST"],
     ])(
