@@ -18,7 +18,7 @@ const LAYERS = [
   ["acquire/"],
   ["locker/"],
   ["index.ts", "integrations/", "operator/"],
-  ["for-cli.ts"],
+  ["for-cli.ts", "for-lab.ts"],
 ];
 const INTEGRATIONS = [["clients/", "plugins/", "redlock/", "testing/"]];
 const LAB_LAYERS = [

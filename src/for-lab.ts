@@ -118,7 +118,7 @@ export function knocking(connect: (terms: SessionTerms) => Promise<unknown>): Kn
 }
 
 /** The thread that renews leases for `maxBlockMs`. It has a machine of its own, so that it can run while its process is blocked. */
-export interface SimulatedThread {
+interface SimulatedThread {
   /** Creates a locker on that machine, with the options of the one that it serves. */
   readonly createLocker: (observer: Observer | undefined) => Locker;
   readonly clocks: SimulatedClocks;

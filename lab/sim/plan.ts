@@ -276,7 +276,7 @@ export function shortestQuarantineMs({ isStrict, maxTtlMs, quarantineTtlMs, cloc
 }
 
 /** The names of the shards, each with the names of its servers. */
-export function shardsOf({ nodes, shards }: Plan): [string, string[]][] {
+function shardsOf({ nodes, shards }: Plan): [string, string[]][] {
   return Array.from({ length: shards }, (_, shard) => [
     `s${shard + 1}`,
     Array.from({ length: nodes }, (_each, index) => `n${shard * nodes + index + 1}`),

@@ -12,12 +12,12 @@ import { UNSLEWED } from "./validity.ts";
 /** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
-export const CONFIRMING_MS = 1_000;
+const CONFIRMING_MS = 1_000;
 /**
  * How far a clock may be from the estimated node time and still confirm it, in clock windows. A quarantine covers no more; less would
  * exclude distant nodes (G3).
  */
-export const CONFIRMING_WINDOWS = 2;
+const CONFIRMING_WINDOWS = 2;
 /** A node's distance is the fastest of this many round trips. With fewer, a run of stalls would look like distance. */
 const TRIPS = 5;
 /** Requests that are late for this long have met a lasting delay. A shorter time would take a busy server's backlog for one. */

@@ -42,7 +42,7 @@ export interface Command {
 
 export type CommandTable = Readonly<Record<string, Command>>;
 
-export const FIRST = (args: Words): Words => args.slice(0, 1);
+const FIRST = (args: Words): Words => args.slice(0, 1);
 export const ALL = (args: Words): Words => args;
 export const NONE = (): Words => [];
 

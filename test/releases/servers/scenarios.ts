@@ -114,7 +114,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await (await other.acquire(`${key}:early`, PATIENT)).release();
   },
 
-  async "respect each other's finished jobs"({ key, one, other, start }) {
+  async "respect each other's finished jobs"({ key, other, start }) {
     const ending = await start("one");
     expect(await ending.oncePer("day", key, () => 1)).toEqual({ ran: true, value: 1 });
     await ending.close();

@@ -317,7 +317,12 @@ describe("what a node learns from a status or reply", () => {
     expect(nodeOf({}, { ownKeys }).node.send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
     const lastKeys = (forgetAfterMs: number) =>
       nodeOf({}, { ownKeys, forgetAfterMs }).node.send().keys.slice(-4);
-    expect(lastKeys(1_000)).toEqual(["marker{1}:{records}", "marker{1}:{version}", "marker{1}:{seal}", "marker{1}:{ledger}"]);
+    expect(lastKeys(1_000)).toEqual([
+      "marker{1}:{records}",
+      "marker{1}:{version}",
+      "marker{1}:{seal}",
+      "marker{1}:{ledger}",
+    ]);
     expect(lastKeys(Infinity)).toEqual([
       expect.not.stringContaining("records"),
       "marker{1}:{version}",
