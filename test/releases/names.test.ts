@@ -1,13 +1,20 @@
 /** Every name in the last release's manual and help still exists. */
+import { readFileSync } from "node:fs";
+
 import { expect, test } from "vitest";
 
 import { startFleet } from "../harness/fleet.ts";
 import { pagesOf } from "../harness/manual.ts";
+import { pathOf } from "../stored/versions.ts";
 import { commandLineNames, declaredNames, metricNames, variableNames } from "./names.ts";
 import { type Build, CHECKOUTS, RELEASE } from "./release.ts";
 
 const code = pagesOf(CHECKOUTS.released).flatMap(([, text]) => text.match(/```.*?```|`[^`]+`/gs) ?? []);
 const words = new Set([/\w+/g, /[\w/-]+/g].flatMap((word) => code.join(" ").match(word) ?? []));
+/** The manual gives a rule for the options' variables, and spells out only a few. */
+const config = JSON.parse(readFileSync(pathOf(RELEASE.version, "config.json"), "utf8")) as object;
+for (const [option, value] of Object.entries(config))
+  if (typeof value !== "object") words.add(`HOLDFAST_${option.replaceAll(/[A-Z]/g, "_$&").toUpperCase()}`);
 
 const variables = [...words].filter((word) => /^HOLDFAST_\w+$/.test(word));
 
