@@ -152,14 +152,14 @@ function noSecondQuorumWhileValid(history: History): Violation[] {
 function grantedByQuorumInTime(history: History): Violation[] {
   const grants = new Map<string, Set<string>>();
   return history.flatMap((event) => {
-    if (event.type === "vote" && isBid(event) && event.vote === "granted" && event.isTopUp !== true) {
+    if (event.type === "vote" && isFirstGrant(event)) {
       const nodes = grants.get(event.holder) ?? new Set();
       grants.set(event.holder, nodes.add(event.node));
     }
     if (event.type !== "acquired") return [];
     const granted =
       event.adopts === undefined ? (grants.get(event.holder)?.size ?? 0) : keptBy(history, event).size;
-    if (granted < event.quorum && !(event.adopts !== undefined && isReclaimed(history, event)))
+    if (granted < event.quorum && !isReclaimed(history, event))
       return [violation("S6", event.at, `${event.op} has ${granted} grants of ${event.quorum}`)];
     if (event.remainingMs + NOISE_MS >= event.minValidityMs) return [];
     const detail = `${event.op} has ${event.remainingMs} ms left of ${event.minValidityMs} that were asked for`;
@@ -176,14 +176,18 @@ function keptBy(history: History, { op, at, holder }: HistoryEvent & { type: "ac
   return new Set(kept.map(({ node }) => node));
 }
 
+function isFirstGrant(vote: VoteFact): boolean {
+  return isBid(vote) && vote.vote === "granted" && vote.isTopUp !== true;
+}
+
 /** E4 for an adoption. */
 function isReclaimed(
   history: History,
-  { op, at, holder, quorum }: HistoryEvent & { type: "acquired" },
+  { op, at, holder, quorum, adopts }: HistoryEvent & { type: "acquired" },
 ): boolean {
   const startedAt = history.find((event) => event.type === "acquiring" && event.op === op)?.at ?? at;
   const votes = eventsOf(history, "vote").filter((vote) => vote.holder === holder);
-  return isGrantedByAll(votes, { startedAt, at }, quorum);
+  return adopts !== undefined && isGrantedByAll(votes, { startedAt, at }, quorum);
 }
 
 /** E4: every node has extended the lock, or has got it back after a data loss. */
@@ -234,18 +238,19 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
   const leases = new Map(leasesOf(history).map((lease) => [lease.op, lease]));
   const quorums = new Map(eventsOf(history, "acquired").map(({ op, quorum }) => [op, quorum]));
   const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
-  return history.flatMap((event) => {
-    const lease = event.type === "extended" ? leases.get(event.op) : undefined;
-    if (event.type !== "extended" || lease === undefined) return [];
+  return eventsOf(history, "extended").flatMap((event) => {
+    const lease = leases.get(event.op);
+    if (lease === undefined) return [];
     const since = Math.max(event.startedBy, lease.acquiredAt);
+    const own = votes.get(lease.holder) ?? [];
     const [counted, toppedUp] = [new Set<string>(), new Set<string>()];
     // A node that got the lock back by a top-up did not hold it all along. Its earlier grant stands, however late the reply.
-    for (const vote of votes.get(lease.holder) ?? []) {
+    for (const vote of own) {
       if (isTopUp(vote) && vote.at > since) toppedUp.add(vote.node);
       if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
     }
     const quorum = quorums.get(event.op) ?? 0;
-    if (counted.size >= quorum || isGrantedByAll(votes.get(lease.holder) ?? [], event, quorum)) return [];
+    if (counted.size >= quorum || isGrantedByAll(own, event, quorum)) return [];
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
     return [violation("S8", event.at, detail)];
   });

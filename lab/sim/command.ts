@@ -95,7 +95,7 @@ function variantsIn(list: string): Variant[] {
 
 async function runMany(args: Arguments, output: CommandOutput): Promise<number> {
   const { seeds, from, variants, first, out } = args;
-  const began = process.uptime();
+  const began = realMs();
   output.line(`${seeds} runs from seed ${from}`);
   const threads = Math.max(1, Math.min(availableParallelism(), seeds));
   if (out !== undefined) orUsage(() => makeFolder(out));
@@ -113,7 +113,7 @@ async function runMany(args: Arguments, output: CommandOutput): Promise<number> 
   );
   const summary = parts.reduce(added, emptySummary());
   const flags = variants.length === 0 ? "" : ` --with ${JSON.stringify(variants.join(","))}`;
-  print(summary, (process.uptime() - began) * 1_000, flags, output);
+  print(summary, realMs() - began, flags, output);
   return summary.failures.length > 0 ? 1 : 0;
 }
 
@@ -190,4 +190,9 @@ async function replay(
   for (const { property, at, detail } of violations)
     line(`${property} VIOLATED at ${at.toFixed(3)} ms: ${detail}`);
   return exitCode;
+}
+
+function realMs(): number {
+  // oxlint-disable-next-line no-restricted-properties -- Only the summary shows it; no run depends on it.
+  return process.uptime() * 1_000;
 }

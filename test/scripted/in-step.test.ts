@@ -20,7 +20,9 @@ function causeOf({ signal }: Lease): string | undefined {
 
 /** Gathers the key of each extension. */
 function extensionsInto(keys: string[]) {
-  return { observer: (event: HoldfastEvent) => void (event.type === "extended" && keys.push(...event.keys)) };
+  return {
+    observer: (event: HoldfastEvent) => void keys.push(...(event.type === "extended" ? event.keys : [])),
+  };
 }
 
 /** Stops while the replies to the first extensions are in flight. */

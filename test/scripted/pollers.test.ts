@@ -39,7 +39,9 @@ describe.each(LOADS)("beside %s", (_, load) => {
       new Set<string | undefined>(),
       [] as string[],
     ];
-    const observer = (event: HoldfastEvent) => void (event.type === "acquired" && holders.add(event.holder));
+    const observer = (event: HoldfastEvent) => {
+      if (event.type === "acquired") holders.add(event.holder);
+    };
     const poll = async (values: (string | undefined)[], { locker }: Client) => {
       if (values.some((value) => value !== undefined && holders.has(value))) return;
       const attempt = await locker.attempt("a");
