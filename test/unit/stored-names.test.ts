@@ -8,12 +8,12 @@ import { READERS } from "../../src/node/format/readers.ts";
 import * as names from "../../src/node/key-names.ts";
 import { LISTS_KEY } from "../../src/redis/mandate/record.ts";
 
+/** The channel of notices is no secret: users have it in their ACL rules. */
 const STORED = [
   READERS,
   LISTS_KEY,
   names.MARKER_KEY,
   names.WAITING_KEY,
-  names.noticeChannel(""),
   ...[names.FENCE_SUFFIX, names.QUEUE_SUFFIX, names.READERS_SUFFIX].map((suffix) => `}${suffix}`),
   ...[names.sealsOf, names.ledgersOf].flatMap((of) => of("")),
   names.LIST_SUFFIX,

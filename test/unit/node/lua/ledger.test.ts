@@ -27,7 +27,7 @@ const releaseOf = (holder: string, proposal: number) =>
 
 test.each([{}, SHARED])("a lock's mark is just beyond its end, and follows an extension (%j)", (more) => {
   const { node, markOf } = held(more);
-  expect([markOf(), markOf(""), node.data.textOf(SEAL, 0)]).toEqual([MARK, -VERSION, `${T0}!${VERSION}`]);
+  expect([markOf(), markOf(""), node.data.textOf(SEAL, 0)]).toEqual([MARK, -VERSION, `${T0}!${VERSION}!`]);
   expect(node.ask(GRANTED + 5_000, extension(GRANTED + 5_000, more))).toEqual(["granted"]);
   expect(markOf()).toBe(MARK + 5_000);
 });
@@ -79,7 +79,7 @@ test("a ledger expires 20 s after the last validity that it covers, and is then 
   const lastMs = () => node.data.entries.get(LEDGER)!.endMs;
   expect(lastMs()).toBe(VERSION / 1_000 + 1_000);
   node.ask(GRANTED + 1_001, acquireOf("w", GRANTED + 1_001, { keys: ["l"], ttlMs: 10 }));
-  expect([lastMs(), node.data.textOf(SEAL, 0)]).toEqual([VERSION / 1_000 + 1_000, `${T0}!${VERSION + 1}`]);
+  expect([lastMs(), node.data.textOf(SEAL, 0)]).toEqual([VERSION / 1_000 + 1_000, `${T0}!${VERSION + 1}!`]);
   lose(LEDGER);
   const full = Object.assign(new SlotNode("a"), { data: node.data.copy() });
   expect([full.lock("x", VERSION, { keys: ["m"] }), node.lock("x", VERSION + 1, { keys: ["m"] })]).toEqual([
