@@ -38,13 +38,12 @@ const SUITES = {
   unit: ["--project", "unit", "--project", "scripted", "--tags-filter=!slow"],
   contract: ["--project", "contract"],
   servers: [
-    ...["--project", "integration", "--project", "internals"],
-    ...[
-      "--exclude",
-      `test/integration/{${SAME_ON_ANY_SERVER}}.test.ts`,
-      "--exclude",
-      "test/integration/guides/**",
-    ],
+    "--project",
+    "integration",
+    "--project",
+    "internals",
+    `--exclude=test/integration/{${SAME_ON_ANY_SERVER}}.test.ts`,
+    "--exclude=test/integration/guides/**",
   ],
   all: ["--project", "*"],
 };

@@ -43,7 +43,9 @@ export class OwnAbort extends SavedContext {
       else if (field.description === "kAborted")
         Object.defineProperty(signal, field, {
           get: () => this.#check?.() !== undefined || isAborted,
-          set: (value: boolean) => (isAborted = value),
+          set(value: boolean) {
+            isAborted = value;
+          },
         });
   }
 

@@ -102,7 +102,9 @@ export class Scene extends Site {
   ): Promise<boolean> {
     let left = step;
     for (const server of servers)
-      server.onCommand = ({ client }) => void (client === name && --left === 0 && happen());
+      server.onCommand = ({ client }) => {
+        if (client === name && --left === 0) happen();
+      };
     await this.pass(20);
     for (const server of servers) server.onCommand = undefined;
     if (left > 0) happen();
