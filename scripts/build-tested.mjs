@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 import "./lua.mjs";
 import { bundle } from "./bundle.mjs";
-import { chosenCore, CORE } from "./core.mjs";
+import { chosenCore, CORE, inCore } from "./core.mjs";
 import { filesIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -13,6 +13,8 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const sources = [...new Set([...SHIPPED, CORE])]
   .flatMap((folder) => filesIn(folder, ".ts"))
   .filter((file) => !file.endsWith(".d.ts"))
+  // An entry of src/ that another core replaces would share that one's file.
+  .filter((file) => inCore(file, join(root, "importer")) === join(root, file))
   .map(withoutEnding);
 
 await bundle({
