@@ -184,7 +184,10 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "a new primary's quarantine ignores the old one's mandate",
     "a holder cut off from news of the failover",
   ],
-  "mandate.lua": ["a first mandate is recorded by a wrong clock", "while it records its first mandate"],
+  "mandate.lua": [
+    "a first mandate is recorded by a wrong clock",
+    "clock is 5 s behind during its script number",
+  ],
   "IncarnationWatch.accept": ["a renewed quarantine counts from an old reading", "50 ppm fast for a day"],
   uncheckedQuarantineEndUs: [
     "only the client's clock counts a renewed quarantine",
