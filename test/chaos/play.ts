@@ -18,12 +18,15 @@ export async function play(world: RealWorld, scenario: Scenario, seed: string): 
   const result = await runIn(world, scenario, seed);
   if (result.verdict === "not judged") return result.reason;
   const second = await askJudge(result.history);
-  if (result.verdict === "failed" || second !== "") keep(result);
-  expect({ failures: result.failures, violations: result.violations, second }, scenario.name).toEqual({
-    failures: [],
-    violations: [],
-    second: "",
-  });
+  const { failures, violations } = result;
+  // A scenario that breaks an assumption may have two holders. Both judges must then find them.
+  const isExpected =
+    scenario.expect.breaks !== undefined && violations.some(({ property }) => property === "S1");
+  if (result.verdict === "failed" || (second !== "") !== isExpected) keep(result);
+  const found = isExpected
+    ? { violations, second: expect.stringContaining("S1 broken") }
+    : { violations: [], second: "" };
+  expect({ failures, violations, second }, scenario.name).toEqual({ failures: [], ...found });
   return undefined;
 }
 
