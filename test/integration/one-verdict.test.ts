@@ -109,7 +109,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
   "a missing ACL permission": {
     since: 6,
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-set")),
-    words: /NOPERM|can't run/,
+    words: /NOPERM|can't run|ACL failure in script/,
   },
   "a missing ACL permission on a new server": {
     since: 6,
