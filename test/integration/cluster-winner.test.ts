@@ -61,7 +61,8 @@ test("a process that lists only an unannounced primary never holds a lock beside
     (await started.inspect(KEY)).nodes.some(
       ({ node, state }) => node.endsWith(`:${winner.port}`) && state === "admitted",
     );
-  await waitFor(doesWinnerVote, { what: "the winner's quarantine ends", pollMs: 250 });
+  // Valkey ignores a forgotten server for a minute, even after MEET.
+  await waitFor(doesWinnerVote, { what: "the winner's quarantine ends", pollMs: 250, timeoutMs: 150_000 });
   await first.release();
   await using second = await waiting;
   expect(heldAtGrant).not.toContain(true);
