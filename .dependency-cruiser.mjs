@@ -68,7 +68,7 @@ export default {
   options: {
     // Imports of types count too.
     tsPreCompilationDeps: true,
-    doNotFollow: { path: `^(?!(?:${[...SHIPPED, ...SUITE].join("|")})/)` },
+    doNotFollow: { path: `^(?!(?:${[...SHIPPED, ...SUITE].join("|")})(?:/|$))` },
   },
 };
 
