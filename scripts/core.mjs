@@ -45,7 +45,8 @@ export function inCore(source, importer) {
  * @type {{ name: string, enforce: "pre", resolveId(source: string, importer?: string): string | null }}
  */
 export const chosenCore = {
-  name: "chosen-core",
+  // The names of plugins are in the key of vitest's cache, which has resolved imports.
+  name: `chosen-core:${CORE}`,
   enforce: "pre",
   resolveId(source, importer = root) {
     const file = inCore(source, importer);
