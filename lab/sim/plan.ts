@@ -291,7 +291,7 @@ export function placesOf(plan: Plan): Pick<SimLockerOptions, "knows" | "shards">
 
 export function optionsOf(plan: Plan): HostOptions {
   const { ttlMs, notify, mode, fenceTtlMs, quarantineTtlMs, clockWindowMs, isStrict, waitReplicas } = plan;
-  const common = { mode, ttlMs, notify, fenceTtlMs };
+  const common = { mode, ttlMs, notify, ...(fenceTtlMs !== undefined && { fenceTtlMs }) };
   if (mode === "memory") return common;
   const restartGuard = isStrict ? "strict" : "trust";
   const guard = { clockWindowMs, restartGuard, quarantineTtlMs, waitReplicas } as const;

@@ -13,7 +13,7 @@ import type { Servers } from "../../lab/chaos/servers/server-node.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
 import { isWhole } from "../harness/extent.ts";
 import { failure } from "../harness/failure.ts";
-import { inEachMode, type Mode, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
+import { inEachMode, isTested, type Mode, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
 
 /** `npm run test:docker` runs this on servers in containers. */
 const isInContainers = process.env["HOLDFAST_TEST_SERVERS"] === "docker";
@@ -54,7 +54,7 @@ function documentedRights(): string[] {
 }
 
 /** `npm test` has each mode; the others differ from them by the number of nodes. */
-const chosen = SETTINGS.filter(
+const chosen = SETTINGS.filter(isTested).filter(
   ({ name }) => isWhole || /^(?:memory|single|cluster.*|quorum of 3|.*dead)$/.test(name),
 );
 

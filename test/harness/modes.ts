@@ -18,12 +18,17 @@ export interface Mode {
   readonly options?: (urls: readonly string[]) => Partial<LockerOptions>;
 }
 
-export const MODES: readonly Mode[] = [
+/** For a core that lacks a mode: `HOLDFAST_TEST_WITHOUT=cluster`. */
+export const isTested = ({ mode }: Pick<Mode, "mode">): boolean =>
+  mode !== process.env["HOLDFAST_TEST_WITHOUT"];
+
+const ALL_MODES: readonly Mode[] = [
   { name: "memory", servers: 0, mode: "memory" },
   { name: "single", servers: 1, mode: "single" },
   { name: "quorum of 3", servers: 3, mode: "quorum" },
   { name: "cluster of 3", servers: 3, mode: "cluster" },
 ];
+export const MODES: readonly Mode[] = ALL_MODES.filter(isTested);
 
 /** Longer than any wait, so an expiry can neither fail a test nor stand in for a release. */
 export const TTL_MS = 600_000;

@@ -28,7 +28,12 @@ const CHAOS = [CLI, "chaos", "--simulated", "--out", join(folder, "report")] as 
 test.each<[string, [string, ...string[]], number, string]>([
   ["spec without Spin", ["scripts/spec.mjs"], 2, "not run"],
   ["test:kubernetes without its programs", ["build/test/kubernetes/main.js"], 2, "not run"],
-  ["matrix without a server", ["scripts/matrix.mjs"], 2, 'no server at "redis-server", "newest-redis-server"'],
+  [
+    "matrix without a server",
+    ["scripts/matrix.mjs"],
+    2,
+    'no server at "redis-server", "newest-redis-server"',
+  ],
   [
     "matrix with a folder without servers",
     ["scripts/matrix.mjs", "--server", "demo"],

@@ -233,7 +233,10 @@ export function testStories(stories: Readonly<Record<string, Story>>): void {
       await story(stage).catch(stage.fail);
       const { violation, breach } = stage.referee;
       expect(violation, violation).toBeUndefined();
-      expect({ breach, failures: [...stage.failures] }).toEqual({ breach: undefined, failures: [] });
+      expect({ breach, failures: [...stage.failures] }, [...stage.failures].join()).toEqual({
+        breach: undefined,
+        failures: [],
+      });
     });
 }
 
