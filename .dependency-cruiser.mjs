@@ -49,6 +49,13 @@ export default {
       to: { dependencyTypes: ["local"], pathNot: KERNEL },
     },
     ...SHIPPED.map(outsideRule),
+    {
+      name: "new-core",
+      comment: "next/ imports only itself.",
+      severity: "error",
+      from: { path: "^next/" },
+      to: { dependencyTypes: ["local"], pathNot: "^next/" },
+    },
     ...["lab", "cli"].map(entryRule),
     {
       name: "black-box",
@@ -68,7 +75,7 @@ export default {
   options: {
     // Imports of types count too.
     tsPreCompilationDeps: true,
-    doNotFollow: { path: `^(?!(?:${[...SHIPPED, ...SUITE].join("|")})(?:/|$))` },
+    doNotFollow: { path: `^(?!(?:${[...SHIPPED, "next", ...SUITE].join("|")})(?:/|$))` },
   },
 };
 

@@ -2,7 +2,7 @@
 
 import { posix } from "node:path";
 
-import { ENTRIES } from "./scripts/entries.mjs";
+import { ENTRIES, TOOL_ENTRIES } from "./scripts/entries.mjs";
 import { programsIn, SHIPPED } from "./scripts/sources.mjs";
 
 /** @type {import("knip").KnipConfig} */
@@ -11,7 +11,8 @@ export default {
     ".": {
       entry: [
         ...Object.values(ENTRIES).map((file) => posix.join("src", `${file}.ts`)),
-        ...[...SHIPPED, "demo", "benchmarks"].flatMap(programsIn),
+        ...[...Object.values(ENTRIES), ...TOOL_ENTRIES].map((file) => posix.join("next", `${file}.ts`)),
+        ...[...SHIPPED, "next", "demo", "benchmarks"].flatMap(programsIn),
         "examples/**/*.ts",
         "scripts/*.mjs",
         "spec/**/*.test.ts",
@@ -19,7 +20,7 @@ export default {
         "src/**/lua/*.ts",
       ],
       project: [
-        "{src,lab,cli}/**/*.ts",
+        "{src,next,lab,cli}/**/*.ts",
         "demo/**/*.ts",
         "examples/**/*.ts",
         "benchmarks/**/*.ts",

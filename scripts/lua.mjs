@@ -54,6 +54,18 @@ const text = `/** ${HEADER} */\n${scripts.join("")}`;
 if (isChanged) process.stdout.write(text);
 else update(join(root, TARGET), text);
 
+// The new core's one script. It has no includes and no constants.
+const tableScript = filesIn("next", ".lua")
+  .sort()
+  .map((file) => readFileSync(join(root, file), "utf8"))
+  .join("")
+  .replaceAll(/--\[\[[^]*?\]\]|^ *--.*|^ +/gm, "")
+  .replaceAll(/\n+/g, "\n");
+update(
+  join(root, "next/table/script.ts"),
+  `/** \`npm run lua\` makes this file from those in lua/. */\nexport const LUA: string = ${JSON.stringify(tableScript)};\n`,
+);
+
 // The simulation's interpreter. As a module, it reaches every place that its code does, such as a user's bundle.
 const binary = readFileSync(join(root, "node_modules", LUA_PACKAGE, "dist/liblua5.1.wasm")).toString(
   "base64",

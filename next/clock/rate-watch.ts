@@ -1,0 +1,115 @@
+/**
+ * Measures the client's clock against the nodes' clocks.
+ * Kernel: one holder depends on this file.
+ */
+import type { Instant, Paced } from "./clock.ts";
+
+/** Bounds on node time minus client time, in µs. */
+export interface Offset {
+  readonly low: number;
+  readonly high: number;
+  readonly at: Instant;
+}
+
+/** Smaller differences in rate are covered by `driftFactor`. */
+const RATE_NOISE = 0.01;
+/** Linux slews by at most 10 %, and client and nodes may slew in opposite directions. */
+const PACE_MAX = 1.25;
+/** The error at which a rate is accepted. A baseline grows until it is reached, within the bounds below. */
+const UNCERTAINTY_MAX = 0.005;
+const BASELINE_MS_MIN = 1_000;
+const BASELINE_MS_MAX = 10_000;
+/** Older measurements are ignored. */
+const MEASURE_TTL_MS = 30_000;
+
+/** Bounds on how much faster a node's clock ran than the client's, as a fraction. */
+interface Gain {
+  readonly low: number;
+  readonly high: number;
+  readonly at: Instant;
+  readonly baselineMs: number;
+}
+
+/** The client's clock was advanced by `lostMs`, which it lost over `baselineMs`. */
+export interface ClockAdvance {
+  readonly lostMs: number;
+  readonly baselineMs: number;
+}
+
+/**
+ * Speeds up the client's clock if it runs slower than the nodes'. On Linux, NTP slews every clock that Node can read, by up to 9 %,
+ * so only the times in replies reveal it. A quorum must prove the rate. If that quorum is wrong, leases end early, which is safe.
+ */
+export class RateWatch {
+  /** How many nodes must prove a rate. */
+  readonly quorum: number;
+  readonly #clock: Paced;
+  readonly #changed: (rate: number) => void;
+  /** The start of each node's baseline. A change of pace invalidates it. */
+  readonly #baselineStarts: ((Offset & { readonly pace: number }) | undefined)[];
+  readonly #gains: (Gain | undefined)[];
+  readonly #ignoredUntil: Instant[];
+
+  constructor(nodes: number, quorum: number, clock: Paced, changed: (rate: number) => void) {
+    this.quorum = quorum;
+    this.#clock = clock;
+    this.#changed = changed;
+    this.#baselineStarts = Array.from({ length: nodes }, () => undefined);
+    this.#gains = Array.from({ length: nodes }, () => undefined);
+    this.#ignoredUntil = Array.from({ length: nodes }, () => -Infinity);
+  }
+
+  observe(index: number, end: Offset): ClockAdvance | undefined {
+    return end.at < (this.#ignoredUntil[index] ?? Infinity) ? undefined : this.#measure(index, end);
+  }
+
+  #measure(index: number, end: Offset): ClockAdvance | undefined {
+    const { pace } = this.#clock;
+    const last = this.#baselineStarts[index];
+    const begin = last?.pace === pace ? last : undefined;
+    const endsAt = begin === undefined ? end.at : begin.at + baselineForMs(begin, end);
+    const isLongEnough = end.at >= endsAt;
+    this.#ignoredUntil[index] = isLongEnough ? end.at + BASELINE_MS_MIN : endsAt;
+    if (!isLongEnough) return undefined;
+    this.#baselineStarts[index] = { ...end, pace };
+    this.#gains[index] = begin && gainBetween(begin, end);
+    return this.#decide(end.at);
+  }
+
+  #decide(now: Instant): ClockAdvance | undefined {
+    const recent = this.#gains.filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
+    const faster = recent.toSorted((a, b) => b.low - a.low)[this.quorum - 1];
+    if (faster === undefined) return undefined;
+    if (faster.low > RATE_NOISE) return this.#follow(faster.low, faster.baselineMs);
+    const gain = recent.toSorted((a, b) => a.high - b.high)[this.quorum - 1]?.high ?? 0;
+    return this.#clock.pace > 1 && gain < -RATE_NOISE / 2 ? this.#follow(gain, 0) : undefined;
+  }
+
+  #follow(gain: number, baselineMs: number): ClockAdvance | undefined {
+    const before = this.#clock.pace;
+    const proven = before * (1 + gain);
+    // `driftFactor` covers a pace this close to 1.
+    const pace = proven < 1 + RATE_NOISE / 2 ? 1 : Math.min(proven, PACE_MAX);
+    if (pace === before) return undefined;
+    const lostMs = Math.max(0, (pace / before - 1) * baselineMs);
+    this.#clock.follow(pace, lostMs);
+    this.#gains.fill(undefined);
+    this.#changed(pace);
+    return lostMs > 0 ? { lostMs, baselineMs } : undefined;
+  }
+}
+
+function baselineForMs(begin: Offset, end: Offset): number {
+  const uncertainMs = (end.high - end.low + (begin.high - begin.low)) / 1_000;
+  return Math.max(BASELINE_MS_MIN, Math.min(BASELINE_MS_MAX, uncertainMs / UNCERTAINTY_MAX));
+}
+
+function gainBetween(begin: Offset, end: Offset): Gain {
+  const baselineMs = end.at - begin.at;
+  return {
+    low: (end.low - begin.high) / (baselineMs * 1_000),
+    high: (end.high - begin.low) / (baselineMs * 1_000),
+    at: end.at,
+    baselineMs,
+  };
+}

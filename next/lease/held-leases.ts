@@ -1,0 +1,108 @@
+/** The leases of one shard, from their grant until their lock is released or left on the servers. */
+import type { ReleaseReport } from "../quorum/lock.ts";
+import { slotIn } from "../table/names.ts";
+import type { Acquisition, Home } from "../waiting/acquirer.ts";
+import type { Instant } from "../clock/clock.ts";
+import { KeptLocks } from "./kept-locks.ts";
+import type { LeaseControl } from "./lease-control.ts";
+import type { Work } from "./terms.ts";
+
+/** A client whose release has told a waiter leaves it the key for so many of the release's round trips. */
+const YIELD_TRIPS = 3;
+/** Beyond this many unconfirmed releases, every caller waits for its own, which bounds their memory. */
+const UNCONFIRMED_MAX = 1_024;
+
+export class HeldLeases {
+  readonly kept: KeptLocks;
+  /** Not a Set: its discarded tables keep leases alive, which cost a third of the client's time at 200 locks. */
+  readonly #held: Acquisition[] = [];
+  #isClosed = false;
+
+  constructor(context: Pick<Home, "background" | "clock" | "closing">) {
+    this.kept = new KeptLocks(context);
+  }
+
+  /** Every lease that is neither lost nor released. */
+  get all(): LeaseControl[] {
+    return this.#held.flatMap(({ control }) => control ?? []);
+  }
+
+  get isBusy(): boolean {
+    return this.#held.length > 0 || this.kept.storing.count > 0;
+  }
+
+  add(acquisition: Acquisition): void {
+    acquisition.index = this.#held.push(acquisition) - 1;
+  }
+
+  /** Moves the last lease into the gap. */
+  remove(acquisition: Acquisition): void {
+    const last = acquisition.index < 0 ? undefined : this.#held.pop();
+    if (last !== undefined && last !== acquisition) {
+      last.index = acquisition.index;
+      this.#held[last.index] = last;
+    }
+    acquisition.index = -1;
+  }
+
+  /** Call when a server has returned, and may lack any lock. */
+  restoreAll(): void {
+    for (const control of this.all) if (!control.terms.call.inThread) control.renewal.restore();
+    this.kept.restoreAll();
+  }
+
+  /** Never rejects. */
+  async release(control: LeaseControl, work: Work): Promise<ReleaseReport> {
+    const { lock, terms, clock } = control;
+    const { lines, open } = terms.home;
+    if (this.#isClosed) return { outcome: "uncertain", uncertain: lock.serverNames };
+    const keptUntil = keptUntilOf(control, work);
+    const isDelay = terms.call.lockDelayMs > 0 && wasLost(control);
+    if (keptUntil > -Infinity && keptUntil > clock.now()) {
+      lines.leave(terms);
+      const report = await this.kept.keep(lock, keptUntil);
+      return isDelay ? { ...report, outcome: "expired" } : report;
+    }
+    const beganAt = clock.coarseNow();
+    const next = lines.successorOf(terms);
+    const releasing = lock.release(next !== "at once");
+    if (next !== "after others") lines.leave(terms);
+    if (terms.onReleaseWritten !== undefined) this.#afterWrite(control, terms.onReleaseWritten);
+    open.begin();
+    lock.fleet.releases++;
+    await releasing.decided;
+    lock.fleet.releases--;
+    open.end();
+    if (releasing.hasTold) lines.holdBack(lock.nodeKeys, YIELD_TRIPS * (clock.coarseNow() - beganAt));
+    if (next === "after others") lines.leave(terms);
+    return { outcome: releasing.isConfirmed ? "released" : "uncertain", uncertain: releasing.uncertain };
+  }
+
+  /** For `awaitRelease: false`. Some clients write only in a later turn of the event loop. */
+  #afterWrite({ clock, lock }: LeaseControl, run: () => void): void {
+    if (lock.fleet.canRenew && lock.fleet.releases < UNCONFIRMED_MAX)
+      clock.whenRead(() => clock.whenRead(run));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.kept.close();
+  }
+}
+
+/** A lock outlives its lease for `lockDelayMs` after a loss, and for finished work. A permit does for any call that was made. */
+function keptUntilOf(control: LeaseControl, work: Work): Instant {
+  const { call, doneUntil, handedOutAt } = control.terms;
+  const { holdAtLeastMs, lockDelayMs, keys } = call;
+  if (holdAtLeastMs === 0 && lockDelayMs === 0 && doneUntil === undefined) return -Infinity;
+  if (lockDelayMs > 0 && wasLost(control)) return control.grantedUntil + lockDelayMs;
+  const stays =
+    slotIn(keys[0] ?? "") === undefined ? work === "done" && !wasLost(control) : work !== "unused";
+  return stays && control.lock.releasing === undefined
+    ? (doneUntil ?? handedOutAt + holdAtLeastMs)
+    : -Infinity;
+}
+
+function wasLost(control: LeaseControl): boolean {
+  return control.loss() !== undefined || control.clock.now() >= control.grantedUntil;
+}

@@ -1,0 +1,188 @@
+/** `init` declares the servers of all shards new, unless one of them shows that locks are in use (C13). */
+import { sleep } from "../clock/latch.ts";
+import type { FleetNodeState } from "../quorum/fleet.ts";
+import { isSnapshot } from "../quorum/reads.ts";
+import { REDIAL_MS_MAX } from "../redis/session/dialled-connection.ts";
+import { leadUs } from "../rules.ts";
+import { readStatistics, wasPromoted } from "../single/reading.ts";
+import type { RedisVoter } from "../single/redis-voter.ts";
+import { printable } from "../support/text.ts";
+import { newHead } from "../table/calls.ts";
+import type { Shard, ShardContext } from "./shard.ts";
+
+export interface InitTerms {
+  readonly resetsFences: boolean;
+  readonly isForced: boolean;
+}
+
+/** A client dials at least once a second, and then needs a few round trips. A longer time delays `init` on new servers. */
+const RECONNECT_MS = REDIAL_MS_MAX + 500;
+/** Lockers that start within this time take each other's tables for their own. It outlasts the wait for reconnects. */
+const TOGETHER_MS = 3_000;
+/** A server that is silent for longer counts as down. */
+const SILENCE_MS = 5_000;
+const PAUSE_MS = 250;
+
+export async function init(
+  shards: readonly Shard[],
+  { resetsFences, isForced }: InitTerms,
+  context: ShardContext,
+): Promise<readonly FleetNodeState[]> {
+  const voters = await examined(shards, context, !isForced);
+  const young = seenYoung(voters);
+  const signOf = young.length > 0 ? signOfUse : resetsFences ? signOfHolder : undefined;
+  const sign = isForced ? undefined : await signOf?.(shards, voters);
+  if (sign === undefined) await declare(shards, young, resetsFences, context);
+  else if (context.onInitDeclined !== undefined) context.onInitDeclined(sign);
+  else
+    context.warn(
+      "HOLDFAST_INIT",
+      `init has ended no quarantine${resetsFences ? " and reset no fence" : ""}, since locks may be in use: ${sign}. ` +
+        "The quarantine keeps a held lock from getting a second holder, and ends by itself",
+    );
+  return shards.flatMap(({ fleet }) => fleet.state());
+}
+
+/** `restartGuard: "first-use"`: an `init` at the locker's start, if every server is there and unused. */
+export async function initIfUnused(shards: readonly Shard[], context: ShardContext): Promise<void> {
+  const { clock, closing } = context;
+  const began = clock.now();
+  await Promise.all(shards.map(({ fleet }) => fleet.opened()));
+  if (closing.aborted || shards.every(({ fleet }) => fleet.outlook === "votes")) return;
+  const isNew = ({ table: { head }, clock: its }: RedisVoter) =>
+    head?.past === "new" && (head.dateUs === 0 || head.dateUs > its.estimateUs(began - TOGETHER_MS));
+  const areNew = (voters: readonly RedisVoter[]) =>
+    voters.length === votersOf(shards).length && voters.every(isNew);
+  if (!areNew(await examined(shards, context, false))) return;
+  const voters = await examined(shards, context, true);
+  const young = seenYoung(voters);
+  if (areNew(voters) && (await signOfUse(shards, voters)) === undefined)
+    await declare(shards, young, false, context);
+}
+
+export function votersOf(shards: readonly Shard[]): RedisVoter[] {
+  return shards.flatMap(({ fleet }) => fleet.upkeep?.voters ?? []);
+}
+
+/** The servers that have been read just now. Those that have just restarted look new, so their clients get the time to reconnect. */
+async function examined(
+  shards: readonly Shard[],
+  context: ShardContext,
+  awaitsClients: boolean,
+): Promise<RedisVoter[]> {
+  const { clock, closing, settings } = context;
+  const readAll = async (): Promise<RedisVoter[]> => {
+    await Promise.all(shards.map(({ fleet }) => fleet.settled(2 * settings.connectTimeoutMs)));
+    const reached = votersOf(shards).filter(({ link }) => link.isReady);
+    // A server that stops replying may be the only one with a sign.
+    const isAwaited = ({ isFit, isExamining, standing }: RedisVoter) =>
+      (!isFit || isExamining) && standing.state !== "excluded" && standing.cause !== "nothing-listens";
+    for (const deadline = clock.now() + SILENCE_MS; ; await sleep(clock, PAUSE_MS, [closing])) {
+      await Promise.all(shards.map(async ({ fleet }) => fleet.upkeep?.examineAll()));
+      if (!reached.some(isAwaited) || clock.now() >= deadline || closing.aborted)
+        return votersOf(shards).filter(({ isFit }) => isFit);
+    }
+  };
+  const voters = await readAll();
+  // Redis subtracts two times in whole seconds, so it can overstate its uptime by 1 s.
+  const upMs = seenYoung(voters).map(
+    ({ voter }) => Math.max(0, Number(voter.info?.get("uptime_in_seconds") ?? Infinity) - 1) * 1_000,
+  );
+  const waitMs = RECONNECT_MS - Math.min(...upMs);
+  if (!awaitsClients || waitMs <= 0 || context.areServersNew?.() === true) return voters;
+  await sleep(clock, waitMs, [closing]);
+  return readAll();
+}
+
+interface Seen {
+  readonly voter: RedisVoter;
+  readonly name: string;
+}
+
+/** Young for any client with a guard, which this one need not have. */
+function seenYoung(voters: readonly RedisVoter[]): Seen[] {
+  return voters.flatMap((voter) => {
+    const { head, isYoung } = voter.table;
+    return head !== undefined && head.dateUs > 0 && (isYoung || !head.isUsed)
+      ? { voter, name: head.name }
+      : [];
+  });
+}
+
+/** As a clause. A server's statistics outlive its data, and need no client to notice the loss. */
+export async function signOfUse(
+  shards: readonly Shard[],
+  voters: readonly RedisVoter[],
+): Promise<string | undefined> {
+  if (shards.some(({ acquirer }) => acquirer.home.held.all.some(({ isLive }) => isLive)))
+    return "this locker holds a lease";
+  const signs = await Promise.all(
+    voters.map((voter) => signOn(voter).then((sign) => sign && `${printable(voter.name)} ${sign}`)),
+  );
+  return signs.find((sign) => sign !== undefined);
+}
+
+/** Old servers have granted locks. Their fences may still be reset while nobody holds one. */
+async function signOfHolder(_: readonly Shard[], voters: readonly RedisVoter[]): Promise<string | undefined> {
+  const scans = await Promise.all(voters.map((voter) => voter.scan("")));
+  const at = scans.findIndex(
+    (scan) => scan.reason !== undefined || scan.keys.values().some(({ entries }) => entries.length > 0),
+  );
+  return at < 0 ? undefined : `${printable(voters[at]?.name ?? "")} may have a lock that is held`;
+}
+
+async function signOn({ table, due, info = new Map(), link }: RedisVoter): Promise<string | undefined> {
+  const { isUsed, dateUs, past } = due ?? table.head ?? {};
+  if (isUsed === true) return "has granted locks";
+  if (!table.isYoung && dateUs !== Infinity) return undefined;
+  if (past !== "new")
+    return wasPromoted(info)
+      ? "has replaced a primary that may have granted locks"
+      : "lost its data while a client was using locks";
+  if (Number(info.get("evicted_keys")) > 0) return "has evicted keys, and may have lost locks";
+  return /^cmdstat_(?:flushall|flushdb|swapdb):calls=[1-9]/m.test(await readStatistics(link))
+    ? "has been flushed, and may have lost locks"
+    : undefined;
+}
+
+/** Only the incarnations that were seen before the search for signs. A later one may have lost a lock that was granted meanwhile. */
+async function declare(
+  shards: readonly Shard[],
+  young: readonly Seen[],
+  resetsFences: boolean,
+  context: ShardContext,
+): Promise<void> {
+  const { clock, closing } = context;
+  const open = () =>
+    young.filter(({ voter: { table }, name }) => table.head?.name === name && table.head.dateUs > 0);
+  for (
+    const deadline = clock.now() + SILENCE_MS;
+    open().length > 0 && clock.now() < deadline && !closing.aborted;
+  ) {
+    await Promise.allSettled(
+      open().map(async ({ voter }) => voter.table.head && voter.amend({ ...voter.table.head, dateUs: 0 })),
+    );
+    for (const { fleet } of shards) fleet.upkeep?.onChange();
+    if (open().some(({ voter }) => !voter.isFit)) await sleep(clock, PAUSE_MS, [closing]);
+  }
+  if (resetsFences) await Promise.all(shards.map(resetFences));
+}
+
+/** A mark never falls within an incarnation, so one that is ahead of its clock ends with its own. */
+async function resetFences({ fleet }: Shard): Promise<void> {
+  const reset = async (voter: RedisVoter): Promise<void> => {
+    const found = await voter.read([]);
+    if (
+      !isSnapshot(found) ||
+      found.head === undefined ||
+      found.mark <= found.nowUs + (leadUs(fleet.terms) || 1e6)
+    )
+      return;
+    await voter.amend(
+      { ...newHead(fleet.unique(), found.head.process, "new", found.head.lineage), dateUs: 0 },
+      true,
+    );
+  };
+  await Promise.allSettled(fleet.upkeep?.voters.filter(({ isFit }) => isFit).map(reset) ?? []);
+  fleet.upkeep?.onChange();
+}

@@ -1,0 +1,130 @@
+/** Decides whether a server of a quorum may stop without costing any client a call or a lease. Pure. Used by `ok-to-stop` and `doctor`. */
+import { quorumOf } from "../rules.ts";
+import { isUnreachable } from "../redis/trouble.ts";
+import { counted } from "../support/text.ts";
+import { formatDuration } from "./duration.ts";
+import type { Group, Member } from "./onlooker.ts";
+import type { NodeHealth } from "./verdict.ts";
+
+/** After a quarantine, a client may still have to reconnect, which it tries every second. */
+const SETTLE_MS = 1_000;
+
+export interface ServerReadiness {
+  readonly server: { readonly node: string; readonly offsetMs: number; readonly uncertaintyMs: number };
+  /** `votes` for every client. `stopped`: nothing listens at its address. `silent`: it doesn't reply. `unfit`: it replies, and needs an operator. */
+  readonly state: "votes" | "quarantined" | "unadmitted" | "unfit" | "silent" | "stopped";
+  readonly detail: string;
+  /** Until every client uses it; undefined unless waiting gets it there. */
+  readonly readyInMs: number | undefined;
+}
+
+export interface Readiness {
+  readonly servers: readonly ServerReadiness[];
+  /** Infinity without one. */
+  readonly clockWindowMs: number;
+}
+
+export interface StopVerdict {
+  readonly isOk: boolean;
+  readonly reason: string;
+  /** Whether a majority replies. */
+  readonly hasQuorum: boolean;
+}
+
+/** How each server of one quorum stands with the largest horizon in use, which is at least `leastMs`. */
+export function readinessOf({ fleet, members }: Group, leastMs = 0): Readiness {
+  const servers = members.map((member) => {
+    const { name: node, clock, table } = member.voter;
+    const horizonMs = Math.max(leastMs, fleet.upkeep?.horizonMs(table.head?.dateUs) ?? 0);
+    const server = {
+      node,
+      offsetMs: clock.estimateUs(0) / 1_000,
+      uncertaintyMs: (clock.high - clock.low) / 2_000,
+    };
+    return { server, ...standingOf(member, horizonMs) };
+  });
+  return { servers, clockWindowMs: fleet.terms.clockWindowMs || Infinity };
+}
+
+function standingOf(
+  { voter: { table, found }, health }: Member,
+  horizonMs: number,
+): Omit<ServerReadiness, "server"> {
+  const { state } = health;
+  if (state === "unadmitted")
+    return { state, detail: "waits for a client to begin its quarantine", readyInMs: Infinity };
+  if (state === "admitted" || state === "quarantined") {
+    const leftMs = horizonMs - (Number(found?.nowUs) - Number(table.head?.dateUs)) / 1_000;
+    const readyInMs = Math.max(0, leftMs + SETTLE_MS);
+    if (leftMs > 0)
+      return {
+        state: "quarantined",
+        detail: `is in quarantine for ${formatDuration(leftMs)} more, for clients with quarantineTtlMs ${horizonMs}`,
+        readyInMs,
+      };
+    return {
+      state: "votes",
+      detail:
+        readyInMs > 0
+          ? `votes, and clients need ${formatDuration(readyInMs)} more to restore their locks on it`
+          : "votes for every client",
+      readyInMs,
+    };
+  }
+  return outOf(health);
+}
+
+function outOf({ state, cause, detail }: NodeHealth): Omit<ServerReadiness, "server"> {
+  const isSilent =
+    state !== "excluded" &&
+    (cause === undefined || isUnreachable(cause) || cause === "dial-given-up" || cause === "other");
+  if (!isSilent) return { state: "unfit", detail: `does not vote: ${detail}`, readyInMs: undefined };
+  return {
+    state: cause === "nothing-listens" ? "stopped" : "silent",
+    detail: `does not reply: ${detail}`,
+    readyInMs: undefined,
+  };
+}
+
+/** Whether the `named` servers may stop together. Without any: whether any one server may. */
+export function stopVerdict(
+  { servers, clockWindowMs }: Readiness,
+  named: readonly ServerReadiness[] = [],
+): StopVerdict {
+  const quorum = quorumOf(servers.length);
+  const hasQuorum = servers.filter(({ state }) => state !== "stopped" && state !== "silent").length >= quorum;
+  const who = named.length === 0 ? "any one server" : named.map(({ server }) => server.node).join(" and ");
+  // If most servers are silent, this host may be cut off from a quorum that works.
+  const isDead = ({ state }: ServerReadiness) => state === "stopped" || (state === "silent" && hasQuorum);
+  if (named.length > 0 && named.every(isDead))
+    return { isOk: true, reason: `${who} may stop: already down`, hasQuorum };
+  const staying = servers.filter((each) => !named.includes(each));
+  const voters = staying.filter(({ readyInMs }) => readyInMs === 0);
+  const rests = named.length > 0 ? [voters] : voters.map((gone) => voters.filter((each) => each !== gone));
+  const left = rests[0]?.length ?? 0;
+  const count = `${counted(left, "server")} would vote for every client, ${quorum} needed`;
+  const refusal = (why: string): StopVerdict => {
+    const subject = named.length === 0 ? "the next server" : who;
+    return { isOk: false, reason: `${subject} may not stop: ${why}`, hasQuorum };
+  };
+  // One at a time, even with a spare: a lease may be on only a bare majority.
+  const obstacles = staying.filter(({ readyInMs }) =>
+    readyInMs === undefined ? left < quorum : readyInMs > 0,
+  );
+  if (obstacles.length > 0)
+    return refusal(obstacles.map(({ server, detail }) => `${server.node} ${detail}`).join("; "));
+  if (left < quorum) return refusal(`only ${count}`);
+  if (!rests.every((rest) => agreeing(rest, clockWindowMs) >= quorum))
+    return refusal(`fewer than ${quorum} of the remaining clocks would agree within ${clockWindowMs} ms`);
+  return { isOk: true, reason: `${who} may stop: ${count}`, hasQuorum };
+}
+
+/** C2: the largest number of these servers whose votes can count together. */
+function agreeing(servers: readonly ServerReadiness[], windowMs: number): number {
+  const near = ({ server: first }: ServerReadiness) =>
+    servers.filter(({ server }) => {
+      const aheadMs = server.offsetMs - first.offsetMs;
+      return aheadMs >= 0 && aheadMs - server.uncertaintyMs - first.uncertaintyMs <= windowMs;
+    });
+  return Math.max(0, ...servers.map((first) => near(first).length));
+}

@@ -1,0 +1,157 @@
+/** Proves what an `Onlooker` says, by a test lock on each server that votes. The others are only checked for what a lock will need. */
+import { attempt, HeldLock } from "../quorum/lock.ts";
+import { describedRival } from "../quorum/lists.ts";
+import type { Fleet } from "../quorum/fleet.ts";
+import { reportsOf } from "../quorum/reports.ts";
+import type { RedisVoter } from "../single/redis-voter.ts";
+import type { Answer, Fault, Receipt } from "../single/voter.ts";
+import { troubleOf } from "../redis/trouble.ts";
+import { ttlThatLastsMs } from "../clock/validity.ts";
+import { FIRST_KEEPER, type Request } from "../table/calls.ts";
+import { holderOf } from "../table/holder.ts";
+import type { Group, Member } from "./onlooker.ts";
+import { within } from "./time.ts";
+import type { NodeHealth } from "./verdict.ts";
+
+/** A server that is silent for longer counts as unreachable. */
+const TIMEOUT_MS = 2_000;
+const OWNER = "holdfast-cli/doctor";
+const SILENT: Fault = { reason: "timeout", detail: `no answer within ${TIMEOUT_MS} ms` };
+
+/** The group with the results in its health. With `sparesReaders`, a read-only user takes no test lock, since others can lock. */
+export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = false): Promise<Group> {
+  const { fleet } = group;
+  const tryOne = async ({ voter, health }: Member): Promise<NodeHealth> => {
+    const key = keyPrefix + fleet.unique();
+    if (health.votes !== true && health.quarantine === undefined) return health;
+    if (sparesReaders && (await hasReadOnlyUser(voter, key))) return { ...health, isUntested: true };
+    // Without a guard, the first lock would end the quarantine of the clients that have one.
+    const mayLock =
+      health.state === "admitted" && (fleet.terms.isGuarded || voter.table.head?.isUsed === true);
+    return mayLock ? lockOn(voter, key, fleet, health) : writeOn(voter, key, health);
+  };
+  const members = await Promise.all(
+    group.members.map(async (member) => ({ ...member, health: await tryOne(member) })),
+  );
+  return { ...group, members: besideRival(await tryTogether(members, keyPrefix, fleet), fleet) };
+}
+
+async function writeOn(voter: RedisVoter, key: string, health: NodeHealth): Promise<NodeHealth> {
+  const fault = await lastWord<Fault | undefined>(
+    (hear) => void voter.order({ op: "note", key, text: "", ttlMs: 1 }).then((found) => hear(0, found)),
+  );
+  return fault === undefined ? health : refused(health, fault);
+}
+
+async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: NodeHealth): Promise<NodeHealth> {
+  const lock = {
+    keys: [key],
+    holder: holderOf(OWNER, fleet.unique()),
+    fence: 0,
+    keeper: FIRST_KEEPER,
+    from: FIRST_KEEPER,
+  };
+  const request: Request = { ...lock, kind: "lock", shape: "x", ttlMs: 2 * TIMEOUT_MS };
+  const askedAt = fleet.clock.now();
+  const answer = await lastWord<Answer>((hear) => voter.take({ request, hear }));
+  const tookMs = fleet.clock.now() - askedAt;
+  const releasing = lastWord<Receipt>((hear) =>
+    voter.give({ request: { ...lock, wakes: false }, until: 0, hear }),
+  );
+  if (answer.reason !== undefined)
+    return refused(
+      health,
+      "detail" in answer
+        ? answer
+        : { reason: "error", detail: `it refused the test lock as ${answer.reason}` },
+    );
+  const receipt = await releasing;
+  if (typeof receipt === "object")
+    return refused(health, {
+      ...receipt,
+      detail: `granted a lock, and did not release it in time: ${receipt.detail}`,
+    });
+  return { ...health, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
+}
+
+/** The answer that follows a timeout counts too, as it does for a real call. */
+async function lastWord<T extends Answer | Receipt>(
+  ask: (hear: (server: number, answer: T) => void) => void,
+): Promise<T | Fault> {
+  const { promise, resolve } = Promise.withResolvers<{ answer: T }>();
+  ask((_, answer) => {
+    if (typeof answer !== "object" || answer.reason !== "timeout") resolve({ answer });
+  });
+  return ((await within(TIMEOUT_MS, promise)) ?? { answer: SILENT }).answer;
+}
+
+/** Votes that each count alone may not count together (C2). One stall of this process must not decide that. */
+async function tryTogether(
+  members: readonly Member[],
+  keyPrefix: string,
+  fleet: Fleet,
+  tries = 2,
+): Promise<readonly Member[]> {
+  const isProven = ({ health, voter }: Member) =>
+    health.state === "admitted" && !health.isUntested && voter.table.head?.isUsed === true;
+  if (members.length === 1 || members.filter(isProven).length < fleet.quorum) return members;
+  const ttlMs = ttlThatLastsMs(TIMEOUT_MS, fleet.terms);
+  const wish = {
+    nodeKeys: [keyPrefix + fleet.unique()],
+    sharedKeys: undefined,
+    owner: OWNER,
+    note: undefined,
+    ttlMs,
+    minValidityMs: 0,
+  };
+  const outcome = await attempt(fleet, wish);
+  if (outcome instanceof HeldLock) return outcome.release().decided.then(() => members);
+  if (tries > 1) return tryTogether(members, keyPrefix, fleet, tries - 1);
+  const reports = reportsOf(fleet, outcome);
+  return members.map((member, server) => {
+    const { reason = "granted", detail = "", cause } = reports[server] ?? {};
+    if (!isProven(member) || reason === "granted") return member;
+    const fault: Fault = {
+      reason: reason === "timeout" ? reason : "error",
+      detail,
+      cause: reason === "fence-ahead" ? reason : cause,
+    };
+    return { ...member, health: refused(member.health, fault) };
+  });
+}
+
+/** A test lock passes beside a rival list, where a process would be refused. */
+function besideRival(members: readonly Member[], { upkeep }: Fleet): readonly Member[] {
+  const rival = upkeep?.lists.rival;
+  if (rival === undefined) return members;
+  const detail = describedRival(rival);
+  return members.map(({ voter, health }) => ({
+    voter,
+    health: rival.prevails
+      ? refused(health, { reason: "excluded", detail })
+      : { ...health, ...(voter === rival.voter && { warning: detail }) },
+  }));
+}
+
+function refused({ node }: NodeHealth, { reason, detail, cause }: Fault): NodeHealth {
+  return {
+    node,
+    state: reason === "timeout" || reason === "unreachable" ? "unreachable" : "excluded",
+    detail,
+    cause,
+    votes: false,
+  };
+}
+
+/** A user that may run only one of these is a misconfigured client, which the test lock should report. The key doesn't exist. */
+async function hasReadOnlyUser({ link }: RedisVoter, key: string): Promise<boolean> {
+  const isDenied = (reply: Promise<unknown>) =>
+    reply.then(
+      () => false,
+      (error: unknown) => troubleOf(error).cause === "no-permission",
+    );
+  const both = Promise.all(
+    [link.call("SET", link.keyPrefix + key, "", "XX"), link.call("DEL", link.keyPrefix + key)].map(isDenied),
+  );
+  return (await within(TIMEOUT_MS, both))?.every(Boolean) === true;
+}

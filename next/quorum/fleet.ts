@@ -1,0 +1,319 @@
+/** The voters of one shard: whether a quorum of them can vote, and if not, since and until when. */
+import type { Clock, Entropy, Instant, Paced } from "../clock/clock.ts";
+import { type Ends, hasAborted, Latch } from "../clock/latch.ts";
+import { OpenCalls } from "../clock/open-calls.ts";
+import { type Events, watchable } from "../events.ts";
+import type { Settings } from "../options/settings.ts";
+import type { ShardSettings } from "../options/shard-settings.ts";
+import type { Servers } from "../redis/servers.ts";
+import { quorumOf, type Terms } from "../rules.ts";
+import { MemoryVoter } from "../single/memory-voter.ts";
+import type { Memory } from "../single/memory.ts";
+import { type FleetNodeState, type Standing, stateOf } from "../single/standing.ts";
+import type { Voter } from "../single/voter.ts";
+import { outageMsOf } from "../waiting/patience.ts";
+import { Gate } from "./gate.ts";
+import { Upkeep } from "./upkeep.ts";
+
+export type { FleetNodeState };
+
+export interface FleetContext {
+  readonly settings: Settings;
+  readonly clock: Clock & Paced;
+  /** For timers that must not keep the process alive. */
+  readonly background: Clock;
+  readonly entropy: Entropy;
+  readonly events: Events;
+  readonly closing: AbortSignal;
+  readonly memory: () => Memory;
+  readonly servers: () => Servers;
+  readonly warn: (code: string, message: string) => void;
+  /** For holdfast/redlock, where each database of a server has a vote. */
+  readonly databases?: readonly number[];
+  /** For holdfast/redlock on several servers, whose plain holders can't be told of a loss: quarantines wait out every whole ttl. */
+  readonly notesWholeTtl?: boolean;
+  /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
+  readonly horizonMs?: number;
+}
+
+/**
+ * - `recovering`: it depends on a new connection or a check that is under way.
+ * - `away`: servers are silent or out, and calls still wait for them.
+ * - `quarantined`: a quorum can vote at a known time.
+ * - `out`: none can, and no call waits for that.
+ */
+export type Outlook = "votes" | "recovering" | "away" | "quarantined" | "out";
+
+/** A time in which no quorum can vote: a quarantine, or an outage. */
+export interface Pause {
+  /** When this client learned of the pause that ends at `endsAt`. */
+  readonly noticedAt: Instant;
+  /** The last known end. -Infinity until the client has reached its servers. */
+  readonly endsAt: Instant;
+  /** Set during an outage, whose end is unknown, and once quarantines have followed each other for longer than a default wait. */
+  readonly outSince?: Instant | undefined;
+}
+
+/** A later end within this margin is the same quarantine, measured again. */
+const SAME_END_MS = 1_000;
+const FROZEN_MS = 10_000;
+/** How long a first call waits for the slower servers, so that its lock is on all of them. */
+const LAGGARDS_MS = 50;
+
+export class Fleet {
+  readonly voters: readonly Voter[];
+  readonly terms: Terms;
+  readonly quorum: number;
+  readonly clock: Clock;
+  /** This client's name in lines. */
+  readonly waiter: string;
+  readonly gate: Gate = new Gate();
+  /** The releases of failed attempts, which `close` waits for. */
+  readonly undoing: OpenCalls = new OpenCalls();
+  /** Absent in memory. */
+  readonly upkeep: Upkeep | undefined;
+  /** How many releases of leases are in flight. */
+  releases = 0;
+  /** Whether a quorum takes new locks, and the requests of leases. */
+  canLock = true;
+  canRenew = true;
+  /** Called when a server takes the requests of leases again, or in a new incarnation. It may lack any lock. */
+  onReturn: () => void = () => {};
+  /** Whether a call is in progress or a lease is held. */
+  isBusy: () => boolean = () => false;
+  readonly #context: FleetContext;
+  readonly #looks = new Set<Latch>();
+  #pause: Pause;
+  #statedAt: Instant;
+  #change = new AbortController();
+  #states: readonly FleetNodeState[] = [];
+  /** Since when quarantines have followed each other. */
+  #quarantinedSince: Instant | undefined;
+  #openedAt: Instant | undefined;
+  #serial = 0;
+
+  constructor(shard: ShardSettings, context: FleetContext) {
+    const { settings, clock } = context;
+    const { clockWindowMs, driftFactor, isGuarded, hasForeignClients } = settings;
+    const servers = Math.max(1, shard.nodes.length);
+    const horizonMs = Math.min(settings.horizonMs, context.horizonMs ?? Infinity);
+    const now = clock.coarseNow();
+    this.terms = Object.freeze({
+      servers,
+      clockWindowMs,
+      driftFactor,
+      horizonMs,
+      isGuarded,
+      hasForeignClients,
+    });
+    this.quorum = quorumOf(servers);
+    this.clock = clock;
+    this.waiter = context.entropy.unique().replaceAll(/[\s#|]/g, "_");
+    this.#statedAt = now;
+    this.#pause = {
+      noticedAt: now,
+      endsAt: -Infinity,
+      outSince: settings.mode === "memory" ? undefined : now,
+    };
+    this.#context = context;
+    this.upkeep = settings.mode === "memory" ? undefined : new Upkeep(this, shard, context);
+    this.voters = this.upkeep?.voters ?? [new MemoryVoter(context.memory(), this.waiter, clock)];
+    this.upkeep?.open();
+  }
+
+  /** Never repeats, in any client. */
+  unique(): string {
+    return `${this.waiter}.${(this.#serial++).toString(36)}`;
+  }
+
+  /** Aborts when any server's standing changes. */
+  get change(): AbortSignal {
+    return this.#change.signal;
+  }
+
+  /** In an outage, each failed dial and each check-up restates it. Without either, this process was frozen, and the outage may be over. */
+  get pause(): Pause {
+    const now = this.clock.coarseNow();
+    if (
+      this.#pause.outSince === undefined ||
+      now - this.#statedAt < FROZEN_MS + 2 * this.#context.settings.connectTimeoutMs
+    )
+      return this.#pause;
+    this.#statedAt = now;
+    return (this.#pause = { ...this.#pause, outSince: now });
+  }
+
+  /** The time in which a quorum can reply. */
+  get roundTripMs(): number {
+    return this.voters.map(({ roundTripMs }) => roundTripMs).sort((a, b) => a - b)[this.quorum - 1] ?? 0;
+  }
+
+  /** No quorum is possible until an operator steps in. */
+  get needsOperator(): boolean {
+    return this.#count(({ needsOperator }) => needsOperator === true) > this.voters.length - this.quorum;
+  }
+
+  get outlook(): Outlook {
+    const { quorum, pause } = this;
+    const [votes, recovering, quarantined] = (["votes", "recovering", "quarantined"] as const).map((wanted) =>
+      this.#count(({ kind }) => kind === wanted),
+    ) as [number, number, number];
+    const isShort = (able: number) => able < quorum && able + recovering >= quorum;
+    // A first connection has had its time by then.
+    if (this.#openedAt !== undefined && (isShort(votes) || isShort(votes + quarantined))) return "recovering";
+    const outageMs = outageMsOf(this.#context.settings);
+    if (pause.outSince !== undefined)
+      return this.clock.coarseNow() < pause.outSince + outageMs && !this.needsOperator ? "away" : "out";
+    if (votes < quorum) return votes + quarantined < quorum ? "out" : "quarantined";
+    const heard = this.voters.filter(({ standing, isSilent }) => standing.kind === "votes" && !isSilent);
+    return outageMs > 0 && heard.length < quorum ? "away" : "votes";
+  }
+
+  /** The servers' estimated time: the median, which a minority of wrong clocks can't move. 0 before the first reply. */
+  timeUs(now: Instant): number {
+    const times = this.voters.filter(({ clock }) => clock.isKnown).map(({ clock }) => clock.estimateUs(now));
+    return times.sort((a, b) => a - b)[times.length >> 1] ?? 0;
+  }
+
+  /** Runs `run` once the servers refuse every request that was sent before this call, unless the locker closes first. */
+  afterDeadline(run: () => void): void {
+    this.clock.at(this.clock.coarseNow() + 1.1 * this.terms.horizonMs, run, true);
+  }
+
+  namesOf(servers: number): string[] {
+    return this.voters.filter((_, server) => servers & (1 << server)).map(({ name }) => name);
+  }
+
+  state(): readonly FleetNodeState[] {
+    const now = this.clock.coarseNow();
+    return this.voters.map(({ name, standing }, server) =>
+      stateOf(name, standing, this.#states[server], now),
+    );
+  }
+
+  /** Call when the standings may have changed. */
+  restate(haveChanged: boolean): void {
+    const now = this.clock.coarseNow();
+    this.canLock = this.#count(({ takes }) => takes === "all") >= this.quorum;
+    this.canRenew = this.#count(({ takes }) => takes !== "none") >= this.quorum;
+    this.#pause = this.#pauseAt(now);
+    this.#statedAt = now;
+    const former = this.#states;
+    this.#states = this.state();
+    for (const look of this.#looks) look.settle();
+    if (haveChanged) this.#wake();
+    this.report(this.#states.filter(({ state }, server) => state !== former[server]?.state));
+  }
+
+  report(states: readonly FleetNodeState[]): void {
+    const { upkeep } = this;
+    for (const { node, state, detail } of states)
+      if (upkeep) this.#context.events.emit(() => watchable({ type: "node", node, state, detail }, upkeep));
+  }
+
+  /** Settles when a quorum has been read, or every server has been tried once. */
+  async opened(): Promise<void> {
+    const isKnown = ({ kind }: Standing) => kind === "votes" || kind === "quarantined";
+    await this.until(() => this.#count(isKnown) >= this.quorum || this.isSettled || this.needsOperator);
+    this.#openedAt ??= this.clock.now();
+    await this.settled(this.#openedAt + LAGGARDS_MS - this.clock.now());
+  }
+
+  /** Waits until no server is being connected or checked, for at most `ms`. */
+  async settled(ms: number): Promise<void> {
+    await this.until(() => this.isSettled, this.clock.now() + ms);
+  }
+
+  /** True once a quorum may vote; false at the deadline, on abort, or if waiting can't help. */
+  async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
+    const isOver = () =>
+      this.#count(({ kind }) => kind === "votes") >= this.quorum ||
+      this.needsOperator ||
+      this.upkeep?.fault !== undefined;
+    do {
+      await this.upkeep?.wake();
+      await this.until(isOver, deadline, [signal, this.#context.closing]);
+      if (this.canLock) await this.settled(LAGGARDS_MS);
+      if (this.canLock) this.upkeep?.lists.look();
+    } while (!isOver() && this.clock.now() < deadline && !hasAborted([signal, this.#context.closing]));
+    if (this.upkeep?.fault !== undefined) throw this.upkeep.fault;
+    return this.#count(({ kind }) => kind === "votes") >= this.quorum || this.#context.closing.aborted;
+  }
+
+  /** Looks again whenever anything has happened to a server. */
+  async until(
+    isDone: () => boolean,
+    deadline: Instant = Infinity,
+    ends: Ends = [this.#context.closing],
+  ): Promise<void> {
+    while (!isDone() && this.clock.now() < deadline && !hasAborted(ends)) {
+      const look = new Latch(this.clock, deadline - this.clock.now(), ends);
+      this.#looks.add(look);
+      await look.settled;
+      this.#looks.delete(look);
+    }
+  }
+
+  /** Asks every voter. Resolves to their answers once all have answered or are silent, or sooner if `areEnough`. */
+  async askAll<T>(
+    ask: (voter: Voter) => Promise<T>,
+    areEnough?: (answers: readonly (T | undefined)[]) => boolean,
+  ): Promise<(T | undefined)[]> {
+    const answers = Array<T | undefined>(this.voters.length).fill(undefined);
+    const enough = Promise.withResolvers<void>();
+    const asked = this.voters.map(async (voter, server) => {
+      answers[server] = await ask(voter);
+      if (areEnough?.(answers) === true) enough.resolve();
+    });
+    await Promise.race([enough.promise, Promise.all(asked)]);
+    return [...answers];
+  }
+
+  async close(): Promise<void> {
+    await this.upkeep?.close();
+    this.#wake();
+  }
+
+  get isSettled(): boolean {
+    return this.#count(({ kind }) => kind === "recovering") === 0;
+  }
+
+  #count(isCounted: (standing: Standing) => boolean): number {
+    return this.voters.filter(({ standing }) => isCounted(standing)).length;
+  }
+
+  #wake(): void {
+    const change = this.#change;
+    this.#change = new AbortController();
+    change.abort(0);
+  }
+
+  /** When a quorum last replied. */
+  #heardAt(now: Instant): Instant {
+    return (
+      this.voters.map(({ standing }) => standing.silentSince ?? now).sort((a, b) => b - a)[this.quorum - 1] ??
+      now
+    );
+  }
+
+  #pauseAt(now: Instant): Pause {
+    const { pause: last, quorum } = this;
+    const standings = this.voters.map(({ standing }) => standing);
+    const votesAt = ({ quarantine, kind }: Standing) =>
+      quarantine?.endsAt ?? (kind === "votes" ? now : Infinity);
+    const endsAt = standings.map(votesAt).sort((a, b) => a - b)[quorum - 1] ?? Infinity;
+    if (endsAt === Infinity) return { ...last, outSince: last.outSince ?? this.#heardAt(now) };
+    if (this.#count(({ kind }) => kind === "votes") >= quorum) this.#quarantinedSince = undefined;
+    else if (endsAt > last.endsAt + SAME_END_MS) {
+      const since = (this.#quarantinedSince ??= now);
+      return {
+        noticedAt: now,
+        endsAt,
+        outSince: now - since > this.#context.settings.defaultWaitMs ? since : undefined,
+      };
+    } else if (last.outSince !== undefined && last.outSince === this.#quarantinedSince) return last;
+    if (last.outSince !== undefined && last.endsAt <= now) return { noticedAt: last.outSince, endsAt };
+    // `init` ends a quarantine early.
+    return { noticedAt: last.noticedAt, endsAt: Math.min(endsAt, last.endsAt) };
+  }
+}

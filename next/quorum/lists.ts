@@ -1,0 +1,254 @@
+/**
+ * Keeps a locker's list of servers and its horizon in use on those servers, and refuses the locker beside a rival list that was there
+ * first (C9, C10). A rival has the same key prefix, and a majority that can miss a majority of ours.
+ */
+import { hash } from "node:crypto";
+
+import type { Instant } from "../clock/clock.ts";
+import { Latch } from "../clock/latch.ts";
+import { afterRunning } from "../clock/running-time.ts";
+import { DAY_MS } from "../options/safety-terms.ts";
+import { quorumOf } from "../rules.ts";
+import { runIdOf } from "../single/reading.ts";
+import type { RedisVoter } from "../single/redis-voter.ts";
+import { printable } from "../support/text.ts";
+import { enlist } from "../table/calls.ts";
+import type { Fleet, FleetContext } from "./fleet.ts";
+import type { Upkeep } from "./upkeep.ts";
+
+export interface List {
+  readonly prefix: string;
+  /** Empty without named shards. */
+  readonly shard: string;
+  readonly nodes: readonly { readonly name: string; readonly runId?: string | undefined }[];
+}
+
+export interface Sighting {
+  readonly voter: RedisVoter;
+  readonly list: List;
+  readonly isOwn?: boolean;
+  /** For how long it stays in use. */
+  readonly leftUs: number;
+}
+
+/** For how long a check lets locks count. The list then stays in use until the last of them can have ended. */
+const CHECKED_MS = 10_000;
+const MARGIN_MS = 2_000;
+/** A list that has yet to be accepted holds its places for this long, so that two rivals that refuse each other can soon try again. */
+const TRIAL_MS = 1_000;
+/** The longest wait for a slow server. A shorter one misses more rivals there; a longer one delays first locks beside a server that hangs. */
+const GRACE_MS_MAX = 500;
+
+export const LISTS_ADVICE =
+  "Give all clients of a keyPrefix the same nodes, and change the nodes or the mode in steps: see docs/operations.md";
+
+export class Lists {
+  /** Why no server may vote. */
+  refusal: string | undefined;
+  readonly #upkeep: Upkeep;
+  readonly #fleet: Fleet;
+  readonly #shard: string;
+  readonly #context: FleetContext;
+  #refusedUntil: Instant = -Infinity;
+  /** Until when the list has its places, and until when grants count without another check. */
+  #acceptedUntil: Instant = -Infinity;
+  #checkedUntil: Instant = -Infinity;
+  /** Until when a check waits for no server that is slower than a quorum, since `ready` has seen no rival. */
+  #lookedUntil: Instant = -Infinity;
+  #checking: Promise<boolean> | undefined;
+  /** The longest lock whose holder can't be told of a loss. */
+  #whole = { ttlMs: 0, until: -Infinity };
+
+  constructor(upkeep: Upkeep, fleet: Fleet, shard: string, context: FleetContext) {
+    this.#upkeep = upkeep;
+    this.#fleet = fleet;
+    this.#shard = shard;
+    this.#context = context;
+  }
+
+  /** The check is sent just before the attempt, so it costs no round trip. */
+  beforeLock(lockMs: number): Promise<boolean> | undefined {
+    const [now, ttlMs] = [this.#context.clock.coarseNow(), Math.min(lockMs, DAY_MS)];
+    if (this.#context.notesWholeTtl === true && now + ttlMs > this.#whole.until) {
+      const isLonger = ttlMs > this.#horizonMs;
+      this.#whole = {
+        ttlMs: Math.max(ttlMs, now < this.#whole.until ? this.#whole.ttlMs : 0),
+        until: now + ttlMs,
+      };
+      if (isLonger) return this.#check();
+    }
+    if (now < this.#checkedUntil || this.#context.settings.readOnly) return undefined;
+    return (this.#checking ??= this.#check().finally(() => (this.#checking = undefined)));
+  }
+
+  /** The lists that each fit server had at its last reading, in the order of their arrival. */
+  get seen(): Sighting[] {
+    return this.#upkeep.voters.flatMap((voter) => {
+      const { lists = "", nowUs = 0 } = (voter.isFit && voter.found) || {};
+      return [...lists.matchAll(/^(\d+) (\S+) (.*)$/gm)].map(([, endsUs, id, text = ""]) => ({
+        voter,
+        list: JSON.parse(text) as List,
+        isOwn: id === this.#id,
+        leftUs: Number(endsUs) - nowUs,
+      }));
+    });
+  }
+
+  /** By the last readings: a rival in use, and whether it was there first. */
+  get rival(): (Sighting & { readonly prevails: boolean }) | undefined {
+    const inUse = this.seen.filter(({ leftUs }) => leftUs > 0);
+    const at = inUse.findIndex(({ list }) => areRivals(this.own, list));
+    const found = inUse[at];
+    return (
+      found && {
+        ...found,
+        prevails: !inUse.slice(0, at).some(({ voter, isOwn }) => isOwn && voter === found.voter),
+      }
+    );
+  }
+
+  /** For `ready`, which takes no place. */
+  look(): void {
+    const { rival } = this;
+    if (rival?.prevails === true && !this.#context.settings.readOnly) this.#yieldTo(rival);
+    else this.#lookedUntil = this.#context.clock.coarseNow() + CHECKED_MS;
+  }
+
+  onCheckUp(isInUse: boolean): void {
+    const now = this.#context.clock.coarseNow();
+    if (this.refusal !== undefined || (isInUse && now < this.#acceptedUntil) || now < this.#whole.until)
+      void this.#check();
+    else if (isInUse && this.#acceptedUntil > -Infinity) void this.beforeLock(0);
+  }
+
+  /** A server that was away has seen no check, and a new incarnation knows no horizon. */
+  onReturn(voters: readonly RedisVoter[]): void {
+    if (this.#context.settings.readOnly) return;
+    this.#checkedUntil = -Infinity;
+    if (this.#context.clock.coarseNow() < this.#acceptedUntil) void this.beforeLock(0);
+    else
+      for (const voter of voters)
+        if (voter.table.isYoung || Number(voter.found?.horizon.ms) < this.#horizonMs)
+          void this.#ask(voter, 0);
+  }
+
+  get #horizonMs(): number {
+    const { ttlMs, until } = this.#whole;
+    return Math.max(this.#upkeep.terms.horizonMs, this.#context.clock.coarseNow() < until ? ttlMs : 0);
+  }
+
+  get #graceMs(): number {
+    const { clock, settings } = this.#context;
+    return clock.coarseNow() < this.#lookedUntil
+      ? 2 * this.#fleet.roundTripMs
+      : Math.min(GRACE_MS_MAX, settings.nodeTimeoutMs / 2);
+  }
+
+  get #id(): string {
+    const { prefix, shard, nodes } = this.own;
+    return hash("sha1", JSON.stringify([prefix, shard, nodes.map(({ name }) => name).sort()]));
+  }
+
+  get own(): List {
+    const { voters } = this.#upkeep;
+    const nodes = voters.map(({ name, info }) => ({ name, runId: info && runIdOf(info) }));
+    return {
+      prefix: (voters[0]?.link.keyPrefix ?? "") + this.#context.settings.keyPrefix,
+      shard: this.#shard,
+      nodes,
+    };
+  }
+
+  /** Resolves to whether the list is accepted. A list that is refused only reads. */
+  async #check(): Promise<boolean> {
+    const { clock, settings } = this.#context;
+    const graceMs = this.#graceMs;
+    if (!this.#fleet.isSettled) await this.#fleet.settled(graceMs);
+    const askedAt = clock.coarseNow();
+    const lastsMs = CHECKED_MS + MARGIN_MS + (settings.isGuarded ? this.#horizonMs : settings.ttlMs);
+    const isRefused = () => clock.coarseNow() < this.#refusedUntil;
+    const [wasRefused, wasAccepted] = [isRefused(), askedAt < this.#acceptedUntil];
+    const voters = this.#upkeep.voters.filter(({ isFit }) => isFit);
+    const answers = voters.map((voter) =>
+      this.#ask(voter, wasRefused ? 0 : wasAccepted ? lastsMs : TRIAL_MS),
+    );
+    const grace = new Latch(clock, graceMs, [], afterRunning);
+    await Promise.race([
+      Promise.all(answers.filter((_, at) => voters[at]?.isSilent !== true)),
+      grace.settled,
+    ]);
+    grace.settle();
+    if (wasRefused || isRefused()) return false;
+    if (voters.length >= quorumOf(this.#upkeep.voters.length)) {
+      [this.#checkedUntil, this.#acceptedUntil] = [askedAt + CHECKED_MS, askedAt + lastsMs];
+      if (!wasAccepted) for (const voter of voters) void this.#ask(voter, lastsMs);
+    }
+    if (this.refusal !== undefined) this.#refuse(undefined);
+    return true;
+  }
+
+  async #ask(voter: RedisVoter, lastsMs: number): Promise<void> {
+    const { settings } = this.#context;
+    const { own } = this;
+    // A young table has lost what other clients had stored.
+    const horizonMs = Math.max(this.#horizonMs, voter.table.isYoung ? this.#upkeep.horizonMs() : 0);
+    const parse = (reply: unknown) =>
+      (reply as [string, number][]).map(([text, leftUs]) => ({ list: JSON.parse(text) as List, leftUs }));
+    const earlier = await voter.run(
+      enlist(settings.isGuarded ? horizonMs : 0, this.#id, JSON.stringify(own), lastsMs),
+      parse,
+    );
+    if ("reason" in earlier || (lastsMs === 0 && this.refusal === undefined)) return;
+    for (const each of earlier.filter(({ list }) => areRivals(own, list))) this.#yieldTo({ ...each, voter });
+  }
+
+  #yieldTo(rival: Sighting): void {
+    const { clock, entropy } = this.#context;
+    // Two rivals that have refused each other try again at different times.
+    this.#refusedUntil = Math.max(
+      this.#refusedUntil,
+      clock.coarseNow() + rival.leftUs / 1_000 + entropy.random() * TRIAL_MS,
+    );
+    this.#checkedUntil = this.#acceptedUntil = -Infinity;
+    this.#refuse(`${describedRival(rival)}. ${LISTS_ADVICE}`);
+  }
+
+  #refuse(refusal: string | undefined): void {
+    this.refusal = refusal;
+    if (refusal !== undefined)
+      this.#context.warn("HOLDFAST_NODES", `this client gets no lock while ${refusal}`);
+    this.#upkeep.onChange();
+  }
+}
+
+export function describedRival({ voter, list }: Sighting): string {
+  const names = list.nodes.map(({ name }) => name).join(", ");
+  return printable(
+    `other clients use ${voter.name} with the nodes [${names}] and the same keyPrefix, and the majorities of the two lists may not overlap`,
+  );
+}
+
+/** Two shards of one configuration never share a key. */
+export function shareKeys(one: List, other: List): boolean {
+  return one.prefix === other.prefix && (one.shard === other.shard || one.shard === "" || other.shard === "");
+}
+
+/** A server that one side could not identify counts as shared: clients may know it under different addresses. */
+export function sharedServers(one: List, other: List): number {
+  const unmatched = (own: List, theirs: List) =>
+    own.nodes.filter(
+      ({ name, runId }) =>
+        !theirs.nodes.some((node) => node.name === name || (runId !== undefined && node.runId === runId)),
+    );
+  const [ours, theirs] = [unmatched(one, other), unmatched(other, one)];
+  const unknown = [...ours, ...theirs].filter(({ runId }) => runId === undefined).length;
+  const matched = Math.min(one.nodes.length - ours.length, other.nodes.length - theirs.length);
+  // The server that has both entries is on both lists.
+  return Math.max(1, matched + Math.min(unknown, ours.length, theirs.length));
+}
+
+function areRivals(one: List, other: List): boolean {
+  const shared = sharedServers(one, other);
+  const sharedVotes = ({ nodes: { length } }: List) => Math.max(0, quorumOf(length) - (length - shared));
+  return shareKeys(one, other) && sharedVotes(one) + sharedVotes(other) <= shared;
+}

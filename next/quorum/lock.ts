@@ -1,0 +1,267 @@
+/**
+ * A lock on a majority of the voters: how it is acquired, extended, adopted and given up, and until when its client may rely on it.
+ * Kernel: one holder and rising fences depend on this file.
+ */
+import type { Instant } from "../clock/clock.ts";
+import { isShared, type SharedKeys } from "../lease/lock-keys.ts";
+import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
+import { FIRST_KEEPER, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
+import { holderOf } from "../table/holder.ts";
+import type { Fleet } from "./fleet.ts";
+import { Releasing } from "./release.ts";
+import { type Claimant, isByRival, Round } from "./round.ts";
+
+/** The lock that a call wants. */
+export interface Wish {
+  readonly nodeKeys: readonly string[];
+  readonly sharedKeys: SharedKeys;
+  readonly owner: string;
+  readonly note: string | undefined;
+  readonly ttlMs: number;
+  /** A grant with less validity is given back. */
+  readonly minValidityMs: number;
+  /** The value of another library's lock, which it takes over (C11). */
+  readonly foreignValue?: string;
+}
+
+/** The result of `lease.release`. */
+export interface ReleaseReport {
+  /**
+   * `released`: a quorum of nodes confirmed the release within the validity. `expired`: the validity had ended before the release; nodes that still
+   * had the lock released it anyway. `uncertain`: too few nodes confirmed in time; the others are retried in the background until the ttl expires.
+   * `detached`: the lock was left to an adopter, or to expire.
+   */
+  readonly outcome: "released" | "expired" | "uncertain" | "detached";
+  /** Names of the nodes that may still hold the lock, at most until its ttl expires. */
+  readonly uncertain: readonly string[];
+}
+
+/** What the thread that renews a lock reports of it. */
+export type LockTimes = Pick<HeldLock, "endsAt" | "validUntil" | "confirmedAt" | "ttlMs" | "waiters">;
+
+/** One attempt. Resolves to its round if that has lost, and then leaves nothing behind. */
+export async function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<HeldLock | Round> {
+  const { nodeKeys: keys, sharedKeys, ttlMs, foreignValue } = wish;
+  const turn = fleet.gate.enter("lock");
+  if (turn !== undefined) await turn;
+  const enlisted = fleet.upkeep?.beforeLock(ttlMs);
+  const holder = foreignValue ?? holderOf(wish.owner, fleet.unique(), wish.note);
+  const shape = foreignValue === undefined ? shapeOf(keys, sharedKeys) : "t".repeat(keys.length);
+  const round = new Round(fleet, {
+    kind: "lock",
+    keys,
+    shape,
+    holder,
+    ttlMs,
+    fence: 0,
+    keeper: FIRST_KEEPER,
+    from: FIRST_KEEPER,
+    place,
+  });
+  await round.decided;
+  fleet.gate.leave();
+  const mayLock = enlisted === undefined || (await enlisted);
+  const { win, request } = round;
+  if (mayLock && win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
+    return new HeldLock(fleet, request, sharedKeys, round);
+  undo(fleet, round);
+  return round;
+}
+
+/** Where a quorum has refused, the other servers will too, so only their answers call for a release. */
+function undo(fleet: Fleet, round: Round): void {
+  const { request, answers, t0, sentTo } = round;
+  const release = (servers: number): void => {
+    const releasing = new Releasing(fleet, { ...request, wakes: true }, servers, t0 + 2 * request.ttlMs);
+    releasing.repeatOn(servers & round.diedOn);
+    void fleet.undoing.during(releasing.decided);
+  };
+  const isRefused = round.rivals.length >= fleet.quorum;
+  const spared = answers.reduce(
+    (bits, answer, server) => (isByRival(answer) || (isRefused && !answer) ? bits | (1 << server) : bits),
+    0,
+  );
+  if ((sentTo & ~spared) !== 0) release(sentTo & ~spared);
+  round.onLateAnswer = (server, answer) => {
+    if (spared & (1 << server) && !isByRival(answer)) release(1 << server);
+  };
+}
+
+function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
+  return sharedKeys === undefined
+    ? "x".repeat(keys.length)
+    : keys.map((key) => (isShared(sharedKeys, key) ? "s" : "x")).join("");
+}
+
+export class HeldLock implements Claimant {
+  readonly fleet: Fleet;
+  readonly nodeKeys: readonly string[];
+  readonly holder: string;
+  readonly fence: number;
+  readonly keeper: string;
+  sharedKeys: SharedKeys;
+  /** No other client gets the keys before this, whatever the servers lose (C1). */
+  validUntil: Instant = -Infinity;
+  /** The same if they lose nothing. Between the two, a confirmation can continue the lease. */
+  endsAt: Instant = -Infinity;
+  /** Of the extension that has set `endsAt`. */
+  ttlMs = 0;
+  /** The starts of the last round that has won, and of the last one among those that was an extension. */
+  confirmedAt: Instant = -Infinity;
+  extendedAt: Instant = -Infinity;
+  /** How many other clients waited at the last extension. */
+  waiters = 0;
+  /** The last one. Only its answers count. */
+  round: Round | undefined;
+  releasing: Releasing | undefined;
+  /** Called whenever a round wins or proves the lock gone, and when its last answer has come. */
+  onRound: ((round: Round) => void) | undefined;
+  /** Called before a round moves the times, so that a lease which has ended meanwhile stays ended. */
+  beforeWin: (() => void) | undefined;
+  readonly #from: string;
+  #stamps: Stamps;
+  /** The TTL by which the last round extends the lock; 0 if it only confirms it. */
+  #extendsMs = 0;
+  #isRestoring = false;
+  #hasCounted = false;
+  /** When the servers end it, by the TTLs that they were asked for. */
+  #askedUntil: Instant = -Infinity;
+  /** One bit for each server that may have it. */
+  #servers: number;
+  /** And for each on which a request of an earlier round has died. */
+  #diedOn = 0;
+
+  /** `origin`: the round that has won it, or the stamps of a token. */
+  constructor(fleet: Fleet, lock: Lock, sharedKeys: SharedKeys, origin: Round | Stamps) {
+    this.fleet = fleet;
+    this.nodeKeys = lock.keys;
+    this.holder = lock.holder;
+    this.fence = (origin instanceof Round ? origin.win?.fence : undefined) ?? lock.fence;
+    this.keeper = lock.keeper;
+    this.sharedKeys = sharedKeys;
+    this.#from = lock.from;
+    this.#stamps = origin instanceof Round ? NO_STAMPS : origin;
+    this.#servers = origin instanceof Round ? origin.sentTo : 2 ** fleet.voters.length - 1;
+    if (!(origin instanceof Round)) return;
+    this.round = origin;
+    this.#extendsMs = origin.request.ttlMs;
+    this.#count(origin);
+  }
+
+  /** By server: what the lease knows of the votes that have counted (C5). */
+  get stamps(): Stamps {
+    const stamps = [...this.#stamps];
+    for (const vote of this.round?.win?.votes ?? []) stamps[vote.server] = stampOf(vote);
+    return stamps;
+  }
+
+  /** The time until the servers end it. */
+  get leftMs(): number {
+    return Math.ceil(this.#askedUntil - this.fleet.clock.now());
+  }
+
+  /** There, only its plain key keeps other libraries out while its holder stops. */
+  get isOnYoungServer(): boolean {
+    return this.round?.votes.some(({ incarnation }) => incarnation.isOld === false) === true;
+  }
+
+  /** The servers that may have it. */
+  get serverNames(): string[] {
+    return this.fleet.namesOf(this.#servers);
+  }
+
+  claim(): Claim {
+    return {
+      fence: this.fence,
+      stamps: this.#stamps,
+      isValid: this.fleet.clock.now() < this.validUntil,
+      isAdoption: this.validUntil === -Infinity,
+    };
+  }
+
+  /** Begins a round that extends the lock by `ttlMs`. With 0, it only confirms the lock, and puts it back where that is missing. */
+  renew(ttlMs: number, kind: Kind = this.claim().isValid ? "extend" : "confirm"): Round {
+    this.#stamps = this.stamps;
+    this.#diedOn |= this.round?.diedOn ?? 0;
+    [this.#extendsMs, this.#isRestoring, this.#hasCounted] = [ttlMs, false, false];
+    this.round = new Round(this.fleet, this.#request(kind, Math.max(1, ttlMs, this.leftMs)), this);
+    this.#servers |= this.round.sentTo;
+    return this.round;
+  }
+
+  /** Like a confirmation, but it moves no time. An observer that hears of no round then still knows the validity. */
+  restore(): Round {
+    const round = this.renew(0);
+    this.#isRestoring = true;
+    return round;
+  }
+
+  onAnswer(round: Round): void {
+    this.#diedOn |= round.diedOn;
+    if (round !== this.round || this.releasing !== undefined) return;
+    const isNews = round.win !== undefined && !this.#hasCounted;
+    if (isNews) this.beforeWin?.();
+    if (isNews) this.#count(round);
+    if (isNews || (round.win === undefined && (round.isGone || !round.isPending))) this.onRound?.(round);
+  }
+
+  #count({ t0, validUntil, votes }: Round): void {
+    this.#hasCounted = true;
+    if (this.#isRestoring) return;
+    this.confirmedAt = t0;
+    this.validUntil = Math.max(this.validUntil, validUntil);
+    this.waiters = votes.reduce((most, { waiters }) => Math.max(most, waiters), 0);
+    if (this.#extendsMs === 0) return;
+    const endsAt = t0 + lastingMs(this.#extendsMs, this.fleet.terms);
+    this.extendedAt = t0;
+    this.#askedUntil = Math.max(this.#askedUntil, t0 + this.#extendsMs);
+    if (endsAt > this.endsAt) [this.endsAt, this.ttlMs] = [endsAt, this.#extendsMs];
+  }
+
+  /** From the next round on, other readers may share its keys. */
+  share(): void {
+    this.sharedKeys = this.nodeKeys;
+  }
+
+  /** The lease must have ended. `wakes`: whether waiters hear of it. */
+  release(wakes = true): Releasing {
+    const until = Math.max(this.#askedUntil, (this.round?.t0 ?? 0) + (this.round?.request.ttlMs ?? 0));
+    const { nodeKeys: keys, holder, fence, keeper } = this;
+    this.releasing ??= new Releasing(
+      this.fleet,
+      { keys, holder, fence, keeper, from: this.#from, wakes },
+      this.#servers,
+      until,
+    );
+    this.releasing.repeatOn(this.#diedOn | (this.round?.diedOn ?? 0));
+    return this.releasing;
+  }
+
+  /** The lease must have ended. The servers keep the lock for exactly `ttlMs`, and those that lack it get it. */
+  keep(ttlMs: number): Round {
+    return new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs))));
+  }
+
+  /** After an adoption that has failed: the token's lock is free for another. */
+  disown(): Promise<unknown> {
+    const { nodeKeys: keys, holder, keeper } = this;
+    return Promise.all(this.fleet.voters.map((voter) => voter.order({ op: "disown", keys, holder, keeper })));
+  }
+
+  #request(kind: Kind, ttlMs: number): Request {
+    const { nodeKeys: keys, holder, fence, keeper } = this;
+    return {
+      kind,
+      keys,
+      shape: shapeOf(keys, this.sharedKeys),
+      holder,
+      ttlMs,
+      fence,
+      keeper,
+      from: this.#from,
+      place: undefined,
+    };
+  }
+}
+
+const NO_STAMPS: Stamps = [];

@@ -1,0 +1,169 @@
+/**
+ * One request to every voter, and the count of their answers. It is decided as soon as more answers could change nothing.
+ * Kernel: one holder and rising fences depend on this file, which gives `count` each server's own vote, once.
+ */
+import type { Instant, Timer } from "../clock/clock.ts";
+import { deadline } from "../clock/running-time.ts";
+import { type Claim, count, isKnown, mayHaveHadRival, validityMs, type Win } from "../rules.ts";
+import type { Answer, Ballot, Voter } from "../single/voter.ts";
+import type { Grant, Refusal, Request } from "../table/calls.ts";
+import type { Fleet } from "./fleet.ts";
+
+/** The lock of a lease, for which a round is an extension or an adoption. */
+export interface Claimant {
+  claim(): Claim;
+  /** Called after each answer, also once the round is decided. */
+  onAnswer(round: Round): void;
+}
+
+/** Once a quorum has answered without a winner, the rest get this many round trips. They may hang. */
+const PATIENT_TRIPS = 3;
+const PATIENT_MS_MIN = 2;
+
+export class Round implements Ballot {
+  readonly request: Request;
+  /** Read before anything is sent. */
+  readonly t0: Instant;
+  /** Until when it makes a lease valid, if it wins (C1). */
+  readonly validUntil: Instant;
+  /** By server. */
+  readonly answers: (Answer | undefined)[];
+  readonly tookMs: (number | undefined)[];
+  /** One bit for each server that it was sent to. */
+  readonly sentTo: number = 0;
+  /** And for each whose connection has ended before its answer. */
+  diedOn = 0;
+  readonly votes: Grant[] = [];
+  /** The last count that has won. A vote that comes later may add a stamp. */
+  win: Win | undefined;
+  /** The lease can never again have a quorum. */
+  isGone = false;
+  isDecided = false;
+  /** For a round that is decided. */
+  onLateAnswer: ((server: number, answer: Answer) => void) | undefined;
+  readonly decided: Promise<void>;
+  readonly #fleet: Fleet;
+  readonly #claimant: Claimant | undefined;
+  #resolve: (() => void) | undefined;
+  #complete: PromiseWithResolvers<void> | undefined;
+  #timer: Timer | undefined;
+
+  constructor(fleet: Fleet, request: Request, claimant?: Claimant) {
+    const { voters, clock, terms } = fleet;
+    const isNew = request.kind === "lock";
+    this.request = request;
+    this.t0 = clock.now();
+    this.validUntil = this.t0 + validityMs(request.ttlMs, terms);
+    this.answers = voters.map(nothing);
+    this.tookMs = voters.map(nothing);
+    this.decided = new Promise((resolve) => (this.#resolve = resolve));
+    this.#fleet = fleet;
+    this.#claimant = claimant;
+    // Votes that can make no quorum would only be in the way of others.
+    const canWin = isNew ? fleet.canLock : fleet.canRenew;
+    for (let server = 0; server < voters.length; server++) {
+      const voter = voters[server] as Voter;
+      const { standing } = voter;
+      if (canWin && standing.takes !== "none" && !(isNew && standing.takes === "leases")) {
+        this.sentTo |= 1 << server;
+        voter.take(this);
+      } else this.answers[server] = { reason: "withheld", detail: standing.detail, standing };
+    }
+    if (!canWin) this.#decide();
+  }
+
+  /** Whether a server that has timed out, or was not waited for, may still answer. */
+  get isPending(): boolean {
+    return this.answers.some((answer) => answer === undefined || answer.reason === "timeout");
+  }
+
+  /** The refusals that name another client. */
+  get rivals(): Refusal[] {
+    return this.answers.filter(isByRival);
+  }
+
+  /** How many servers can't have the lock any more. */
+  get refusals(): number {
+    return this.answers.filter((answer) => ENDS_LEASE.has(answer?.reason)).length;
+  }
+
+  /** Resolves once every server has answered or is silent. */
+  complete(): Promise<void> {
+    return this.answers.includes(undefined)
+      ? (this.#complete ??= Promise.withResolvers()).promise
+      : Promise.resolve();
+  }
+
+  hear(server: number, answer: Answer, at: Instant): void {
+    this.answers[server] = answer;
+    this.tookMs[server] = answer.reason === "timeout" ? undefined : at - this.t0;
+    if (answer.reason === "unreachable") this.diedOn |= 1 << server;
+    this.#count(answer);
+    this.#claimant?.onAnswer(this);
+    this.onLateAnswer?.(server, answer);
+    if (!this.answers.includes(undefined)) this.#complete?.resolve();
+    if (!this.isDecided) this.#decideIfClear(at);
+  }
+
+  #count(answer: Answer): void {
+    const { quorum, terms } = this.#fleet;
+    const claim = this.#claimant?.claim();
+    if (answer.reason === undefined && this.votes.push(answer) >= quorum)
+      this.win = count(this.votes, terms, claim) ?? this.win;
+    if (claim !== undefined && this.win === undefined) this.isGone = this.#isGone(claim);
+  }
+
+  #decideIfClear(at: Instant): void {
+    if (this.win !== undefined || this.isGone || !this.answers.includes(undefined)) this.#decide();
+    else if (this.request.kind === "lock") this.#giveUpIfLost(at);
+    else if (this.request.kind === "keep" && this.votes.length >= this.#fleet.quorum) this.#decide();
+  }
+
+  /** A valid lease is gone if a quorum may have had another holder. Any other needs a quorum that has kept its entries (C5, C6). */
+  #isGone(claim: Claim): boolean {
+    const { quorum, terms } = this.#fleet;
+    const lacks = (answer: Answer | undefined): boolean => {
+      if (answer === undefined || answer.reason !== undefined) return ENDS_LEASE.has(answer?.reason);
+      return claim.isValid ? mayHaveHadRival(answer, claim, terms) : !isKnown(answer, claim);
+    };
+    return this.answers.filter(lacks).length >= (claim.isValid ? quorum : terms.servers - quorum + 1);
+  }
+
+  /** An attempt that can't win still listens while the missing answers could show a holder. */
+  #giveUpIfLost(at: Instant): void {
+    const { clock, quorum, voters } = this.#fleet;
+    const { rivals, votes } = this;
+    if (
+      rivals.length === 0 &&
+      votes.length < quorum &&
+      this.answers.every((answer) => answer?.reason === undefined)
+    )
+      return;
+    const missing = voters.filter((_, server) => this.answers[server] === undefined);
+    const most = Math.max(
+      0,
+      ...rivals.map(({ holder }) => rivals.filter((each) => each.holder === holder).length),
+    );
+    if (most >= quorum || Math.max(most, votes.length) + missing.length < quorum) return this.#decide();
+    if (rivals.length + votes.length < quorum) return;
+    if (missing.every(({ isSilent }) => isSilent)) return this.#decide();
+    const tripMs = Math.max(at - this.t0, ...missing.map(({ roundTripMs }) => roundTripMs));
+    this.#timer ??= deadline(clock, at + Math.max(PATIENT_MS_MIN, PATIENT_TRIPS * tripMs), () =>
+      this.#decide(),
+    );
+  }
+
+  #decide(): void {
+    this.isDecided = true;
+    this.#timer?.cancel();
+    this.#resolve?.();
+  }
+}
+
+const nothing = (): undefined => undefined;
+
+const ENDS_LEASE: ReadonlySet<Answer["reason"]> = new Set(["held", "foreign", "missing", "kept", "revoked"]);
+
+export function isByRival(answer: Answer | undefined): answer is Refusal {
+  return answer?.reason === "held" || answer?.reason === "foreign" || answer?.reason === "reserved";
+}

@@ -1,0 +1,289 @@
+/** What the Redis servers of a fleet need besides locks: check-ups, dates for their incarnations, and sweeps. */
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { RateWatch } from "../clock/rate-watch.ts";
+import { ConfigError } from "../errors.ts";
+import type { Watchable } from "../events.ts";
+import type { Settings } from "../options/settings.ts";
+import type { ShardSettings } from "../options/shard-settings.ts";
+import { hostIn } from "../redis/address/name-lookups.ts";
+import { Link } from "../redis/link.ts";
+import { dateOf, type Terms } from "../rules.ts";
+import { type Moment, type Reading, readTime, runIdOf } from "../single/reading.ts";
+import type { Admission, Peers } from "../single/admission.ts";
+import { RedisVoter } from "../single/redis-voter.ts";
+import { outside } from "../support/callbacks.ts";
+import { HORIZON_LASTS_MS, SWEEP_STEP } from "../table/calls.ts";
+import type { Fleet, FleetContext } from "./fleet.ts";
+import { Lists } from "./lists.ts";
+
+/** Between two check-ups: while a server has no vote, while the locker is in use, and while it is quiet. The last keeps a NAT's entry. */
+const CHECK_MS = { troubled: 500, inUse: 5_000, quiet: 285_000 } as const;
+/** For how long a locker stays in use after a call, and after somebody has read its nodes' states. */
+const IN_USE_MS = { called: 10_000, watched: 300_000 } as const;
+/** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */
+const SILENCE_MS_MIN = 1_000;
+/** How long `close` waits for a new session that can take the releases which were lost with the last one. */
+const LAST_DIAL_MS = 2_000;
+/** Keeps CLIENT LIST readable. */
+const CLIENT_NAME_LENGTH_MAX = 100;
+/** For how long an estimate of the servers' time is reused. */
+const OFFSET_MS = 10;
+const INDEPENDENT = "a quorum needs independent servers";
+
+export class Upkeep implements Peers, Watchable {
+  readonly voters: readonly RedisVoter[];
+  readonly settings: Settings;
+  readonly terms: Terms;
+  readonly clock: Clock;
+  readonly waiter: string;
+  readonly lists: Lists;
+  /** Set once the servers show that the configuration can never work. */
+  fault: ConfigError | undefined;
+  readonly #fleet: Fleet;
+  readonly #context: FleetContext;
+  readonly #rate: RateWatch;
+  /** By server: what it was when it last changed. */
+  #known: readonly string[] = [];
+  #lives: readonly string[] = [];
+  #largestHorizon = { ms: 0, sinceUs: 0, until: -Infinity };
+  /** Of the servers' time from this client's. Every call needs it. */
+  #offset = { us: 0, until: -Infinity };
+  #isCalled = false;
+  #inUseUntil: Instant;
+  #checkAt: Instant = Infinity;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(fleet: Fleet, { name, nodes }: ShardSettings, context: FleetContext) {
+    const { settings, clock, events } = context;
+    const { nodeTimeoutMs, connectTimeoutMs, owner, unref } = settings;
+    this.settings = settings;
+    this.terms = fleet.terms;
+    this.clock = clock;
+    this.waiter = fleet.waiter;
+    this.#fleet = fleet;
+    this.#context = context;
+    this.#inUseUntil = clock.coarseNow() + IN_USE_MS.called;
+    if (settings.mode === "cluster") throw new ConfigError("mode: this core has no cluster mode yet");
+    const clientName = `holdfast:${owner}`.replaceAll(/[^!-~]/gu, "_").slice(0, CLIENT_NAME_LENGTH_MAX);
+    const silenceMs = Math.max(SILENCE_MS_MIN, 4 * nodeTimeoutMs);
+    const times = { connectTimeoutMs, silenceMs, clientName, isExclusive: settings.waitReplicas > 0, unref };
+    const servers = context.servers();
+    this.voters = nodes.map((node, index) => new RedisVoter(new Link(servers, node, times), index, this));
+    const twin = this.voters.find((voter) =>
+      this.voters.some((other) => other.index < voter.index && other.name === voter.name),
+    );
+    if (twin !== undefined) throw new ConfigError(`nodes: ${twin.name} is named twice; ${INDEPENDENT}`);
+    this.lists = new Lists(this, fleet, name, context);
+    this.#rate = new RateWatch(nodes.length, fleet.quorum, clock, (rate) =>
+      events.emit(() => ({ type: "clock-rate", rate })),
+    );
+  }
+
+  open(): void {
+    this.#fleet.restate(false);
+    for (const voter of this.voters) voter.open();
+  }
+
+  // For the voters
+
+  unique(): string {
+    return this.#fleet.unique();
+  }
+
+  noteHorizon({ ms, sinceUs }: Reading["horizon"]): void {
+    const [now, known] = [this.clock.coarseNow(), this.#largestHorizon];
+    if (ms < known.ms && now <= known.until) return;
+    this.#largestHorizon = {
+      ms,
+      sinceUs: ms === known.ms ? Math.min(sinceUs, known.sinceUs) : sinceUs,
+      until: now + HORIZON_LASTS_MS,
+    };
+  }
+
+  horizonMs(dateUs = Infinity): number {
+    const [own, { ms, sinceUs }] = [this.settings.horizonMs, this.#largestHorizon];
+    return sinceUs <= dateUs + own * 1_000 ? Math.max(own, ms) : own;
+  }
+
+  timeUs(now: Instant): number {
+    if (now >= this.#offset.until)
+      this.#offset = { us: this.#fleet.timeUs(now) - now * 1_000, until: now + OFFSET_MS };
+    return Math.round(now * 1_000 + this.#offset.us);
+  }
+
+  load(): number {
+    return this.#fleet.gate.load + this.#fleet.releases;
+  }
+
+  /** Of two names that lead to one server, only the first has a vote. */
+  objectionTo(voter: Admission): string | undefined {
+    const first = this.#twinOf(voter);
+    return first === undefined ? this.lists.refusal : sameAs(first);
+  }
+
+  onTime({ clock, index, table }: Admission, { nowUs, askedAt, answeredAt }: Moment): void {
+    const offset = { low: nowUs - answeredAt * 1_000, high: nowUs - askedAt * 1_000, at: answeredAt };
+    clock.observe(offset);
+    // A jump would pass for a rate, and speed up the clock by which this client waits out the quarantine.
+    if (!table.isYoung) this.#rate.observe(index, offset);
+  }
+
+  onChange(): void {
+    if (this.#isClosed) return;
+    for (const voter of this.voters) if (voter.table.head?.dateUs === Infinity) void this.#date(voter);
+    for (const voter of this.voters) voter.restate();
+    const [known, lives] = [this.#known, this.#lives];
+    this.#known = this.voters.map(
+      ({ standing, isSilent, table }) =>
+        `${standing.kind} ${standing.state} ${standing.takes} ${isSilent} ${table.text}`,
+    );
+    this.#lives = this.voters.map(({ standing, table, link }) =>
+      standing.takes === "none" ? "" : `${link.session} ${table.head?.name}`,
+    );
+    const returned = this.voters.filter(
+      ({ index }) => this.#lives[index] !== "" && this.#lives[index] !== lives[index],
+    );
+    this.#noteTwins();
+    this.#fleet.restate(this.#known.some((text, index) => text !== known[index]));
+    this.#plan();
+    if (returned.length === 0) return;
+    this.lists.onReturn(returned);
+    this.#fleet.onReturn();
+  }
+
+  // For the locker
+
+  /** Call before each attempt. Undefined, or whether its grant may count (C10). */
+  beforeLock(ttlMs: number): Promise<boolean> | undefined {
+    if (!this.#isCalled) this.#use(IN_USE_MS.called);
+    this.#isCalled = true;
+    return this.lists.beforeLock(ttlMs);
+  }
+
+  /** Somebody reads the states regularly, so they stay current. */
+  watch(): void {
+    void this.wake();
+    this.#use(IN_USE_MS.watched);
+  }
+
+  /** After a quiet time, resolves once the servers have been read again. */
+  wake(): Promise<unknown> | undefined {
+    const wasQuiet = this.clock.coarseNow() > this.#inUseUntil + CHECK_MS.inUse;
+    this.#use(IN_USE_MS.called);
+    return wasQuiet ? this.examineAll() : undefined;
+  }
+
+  /** Resolves once every server has been read after this call, is silent, or has no connection. */
+  async examineAll(): Promise<void> {
+    for (const voter of this.voters) void voter.examine();
+    const isDone = () => this.voters.every(({ isExamining, isDating }) => !isExamining && !isDating);
+    const deadline = this.clock.now() + 2 * this.settings.connectTimeoutMs;
+    await this.#fleet.until(isDone, deadline);
+  }
+
+  async close(): Promise<void> {
+    const mayRepay = ({ owesReleases, link }: RedisVoter) =>
+      owesReleases && (link.phase === "reconnecting" || link.phase === "doubted");
+    await this.#fleet.undoing.allEnded();
+    await this.#fleet.until(() => !this.voters.some(mayRepay), this.clock.now() + LAST_DIAL_MS, []);
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await Promise.all(this.voters.map((voter) => voter.close()));
+  }
+
+  #use(forMs: number): void {
+    this.#inUseUntil = Math.max(this.#inUseUntil, this.clock.coarseNow() + forMs);
+    this.#plan();
+  }
+
+  /** Only ever brings the next check-up forward. */
+  #plan(): void {
+    const now = this.clock.coarseNow();
+    const isTroubled = this.voters.some(
+      ({ link, standing }) => link.isReady && standing.kind !== "votes" && standing.kind !== "recovering",
+    );
+    const everyMs = isTroubled ? CHECK_MS.troubled : now < this.#inUseUntil ? CHECK_MS.inUse : CHECK_MS.quiet;
+    const ends = this.voters.map(({ standing, isExamining }) =>
+      isExamining ? Infinity : (standing.quarantine?.endsAt ?? Infinity),
+    );
+    const checkAt = Math.min(now + everyMs, ...ends.map((at) => Math.max(at, now + 1)));
+    if (this.#isClosed || checkAt >= this.#checkAt) return;
+    this.#checkAt = checkAt;
+    this.#timer?.cancel();
+    this.#timer = outside(() => this.#context.background.at(checkAt, () => this.#checkUp()));
+  }
+
+  #checkUp(): void {
+    const now = this.clock.coarseNow();
+    const isLocking = this.#isCalled || this.#fleet.isBusy();
+    this.#isCalled = false;
+    this.#checkAt = Infinity;
+    this.#use(isLocking ? IN_USE_MS.called : 0);
+    this.lists.onCheckUp(now < this.#inUseUntil);
+    for (const voter of this.voters)
+      if (voter.link.isReady && !voter.isExamining) void this.#check(voter, isLocking);
+  }
+
+  async #check(voter: RedisVoter, sweeps: boolean): Promise<void> {
+    await voter.examine();
+    if (!voter.isFit) return;
+    const now = this.clock.coarseNow();
+    const skewMs = (voter.clock.estimateUs(now) - this.#fleet.timeUs(now)) / 1_000;
+    this.#context.events.emit(() => ({ type: "node-clock", node: voter.name, skewMs }));
+    // The date may be from a clock that was ahead.
+    if (voter.table.isYoung) await this.#date(voter);
+    // Goes on while a page has many ended entries.
+    for (let removed: unknown = Infinity; sweeps && voter.isFit && Number(removed) > SWEEP_STEP / 10;)
+      removed = await voter.sweep();
+  }
+
+  /** Asks every server for its time, now that the incarnation has been seen (C7). Each further reply can only lower the date. */
+  async #date(voter: RedisVoter): Promise<void> {
+    const { name = "" } = voter.table.head ?? {};
+    const clocks = this.voters.filter((each) => each.isFit && this.#twinOf(each) === undefined);
+    if (voter.isDating || !voter.isFit || this.settings.readOnly || clocks.length < this.#fleet.quorum)
+      return;
+    voter.isDating = true;
+    const timesUs: number[] = [];
+    const dates = clocks.map(async ({ link }) => {
+      timesUs.push((await readTime(link, this.clock)).nowUs);
+      const dateUs = dateOf(timesUs, this.terms);
+      if (dateUs === undefined) throw new Error("too few times");
+      await voter.date(name, dateUs);
+      if (!voter.isDating) this.onChange();
+    });
+    await Promise.any(dates).catch(() => {});
+    voter.isDating = false;
+    this.onChange();
+  }
+
+  #twinOf(voter: Admission): RedisVoter | undefined {
+    const { databases = [] } = this.#context;
+    const identityOf = ({ info, index }: Admission) =>
+      info && runIdOf(info) && `${runIdOf(info)} ${databases[index]}`;
+    return this.voters.find(
+      (other) => other.index < voter.index && identityOf(other) && identityOf(other) === identityOf(voter),
+    );
+  }
+
+  /** Under different host names, a stale DNS record may explain it, so the other servers go on. */
+  #noteTwins(): void {
+    for (const voter of this.voters) {
+      const first = voter.isFit ? this.#twinOf(voter) : undefined;
+      if (first?.isFit !== true) continue;
+      const detail = `${voter.name}: ${sameAs(first)}`;
+      if (hostIn(voter.name) === hostIn(first.name))
+        this.fault ??= new ConfigError(`nodes: ${detail}; ${INDEPENDENT}`);
+      else
+        this.#context.warn(
+          "HOLDFAST_SAME_SERVER",
+          `${detail}. Unless a DNS record is stale, correct the list: ${INDEPENDENT}`,
+        );
+    }
+  }
+}
+
+function sameAs({ name, info }: RedisVoter): string {
+  return `it is the same server as ${name} (run_id ${info && runIdOf(info)}), which has its vote under that name`;
+}

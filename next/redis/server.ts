@@ -1,0 +1,116 @@
+/**
+ * One Redis server, as all lockers of a process with equal inputs share it: a connection for requests, one for notices while a call
+ * waits, and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
+ * Trusted: the kernel relies on this file to give no older reading than was asked for.
+ */
+import type { Clock } from "../clock/clock.ts";
+import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
+import { ConnectionEndedError, type ConnectionEvents } from "./connection.ts";
+import { Notices } from "./notices.ts";
+import type { Query } from "./reader.ts";
+import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
+import { Refusals } from "./session/refusals.ts";
+
+export interface ServerUser extends ConnectionEvents, AddressOwner {
+  /** Equal for users that may share a server; changes when the program edits its options. */
+  readonly identity: () => string;
+  /** Leaves this server for the one with the user's present identity. */
+  rejoin(): void;
+}
+
+const ROLE: Query<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
+
+export class Server {
+  readonly connection: DialledConnection;
+  readonly notices: Notices;
+  readonly users: Set<ServerUser> = new Set();
+  /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
+  #identity: string | undefined;
+  /** Of the first user, whose input every dial reads. */
+  readonly #dialledIdentity: () => string;
+  readonly #readings = new Map<string, Promise<unknown>>();
+  /** Users that joined an open session, and await its next reply or the next dial. */
+  readonly #joining = new Set<ServerUser>();
+  readonly #several: SeveralServers;
+  #runId: string | undefined;
+
+  constructor(first: ServerUser, clock: Clock, chance: () => number) {
+    const { dialler, times, identity } = first;
+    this.#identity = identity();
+    this.#dialledIdentity = identity;
+    this.#several = new SeveralServers(first, clock);
+    const connect = (events: DialEvents) =>
+      new DialledConnection(dialler, { ...times, chance }, clock, events);
+    const dials = () => void this.#moveChangedUsers();
+    this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
+    const refusals = new Refusals(clock, times.connectTimeoutMs);
+    let [dialled, dialledAt] = ["", -Infinity];
+    this.connection = connect({
+      dials: () => ([dialledAt, dialled] = [clock.now(), this.#moveChangedUsers()]),
+      connects: () => this.#several.noteDial(),
+      vet: (greeting) => this.#several.vet(greeting),
+      greet: (greeting) => {
+        for (const user of this.users) user.greet?.(greeting);
+      },
+      up: (greeting) => {
+        this.#joining.clear();
+        if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
+        for (const user of Array.from(this.users)) user.up(greeting);
+      },
+      down: (found) => {
+        const trouble = refusals.dated(found, dialledAt);
+        this.identify(undefined);
+        this.#several.noteFailure();
+        for (const user of Array.from(this.users)) if (!this.#joining.delete(user)) user.down(trouble);
+      },
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#several.close();
+    await this.connection.close();
+  }
+
+  accepts(identity: string): boolean {
+    return identity === this.#identity && identity === this.#dialledIdentity();
+  }
+
+  /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */
+  join(user: ServerUser): void {
+    const { connection, users } = this;
+    users.add(user);
+    if (!connection.isReady) return connection.open();
+    this.#joining.add(user);
+    const replied = () => this.#joining.delete(user) && users.has(user) && user.up();
+    this.read(ROLE).then(
+      (info) => (String(info).includes("role:slave") ? connection.open() : replied()),
+      (error) => error instanceof ConnectionEndedError || replied(),
+    );
+  }
+
+  /** Sends away the users whose options differ from those that a dial reads now, and returns the identity of these. */
+  #moveChangedUsers(): string {
+    const dialled = this.#dialledIdentity();
+    if (dialled !== this.#identity) this.#identity = undefined;
+    for (const user of this.users)
+      if (user.identity !== this.#dialledIdentity && user.identity() !== dialled) user.rejoin();
+    return dialled;
+  }
+
+  /** A subscriber sends nothing, so it cannot notice that its server died or that the name leads to another one. */
+  identify(runId: string | undefined): void {
+    if (this.#runId !== undefined && this.#runId !== runId) this.notices.reconnect();
+    this.#runId = runId;
+    if (runId === undefined) return;
+    void this.#several.isSuspectAfter(runId).then((isSuspect) => {
+      if (isSuspect && runId === this.#runId)
+        this.connection.break("its address leads to another server too");
+    });
+  }
+
+  /** Callers of one turn share a query. It is sent after all of them have asked, so each can time it by its own clock. */
+  read<T>({ name, ask }: Query<T>): Promise<T> {
+    const send = () => (this.#readings.delete(name), ask(this.connection));
+    return this.#readings.getOrInsertComputed(name, () => Promise.resolve().then(send)) as Promise<T>;
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Every rule by which a client counts votes. They are pure, so that spec/next can check them, and the numbers are that specification's.
+ * Kernel: one holder and rising fences depend on this file and on table/lua.
+ */
+
+export interface Terms {
+  readonly servers: number;
+  /** W: how far the servers' clocks may differ. 0 compares none. */
+  readonly clockWindowMs: number;
+  /** ρ: how much slower than the servers' clocks the client's may run. */
+  readonly driftFactor: number;
+  /** H: how long a client relies on one round, and quarantines a server. */
+  readonly horizonMs: number;
+  /** False for `restartGuard: "trust"`, which has neither a horizon nor a quarantine. */
+  readonly isGuarded: boolean;
+  /** `redlockClients`: others may take the plain keys, and leave no trace in a table. */
+  readonly hasForeignClients: boolean;
+}
+
+export type Margins = Pick<Terms, "driftFactor" | "clockWindowMs">;
+
+/** The time between two data losses of a table. */
+export interface Incarnation {
+  readonly name: string;
+  /** Its first mark. An entry that was born before is from an earlier one's disk. */
+  readonly firstMark: number;
+  /** It began no later than this. Infinity until a client has dated it, and 0 once `init` has declared it new. */
+  readonly dateUs: number;
+  /** Set where the client knows better than the server's clock whether the quarantine has ended. */
+  readonly isOld?: boolean | undefined;
+  /** Whether it has granted a new lock. */
+  readonly isUsed: boolean;
+}
+
+/** A server has the lock. */
+export interface Vote {
+  readonly server: number;
+  readonly incarnation: Incarnation;
+  readonly nowUs: number;
+  readonly mark: number;
+  /** The mark at the creation of the lock's entry; of several keys, the largest. */
+  readonly born: number;
+}
+
+/** What a lease remembers of a vote that has counted. */
+export interface Stamp {
+  readonly name: string;
+  readonly mark: number;
+}
+
+/** By server. Those of a token may be in another order, and JSON has made each gap a null. */
+export type Stamps = readonly (Stamp | null | undefined)[];
+
+/** A lease, when the votes on its extension or adoption are counted. */
+export interface Claim {
+  readonly fence: number;
+  readonly stamps: Stamps;
+  readonly isValid: boolean;
+  /** It has yet to win its first round, and may have replaced a keeper too early (T6). */
+  readonly isAdoption: boolean;
+}
+
+/** A round that has won. */
+export interface Win {
+  /** The lease keeps their stamps. */
+  readonly votes: readonly Vote[];
+  /** For a new lock. */
+  readonly fence: number;
+}
+
+/** The part of ρ for a clock that isn't being slewed. A slewed client beside a wrong server would be two faults at once. */
+export const UNSLEWED = 0.01;
+/** Redis expires a plain key on a grid of 1 ms, and each end of a TTL is rounded. */
+export const GRID_MS = 2;
+/** Without a window, a mark may be this far ahead. A smaller lead refuses servers with skewed clocks; a larger one delays more locks after a forced release. */
+const LEAD_US = 1_000_000;
+
+export function quorumOf(servers: number): number {
+  return Math.floor(servers / 2) + 1;
+}
+
+/** For how long after the start of its round a lock lasts by the client's clock, if no server loses its data (C1). */
+export function lastingMs(ttlMs: number, { driftFactor, clockWindowMs }: Margins): number {
+  const slewMs = Math.ceil(driftFactor * ttlMs);
+  const stepsMs = Math.ceil(Math.min(driftFactor, UNSLEWED) * ttlMs) + 3 * clockWindowMs;
+  return ttlMs - GRID_MS - Math.max(slewMs, stepsMs);
+}
+
+/** For how long after its start a round that wins makes its lease valid (C1). */
+export function validityMs(ttlMs: number, terms: Omit<Terms, "servers">): number {
+  return lastingMs(terms.isGuarded ? Math.min(ttlMs, terms.horizonMs) : ttlMs, terms);
+}
+
+export function quarantineUs(terms: Terms): number {
+  return terms.isGuarded ? terms.horizonMs * 1_000 : 0;
+}
+
+/** C3 */
+export function isQuarantined(nowUs: number, dateUs: number, terms: Terms): boolean {
+  return terms.isGuarded && nowUs < dateUs + quarantineUs(terms);
+}
+
+/** B: how far a mark that counts may be ahead of the earliest vote. 0 on a lone server, where it has no limit. */
+export function leadUs(terms: Terms): number {
+  if (terms.servers === 1) return 0;
+  return terms.clockWindowMs > 0 ? terms.clockWindowMs * 1_000 : LEAD_US;
+}
+
+/** Whether a vote counts together with one of the time `earliestUs` (C2). */
+export function fits(nowUs: number, mark: number, earliestUs: number, terms: Terms): boolean {
+  const isOnTime = terms.clockWindowMs === 0 || nowUs <= earliestUs + terms.clockWindowMs * 1_000;
+  return terms.servers === 1 || (earliestUs <= nowUs && isOnTime && mark <= earliestUs + leadUs(terms));
+}
+
+/** C4 */
+export function fenceOf(earliestUs: number, largestMark: number): number {
+  return Math.max(earliestUs, largestMark + 1);
+}
+
+/**
+ * Whether the server has had the entry ever since it gave a stamp, or since the acquire (C5). One that was put back was born after a
+ * removal, which raised the mark, and at a mark of at least the fence (T4).
+ */
+export function isKnown(vote: Vote, { fence, stamps }: Claim): boolean {
+  const { name, firstMark, dateUs } = vote.incarnation;
+  const isFirst = !stamps[vote.server] && firstMark <= vote.born && vote.born < fence && dateUs <= fence;
+  return isFirst || stamps.some((stamp) => stamp?.name === name && vote.born <= stamp.mark);
+}
+
+export function stampOf({ incarnation, mark }: Vote): Stamp {
+  return { name: incarnation.name, mark };
+}
+
+/** Whether the server may have granted the key to another client since the lease last had it there (C6). */
+export function mayHaveHadRival(vote: Vote, claim: Claim, terms: Terms): boolean {
+  return !isKnown(vote, claim) && (vote.incarnation.isUsed || terms.hasForeignClients);
+}
+
+/** Counts the votes so far, at most one of each server. Without a `claim`, they are for a new lock (C2 to C6). */
+export function count(votes: readonly Vote[], terms: Terms, claim?: Claim): Win | undefined {
+  const isKept = (vote: Vote) => claim !== undefined && isKnown(vote, claim);
+  const isOld = ({ nowUs, incarnation }: Vote) =>
+    incarnation.isOld ?? !isQuarantined(nowUs, incarnation.dateUs, terms);
+  for (const { nowUs: earliestUs } of votes) {
+    const fitting = votes.filter((vote) =>
+      fits(vote.nowUs, isKept(vote) && claim?.isAdoption === false ? 0 : vote.mark, earliestUs, terms),
+    );
+    const counting = fitting.filter((vote) => isOld(vote) && (claim === undefined || isKept(vote)));
+    if (
+      counting.length >= quorumOf(terms.servers) ||
+      (claim !== undefined && outlivesLosses(fitting, claim, terms))
+    )
+      return { votes: fitting, fence: fenceOf(earliestUs, Math.max(...fitting.map(({ mark }) => mark))) };
+  }
+  return undefined;
+}
+
+/** C6 */
+function outlivesLosses(fitting: readonly Vote[], claim: Claim, terms: Terms): boolean {
+  const lacking = fitting.filter((vote) => mayHaveHadRival(vote, claim, terms));
+  return claim.isValid && fitting.length === terms.servers && lacking.length < quorumOf(terms.servers);
+}
+
+/** A date for an incarnation, from the times of requests that were sent after it was seen. Undefined without a quorum of them (C7). */
+export function dateOf(timesUs: readonly number[], terms: Terms): number | undefined {
+  return timesUs.toSorted((a, b) => a - b)[quorumOf(terms.servers) - 1];
+}

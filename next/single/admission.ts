@@ -1,0 +1,292 @@
+/**
+ * Reads one server whenever it may have changed, begins its incarnations, and says whether it may vote.
+ * Kernel: one holder and rising fences depend on this file.
+ */
+import type { Clock, Instant } from "../clock/clock.ts";
+import { ServerClock } from "../clock/server-clock.ts";
+import type { Settings } from "../options/settings.ts";
+import { ConnectionEndedError } from "../redis/connection.ts";
+import type { Link } from "../redis/link.ts";
+import type { Reader } from "../redis/reader.ts";
+import { isMendedByRedial, otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/trouble.ts";
+import type { Terms } from "../rules.ts";
+import * as calls from "../table/calls.ts";
+import * as reading from "./reading.ts";
+import { excluded, recovering, refusing, type Standing, unconnected, VOTES } from "./standing.ts";
+import { TableWatch } from "./table-watch.ts";
+
+/** What a voter needs of the servers that it votes with. */
+export interface Peers {
+  readonly settings: Settings;
+  readonly terms: Terms;
+  readonly clock: Clock;
+  readonly waiter: string;
+  unique(): string;
+  noteHorizon(read: reading.Reading["horizon"]): void;
+  /** The length of the quarantine of an incarnation with this date (C9). */
+  horizonMs(dateUs: number): number;
+  /** The servers' estimated time. */
+  timeUs(now: Instant): number;
+  /** How many rounds and releases are in flight. */
+  load(): number;
+  /** Why this server must not vote beside the others. */
+  objectionTo(voter: Admission): string | undefined;
+  onTime(voter: Admission, moment: reading.Moment): void;
+  onChange(): void;
+}
+
+/** The shortest idle timeout that Redis can have. */
+const IDLE_MS = 1_000;
+/** A date is lowered only by more than this, or every check would write. */
+const DATE_SLACK_US = 50_000;
+
+export const HAS_CHANGED = "lost its memory (restarted, flushed or promoted) and is not admitted yet";
+const UNDATED =
+  "it is new or has lost its data, and its quarantine begins once a majority of the nodes has told the time";
+const OTHER_VERSION = "its table was written by a later version of holdfast: upgrade this client";
+
+type Examination = [PromiseSettledResult<reading.Info>, PromiseSettledResult<reading.Reading>];
+
+export abstract class Admission {
+  readonly name: string;
+  readonly index: number;
+  readonly link: Link;
+  readonly clock: ServerClock;
+  readonly table: TableWatch;
+  standing: Standing;
+  /** Of the last reading, also of an earlier session. */
+  info: reading.Info | undefined;
+  found: reading.Reading | undefined;
+  /** The head that the next client will write, if this one is read-only. */
+  due: calls.Head | undefined;
+  isDating = false;
+  protected readonly peers: Peers;
+  /** The error of its last call, and the lack of replicas at its last vote. */
+  protected refusal: Trouble | undefined;
+  protected shortage: string | undefined;
+  /** The session in which it was read last, unless a reply has shown a change since. */
+  #examined: number | undefined;
+  #examining: Promise<void> | undefined;
+  #greeting: { readonly reader: Reader; readonly reading: Promise<Examination> } | undefined;
+  /** What the last reading has found against it. */
+  #objection: Standing | undefined;
+  #hasWorked = false;
+  #heardAt: Instant = -Infinity;
+
+  constructor(link: Link, index: number, peers: Peers) {
+    this.name = link.name;
+    this.index = index;
+    this.link = link;
+    this.clock = new ServerClock(peers.terms.horizonMs);
+    this.table = new TableWatch(peers.terms, (dateUs) => peers.horizonMs(dateUs));
+    this.standing = unconnected(link, false, false);
+    this.peers = peers;
+  }
+
+  /** Called when the server may take requests again. */
+  protected abstract onFit(): void;
+
+  open(): void {
+    this.link.open({
+      greet: (reader) => (this.#greeting = { reader, reading: readAll(reader, this.peers.clock) }),
+      up: (reader) => {
+        const greeting = this.#greeting;
+        this.refusal = this.shortage = this.#greeting = undefined;
+        this.onFit();
+        void this.examine(reader && greeting?.reader === reader ? greeting.reading : undefined);
+      },
+      down: () => this.update(),
+    });
+  }
+
+  /** Whether it has been read in this session, and found fit. */
+  get isFit(): boolean {
+    return this.link.isReady && this.#examined === this.link.session && this.#objection === undefined;
+  }
+
+  /** Reads the server after this call, and begins an incarnation if one is due (T1). */
+  examine(greeted?: Promise<Examination>): Promise<void> {
+    const examining = Promise.resolve(this.#examining)
+      .then(() => this.#examine(greeted))
+      .then(() => {
+        if (this.#examining === examining) this.#examining = undefined;
+        this.update();
+      });
+    this.#examining = examining;
+    this.update();
+    return examining;
+  }
+
+  get isExamining(): boolean {
+    return this.#examining !== undefined;
+  }
+
+  async #examine(greeted?: Promise<Examination>): Promise<void> {
+    const { link } = this;
+    const { session } = link;
+    if (!link.isReady) return;
+    try {
+      const examination = await (greeted ?? readAll(link, this.peers.clock));
+      if (link.session !== session) return;
+      this.#objection = await this.#judge(examination);
+    } catch (error) {
+      if (error instanceof ConnectionEndedError) return;
+      const trouble = troubleOf(error);
+      if (isMendedByRedial(trouble.cause)) link.redial();
+      this.#objection = refusing(trouble, this.#hasWorked, "none");
+    }
+    if (link.session === session) this.#examined = session;
+  }
+
+  async #judge([info, found]: Examination): Promise<Standing | undefined> {
+    if (info.status === "rejected") throw info.reason;
+    this.info = info.value;
+    this.link.server?.identify(reading.runIdOf(info.value));
+    const objection = this.#objectionTo(info.value);
+    // For a Sentinel or a cluster's server, its mode explains more than the command that it refuses.
+    if (found.status === "rejected" && (objection === undefined || found.reason instanceof TroubleError))
+      throw found.reason;
+    if (found.status === "rejected" || objection !== undefined) return objection;
+    await this.#admit(info.value, found.value);
+    return this.table.text !== "" && this.table.head === undefined
+      ? excluded(OTHER_VERSION, true)
+      : undefined;
+  }
+
+  #objectionTo(info: reading.Info): Standing | undefined {
+    const { settings, terms } = this.peers;
+    const lasting = reading.objectionTo(info, settings, terms.servers === 1);
+    if (lasting !== undefined) return excluded(lasting, true);
+    const role = reading.objectionToRole(info, terms.servers === 1);
+    if (role !== undefined) this.link.redial();
+    return role === undefined ? undefined : excluded(role);
+  }
+
+  async #admit(info: reading.Info, found: reading.Reading): Promise<void> {
+    const { table, link } = this;
+    const isFull = reading.isFull(info) && info.get("maxmemory_policy") === "noeviction";
+    this.refusal = isFull ? { cause: "out-of-memory", detail: "" } : undefined;
+    this.found = found;
+    this.noteTime(found);
+    this.peers.noteHorizon(found.horizon);
+    // A vote may have shown a later head of this incarnation, but the next one would correct that.
+    table.see(found.head, found);
+    if (table.text !== "" && table.head === undefined) return;
+    const next = await this.#nextHead(info);
+    this.due = this.peers.settings.readOnly ? next : undefined;
+    if (this.peers.settings.readOnly) return;
+    if (!found.hasScript) link.call("SCRIPT", "LOAD", calls.SCRIPT.lua).catch(() => {});
+    if (next !== undefined) await this.amend(next);
+    const dateUs = table.dateAfterJump(found.nowUs, found.answeredAt);
+    if (dateUs !== undefined && table.head !== undefined) await this.amend({ ...table.head, dateUs });
+    this.shortage = undefined;
+    this.#hasWorked = true;
+    this.onFit();
+  }
+
+  /** Undefined if the server's head is right. */
+  async #nextHead(info: reading.Info): Promise<calls.Head | undefined> {
+    const { table } = this;
+    const process = reading.processOf(info);
+    if (table.head?.process === process && !table.isRolledBack) return undefined;
+    const lineage = reading.lineageOf(info, await reading.readStatistics(this.link));
+    const { head } = table;
+    if (head?.lineage === lineage && lineage !== "" && !table.isRolledBack && !reading.wasPromoted(info))
+      return { ...head, process };
+    return calls.newHead(
+      this.peers.unique(),
+      process,
+      table.hasSeenUse ? lossOf(info, head) : "new",
+      lineage,
+    );
+  }
+
+  /** Replaces the head that was read last, unless another client has been faster. */
+  async amend(head: calls.Head, resetsMark = false): Promise<void> {
+    const { clock } = this.peers;
+    const reply = await new Promise((answered, failed) =>
+      this.link.run(calls.SCRIPT, calls.amend(this.table.text, head, resetsMark), answered, failed),
+    );
+    const [nowUs, text] = Array.isArray(reply) ? (reply as unknown[]) : [];
+    if (typeof nowUs !== "number") throw oddReply(reply);
+    this.table.see(typeof text === "string" ? text : "", { nowUs, answeredAt: clock.now() });
+  }
+
+  /** Dates the incarnation `name`, or lowers its date (C7). */
+  async date(name: string, dateUs: number): Promise<void> {
+    const { head } = this.table;
+    if (head?.name !== name || dateUs + DATE_SLACK_US >= head.dateUs) return;
+    await this.amend({ ...head, dateUs }).catch((error: unknown) => {
+      if (!(error instanceof ConnectionEndedError))
+        this.#objection = refusing(troubleOf(error), this.#hasWorked, "none");
+    });
+  }
+
+  /** Call after anything that the standing depends on. */
+  update(): void {
+    this.peers.onChange();
+  }
+
+  /** For `Peers.onChange`, since one server's standing can depend on another's. */
+  restate(): void {
+    this.standing = this.#standing();
+  }
+
+  /** Call when a reply shows another incarnation or process than the last reading. */
+  protected noteChange(): void {
+    if (this.#examined === undefined) return;
+    this.#examined = undefined;
+    void this.examine();
+  }
+
+  protected noteTime(moment: reading.Moment): void {
+    this.#heardAt = moment.answeredAt;
+    this.peers.onTime(this, moment);
+  }
+
+  #standing(): Standing {
+    const { link } = this;
+    const wasIdle = this.peers.clock.coarseNow() - this.#heardAt > IDLE_MS;
+    if (!link.isReady) return unconnected(link, this.#hasWorked, wasIdle);
+    if (this.#examined !== link.session)
+      return recovering("not examined yet", this.#hasWorked ? undefined : "connecting");
+    if (this.#objection !== undefined) return this.#objection;
+    const objection = this.peers.objectionTo(this);
+    if (objection !== undefined) return excluded(objection);
+    const ofCalls = this.refusal && refusing(this.refusal, false, "all");
+    return (
+      this.#youth() ??
+      ofCalls ??
+      (this.shortage === undefined ? VOTES : { ...excluded(this.shortage), takes: "leases" })
+    );
+  }
+
+  /** Undefined if its incarnation may vote. */
+  #youth(): Standing | undefined {
+    const { head, quarantine, isYoung } = this.table;
+    if (head === undefined || (this.due !== undefined && this.due.name !== head.name))
+      return { kind: "out", state: "unadmitted", takes: "none", detail: HAS_CHANGED };
+    if (quarantine !== undefined)
+      return { kind: "quarantined", state: "quarantined", takes: "leases", detail: "", quarantine };
+    return isYoung
+      ? { kind: this.isDating ? "recovering" : "out", state: "unadmitted", takes: "leases", detail: UNDATED }
+      : undefined;
+  }
+}
+
+function readAll(server: Reader, clock: Clock): Promise<Examination> {
+  return Promise.allSettled([reading.readInfo(server), reading.readTable(server, clock)]);
+}
+
+/** `head`: the one that the server still has, if any. */
+function lossOf(info: reading.Info, head: calls.Head | undefined): calls.Past {
+  if (head !== undefined) return reading.wasPromoted(info) ? "failover" : "data-loss";
+  return reading.mayEvictTable(info) && Number(info.get("evicted_keys")) > 0 ? "eviction" : "data-loss";
+}
+
+export function oddReply(reply: unknown): TroubleError {
+  const type = Array.isArray(reply) ? "array" : typeof reply;
+  return new TroubleError(
+    otherTrouble(`unexpected reply of type ${type}, as from a proxy or a server that only resembles Redis`),
+  );
+}

@@ -1,0 +1,169 @@
+/** One locker's requests to one server: which share a call, when they are sent, and when their server counts as silent. */
+import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
+import { deadline } from "../clock/running-time.ts";
+import type { Link } from "../redis/link.ts";
+import { outside } from "../support/callbacks.ts";
+import { canShareCall, canShareRelease } from "../table/calls.ts";
+import type { Ballot, Fault, Releaser } from "./voter.ts";
+
+/** A call blocks its server for a few µs for each lock. A larger one would delay other clients. */
+const BATCH_MAX = 64;
+/** Lua's stack has room for about 8,000, and one lock may have half of that. */
+const BATCH_KEYS_MAX = 2_000;
+
+export type Batch<Each> = [Each, ...Each[]];
+
+/** A request whose reply has yet to come. */
+export interface Open {
+  readonly sentAt: Instant;
+  /** Called at most once, if the server is silent. */
+  timeOut: ((fault: Fault) => void) | undefined;
+}
+
+interface Sender {
+  sendBallots(ballots: Batch<Ballot>): void;
+  sendReleases(releasers: Batch<Releaser>): void;
+  /** How many of the locker's requests in flight should share a call. */
+  share(): number;
+  onSilence(): void;
+}
+
+export class Outbox {
+  isSilent = false;
+  readonly #sender: Sender;
+  readonly #link: Link;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  /** In the order of sending, so that no extension follows its lock's release, and a key's next lock does. */
+  #renewals: Batch<Ballot>[] = [];
+  #releases: Batch<Releaser>[] = [];
+  #locks: Batch<Ballot>[] = [];
+  #isFlushDue = false;
+  readonly #open = new Set<Open>();
+  #watch: Timer | undefined;
+  #hasExcusedPause = false;
+
+  constructor(sender: Sender, link: Link, clock: Clock, timeoutMs: number) {
+    this.#sender = sender;
+    this.#link = link;
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  take(ballot: Ballot): void {
+    if (ballot.request.kind === "lock") this.#plan(add(this.#locks, ballot, canShareCall));
+    else if (add(this.#renewals, ballot, canShareCall) < BATCH_MAX) this.#flushLater();
+    else this.flush();
+  }
+
+  give(releaser: Releaser): void {
+    this.#plan(add(this.#releases, releaser, canShareRelease));
+  }
+
+  readonly flush = (): void => {
+    const [renewals, releases, locks] = [this.#renewals, this.#releases, this.#locks];
+    this.#isFlushDue = false;
+    if (renewals.length > 0) this.#renewals = [];
+    if (releases.length > 0) this.#releases = [];
+    if (locks.length > 0) this.#locks = [];
+    for (const batch of renewals) this.#sender.sendBallots(batch);
+    for (const batch of releases) this.#sender.sendReleases(batch);
+    for (const batch of locks) this.#sender.sendBallots(batch);
+  };
+
+  /** Call with each request that is sent, and `end` with its reply. */
+  begin(timeOut: Open["timeOut"]): Open {
+    const open = { sentAt: this.#clock.coarseNow(), timeOut };
+    this.#open.add(open);
+    this.#watch ??= this.#watchUntil(open.sentAt + this.#timeoutMs);
+    return open;
+  }
+
+  end(open: Open): void {
+    this.#open.delete(open);
+    if (!this.isSilent) return;
+    this.isSilent = false;
+    this.#sender.onSilence();
+  }
+
+  close(): void {
+    this.#watch?.cancel();
+  }
+
+  /** An idle server gets a request at once. Otherwise a part of the locks in flight share a call, so that both sides work at the same time. */
+  #plan(length: number): void {
+    if (this.#open.size === 0 || length >= Math.min(BATCH_MAX, Math.max(2, this.#sender.share())))
+      this.flush();
+    else this.#flushLater();
+  }
+
+  #flushLater(): void {
+    if (!this.#isFlushDue) nextMicrotask(this.flush);
+    this.#isFlushDue = true;
+  }
+
+  #watchUntil(dueAt: Instant): Timer {
+    return outside(() => deadline(this.#clock, dueAt, () => this.#look(dueAt)));
+  }
+
+  /** A server that replies to any request is only busy. And after a pause, this process may only just have written its request. */
+  #look(dueAt: Instant): void {
+    const now = this.#clock.coarseNow();
+    const wasPaused = now - dueAt > this.#timeoutMs / 4 && !this.#hasExcusedPause;
+    const wasSilent = this.isSilent;
+    this.#hasExcusedPause = wasPaused;
+    const nextAt = this.#timeOutAll(
+      now,
+      wasPaused ? now : now - (this.#link.server?.connection.health?.quietForMs ?? Infinity),
+    );
+    this.#watch = this.#open.size > 0 ? this.#watchUntil(Math.min(nextAt, now + this.#timeoutMs)) : undefined;
+    if (this.isSilent && !wasSilent) this.#sender.onSilence();
+  }
+
+  /** Returns when the next request times out. */
+  #timeOutAll(now: Instant, heardAt: Instant): Instant {
+    const fault = {
+      reason: "timeout",
+      detail: `no answer within ${Math.round(this.#timeoutMs)} ms`,
+    } as const;
+    let nextAt = Infinity;
+    for (const open of Array.from(this.#open)) {
+      const { sentAt, timeOut } = open;
+      const endsAt = Math.max(sentAt, heardAt) + this.#timeoutMs;
+      if (timeOut === undefined) continue;
+      if (endsAt > now + ROUNDING_MS) nextAt = Math.min(nextAt, endsAt);
+      else {
+        [this.isSilent, open.timeOut] = [true, undefined];
+        timeOut(fault);
+      }
+    }
+    return nextAt;
+  }
+}
+
+/** Sums of instants are not exact. */
+const ROUNDING_MS = 0.01;
+
+/** Returns the length of the batch that has got the request. */
+function add<Asked extends { readonly keys: readonly string[] }, Each extends { readonly request: Asked }>(
+  batches: Batch<Each>[],
+  each: Each,
+  canShare: (one: Asked, other: Asked) => boolean,
+): number {
+  const { length } = each.request.keys;
+  for (const batch of batches) {
+    const [{ request }] = batch;
+    if (
+      request.keys.length === length &&
+      (batch.length + 1) * length <= BATCH_KEYS_MAX &&
+      canShare(request, each.request)
+    )
+      return batch.push(each);
+  }
+  batches.push([each]);
+  return 1;
+}

@@ -1,0 +1,270 @@
+/**
+ * One Redis server, made safe: it votes only in an incarnation that this client has read, and whose process is still there.
+ * Kernel: one holder and rising fences depend on this file.
+ */
+import { nextMicrotask } from "../clock/clock.ts";
+import { ConnectionEndedError } from "../redis/connection.ts";
+import type { Link } from "../redis/link.ts";
+import { withRemedy } from "../redis/remedies.ts";
+import { isMendedByRedial, troubleOf } from "../redis/trouble.ts";
+import { quorumOf } from "../rules.ts";
+import * as calls from "../table/calls.ts";
+import { type Snapshot, snapshotIn } from "../table/snapshot.ts";
+import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
+import { type Batch, type Open, Outbox } from "./outbox.ts";
+import * as reading from "./reading.ts";
+import { scanTable } from "./scan.ts";
+import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
+
+/** A server with more unanswered calls gets no further locks, since it can't keep up with the others. */
+const BACKLOG_MAX = 4_096;
+const NOT_NOW: Fault = { reason: "not-admitted", detail: "not examined yet" };
+
+export class RedisVoter extends Admission implements Voter {
+  readonly #outbox: Outbox;
+  /** Releases that have failed, until the server can take them. */
+  readonly #owed: Releaser[] = [];
+  #mayCallInfo: boolean;
+
+  constructor(link: Link, index: number, peers: Peers) {
+    super(link, index, peers);
+    const { settings, clock } = peers;
+    this.#mayCallInfo = settings.infoInScripts;
+    const sender = {
+      sendBallots: (ballots: Batch<Ballot>) => this.#sendBallots(ballots),
+      sendReleases: (releasers: Batch<Releaser>) => this.#sendReleases(releasers),
+      // The more servers, the more of this process's time goes into writes.
+      share: () => (peers.load() * quorumOf(peers.terms.servers)) / 4,
+      onSilence: () => this.update(),
+    };
+    this.#outbox = new Outbox(sender, link, clock, settings.nodeTimeoutMs);
+  }
+
+  get isSilent(): boolean {
+    return this.#outbox.isSilent;
+  }
+
+  get roundTripMs(): number {
+    return this.link.server?.connection.health?.roundTripMs ?? 0;
+  }
+
+  get isListening(): boolean {
+    return this.link.isListening;
+  }
+
+  get owesReleases(): boolean {
+    return this.#owed.length > 0;
+  }
+
+  // Votes and releases
+
+  take(ballot: Ballot): void {
+    this.#outbox.take(ballot);
+  }
+
+  give(releaser: Releaser): void {
+    this.#outbox.give(releaser);
+  }
+
+  #sendBallots(ballots: Batch<Ballot>): void {
+    const { clock, settings } = this.peers;
+    const [caller, { session }] = [this.#caller(), this.link];
+    const tell = (answers: readonly Answer[] | Fault): void => {
+      const at = clock.coarseNow();
+      ballots.forEach((ballot, index) =>
+        ballot.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at),
+      );
+    };
+    // The session may have changed since the round asked for the standing.
+    if (!this.isFit || this.#outbox.size > BACKLOG_MAX) return nextMicrotask(() => tell(NOT_NOW));
+    const open = this.#outbox.begin(tell);
+    const failed = (error: unknown): void => {
+      this.#outbox.end(open);
+      tell(this.#faultOf(error));
+    };
+    const count = (reply: unknown): void => {
+      if (!calls.isTaken(reply)) return failed(oddReply(reply));
+      this.#outbox.end(open);
+      tell(this.#answersIn(reply, ballots, caller, open));
+    };
+    const isWhole = caller.checksProcess && settings.waitReplicas === 0;
+    const confirm = (reply: unknown) =>
+      void this.#confirm(caller, session).then(
+        (fault) => (fault ? (this.#outbox.end(open), tell(fault)) : count(reply)),
+        failed,
+      );
+    const requests = ballots.map(({ request }) => request) as Batch<calls.Request>;
+    this.link.run(calls.SCRIPT, calls.take(requests, caller), isWhole ? count : confirm, failed);
+  }
+
+  #caller(): calls.Caller {
+    const { clock, terms, waiter } = this.peers;
+    const { text, head } = this.table;
+    const [now, isOnly] = [clock.coarseNow(), terms.servers === 1];
+    return {
+      terms,
+      waiter,
+      prefix: this.link.keyPrefix,
+      head: text,
+      checksProcess: this.#mayCallInfo && head?.process.startsWith("master_replid") === true,
+      deadlineUs:
+        (isOnly || terms.clockWindowMs === 0 ? this.clock.estimateUs(now) : this.peers.timeUs(now)) +
+        terms.horizonMs * 1_000,
+      reckonedUs: isOnly ? this.clock.reckonedUs(now) : undefined,
+    };
+  }
+
+  /** What the script could not check, on the same connection after its reply: the replicas, and the process. */
+  async #confirm({ checksProcess, head }: calls.Caller, session: number): Promise<Fault | undefined> {
+    const { isGuarded, waitReplicas, nodeTimeoutMs } = this.peers.settings;
+    const wait = { name: "WAIT", ask: () => this.link.call("WAIT", waitReplicas, Math.ceil(nodeTimeoutMs)) };
+    const [replicas, info] = await Promise.all([
+      waitReplicas > 0 ? this.link.read(wait) : 0,
+      checksProcess || !isGuarded ? undefined : reading.readInfo(this.link),
+    ]);
+    if (this.link.session !== session) throw new ConnectionEndedError();
+    if (info !== undefined && reading.processOf(info) !== calls.parseHead(head)?.process)
+      return this.#changed();
+    const shortage = `a replica is missing or lags: ${Number(replicas)} of ${waitReplicas} replicas acknowledge writes; restore it, or lower waitReplicas`;
+    const before = this.shortage;
+    this.shortage = Number(replicas) >= waitReplicas ? undefined : shortage;
+    if (this.shortage !== before) this.update();
+    return this.shortage === undefined ? undefined : { reason: "replicas", detail: shortage };
+  }
+
+  #answersIn(
+    reply: calls.Taken,
+    ballots: Batch<Ballot>,
+    caller: calls.Caller,
+    { sentAt }: Open,
+  ): readonly Answer[] | Fault {
+    const [nowUs, mark, newHead, refusal] = reply;
+    const { table } = this;
+    const moment = { nowUs, askedAt: sentAt, answeredAt: this.peers.clock.now() };
+    this.noteTime(moment);
+    const text = newHead ?? caller.head;
+    if (refusal === "changed" || (text !== table.text && !isSame(calls.parseHead(text), table.head)))
+      return this.#changed();
+    table.seeMark(mark);
+    if (table.isRolledBack) return this.#changed();
+    if (text !== table.text || (this.refusal !== undefined && ballots[0].request.kind === "lock")) {
+      this.refusal = undefined;
+      table.see(text, moment);
+      this.update();
+    }
+    if (refusal === "quarantined") void this.examine();
+    return calls.answersIn(reply, ballots.length, this.index, table.incarnation);
+  }
+
+  #changed(): Fault {
+    this.noteChange();
+    return { reason: "not-admitted", detail: HAS_CHANGED };
+  }
+
+  #sendReleases(releasers: Batch<Releaser>): void {
+    const { clock } = this.peers;
+    const { keyPrefix } = this.link;
+    const tell = (fault: Fault): void =>
+      releasers.forEach((each) => each.hear(this.index, fault, clock.coarseNow()));
+    const open = this.#outbox.begin(tell);
+    const answered = (reply: unknown): void => {
+      if (!Array.isArray(reply)) return failed(oddReply(reply));
+      this.#outbox.end(open);
+      const at = clock.coarseNow();
+      const isTold = ({ request }: Releaser) =>
+        reply.length > 0 && request.keys.some((key) => reply.includes(keyPrefix + key));
+      for (const each of releasers) each.hear(this.index, isTold(each) ? "told" : undefined, at);
+    };
+    const failed = (error: unknown): void => {
+      this.#outbox.end(open);
+      // Each is repeated at least once, since this client's clock may have jumped.
+      this.#owed.push(...releasers.filter(({ until }) => until > clock.coarseNow() || !this.link.isReady));
+      tell(this.#faultOf(error));
+    };
+    this.link.run(
+      calls.SCRIPT,
+      calls.give(releasers.map(({ request }) => request) as Batch<calls.Release>, keyPrefix),
+      answered,
+      failed,
+    );
+  }
+
+  protected onFit(): void {
+    for (const each of this.#owed.splice(0)) this.give(each);
+    this.#outbox.flush();
+  }
+
+  #faultOf(error: unknown): Fault {
+    const trouble = troubleOf(error);
+    const { cause } = trouble;
+    if (error instanceof ConnectionEndedError) return { reason: "unreachable", ...trouble };
+    if (cause === "no-info-in-scripts" && this.#mayCallInfo) {
+      this.#mayCallInfo = false;
+      return NOT_NOW;
+    }
+    if (isMendedByRedial(cause)) this.link.redial();
+    const isNews = this.refusal?.cause !== cause;
+    this.refusal = trouble;
+    if (isNews) this.update();
+    return { reason: "error", cause, detail: withRemedy(trouble) };
+  }
+
+  // Other calls
+
+  /** Runs the script behind all earlier requests. Resolves to its reply, or to a fault as soon as the server is silent. */
+  async run<T>(words: readonly string[], parse: (reply: unknown) => T): Promise<T | Fault> {
+    if (!this.link.isReady)
+      return {
+        reason: "unreachable",
+        detail: `not connected: ${this.standing.detail}`,
+        cause: this.standing.cause,
+      };
+    this.#outbox.flush();
+    const { promise, resolve, reject } = Promise.withResolvers<T | Fault>();
+    const open = this.#outbox.begin(resolve);
+    new Promise((answered, failed) => this.link.run(calls.SCRIPT, words, answered, failed))
+      .finally(() => this.#outbox.end(open))
+      .then(parse)
+      .then(resolve, reject);
+    return promise.catch((error: unknown) => this.#faultOf(error));
+  }
+
+  order(order: calls.Order): Promise<Fault | undefined> {
+    return this.run(
+      calls.order(order, { prefix: this.link.keyPrefix, waiter: this.peers.waiter }),
+      () => undefined,
+    );
+  }
+
+  read(keys: readonly string[]): Promise<Snapshot | Fault> {
+    return this.run(calls.read(keys, this.link.keyPrefix), snapshotIn);
+  }
+
+  scan(prefix: string): Promise<Scan | Fault> {
+    return scanTable(this.link, prefix, this.peers.clock);
+  }
+
+  listen(heard: (key: string) => void, ready: () => void): void {
+    this.link.listen(this.peers.waiter, heard, ready);
+  }
+
+  stopListening(): void {
+    this.link.stopListening();
+  }
+
+  /** Resolves to how many entries it has removed. */
+  sweep(): Promise<number | Fault> {
+    return this.run(calls.sweep(this.#caller()), Number);
+  }
+
+  async close(): Promise<void> {
+    this.#outbox.flush();
+    await this.link.close();
+    this.#outbox.close();
+  }
+}
+
+/** Apart from its date and its use. */
+function isSame(head: calls.Head | undefined, other: calls.Head | undefined): boolean {
+  return head?.name === other?.name && head?.process === other?.process;
+}

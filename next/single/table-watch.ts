@@ -1,0 +1,84 @@
+/**
+ * What one client knows of a server's table: its incarnation, and whether that is still young (C3).
+ * Kernel: one holder depends on this file.
+ */
+import type { Instant } from "../clock/clock.ts";
+import type { Incarnation, Terms } from "../rules.ts";
+import { type Head, parseHead } from "../table/calls.ts";
+import type { Moment } from "./reading.ts";
+import type { Quarantine } from "./standing.ts";
+
+/** A smaller difference may be the delay of a reply. */
+const JUMP_US_MIN = 500_000;
+
+export class TableWatch {
+  /** As the server has it. */
+  text = "";
+  head: Head | undefined;
+  /** As votes count. */
+  incarnation: Incarnation | undefined;
+  /** Undefined once it has ended, and without a date. */
+  quarantine: Quarantine | undefined;
+  /** Whether this client has seen the server grant locks, in any incarnation. */
+  hasSeenUse = false;
+  /** The mark has fallen, so an older table has replaced the incarnation's (C12). */
+  isRolledBack = false;
+  readonly #terms: Terms;
+  readonly #horizonMsOf: (dateUs: number) => number;
+  #mark = 0;
+  /** When this client first saw the incarnation, and the latest instant at which it can have begun by this client's clock. */
+  #seenAt: Instant = 0;
+  #beganBy: Instant = 0;
+  #hasServed = false;
+
+  constructor(terms: Terms, horizonMsOf: (dateUs: number) => number) {
+    this.#horizonMsOf = horizonMsOf;
+    this.#terms = terms;
+  }
+
+  get isYoung(): boolean {
+    return this.incarnation?.isOld === false;
+  }
+
+  /** The date that a lone server's clock has overtaken by a jump ahead, as that clock counts now. Other clients would wait too little. */
+  dateAfterJump(nowUs: number, now: Instant): number | undefined {
+    const dateUs = Math.round(nowUs - (now - this.#beganBy) * 1_000);
+    return this.#terms.servers === 1 && this.isYoung && dateUs > (this.head?.dateUs ?? Infinity) + JUMP_US_MIN
+      ? dateUs
+      : undefined;
+  }
+
+  /** Takes the head from a reply. */
+  see(text: string, { nowUs, answeredAt }: Omit<Moment, "askedAt">): void {
+    const [before, head] = [this.head, parseHead(text)];
+    const isAnother = head?.name !== before?.name;
+    if (isAnother) {
+      [this.#seenAt, this.#mark] = [answeredAt, 0];
+      this.#hasServed = this.isRolledBack = false;
+    }
+    [this.text, this.head] = [text, head];
+    this.incarnation = this.quarantine = undefined;
+    if (head === undefined) return;
+    this.hasSeenUse ||= head.isUsed || head.past !== "new";
+    const datedAt = answeredAt - (nowUs - head.dateUs) / 1_000;
+    // A later reply doesn't move it, since the server's clock may have jumped ahead.
+    if (isAnother || head.dateUs !== before?.dateUs) this.#beganBy = Math.min(this.#seenAt, datedAt);
+    const horizonMs = this.#horizonMsOf(head.dateUs);
+    this.#judge(head, Math.max(this.#beganBy, datedAt) + horizonMs, answeredAt, horizonMs);
+  }
+
+  #judge(head: Head, endsAt: Instant, now: Instant, horizonMs: number): void {
+    const isOld = !this.#terms.isGuarded || this.#hasServed || head.dateUs === 0 || endsAt <= now;
+    // On a quorum, a vote also needs its own time to be past the quarantine, since this reply's may have been wrong.
+    this.#hasServed = isOld && this.#terms.servers === 1;
+    this.incarnation = { ...head, isOld: isOld && !this.#hasServed ? undefined : isOld };
+    const longerMs = horizonMs > this.#terms.horizonMs ? horizonMs : undefined;
+    if (!isOld && endsAt < Infinity) this.quarantine = { past: head.past, endsAt, longerMs };
+  }
+
+  /** Takes the mark from a reply of this incarnation. One connection has them in order. */
+  seeMark(mark: number): void {
+    this.isRolledBack ||= mark < this.#mark;
+    this.#mark = mark;
+  }
+}

@@ -1,0 +1,65 @@
+/** One server that has been made safe, or the memory of this process. A quorum counts voters; `single` mode has one. */
+import type { Instant } from "../clock/clock.ts";
+import type { ServerClock } from "../clock/server-clock.ts";
+import type { Cause } from "../support/cause.ts";
+import type { Grant, Order, Refusal, Release, Request } from "../table/calls.ts";
+import type { KeySnapshot, Snapshot } from "../table/snapshot.ts";
+import type { Standing } from "./standing.ts";
+
+/** A server has given no answer that could count. */
+export interface Fault {
+  readonly reason:
+    "unreachable" | "timeout" | "error" | "excluded" | "not-admitted" | "replicas" | "withheld";
+  readonly detail: string;
+  readonly cause?: Cause | undefined;
+  /** With `withheld`: why the request was not sent. */
+  readonly standing?: Standing;
+}
+
+export type Answer = Grant | Refusal | Fault;
+
+/** Whoever has sent a request. After a `timeout`, it hears the real answer too. */
+interface Asker<Asked, Answered> {
+  readonly request: Asked;
+  hear(server: number, answer: Answered, at: Instant): void;
+}
+
+export type Ballot = Asker<Request, Answer>;
+
+/** Undefined confirms the release, and `told` adds that a waiter has heard of it. */
+export type Receipt = Fault | "told" | undefined;
+
+export interface Releaser extends Asker<Release, Receipt> {
+  /** When the lock has expired anyway. Until then, a release that has failed is repeated. */
+  readonly until: Instant;
+}
+
+/** No method throws or rejects, and none answers synchronously. */
+export interface Voter {
+  /** The address without credentials. */
+  readonly name: string;
+  readonly clock: ServerClock;
+  readonly standing: Standing;
+  /** It owes a reply for longer than the node timeout. */
+  readonly isSilent: boolean;
+  /** The shortest recent round trip. */
+  readonly roundTripMs: number;
+  readonly isListening: boolean;
+  take(ballot: Ballot): void;
+  give(releaser: Releaser): void;
+  order(order: Order): Promise<Fault | undefined>;
+  read(keys: readonly string[]): Promise<Snapshot | Fault>;
+  /** The keys that begin with `prefix`, and have an entry. */
+  scan(prefix: string): Promise<Scan | Fault>;
+  /** `heard` gets each key that this client may take. `ready` is called whenever the subscription begins. */
+  listen(heard: (key: string) => void, ready: () => void): void;
+  stopListening(): void;
+}
+
+export interface Scan {
+  readonly reason?: undefined;
+  readonly mark: number;
+  readonly keys: ReadonlyMap<string, KeySnapshot>;
+  /** The waiters that still listen; undefined if the server hides them. */
+  readonly listeners: ReadonlySet<string> | undefined;
+}

@@ -1,0 +1,306 @@
+/** The arguments and replies of the script in lua/. Each call is the words of an EVAL after the script. */
+import { hash } from "node:crypto";
+
+import { type Incarnation, leadUs, quarantineUs, type Terms, type Vote } from "../rules.ts";
+import { TABLE } from "./names.ts";
+import { LUA } from "./script.ts";
+
+export const SCRIPT: { readonly lua: string; readonly sha: string } = { lua: LUA, sha: hash("sha1", LUA) };
+
+/** The keeper of a lock that nobody has adopted. */
+export const FIRST_KEEPER = "-";
+
+/** How long a sweep leaves an ended entry, which names a crashed holder. */
+const KEPT_US = 600_000_000;
+/** A table with more fields keeps no ended entry. They take about 2 MB. */
+const CROWD = 10_000;
+/** The fields of one sweep. More would block the server for over a millisecond. */
+export const SWEEP_STEP = 100;
+/** How long a table remembers a horizon. Longer lets one stray client lengthen more quarantines; shorter forgets an idle service. */
+export const HORIZON_LASTS_MS = 600_000;
+
+/** What a client knew of the table's past when it began the incarnation. */
+export type Past = "new" | "data-loss" | "failover" | "eviction";
+
+export interface Head extends Incarnation {
+  /** The text in `INFO` with which the incarnation continues. */
+  readonly process: string;
+  readonly past: Past;
+  /** While this stays the same, the incarnation may continue with another `process` (C12). Empty if the server hides it. */
+  readonly lineage: string;
+}
+
+/** Undefined for a missing table, and for another version's. */
+export function parseHead(text: unknown): Head | undefined {
+  const [, name, date, used, process = "", past, lineage = ""] =
+    /^1\|([^|]*)\|(\d*)\|([01])\|([^|]*)\|([^|]*)\|([^|]*)/.exec(String(text)) ?? [];
+  if (name === undefined) return undefined;
+  const firstMark = Number(/\+(\d+)$/.exec(name)?.[1] ?? 0);
+  return {
+    name,
+    firstMark,
+    dateUs: date ? Number(date) : Infinity,
+    isUsed: used === "1",
+    process,
+    past: past as Past,
+    lineage,
+  };
+}
+
+function headText({ name, dateUs, isUsed, process, past, lineage }: Head): string {
+  return `1|${name}|${dateUs === Infinity ? "" : dateUs}|${Number(isUsed)}|${process}|${past}|${lineage}`;
+}
+
+export interface Lock {
+  readonly keys: readonly string[];
+  readonly holder: string;
+  /** 0 until the lock is a lease's. */
+  readonly fence: number;
+  readonly keeper: string;
+  /** The keeper that the adopted token names; otherwise `keeper`. */
+  readonly from: string;
+}
+
+/**
+ * - `lock`: a new lock.
+ * - `extend`: for a valid lease. It puts the lock back where it is missing.
+ * - `confirm`: for a lease in doubt.
+ * - `adopt`: for a token.
+ * - `keep`: the lease is over, and its lock stays for exactly this TTL.
+ */
+export type Kind = "lock" | "extend" | "confirm" | "adopt" | "keep";
+
+/** A client's place in a key's line. */
+export interface Place {
+  readonly sinceUs: number;
+  /** For how long it keeps the place without asking again. */
+  readonly staysMs: number;
+  /** For how long the key is reserved for it once it is told (W2); 0 for not at all. */
+  readonly claimMs: number;
+  readonly owner: string;
+}
+
+export interface Request extends Lock {
+  readonly kind: Kind;
+  readonly ttlMs: number;
+  /** One letter for each key: `x` if it is exclusive, `s` if it is shared, and `t` if a new lock takes another library's over (C11). */
+  readonly shape: string;
+  /** A new lock that is refused takes this place. */
+  readonly place?: Place | undefined;
+}
+
+export function canShareCall(one: Request, other: Request): boolean {
+  return (
+    one.kind === other.kind && one.shape === other.shape && (one.kind !== "lock" || one.ttlMs === other.ttlMs)
+  );
+}
+
+/** Who calls, and what it knows of the server. */
+export interface Caller {
+  readonly terms: Terms;
+  /** Of the user's client, before every key. */
+  readonly prefix: string;
+  /** Its name in lines. */
+  readonly waiter: string;
+  /** As it has last read it; empty if it hasn't. */
+  readonly head: string;
+  /** False if the server refuses `INFO` in scripts, so that the client checks the process. */
+  readonly checksProcess: boolean;
+  /** A server whose clock is past this refuses the call. */
+  readonly deadlineUs?: number | undefined;
+  /** The time of a lone server, unless its clock has jumped (C8). */
+  readonly reckonedUs?: number | undefined;
+}
+
+function call(prefix: string, keys: readonly string[], ...args: readonly (string | number)[]): string[] {
+  return [keys.length + 1, TABLE, ...keys.map((key) => prefix + key), ...args].map(String);
+}
+
+function placeText(place: Place | undefined): string {
+  return place === undefined ? "" : `${place.sinceUs} ${place.staysMs} ${place.claimMs} ${place.owner}`;
+}
+
+/** The requests can share a call. */
+export function take(requests: readonly [Request, ...Request[]], caller: Caller): string[] {
+  const [{ kind, ttlMs, shape }] = requests;
+  const { terms, prefix, deadlineUs = "", reckonedUs = "" } = caller;
+  const words = [`${requests.length * shape.length + 1}`, TABLE];
+  for (const { keys } of requests) for (const key of keys) words.push(prefix + key);
+  words.push("take", kind, caller.head, caller.checksProcess ? "1" : "0", `${quarantineUs(terms)}`);
+  words.push(
+    `${deadlineUs}`,
+    `${reckonedUs}`,
+    terms.isGuarded ? `${terms.horizonMs}` : "",
+    `${leadUs(terms)}`,
+  );
+  words.push(terms.hasForeignClients ? "1" : "0", caller.waiter, shape, `${ttlMs}`);
+  const hasPlaces = requests.some(({ place }) => place !== undefined);
+  for (const each of requests) {
+    words.push(each.holder);
+    if (kind !== "lock") words.push(`${each.ttlMs}`, `${each.fence}`, each.keeper, each.from);
+    else if (hasPlaces) words.push(placeText(each.place));
+  }
+  return words;
+}
+
+/**
+ * - `changed`: the table is missing, or names another process.
+ * - `late`: the server's clock is past the deadline.
+ * - `foreign`: the plain key has a value without an entry, as another library's has.
+ * - `reserved`: the key is free, but an earlier waiter has been told to take it.
+ * - `missing`: the lock has no entry, and the request may create none.
+ * - `kept`: another client has adopted the lock, or an acquire has run twice.
+ */
+type Reason =
+  "changed" | "late" | "quarantined" | "held" | "foreign" | "reserved" | "missing" | "kept" | "revoked";
+
+export interface Grant extends Vote {
+  readonly reason?: undefined;
+  /** How many other clients wait for the lock's keys. Only an extension learns that. */
+  readonly waiters: number;
+}
+
+export interface Refusal {
+  readonly reason: Reason;
+  readonly nowUs: number;
+  /** The position of the key that was refused. */
+  readonly key?: number;
+  /** Whoever is in the way, unless the key is no string. */
+  readonly holder?: string | undefined;
+  /** How long that lasts; Infinity for a plain key without an expiry. */
+  readonly remainingMs?: number;
+  /** With `held`: the server knows that the entry has become a lease's, and is no vote that may yet be given back. */
+  readonly isLease?: boolean;
+}
+
+/** The reply to `take`. */
+export type Taken = readonly [
+  nowUs: number,
+  mark: number,
+  head?: string | null,
+  refusal?: Reason | null,
+  ...details: unknown[],
+];
+
+/** A proxy, or a server that only resembles Redis, may reply anything. */
+export function isTaken(reply: unknown): reply is Taken {
+  return Array.isArray(reply) && Number.isSafeInteger(reply[0]) && Number.isSafeInteger(reply[1]);
+}
+
+type Details = [
+  request: number,
+  word: Reason | "granted" | "voted",
+  holder: string | null,
+  first: number,
+  second: number,
+];
+
+/** One answer for each request. `incarnation` is that of the reply's head. */
+export function answersIn(
+  reply: Taken,
+  requests: number,
+  server: number,
+  incarnation: Incarnation | undefined,
+): (Grant | Refusal)[] {
+  const [nowUs, mark, , refusal] = reply;
+  if (refusal || incarnation === undefined)
+    return Array<Refusal>(requests).fill({ reason: refusal || "changed", nowUs });
+  const grant = { server, incarnation, nowUs, mark, born: mark, waiters: 0 };
+  const answers = Array<Grant | Refusal>(requests).fill(grant);
+  for (let at = 4; at < reply.length; at += 5) {
+    const [request, word, holder, first, second] = reply.slice(at, at + 5) as Details;
+    if (word === "granted") answers[request] = { ...grant, born: first, waiters: second };
+    else
+      answers[request] = {
+        reason: word === "voted" ? "held" : word,
+        isLease: word === "held",
+        nowUs,
+        key: second,
+        holder: holder ?? undefined,
+        remainingMs: first < 0 ? Infinity : first,
+      };
+  }
+  return answers;
+}
+
+export interface Release extends Lock {
+  /** False if the next lock of this client follows at once. */
+  readonly wakes: boolean;
+}
+
+export function canShareRelease(one: Release, other: Release): boolean {
+  return one.keeper === other.keeper && one.from === other.from && one.wakes === other.wakes;
+}
+
+/** The reply has the keys of which a waiter has heard. */
+export function give(releases: readonly [Release, ...Release[]], prefix = ""): string[] {
+  const [{ keeper, from, wakes }] = releases;
+  const [words, holders] = [["", TABLE], [] as string[]];
+  let largest = 0;
+  for (const { keys, holder, fence } of releases) {
+    largest = Math.max(largest, fence);
+    for (const key of keys) {
+      words.push(prefix + key);
+      holders.push(holder);
+    }
+  }
+  words[0] = `${holders.length + 1}`;
+  words.push("give", `${largest}`, keeper, from, wakes ? "1" : "0", ...holders);
+  return words;
+}
+
+/** The calls that need no reply. */
+export type Order =
+  /** Hands the lock of a failed adoption back. */
+  | {
+      readonly op: "disown";
+      readonly keys: readonly string[];
+      readonly holder: string;
+      readonly keeper: string;
+    }
+  /** Ends a lock without its fence. */
+  | { readonly op: "revoke"; readonly keys: readonly string[]; readonly holder: string }
+  /** Takes a place in a line, or without one leaves it. A watcher is told of every release, and takes no turn. */
+  | { readonly op: "queue"; readonly key: string; readonly isWatcher: boolean; readonly place?: Place }
+  /** Stores a text under a plain key. */
+  | { readonly op: "note"; readonly key: string; readonly text: string; readonly ttlMs: number };
+
+export function order(given: Order, { prefix, waiter }: Pick<Caller, "prefix" | "waiter">): string[] {
+  switch (given.op) {
+    case "disown":
+      return call(prefix, given.keys, given.op, given.holder, given.keeper);
+    case "revoke":
+      return call(prefix, given.keys, given.op, given.holder);
+    case "queue":
+      return call(prefix, [given.key], given.op, waiter, given.isWatcher ? "w" : "x", placeText(given.place));
+    case "note":
+      return call(prefix, [given.key], given.op, given.text, given.ttlMs);
+  }
+}
+
+/** snapshot.ts reads the reply. */
+export function read(keys: readonly string[], prefix: string): string[] {
+  return call(prefix, keys, "read");
+}
+
+export function sweep(
+  { deadlineUs, reckonedUs }: Pick<Caller, "deadlineUs" | "reckonedUs">,
+  keptUs: number = KEPT_US,
+): string[] {
+  return call("", [], "sweep", deadlineUs ?? "", reckonedUs ?? "", keptUs, CROWD, SWEEP_STEP);
+}
+
+/** The head of a new incarnation. `unique` never repeats, and has no `|`. */
+export function newHead(unique: string, process: string, past: Past, lineage = ""): Head {
+  return { name: `${unique}@`, firstMark: 0, dateUs: Infinity, isUsed: false, process, past, lineage };
+}
+
+/** Replaces the head that the client has read. The reply has the time, and the head as it is now. */
+export function amend(known: string, head: Head, resetsMark = false): string[] {
+  return call("", [], "amend", known, headText(head), Number(resetsMark));
+}
+
+/** `id` has no space, and `list` no line break. The reply has each earlier list with the µs for which it stays in use. */
+export function enlist(horizonMs: number, id: string, list: string, lastsMs: number): string[] {
+  return call("", [], "enlist", horizonMs, HORIZON_LASTS_MS * 1_000, id, list, lastsMs * 1_000);
+}

@@ -1,0 +1,149 @@
+-- The operations that no usual lock needs.
+
+local CURSOR, LISTS = 'holdfast:key:cursor', 'holdfast:key:lists'
+local operations = {}
+
+-- Replies with the time, the mark and the head. Each key follows with its plain value, that one's TTL, its line and
+-- its entries.
+function operations.read()
+  local reply = { now, mark, head }
+  for at = 2, #KEYS do
+    local key = KEYS[at]
+    local value = redis.pcall('GET', key)
+    local about =
+      { type(value) == 'table' and 0 or value, value and call('PTTL', key) or 0, false, get(key) or nil }
+    about[3] = waiting and get(LINE .. key) or false
+    for place = 1, readers_of(key) or 0 do
+      about[3 + place] = get(reader_at(key, place).field)
+    end
+    reply[at + 2] = about
+  end
+  return reply
+end
+
+-- Joins a key's line, or leaves it and lets the next waiter in (W1, W2).
+function operations.queue()
+  local id, mode, place = unpack(ARGV, 2, 4)
+  allow_growth()
+  queue(KEYS[2], id, mode, place)
+  if place == '' then
+    wake(KEYS[2])
+  end
+  flush()
+end
+
+-- Sets a plain key that is no lock, such as a job's schedule.
+function operations.note()
+  allow_growth()
+  call('SET', KEYS[2], ARGV[2], 'PX', ARGV[3])
+end
+
+-- Edits a holder's entry of each key.
+local function edit_entries(holder, edit)
+  allow_growth()
+  for at = 2, #KEYS do
+    local entry = own_entry(KEYS[at], holder)
+    if entry and edit(entry) then
+      write_entry(entry)
+    end
+  end
+  flush()
+end
+
+-- After an adoption that has failed (T6).
+function operations.disown()
+  edit_entries(ARGV[2], function(entry)
+    local is_own = entry.keeper == ARGV[3]
+    entry.keeper = entry.previous
+    return is_own
+  end)
+end
+
+-- A release without the fence (T7).
+function operations.revoke()
+  allow_growth()
+  for at = 2, #KEYS do
+    delete_plain(KEYS[at], ARGV[2])
+  end
+  edit_entries(ARGV[2], function(entry)
+    entry.keeper, entry.ends, entry.relied = REVOKED, math.min(entry.ends, now), 0
+    if entry.place == 0 or readers_of(entry.key) == 1 then
+      delete_plain(entry.key, READERS)
+    end
+    wake(entry.key, true)
+    return true
+  end)
+end
+
+-- Removes ended entries and waiters among the next fields (T9). Replies with the number of entries.
+function operations.sweep()
+  local deadline, reckoned, kept, crowd, step =
+    ARGV[2], tonumber(ARGV[3]) or now, ARGV[4] + 0, ARGV[5] + 0, ARGV[6]
+  if not head or (deadline ~= '' and now > deadline + 0) then
+    return 0
+  end
+  local before = call('HLEN', TABLE) > crowd and now or now - kept
+  local page, count = call('HSCAN', TABLE, get(CURSOR) or '0', 'COUNT', step), 0
+  allow_growth()
+  for at = 1, #page[2], 2 do
+    local field = page[2][at]
+    local is_reader = string.sub(field, 1, #READER) == READER
+    if string.sub(field, 1, #LINE) == LINE then
+      set(field, #read_line(string.sub(field, #LINE + 1)) > 0 and get(field))
+    elseif field ~= LISTS then
+      local entry = read_entry(is_reader and match(field, '\n(.*)') or field, field)
+      if entry and entry.ends < before and entry.relied < reckoned then
+        remove(entry)
+        count = count + 1
+      end
+    end
+  end
+  set(CURSOR, page[1] ~= '0' and page[1])
+  flush()
+  return count
+end
+
+-- Replaces the head, if it is the one that the client has read (T1). Replies with the time and the head.
+function operations.amend()
+  local known_head, next_head, resets_mark = unpack(ARGV, 2, 4)
+  if (head or '') == known_head then
+    -- A name that ends in `@` is new, and gets its time and its first mark. So a request that runs twice gives two names.
+    if find(next_head, '^1|[^|]*@|') then
+      mark = resets_mark == '1' and 0 or mark
+      raise(mark + 1)
+      next_head = string.gsub(next_head, '@|', format('@%.0f+%.0f|', now, mark), 1)
+    end
+    head = next_head
+    allow_growth()
+    set(HEAD, head)
+    flush()
+  end
+  return { now, head }
+end
+
+-- Notes a client's horizon (C9) and its list of servers (C10). Replies with the lists that were in use before that one.
+function operations.enlist()
+  local horizon, horizon_lasts, id, list, lasts = ARGV[2] + 0, ARGV[3] + 0, ARGV[4], ARGV[5], ARGV[6] + 0
+  allow_growth()
+  local others, since = stored_horizon()
+  if horizon > 0 and horizon >= others then
+    set(HORIZON, format('%.0f %.0f %.0f', horizon, now + horizon_lasts, horizon == others and since or now))
+  end
+  local earlier, texts, is_listed = {}, {}, false
+  for ends, others_id, others_list in string.gmatch(get(LISTS) or '', '(%d+) (%S+) ([^\n]*)\n') do
+    if ends + 0 >= now and others_id == id then
+      is_listed, texts[#texts + 1] = true, format('%.0f %s %s\n', max(ends + 0, now + lasts), id, list)
+    elseif ends + 0 >= now then
+      texts[#texts + 1] = format('%s %s %s\n', ends, others_id, others_list)
+      earlier[#earlier + 1] = not is_listed and { others_list, ends - now } or nil
+    end
+  end
+  if not is_listed and lasts > 0 then
+    texts[#texts + 1] = format('%.0f %s %s\n', now + lasts, id, list)
+  end
+  set(LISTS, #texts > 0 and table.concat(texts))
+  flush()
+  return earlier
+end
+
+return operations[operation]() or 0

@@ -1,0 +1,122 @@
+/** What one server has under some keys. For diagnosis and hints, and for the adoption of a token without stamps (C11). */
+import { type Head, parseHead } from "./calls.ts";
+import { OWN_PREFIX, READERS } from "./names.ts";
+
+/** Stands for the holder of a plain key of another type. */
+export const OTHER_TYPE = "another program (the key is not a string)";
+
+export interface Entry {
+  readonly holder: string;
+  readonly keeper: string;
+  readonly isShared: boolean;
+  readonly born: number;
+  readonly firstUs: number;
+  readonly endsUs: number;
+  /** Until when its holder may rely on it; 0 for a lock without a lease. */
+  readonly reliedUs: number;
+  /** At least its fence, if this server's vote has counted. */
+  readonly bound: number;
+  /** 0 until the server has learned it. */
+  readonly fence: number;
+}
+
+export interface Waiter {
+  /** Its locker's name in lines. */
+  readonly waiter: string;
+  readonly owner: string;
+  readonly sinceUs: number;
+}
+
+export interface KeySnapshot {
+  readonly nowUs: number;
+  /** `READERS` for a shared key. Without an entry, the plain key's value. */
+  readonly holder: string | undefined;
+  readonly remainingMs: number;
+  /** The locks that have not ended. */
+  readonly entries: readonly Entry[];
+  /** The last one that has ended without a release. */
+  readonly expired: Entry | undefined;
+  readonly waiters: readonly Waiter[];
+}
+
+export interface Snapshot {
+  readonly reason?: undefined;
+  readonly nowUs: number;
+  readonly mark: number;
+  readonly head: Head | undefined;
+  readonly keys: readonly KeySnapshot[];
+}
+
+const REVOKED = "!";
+const [READER, LINE] = [`${OWN_PREFIX}reader:`, `${OWN_PREFIX}line:`];
+
+function parseEntry(text: string): Entry {
+  const [holder = "", tail = ""] = text.split("\n");
+  const [keeper = "", place, , ...times] = tail.split(" ");
+  const [born = 0, firstUs = 0, endsUs = 0, reliedUs = 0, bound = 0, fence = 0] = times.map(Number);
+  return { holder, keeper, isShared: place !== "0", born, firstUs, endsUs, reliedUs, bound, fence };
+}
+
+/** `plain`: the plain key's value and TTL. */
+export function keySnapshotOf(
+  all: readonly Entry[],
+  plain: Pick<KeySnapshot, "holder" | "remainingMs">,
+  waiters: readonly Waiter[],
+  nowUs: number,
+): KeySnapshot {
+  const held = all.filter(({ keeper }) => keeper !== REVOKED).sort((a, b) => b.endsUs - a.endsUs);
+  const entries = held.filter(({ endsUs }) => endsUs >= nowUs);
+  const [last] = entries;
+  const rest = { nowUs, entries, expired: held[entries.length], waiters };
+  // The plain key of readers lasts as long as any of them did.
+  if (last === undefined)
+    return all.length > 0 && plain.holder === READERS
+      ? { holder: undefined, remainingMs: 0, ...rest }
+      : { ...plain, ...rest };
+  return { holder: last.isShared ? READERS : last.holder, remainingMs: leftMs(last, nowUs), ...rest };
+}
+
+export function leftMs({ endsUs }: Entry, nowUs: number): number {
+  return Math.ceil((endsUs - nowUs) / 1_000);
+}
+
+type About = [value: string | 0 | null, ttlMs: number, line: string | null, ...entries: string[]];
+
+/** Of the reply to `read`. */
+export function snapshotIn(reply: unknown): Snapshot {
+  const [nowUs, mark, head, ...keys] = reply as [number, number, string | null, ...About[]];
+  const keyIn = ([value, ttlMs, line, ...entries]: About): KeySnapshot => {
+    const plain = {
+      holder: value === 0 ? OTHER_TYPE : (value ?? undefined),
+      remainingMs: ttlMs < 0 ? Infinity : ttlMs,
+    };
+    return keySnapshotOf(entries.map(parseEntry), plain, waitersIn(line ?? "", nowUs), nowUs);
+  };
+  return { nowUs, mark, head: parseHead(head), keys: keys.map(keyIn) };
+}
+
+function waitersIn(line: string, nowUs: number): Waiter[] {
+  return [...line.matchAll(/^(\d+) (\d+) \d+ [xsXS] (\S+) (.*)$/gm)]
+    .filter(([, , endsUs]) => Number(endsUs) >= nowUs)
+    .map(([, sinceUs, , waiter = "", owner = ""]) => ({ waiter, owner, sinceUs: Number(sinceUs) }));
+}
+
+export function isHeldBy({ holder, entries }: KeySnapshot, wanted: string): boolean {
+  return holder === wanted || entries.some((entry) => entry.holder === wanted);
+}
+
+/** Of all fields of a table: each key that has an entry. */
+export function keysIn(fields: ReadonlyMap<string, string>, nowUs: number): [key: string, KeySnapshot][] {
+  const entries = new Map<string, Entry[]>();
+  for (const [field, text] of fields) {
+    const key = field.startsWith(READER) ? field.slice(field.indexOf("\n") + 1) : field;
+    // A field without a line break counts a key's readers.
+    if (!key.startsWith(OWN_PREFIX) && text.includes("\n"))
+      entries.getOrInsert(key, []).push(parseEntry(text));
+  }
+  const plain = { holder: undefined, remainingMs: 0 };
+  return [...entries].map(([key, own]) => [
+    key,
+    keySnapshotOf(own, plain, waitersIn(fields.get(LINE + key) ?? "", nowUs), nowUs),
+  ]);
+}

@@ -1,0 +1,108 @@
+/** The rounds of `adopt`, which come before there is a lease (T6). */
+import { hasAborted, within } from "../clock/latch.ts";
+import { LeaseLostError, LockerClosedError, QuorumUnreachableError } from "../errors.ts";
+import { IN_USE, type LeaseToken } from "../lease/terms.ts";
+import type { AcquireCall } from "../locker/call.ts";
+import { attempt, HeldLock } from "../quorum/lock.ts";
+import { fenceOf } from "../quorum/reads.ts";
+import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
+import type { Round } from "../quorum/round.ts";
+import { FIRST_KEEPER } from "../table/calls.ts";
+import type { Home } from "./acquirer.ts";
+import { despitePauses, PATIENCE_MS } from "./patience.ts";
+
+/** Rejects like `Locker.adopt`, and then leaves the lock to its token. */
+export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): Promise<HeldLock> {
+  const { clock, fleet } = home;
+  const { nodeKeys: keys, sharedKeys, signal, ttlMs } = call;
+  const { holder, keeper: from = FIRST_KEEPER, stamps = [] } = token;
+  const persist = async <T>(ask: () => Promise<T>, isDecided: (result: T) => boolean) =>
+    within(clock, Infinity, despitePauses(home, fleet, { ask, isDecided, signal, withinMs: PATIENCE_MS }), [
+      signal,
+    ]);
+  const fence =
+    token.fence ||
+    (await persist(
+      () => fenceOf(fleet, keys, holder),
+      (each) => each !== undefined,
+    ));
+  if (fence === 0) return takeOver(call, holder, home);
+  const isInUse = IN_USE in token;
+  const lock = new HeldLock(
+    fleet,
+    { keys, holder, fence: fence ?? 0, keeper: isInUse ? from : fleet.unique(), from },
+    sharedKeys,
+    stamps,
+  );
+  const ask = async () => {
+    const [enlisted, round] = [
+      fleet.upkeep?.beforeLock(ttlMs),
+      lock.renew(ttlMs, isInUse ? "confirm" : "adopt"),
+    ];
+    await Promise.all([enlisted, round.decided]);
+    return round;
+  };
+  const round =
+    fence === undefined ? undefined : await persist(ask, ({ win, isGone }) => win !== undefined || isGone);
+  const isWon = round?.win !== undefined && fleet.canRenew;
+  if (isWon && isUsable(lock, call, home)) return lock;
+  throw await giveUp(call, lock, round, { isInUse, isWon }, home);
+}
+
+function isUsable(
+  { validUntil }: HeldLock,
+  { minValidityMs, signal }: AcquireCall,
+  { clock, closing }: Home,
+): boolean {
+  return validUntil - clock.now() > minValidityMs && !hasAborted([signal, closing]);
+}
+
+/** Another library's lock has no entry, so it becomes a new lock with the same value (C11). */
+async function takeOver(call: AcquireCall, foreignValue: string, { fleet }: Home): Promise<HeldLock> {
+  const outcome = await attempt(fleet, { ...call, foreignValue });
+  if (outcome instanceof HeldLock) return outcome;
+  const nodes = reportsOf(fleet, outcome);
+  if (outcome.refusals > fleet.voters.length - fleet.quorum)
+    throw new LeaseLostError({ keys: call.keys, fence: 0 }, "gone", nodes);
+  throw new QuorumUnreachableError("adoption not confirmed", fleet.quorum, nodes);
+}
+
+/** Resolves to the error. */
+async function giveUp(
+  { keys, signal }: AcquireCall,
+  lock: HeldLock,
+  round: Round | undefined,
+  { isInUse, isWon }: Record<"isInUse" | "isWon", boolean>,
+  home: Home,
+): Promise<unknown> {
+  const { clock, fleet } = home;
+  const nodes = round ? reportsOf(fleet, round, lock.claim()) : reportsOfStates(fleet.state());
+  const isGone = round?.isGone === true && !isWon;
+  const isTaken = isGone && round.answers.some((answer) => answer?.reason === "kept");
+  // What is left of a lock that nobody can adopt would only block its key.
+  if (!isInUse)
+    await within(clock, Infinity, isGone && !isTaken ? lock.release().decided : lock.disown(), [signal]);
+  if (isGone)
+    return new LeaseLostError(
+      { keys, fence: lock.fence },
+      "gone",
+      nodes,
+      undefined,
+      isTaken ? TAKEN : undefined,
+    );
+  return (
+    abortOf(signal, home) ??
+    new QuorumUnreachableError(
+      isWon ? "adopted with too little validity left" : "adoption not confirmed",
+      fleet.quorum,
+      nodes,
+    )
+  );
+}
+
+const TAKEN = "lost: another process has adopted its token";
+
+function abortOf(signal: AbortSignal | undefined, { closing }: Home): unknown {
+  if (signal?.aborted === true) return signal.reason;
+  return closing.aborted ? new LockerClosedError() : undefined;
+}

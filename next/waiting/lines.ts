@@ -1,0 +1,266 @@
+/**
+ * The order of one locker's calls. A call stands in the line of one key: the one that it waits for. Only the first calls of a line ask
+ * the servers. A line can delay a call, but never grants a lock.
+ */
+import type { Clock, Instant } from "../clock/clock.ts";
+import { isShared } from "../lease/lock-keys.ts";
+import type { Acquisition } from "./acquirer.ts";
+import type { Denial } from "./search.ts";
+
+/** After so many handovers within the locker, or after so long, other clients get a turn. */
+const HAND_OVERS_MAX = 32;
+const HAND_OVERS_MS_MAX = 100;
+/** Longer serves a call for several keys behind longer holds; shorter leaves its other keys idle for less long. */
+const KEPT_MS = 250;
+
+export class Line {
+  readonly key: string;
+  /** The calls, by their arrival. */
+  first: Acquisition | undefined;
+  last: Acquisition | undefined;
+  length = 0;
+  /** The locker's own holders. */
+  writer: Acquisition | undefined;
+  readers: Set<Acquisition> | undefined;
+  /** What the servers have last told one of its calls. */
+  denial: Denial | undefined;
+  /** No call asks before this, since another client has been told to take the key, or since it is kept for a call for several keys. */
+  openAt: Instant = -Infinity;
+  keptFor: Acquisition | undefined;
+  /** The later calls for several keys, which wait for it in other lines. */
+  deferred: Acquisition[] | undefined;
+  #handOvers = 0;
+  #handedSince: Instant = 0;
+
+  constructor(key: string) {
+    this.key = key;
+  }
+
+  get holders(): Acquisition[] {
+    return this.writer === undefined ? [...(this.readers ?? [])] : [this.writer];
+  }
+
+  /** Counts a release beside a waiting call. False if other clients get a turn first. */
+  handsOver(now: Instant): boolean {
+    if (this.#handOvers++ === 0) this.#handedSince = this.writer?.control?.acquiredAt ?? now;
+    const mayGoOn = this.#handOvers <= HAND_OVERS_MAX && now - this.#handedSince < HAND_OVERS_MS_MAX;
+    if (mayGoOn && this.first?.call.nodeKeys.length === 1) return true;
+    this.#handOvers = 0;
+    return false;
+  }
+
+  isHeldAgainst({ call }: Acquisition): boolean {
+    return (
+      this.writer !== undefined || ((this.readers?.size ?? 0) > 0 && !isShared(call.sharedKeys, this.key))
+    );
+  }
+}
+
+export class Lines {
+  /** How many calls wait for another call of this locker. */
+  queued = 0;
+  readonly #lines = new Map<string, Line>();
+  readonly #clock: Clock;
+
+  /** `clock`: one whose timers keep no process alive. */
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** How many keys are held or wanted. */
+  get size(): number {
+    return this.#lines.size;
+  }
+
+  /** The key for which a new call would wait. */
+  keyOf({ call: { nodeKeys } }: Acquisition): string {
+    return (nodeKeys.length > 1 && nodeKeys.find((key) => this.#lines.has(key))) || (nodeKeys[0] ?? "");
+  }
+
+  /** When this call may ask. */
+  opensFor({ call, serial }: Acquisition): Instant {
+    let at = -Infinity;
+    for (const key of call.nodeKeys) {
+      const line = this.#lines.get(key);
+      if (line !== undefined && serial > (line.keptFor?.serial ?? -1)) at = Math.max(at, line.openAt);
+    }
+    return at;
+  }
+
+  /** A key that the locker's own holders keep from this call. */
+  heldKeyOf(acquisition: Acquisition): string | undefined {
+    return acquisition.call.nodeKeys.find((key) => this.#lines.get(key)?.isHeldAgainst(acquisition));
+  }
+
+  /** The locker's own holders of the call's keys. */
+  holdersOf({ call }: Acquisition): Acquisition[] {
+    return call.nodeKeys.flatMap((key) => this.#lines.get(key)?.holders ?? []);
+  }
+
+  /** Takes the call out of any other line. */
+  join(acquisition: Acquisition, key: string): void {
+    if (acquisition.line?.key === key) return;
+    if (acquisition.line !== undefined && ++acquisition.moves > 1) this.#keepFor(acquisition);
+    this.#stepOut(acquisition);
+    const line = (acquisition.line = this.#lineOf(key));
+    let previous = line.last;
+    while (previous !== undefined && previous.serial > acquisition.serial) previous = previous.previous;
+    const next = previous === undefined ? line.first : previous.next;
+    [acquisition.previous, acquisition.next] = [previous, next];
+    if (previous === undefined) line.first = acquisition;
+    else previous.next = acquisition;
+    if (next === undefined) line.last = acquisition;
+    else next.previous = acquisition;
+    line.length++;
+    acquisition.hasTurn = mayAsk(acquisition, key);
+  }
+
+  /** The call has its lock, or has failed. */
+  end(acquisition: Acquisition): void {
+    for (const line of acquisition.call.nodeKeys.length > 1 ? this.#linesOf(acquisition) : []) {
+      if (line.keptFor !== acquisition) continue;
+      [line.keptFor, line.openAt] = [undefined, -Infinity];
+      for (const each of line.deferred?.splice(0) ?? []) each.wake();
+      wakeFirst(line);
+      this.#tidy(line);
+    }
+    this.#stepOut(acquisition);
+  }
+
+  /** Later calls leave all its keys to a call for a while: when its turn comes, and when it keeps finding another of them taken. */
+  #keepFor(acquisition: Acquisition): void {
+    const now = this.#clock.coarseNow();
+    for (const line of acquisition.call.nodeKeys.map((key) => this.#lineOf(key))) {
+      const keeper = line.openAt > now ? line.keptFor : undefined;
+      const [earlier, later] =
+        keeper !== undefined && keeper.serial < acquisition.serial
+          ? [keeper, acquisition]
+          : [acquisition, keeper];
+      if (later !== undefined && later !== earlier) (line.deferred ??= []).push(later);
+      if (earlier !== acquisition) continue;
+      [line.keptFor, line.openAt] = [acquisition, now + KEPT_MS];
+      this.#clock.at(line.openAt, () => this.#tidy(line));
+    }
+  }
+
+  #stepOut(acquisition: Acquisition): void {
+    const { line, previous, next } = acquisition;
+    if (line === undefined) return;
+    if (previous === undefined) line.first = next;
+    else previous.next = next;
+    if (next === undefined) line.last = previous;
+    else next.previous = previous;
+    line.length--;
+    acquisition.line = acquisition.previous = acquisition.next = undefined;
+    for (let each = next; each !== undefined && !each.hasTurn && mayAsk(each, line.key); each = each.next) {
+      each.hasTurn = true;
+      each.wake();
+    }
+    this.#tidy(line);
+  }
+
+  /** The call has its lock. */
+  hold(acquisition: Acquisition): void {
+    const { nodeKeys, sharedKeys } = acquisition.call;
+    for (const key of nodeKeys) {
+      const line = this.#lineOf(key);
+      if (isShared(sharedKeys, key)) (line.readers ??= new Set()).add(acquisition);
+      else line.writer = acquisition;
+      line.denial = undefined;
+    }
+    this.end(acquisition);
+  }
+
+  /** After a downgrade. */
+  share(acquisition: Acquisition): void {
+    for (const line of this.#linesOf(acquisition).filter(({ writer }) => writer === acquisition)) {
+      line.writer = undefined;
+      (line.readers ??= new Set()).add(acquisition);
+      wakeFirst(line);
+    }
+  }
+
+  /** The lease has ended. */
+  leave(acquisition: Acquisition): void {
+    for (const key of acquisition.call.nodeKeys) {
+      const line = this.#lines.get(key);
+      if (line?.writer === acquisition) line.writer = undefined;
+      else if (line?.readers?.delete(acquisition) !== true) continue;
+      if (!line.readers?.size) this.#passOn(line);
+      this.#tidy(line);
+    }
+  }
+
+  #passOn(line: Line): void {
+    wakeFirst(line);
+    if (line.first !== undefined && line.first.call.nodeKeys.length > 1) this.#keepFor(line.first);
+  }
+
+  /** When the locker's next call gets the key that this lease gives up. `at once` is a handover, of which no other client hears. */
+  successorOf({ call: { nodeKeys } }: Acquisition): "none" | "at once" | "after others" {
+    const line = this.#lines.get(nodeKeys[0] ?? "");
+    if (nodeKeys.length > 1 || line?.first === undefined || (line.readers?.size ?? 0) > 1) return "none";
+    return line.handsOver(this.#clock.coarseNow()) ? "at once" : "after others";
+  }
+
+  /** Leaves these keys to the waiters of other clients. */
+  holdBack(nodeKeys: readonly string[], ms: number): void {
+    for (const line of ms > 0 ? nodeKeys.map((key) => this.#lineOf(key)) : []) {
+      line.openAt = Math.max(line.openAt, this.#clock.coarseNow() + ms);
+      this.#clock.at(line.openAt, () => this.#tidy(line));
+    }
+  }
+
+  /** The servers say that the key is free. False if no call waits for it. */
+  notify(key: string): boolean {
+    const line = this.#lines.get(key);
+    if (line !== undefined) wakeFirst(line);
+    return line?.first !== undefined;
+  }
+
+  notifyAll(): void {
+    for (const line of this.#lines.values()) if (line.first?.search !== undefined) wakeFirst(line);
+  }
+
+  /** How many calls wait for a key of this lease. */
+  waitingFor(acquisition: Acquisition): number {
+    return this.#linesOf(acquisition).reduce(
+      (count, line) => count + line.length - Number(acquisition.line === line),
+      0,
+    );
+  }
+
+  #linesOf({ call }: Acquisition): Line[] {
+    return call.nodeKeys.flatMap((key) => this.#lines.get(key) ?? []);
+  }
+
+  #lineOf(key: string): Line {
+    let line = this.#lines.get(key);
+    if (line === undefined) this.#lines.set(key, (line = new Line(key)));
+    return line;
+  }
+
+  #tidy(line: Line): void {
+    if (line.first !== undefined || line.writer !== undefined || line.readers?.size) return;
+    if (
+      (line.openAt === -Infinity || line.openAt <= this.#clock.coarseNow()) &&
+      this.#lines.get(line.key) === line
+    )
+      this.#lines.delete(line.key);
+  }
+}
+
+/** The first call may, and so may the readers behind a first reader. */
+function mayAsk({ previous, call }: Acquisition, key: string): boolean {
+  return (
+    previous === undefined ||
+    (previous.hasTurn && isShared(call.sharedKeys, key) && isShared(previous.call.sharedKeys, key))
+  );
+}
+
+function wakeFirst({ first }: Line): void {
+  for (let each = first; each?.hasTurn === true; each = each.next) {
+    each.isNotified = true;
+    each.wake();
+  }
+}
