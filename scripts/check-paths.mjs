@@ -16,7 +16,7 @@ const pages = [
   ...readdirSync(".").filter((name) => name.endsWith(".md")),
   ...["src", "docs", "scripts", "test", "benchmarks", "spec"].flatMap((folder) => filesIn(folder, ".md")),
 ].filter((page) => !page.startsWith("docs/api/"));
-const sources = [...SHIPPED, "test", "demo", "examples", "benchmarks", "spec"].flatMap((folder) =>
+const sources = [...SHIPPED, "next", "test", "demo", "examples", "benchmarks", "spec"].flatMap((folder) =>
   filesIn(folder, ""),
 );
 

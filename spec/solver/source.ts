@@ -41,6 +41,8 @@ interface Place {
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const PATHS = [...kernelFiles(ROOT), ...trustedFiles(ROOT)];
+/** The new core's, for a name that begins with `next:`. */
+const NEXT_RULES = "../next/rules.ts";
 const texts = new Map<string, string>();
 const files = new Map<string, SourceFile>();
 const declarations = new Map<SourceFile, ReadonlyMap<string, Expression>>();
@@ -90,12 +92,11 @@ function pathOf(name: string): string {
 
 /** A signature is a name, and optionally names for the first parameters: `Tally.part(place)`. Helpers are in the same file. */
 export function siteOf(signature: string, helpers: readonly string[] = [], changed?: ChangedFile): Site {
-  const [name = ""] = signature.split("(");
-  const file = sourceFile(pathOf(name), changed);
+  const own = signature.replace(/^next:/, "");
+  const [name = ""] = own.split("(");
+  const file = sourceFile(own === signature ? pathOf(name) : NEXT_RULES, changed);
   const ofFile = remembered(sites, file, () => new Map<string, Site>());
-  return remembered(ofFile, [signature, ...helpers].join(), () =>
-    siteIn(file, name, [signature, ...helpers]),
-  );
+  return remembered(ofFile, [own, ...helpers].join(), () => siteIn(file, name, [own, ...helpers]));
 }
 
 function siteIn(file: SourceFile, name: string, signatures: readonly string[]): Site {

@@ -44,7 +44,9 @@ function textFiles(): string[] {
       .filter((entry) => entry.isFile() && TEXT.test(entry.name))
       .map((entry) => join(entry.parentPath, entry.name).slice(root.length)),
   );
-  return [...inFolders, ...readdirSync(root).filter((name) => name.endsWith(".md"))];
+  // The new core's rules have numbers of their own.
+  const ofThisCore = inFolders.filter((file) => !file.startsWith(join("spec", "next")));
+  return [...ofThisCore, ...readdirSync(root).filter((name) => name.endsWith(".md"))];
 }
 
 test("every rule number is defined once, with a matching anchor", () => {
