@@ -115,7 +115,7 @@ async function snapshotOf(node: ServerNode): Promise<string> {
   return join(dir, name);
 }
 
-describe.each(Object.entries(TROUBLES))("write failure: %s", (name, { begin, end }) => {
+describe.each(Object.entries(TROUBLES))("write failure: %s", (_, { begin, end }) => {
   test.each([[["k"]], [["j", "k"]]])(
     "a delayed acquire of %j that arrives after its release leaves no lock",
     async (wanted) => {
