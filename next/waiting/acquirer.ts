@@ -14,6 +14,7 @@ import { type AcquireCall, isSingleTry } from "../locker/call.ts";
 import type { Fleet, FleetContext } from "../quorum/fleet.ts";
 import { attempt, HeldLock } from "../quorum/lock.ts";
 import { verify } from "../quorum/reads.ts";
+import { reportsOf } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
 import type { ThreadLink } from "../recipes/thread/thread-link.ts";
 import type { Place } from "../table/calls.ts";
@@ -322,23 +323,25 @@ export class Acquirer {
     const { clock, events, held, lines } = this.home;
     const { call, search } = acquisition;
     if (call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
-    search?.end(lock.round);
+    // After a slow grant, the lease begins another round at once.
+    const { round } = lock;
+    search?.end(round);
     acquisition.search = undefined;
     held.add(acquisition);
     if (!call.leavesQueue) lines.hold(acquisition);
     const control = (acquisition.control = kept ?? new LeaseControl(lock, acquisition));
-    if (events.isHeard) this.#emitAcquired(control, (search?.attempts ?? 0) + 1);
+    if (events.isHeard) this.#emitAcquired(control, round, (search?.attempts ?? 0) + 1);
     return control.lease;
   }
 
-  #emitAcquired(control: LeaseControl, attempts: number): void {
+  #emitAcquired(control: LeaseControl, round: Round | undefined, attempts: number): void {
     const { clock, events } = this.home;
     const { keys, agent, began } = control.terms.call;
     const { holder, fence } = control.lock;
     const [waitedMs, remainingMs, nodes] = [
       clock.coarseNow() - began,
       control.remainingMs(),
-      control.reports(),
+      reportsOf(this.home.fleet, round),
     ];
     const event = { type: "acquired", keys, holder, fence, attempts, waitedMs, remainingMs, nodes } as const;
     Object.defineProperty(event, CONTROL, { value: control });
