@@ -355,12 +355,7 @@ export class LeaseControl {
     terms.home.lines.share(terms);
   }
 
-  /** The votes on the acquire, or on the last extension. */
-  reports(): NodeReport[] {
-    return reportsOf(this.lock.fleet, this.lock.round);
-  }
-
-  /** The same, once all nodes have voted or are silent. */
+  /** The votes on the acquire or the last extension, once all nodes have voted or are silent. */
   async allReports(): Promise<NodeReport[]> {
     const { fleet, round } = this.lock;
     await round?.complete();
