@@ -74,9 +74,7 @@ test.concurrent(
   "the manual's service passes with one command, which shows the settings of its code",
   async () => {
     const { code, said } = await depositUnderChaos((service) => service);
-    // On a busy machine, a pause may come after the 400 ms of its hold.
-    const met = /[1-6] of 6 faults met a holder at work; each time, other copies wanted its key/;
-    expect([code, said]).toEqual([0, expect.stringMatching(met)]);
+    expect([code, said]).toEqual([0, expect.stringMatching(CONTENDED)]);
     expect(said).toContain("it locks with holdfast, TTL 2.0 s, restartGuard strict");
     expect(said).toMatch(
       /again, with the same seed: .*HOLDFAST_TTL_MS=1000 .* --env 'REDIS_URL=\{redis\}' --request/,

@@ -73,7 +73,7 @@ test("attempt() returns 'unknown' while a single server is down, and succeeds on
   expect(away.outcome === "unknown" && away.error).toBeInstanceOf(QuorumUnreachableError);
   expect(await failure(lease.refresh())).toMatchObject({ code: "QUORUM_UNREACHABLE" });
   await servers.nodes[0]!.restartEmpty();
-  await waitFor(async () => (await locker.attempt("another")).outcome === "acquired", {
-    what: "a lock is acquired again",
+  await waitFor(async () => (await locker.attempt("agent")).outcome === "acquired", {
+    what: "it is acquired again",
   });
 });

@@ -98,8 +98,9 @@ test("at maxmemory, both refuse the same commands and scripts", async () => {
   await compareRandomCalls(prng, 100, [CALL]);
   await real.config("SET", "maxmemory", "1", "maxmemory-policy", "noeviction");
   simulated.refuses = "growth";
-  // Not `no-writes`: Redis and Valkey refuse a write there with different errors.
-  const flagged = ["#!lua", "#!lua flags=allow-oom"].map((line) => `${line}\n${CALL}`);
+  const flagged = ["#!lua", "#!lua flags=allow-oom", "#!lua flags=no-writes"].map(
+    (line) => `${line}\n${CALL}`,
+  );
   await compareRandomCalls(prng, extent(1_500, 6_000), [CALL, WRITE_AND_CALL, ...flagged]);
 });
 
