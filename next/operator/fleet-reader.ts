@@ -25,7 +25,6 @@ export interface Scanned extends Group {
 export async function scanFleet(
   options: LockerOptions,
   { prefix, owner = "*" }: ListOptions,
-  _progress?: unknown,
 ): Promise<FleetView> {
   await using onlooker = new Onlooker(options);
   const { keyPrefix } = onlooker.settings;

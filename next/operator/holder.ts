@@ -11,8 +11,6 @@ export interface HolderParts {
   readonly kind: "lease" | "readers" | "foreign" | "not-a-string";
   readonly owner: string | undefined;
   readonly note: string | undefined;
-  /** No value has it: the servers make it. */
-  readonly fence?: undefined;
   readonly withoutNote: string;
 }
 

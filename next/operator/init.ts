@@ -56,11 +56,7 @@ export async function initFleet(
 }
 
 /** What `initFleet` would do. Changes nothing. */
-export async function planInit(
-  options: LockerOptions,
-  { force, areAllNodes }: InitTerms,
-  _progress?: unknown,
-): Promise<InitPlan> {
+export async function planInit(options: LockerOptions, { force, areAllNodes }: InitTerms): Promise<InitPlan> {
   await using onlooker = new Onlooker(options);
   const [groups, { keyPrefix }] = [await onlooker.read(), onlooker.settings];
   const view = viewOf(await scanAll(groups, keyPrefix), keyPrefix);

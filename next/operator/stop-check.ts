@@ -18,8 +18,6 @@ export interface StopAnswer extends StopVerdict {
     readonly node: string;
     readonly shard: string;
   })[];
-  /** Nothing is guessed: each client stores its horizon with its first lock. */
-  readonly guessedTtlMs?: undefined;
   /** A name that matches no server. The verdict then means nothing. */
   readonly unknownName: string | undefined;
 }
