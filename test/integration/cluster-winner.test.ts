@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { createLocker, type Lease } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
+import { relayBus } from "../harness/cluster-bus.ts";
 
 const KEY = "b";
 const OPTIONS = { mode: "cluster", ttlMs: 6_000 } as const;
@@ -15,23 +16,12 @@ test("a process that lists only an unannounced primary never holds a lock beside
   await using cluster = await startRedisCluster({ args: ["--cluster-node-timeout", "60000"] });
   const old = (await cluster.ownerOf(slotOf(KEY)))!;
   const winner = await cluster.replicaOf(old);
-  const others = cluster.nodes.filter((node) => node !== winner);
-  const [oldId, winnerId] = await Promise.all(
-    [old, winner].map((node) => node.cli("CLUSTER", "MYID").then(String)),
-  );
-  const knowsAll = async (node: typeof old) => {
-    const nodes = String(await node.cli("CLUSTER", "NODES"));
-    return nodes.includes(winnerId!) && nodes.includes(oldId!) && !nodes.includes("handshake");
-  };
-  await waitFor(async () => (await Promise.all(cluster.nodes.map(knowsAll))).every(Boolean), {
-    what: "all know both",
-  });
+  using bus = await relayBus(cluster);
   await using running = createLocker({ ...OPTIONS, nodes: [old.url] });
   await running.init();
   const first = await running.acquire(KEY, { autoExtend: true, waitMs: Infinity });
 
-  // The others ignore a server that they have forgotten, as if its messages were lost.
-  for (const node of others) await node.cli("CLUSTER", "FORGET", winnerId!);
+  bus.isolate(winner);
   await winner.cli("CLUSTER", "FAILOVER", "TAKEOVER");
   const nodes = [{ host: winner.host, port: winner.port, connectionName: "another process" }];
   await using started = createLocker({ ...OPTIONS, nodes, owner: "started" });
@@ -53,7 +43,7 @@ test("a process that lists only an unannounced primary never holds a lock beside
       expect(String(await winner.cli(type === "hash" ? "HVALS" : "GET", key))).not.toContain("started");
   }
 
-  for (const node of others) await node.cli("CLUSTER", "MEET", winner.host, winner.port);
+  bus.heal();
   const waiting = contend(Infinity);
   waiting.catch(() => {}); // If an expectation fails, closing the locker ends it.
   // The first lease may outlive the failover (E5), so it is released once the winner votes.
@@ -61,8 +51,7 @@ test("a process that lists only an unannounced primary never holds a lock beside
     (await started.inspect(KEY)).nodes.some(
       ({ node, state }) => node.endsWith(`:${winner.port}`) && state === "admitted",
     );
-  // Valkey ignores a forgotten server for a minute, even after MEET.
-  await waitFor(doesWinnerVote, { what: "the winner's quarantine ends", pollMs: 250, timeoutMs: 150_000 });
+  await waitFor(doesWinnerVote, { what: "the winner's quarantine ends", pollMs: 250 });
   await first.release();
   await using second = await waiting;
   expect(heldAtGrant).not.toContain(true);

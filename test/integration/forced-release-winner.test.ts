@@ -1,61 +1,55 @@
 /** D1 in a real cluster: `release --force` must not begin the quarantine of a winner that some primaries haven't heard of. */
 import slotOf from "cluster-key-slot";
-import { expect, test, type TestContext } from "vitest";
+import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { runCli } from "../harness/cli.ts";
+import { relayBus } from "../harness/cluster-bus.ts";
 
 const KEY = "b";
 const OPTIONS = { mode: "cluster" } as const;
 /** Another program's lock in the same slot, which the operator releases. */
 const STUCK = "stuck:642";
 
-test("after a forced release, a half-announced winner grants no lock beside the old primary", async (context) => {
-  const { out, holders } = await afterForcedRelease(context, {}, 16_000);
+test("after a forced release, a half-announced winner grants no lock beside the old primary", async () => {
+  const { out, holders } = await afterForcedRelease({}, 16_000);
   expect(out).toMatch(/: (not released: "stuck:642" may not be released|unknown)/);
   expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
 });
 
-test("the assumption of S1: after a forced release without the clients' guard, it does", async (context) => {
-  const { out, holders } = await afterForcedRelease(context, { HOLDFAST_RESTART_GUARD: "trust" }, 45_000);
+test("the assumption of S1: after a forced release without the clients' guard, it does", async () => {
+  const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "trust" }, 45_000);
   expect(out).toMatch(/: released/);
   expect(holders).toHaveLength(2);
 });
 
 /** Returns what the command printed, and which of two strict clients then hold the key. `waitMs` must exceed a new primary's quarantine. */
 async function afterForcedRelease(
-  { skip }: TestContext,
   guard: Record<string, string>,
   waitMs: number,
 ): Promise<{ out: string; holders: string[] }> {
   await using cluster = await startRedisCluster({ args: ["--cluster-node-timeout", "60000"] });
   const old = (await cluster.ownerOf(slotOf(KEY)))!;
-  const [, version] = /redis_version:(\d+\.\d)/.exec(String(await old.cli("INFO", "server"))) ?? [];
-  skip(Number(version) >= 7.2, "CLUSTER FORGET spreads since Redis 7.2, so no primary would name the winner");
   const winner = await cluster.replicaOf(old);
   const informed = cluster.nodes.slice(0, 3).find((node) => node !== old)!;
   const winnerId = String(await winner.cli("CLUSTER", "MYID"));
-  const viewOf = async (node: ServerNode) => String(await node.cli("CLUSTER", "NODES"));
-  const knowsAll = (view: string) => view.trim().split("\n").length === 6 && !view.includes("handshake");
-  await waitFor(async () => (await Promise.all(cluster.nodes.map(viewOf))).every(knowsAll), {
-    what: "all know each other",
-  });
+  using bus = await relayBus(cluster);
   await using alice = createLocker({ ...OPTIONS, nodes: [old.url], owner: "alice" });
   await alice.init();
   expect(await old.cli("SET", STUCK, "a dead holder", "PX", "600000")).toBe("OK");
   const hasCaughtUp = async () => (await winner.cli("DBSIZE")) === (await old.cli("DBSIZE"));
   await waitFor(hasCaughtUp, { what: "the replica has the lock" });
 
-  // The others ignore a server that they have forgotten, as if its messages were lost.
-  for (const node of cluster.nodes)
-    if (node !== winner && node !== informed) await node.cli("CLUSTER", "FORGET", winnerId);
+  bus.isolate(winner, informed);
   await winner.cli("CLUSTER", "FAILOVER", "TAKEOVER");
-  await waitFor(async () => new RegExp(`${winnerId} \\S+ master`).test(await viewOf(informed)), {
-    what: "one other primary names the winner",
-  });
+  await waitFor(
+    async () => new RegExp(`${winnerId} \\S+ master`).test(String(await informed.cli("CLUSTER", "NODES"))),
+    {
+      what: "one other primary names the winner",
+    },
+  );
   const env = { HOLDFAST_MODE: "cluster", HOLDFAST_NODES: winner.url, ...guard };
   const { out } = await runCli(["release", STUCK, "--force", "--yes"], env);
 
