@@ -24,6 +24,8 @@ const servers = fleetsFor(cleanUp);
 /** A network that buffers requests, and delivers them after their connection has closed. */
 class SlowNetwork {
   isRefusing = false;
+  /** The requests that were passed on, once the server has begun to answer them. */
+  answered = "";
   readonly #server: Server;
   readonly #links: { readonly client: Socket; readonly upstream: Socket; kept: Buffer[] | undefined }[] = [];
 
@@ -33,10 +35,16 @@ class SlowNetwork {
       const upstream = connect(port, "127.0.0.1");
       const link = { client, upstream, kept: undefined as Buffer[] | undefined };
       this.#links.push(link);
-      client.on("data", (data: Buffer) =>
-        link.kept === undefined ? upstream.write(data) : link.kept.push(data),
-      );
-      upstream.on("data", (data) => client.destroyed || client.write(data));
+      let asked = "";
+      client.on("data", (data: Buffer) => {
+        if (link.kept !== undefined) return void link.kept.push(data);
+        asked += data.toString("latin1");
+        upstream.write(data);
+      });
+      upstream.on("data", (data) => {
+        [this.answered, asked] = [this.answered + asked, ""];
+        if (!client.destroyed) client.write(data);
+      });
       for (const socket of [client, upstream]) socket.on("error", () => {});
       client.on("close", () => link.kept ?? upstream.destroy());
       upstream.on("close", () => client.destroy());
@@ -65,9 +73,10 @@ class SlowNetwork {
   async deliver(): Promise<void> {
     for (const { upstream, kept } of this.#links) {
       if (kept === undefined || kept.length === 0) continue;
-      const answered = once(upstream, "data");
-      for (const data of kept.splice(0)) upstream.write(data);
-      await answered;
+      let replies = "";
+      upstream.on("data", (data: Buffer) => (replies += data.toString("latin1")));
+      for (const data of [...kept.splice(0), "ECHO delivered\r\n"]) upstream.write(data);
+      await waitFor(() => replies.includes("delivered"), { what: "the server has run the late requests" });
     }
   }
 
@@ -129,6 +138,7 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (_, { begin, end })
         nodes: [await network.url()],
         ...PATIENT,
         notify: false,
+        owner: "latecomer",
       });
       cleanUp(() => locker.close({ withinMs: 0 }));
       await locker.ready();
@@ -141,11 +151,10 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (_, { begin, end })
       network.breakConnections();
       await begin(node);
       expect(await attempt).toBeInstanceOf(Error);
+      network.answered = "";
       network.isRefusing = false;
-      // After the reconnect, the pending release is sent before any other request.
-      await waitFor(() => locker.nodes().every(({ state }) => state !== "unreachable"), {
-        what: "it is back",
-      });
+      // Only the release has the attempt's holder.
+      await waitFor(() => network.answered.includes("latecomer#"), { what: "the release has been tried" });
       await locker.inspect("k");
       await end(node);
       await network.deliver();
