@@ -12,10 +12,12 @@ import { SEED } from "../harness/seed.ts";
 let fleet: Cluster;
 let real: Redis;
 let simulated: SimServer;
+let isValkey: boolean;
 
 beforeAll(async () => {
   fleet = await startFleet(1);
   real = new Redis(fleet.urls[0]!, { protocol: 2 } as object);
+  isValkey = (await real.info("server")).includes("valkey_version");
 });
 afterAll(async () => {
   real.disconnect();
@@ -69,6 +71,12 @@ const CALL = "return redis.call(unpack(ARGV))";
 /** The first write of a script decides what a full server allows it. */
 const WRITE_AND_CALL = `redis.call('DEL', 'none') ${CALL}`;
 
+/** A full server has two reasons to refuse a write in a `no-writes` script. Valkey names its memory; Redis, which is simulated, the flag. */
+function asOnRedis([, script = ""]: readonly string[], reply: unknown): unknown {
+  const isOfMemory = (reply as { error?: string } | null)?.error === "OOM";
+  return isValkey && isOfMemory && script.includes("no-writes") ? { error: "ERR" } : reply;
+}
+
 async function compareRandomCalls(prng: Prng, count: number, scripts: readonly string[]): Promise<void> {
   for (let step = 0; step < count; step++) {
     const [name = "", ...rest] = prng.pick(FORMS).split(" ");
@@ -80,7 +88,7 @@ async function compareRandomCalls(prng: Prng, count: number, scripts: readonly s
     const [got, expected] = (await repliesTo(call)).map((reply) =>
       UNORDERED.test(name) && Array.isArray(reply) ? reply.flat().map(String).sort() : reply,
     );
-    expect(got, `step ${step}: ${call.join(" ")}`).toEqual(expected);
+    expect(got, `step ${step}: ${call.join(" ")}`).toEqual(asOnRedis(call, expected));
     const [ttl, realTtl] = (await repliesTo(["PTTL", words[1] ?? "a"])).map((ms) => Math.min(0, Number(ms)));
     expect(ttl, `the ttl after step ${step}: ${call.join(" ")}`).toBe(realTtl);
   }
