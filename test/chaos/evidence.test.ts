@@ -148,6 +148,23 @@ test.concurrent.for([
   expect([code, said]).toEqual([exit, expect.stringMatching(words)]);
 });
 
+test.concurrent("a pause meets its holder even if the signal comes after the lease has ended", async () => {
+  const late = {
+    once: { holds: "any client" },
+    afterMs: 4_000,
+    fault: { do: "stop", clients: [] },
+    forMs: 100,
+  };
+  const folder = project({
+    "app.js": loop('locker.using("a", () => sleep(20))'),
+    "late.json": JSON.stringify([
+      { name: "late", title: "A holder is paused late.", steps: [late], expect: {} },
+    ]),
+  });
+  const { said } = await chaos(folder, "--scenarios late.json -- node app.js", { HOLDFAST_TTL_MS: "3000" });
+  expect(said).toMatch(CONTENDED);
+});
+
 test.concurrent.for([
   ["a leader whose followers never get a turn", "bad-network", leader("!signal.aborted")],
   ["synchronous work", "holder-cut-off", loop('locker.using("a", async () => { await Promise.resolve(); })')],

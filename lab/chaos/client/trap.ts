@@ -46,7 +46,7 @@ interface Watched {
 /** The side of a process that holds locks. */
 export class Trap {
   readonly #file: string;
-  readonly #caughtFile: string;
+  readonly #caughtPrefix: string;
   readonly #held = new Map<Hold, Watched>();
   #lengths: number[] = [];
   #misses = 0;
@@ -54,7 +54,7 @@ export class Trap {
 
   constructor(folder: string, client: string) {
     this.#file = join(folder, SET);
-    this.#caughtFile = join(folder, CAUGHT + client);
+    this.#caughtPrefix = join(folder, `${CAUGHT}${client}@`);
     setInterval(() => this.#catchLongHolds(), POLL_MS).unref();
   }
 
@@ -85,7 +85,7 @@ export class Trap {
     const spring = (): void => {
       // A pause in a hold is another scenario's fault, with another remedy.
       const isHolding = [...this.#held.keys()].some((lease) => lease.isHeld());
-      if (!isHolding && isIdle() && this.#setting("failure") !== undefined) this.#spring();
+      if (!isHolding && isIdle() && this.#setting("failure") !== undefined) this.#spring(monotonicMs());
     };
     return setting && setTimeout(spring, inMs + setting.share * setting.typicalMs).unref();
   }
@@ -117,18 +117,20 @@ export class Trap {
   #freeze(lease: Hold): void {
     const held = this.#held.get(lease);
     if (held !== undefined) this.#held.set(lease, { ...held, timer: undefined });
-    if (lease.isHeld() && this.#settingFor(held?.keys ?? []) !== undefined) this.#spring();
+    const at = monotonicMs();
+    if (lease.isHeld() && this.#settingFor(held?.keys ?? []) !== undefined) this.#spring(at);
   }
 
-  #spring(): void {
+  #spring(at: number): void {
+    const caughtFile = `${this.#caughtPrefix}${at}`;
     try {
-      renameSync(this.#file, this.#caughtFile);
+      renameSync(this.#file, caughtFile);
     } catch {
       return;
     }
     [this.#misses, this.#caughtAt] = [0, monotonicMs()];
     const nothing = new Int32Array(new SharedArrayBuffer(4));
-    while (existsSync(this.#caughtFile)) Atomics.wait(nothing, 0, 0, BLOCK_MS);
+    while (existsSync(caughtFile)) Atomics.wait(nothing, 0, 0, BLOCK_MS);
   }
 }
 
@@ -138,16 +140,20 @@ export function setTrap(folder: string, setting: TrapSetting): void {
   renameSync(draft, join(folder, SET));
 }
 
-export function caughtClient(folder: string): string | undefined {
-  return readdirSync(folder)
-    .find((name) => name.startsWith(CAUGHT))
-    ?.slice(CAUGHT.length);
+/** Who is in the trap, and since when. */
+export function caughtIn(folder: string): { readonly client: string; readonly at: number } | undefined {
+  const [client, at] = caughtName(folder)?.slice(CAUGHT.length).split("@") ?? [];
+  return client === undefined ? undefined : { client, at: Number(at) };
+}
+
+function caughtName(folder: string): string | undefined {
+  return readdirSync(folder).find((name) => name.startsWith(CAUGHT));
 }
 
 /** Removes the trap, and frees the process that it caught. */
 export function clearTrap(folder: string): void {
   if (!existsSync(folder)) return;
   rmSync(join(folder, SET), { force: true });
-  const client = caughtClient(folder);
-  if (client !== undefined) rmSync(join(folder, CAUGHT + client), { force: true });
+  const name = caughtName(folder);
+  if (name !== undefined) rmSync(join(folder, name), { force: true });
 }

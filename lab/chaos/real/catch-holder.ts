@@ -1,10 +1,10 @@
 /** The referee's side of the trap that freezes a client in a hold, and the keys at which faults aim. */
 import { eventsOf, leasesOf, pausesOf } from "../../history/history.ts";
 import { common } from "../../history/spans.ts";
-import { caughtClient, clearTrap, setTrap, type TrapSetting } from "../client/trap.ts";
+import { caughtIn, clearTrap, setTrap, type TrapSetting } from "../client/trap.ts";
 import { sharedKeysOf } from "../judge/evidence.ts";
 import { notesOf } from "../run/notes.ts";
-import type { Catch, World } from "../run/world.ts";
+import type { Catch, Caught, World } from "../run/world.ts";
 import { isForeign } from "../wire/foreign-locks.ts";
 
 const LOOK_MS = 5;
@@ -19,12 +19,13 @@ export function catchHolder(
   share: number,
   moment: TrapSetting["moment"],
 ): Catch {
-  let [client, isOver] = [undefined as string | undefined, false];
-  const note = (isOn: boolean) => client && world.journal.condition(world.now(), client, "blocked", isOn);
-  const look = async (): Promise<number> => {
-    while (!isOver && (client = caughtClient(folder)) === undefined) await world.sleep(LOOK_MS);
+  let [caught, isOver] = [undefined as ReturnType<typeof caughtIn>, false];
+  const note = (isOn: boolean) =>
+    caught && world.journal.condition(world.now(), caught.client, "blocked", isOn);
+  const look = async (): Promise<Caught> => {
+    while (!isOver && (caught = caughtIn(folder)) === undefined) await world.sleep(LOOK_MS);
     note(!isOver);
-    return world.clients.indexOf(client ?? "") + 1;
+    return { client: world.clients.indexOf(caught?.client ?? "") + 1, at: caught?.at ?? world.now() };
   };
   setTrap(folder, { moment, share, typicalMs: typicalHoldMs(world), preferred: preferredKeys(world) });
   return {

@@ -16,6 +16,8 @@ const FROZEN_MS = 700;
 export class Cues {
   /** The client that was caught last. */
   holder: number | undefined;
+  /** When that client froze. */
+  frozenAt: number | undefined;
   /** Whether a cue never came because other clients always got the lock first. */
   isUnlucky = false;
   readonly #world: World;
@@ -79,7 +81,7 @@ export class Cues {
         GIVE_IT_WORK,
       );
     }
-    this.holder = holder;
+    [this.holder, this.frozenAt] = [holder.client, holder.at];
     return trap;
   }
 

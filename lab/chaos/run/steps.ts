@@ -173,7 +173,10 @@ export class Steps implements Course {
     if (once !== undefined && "holds" in once) await this.#findSlot();
     const fault = this.#aimedFault(given);
     await world.sleep(afterMs);
-    await this.#inflict(fault);
+    // For a holder that was caught, a pause began when it froze, however late the signal comes.
+    const isFrozen =
+      once !== undefined && "holds" in once && given.do === "stop" && given.clients.length === 0;
+    await this.#inflict(fault, isFrozen ? this.#cues.frozenAt : undefined);
     const at = world.now();
     kept?.release();
     const repair = repairOf(fault);
@@ -268,9 +271,9 @@ export class Steps implements Course {
     return this.#conduct.cueMs(this.#play);
   }
 
-  async #inflict(fault: Fault): Promise<void> {
+  async #inflict(fault: Fault, from = this.#world.now()): Promise<void> {
     const world = this.#world;
-    const [from, place] = [world.now(), world.journal.length];
+    const place = world.journal.length;
     await world.inflict(fault);
     const now = world.now();
     const repaired = this.#endFaults(fault, now);

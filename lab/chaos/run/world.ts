@@ -83,9 +83,15 @@ export interface Interception {
   release(): void;
 }
 
+export interface Caught {
+  /** The number of the frozen client. */
+  readonly client: number;
+  /** When it froze. */
+  readonly at: number;
+}
+
 export interface Catch {
-  /** Resolves to the number of the frozen client. */
-  readonly caught: Promise<number>;
+  readonly caught: Promise<Caught>;
   /** Lets the client go on, or stops waiting for one. */
   release(): void;
 }
