@@ -69,7 +69,15 @@ export const checksWith = (seed) => ({
   },
   matrix: {
     run: ["matrix", "--others"],
-    inputs: [...TESTS, "test/unit", "test/scripted", "test/contract", "test/integration", "test/internals"],
+    inputs: [
+      ...TESTS,
+      "test/unit",
+      "test/scripted",
+      "test/contract",
+      "test/integration",
+      "test/internals",
+      "test/chaos",
+    ],
   },
   sim: {
     run: ["sim", "--seeds", String(SIM_SEEDS), "--from", String(Number(seed) * SIM_SEEDS)],

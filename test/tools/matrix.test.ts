@@ -34,7 +34,7 @@ function matrix(args: readonly string[], ...lacking: string[]) {
 
 test("--others leaves out only the combination of the other tests", () => {
   const [usual, ...newest] = ["redis", "newest-redis", "valkey"].map(
-    (name) => `6 ${name}-server contract integration internals`,
+    (name) => `6 ${name}-server contract integration internals chaos`,
   );
   const old = ["5 redis-server contract", "5 newest-redis-server contract", "5 valkey-server contract"];
   expect(matrix([])).toEqual({ status: 0, ran: ["6 none unit scripted", ...old, usual, ...newest] });
