@@ -165,3 +165,37 @@ function outlivesLosses(fitting: readonly Vote[], claim: Claim, terms: Terms): b
 export function dateOf(timesUs: readonly number[], terms: Terms): number | undefined {
   return timesUs.toSorted((a, b) => a - b)[quorumOf(terms.servers) - 1];
 }
+
+/** A horizon that a client has stored in a table. */
+export interface Horizon {
+  readonly ms: number;
+  /** When it was first stored. */
+  readonly sinceUs: number;
+}
+
+/** How long an incarnation of this date stays in quarantine. A horizon that came after this client's own had passed doesn't count (C9). */
+export function quarantineMsOf(ownMs: number, read: readonly Horizon[], dateUs: number): number {
+  return Math.max(
+    ownMs,
+    ...read.filter(({ sinceUs }) => sinceUs <= dateUs + ownMs * 1_000).map(({ ms }) => ms),
+  );
+}
+
+/** Whether a quorum of one list of servers can miss a quorum of another, if they have so many servers in common (C10). */
+export function mayMiss(servers: number, others: number, shared: number): boolean {
+  const sharedVotes = (length: number) => Math.max(0, quorumOf(length) - (length - shared));
+  return sharedVotes(servers) + sharedVotes(others) <= shared;
+}
+
+/**
+ * A fence for a lock of which only the holder is known, from its entries on a quorum (C11). At most N − q of their votes have not
+ * counted, and those clocks may have been wrong either way.
+ */
+export function fenceIn(
+  entries: readonly { fence: number; bound: number }[],
+  { servers }: Terms,
+): number | undefined {
+  if (entries.length < quorumOf(servers)) return undefined;
+  const bounds = entries.map(({ bound }) => bound).sort((a, b) => a - b);
+  return Math.max(...entries.map(({ fence }) => fence)) || bounds[servers - quorumOf(servers)];
+}

@@ -44,7 +44,8 @@ export abstract class ElapsedClock implements Paced {
   }
 
   now(): Instant {
-    const { monotonicMs, wallMs } = this.#readTogether();
+    let [monotonicMs, wallMs] = [this.#source.monotonicMs(), this.#source.wallMs()];
+    if (this.#hasMoved(wallMs - monotonicMs)) ({ monotonicMs, wallMs } = this.#readTogether());
     const wallOffset = wallMs - monotonicMs;
     const hasWallMoved = this.#hasMoved(wallOffset);
     if (hasWallMoved || monotonicMs - this.#bootReadAt >= BOOT_EVERY_MS) {

@@ -1,5 +1,6 @@
 /** The leases of one shard, from their grant until their lock is released or left on the servers. */
 import type { ReleaseReport } from "../quorum/lock.ts";
+import { removeFrom } from "../support/unordered.ts";
 import { slotIn } from "../table/names.ts";
 import type { Acquisition, Home } from "../waiting/acquirer.ts";
 import type { Instant } from "../clock/clock.ts";
@@ -14,7 +15,6 @@ const UNCONFIRMED_MAX = 1_024;
 
 export class HeldLeases {
   readonly kept: KeptLocks;
-  /** Not a Set: its discarded tables keep leases alive, which cost a third of the client's time at 200 locks. */
   readonly #held: Acquisition[] = [];
   #isClosed = false;
 
@@ -35,14 +35,8 @@ export class HeldLeases {
     acquisition.index = this.#held.push(acquisition) - 1;
   }
 
-  /** Moves the last lease into the gap. */
   remove(acquisition: Acquisition): void {
-    const last = acquisition.index < 0 ? undefined : this.#held.pop();
-    if (last !== undefined && last !== acquisition) {
-      last.index = acquisition.index;
-      this.#held[last.index] = last;
-    }
-    acquisition.index = -1;
+    removeFrom(this.#held, acquisition);
   }
 
   /** Call when a server has returned, and may lack any lock. */

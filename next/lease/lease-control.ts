@@ -300,7 +300,7 @@ export class LeaseControl {
   #onUnconfirmed(validUntil: Instant): void {
     const { clock, lock } = this;
     const decide = (): void => (lock.validUntil > validUntil ? this.#watch() : this.lose("expired"));
-    if (lock.validUntil > validUntil || this.#renewal?.hasFailed === true) return decide();
+    if (lock.validUntil > validUntil || this.#renewal?.failed !== undefined) return decide();
     const leftMs = validUntil - clock.now();
     this.#timer = afterRunning(clock, leftMs > 0 ? leftMs / 2 : DOUBT_MS, decide);
   }

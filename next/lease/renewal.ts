@@ -28,8 +28,8 @@ export class Renewal {
   ttlMs: number;
   /** No automatic round begins. */
   isPaused = false;
-  /** Whether a round has failed since the last one that won. */
-  hasFailed = false;
+  /** The last round that has failed, unless one has won since. */
+  failed: Round | undefined;
   /** How many calls of the holder are under way. */
   calls = 0;
   readonly #control: LeaseControl;
@@ -61,6 +61,7 @@ export class Renewal {
   /** Call when a server has returned. */
   restore(): void {
     this.#isRestoreDue = true;
+    this.#endWaits();
     this.#schedule();
   }
 
@@ -72,7 +73,7 @@ export class Renewal {
   /** Call when the lease has ended. */
   stop(): void {
     this.#timer?.cancel();
-    for (const wait of this.#waits) wait.settle();
+    this.#endWaits();
   }
 
   async extend(ttlMs: number = this.ttlMs): Promise<void> {
@@ -83,7 +84,7 @@ export class Renewal {
     // A release in the meantime is no error: programs call both without awaiting either.
     if (!isWon || control.loss() !== undefined) control.throwIfEnded();
     if (!isWon) {
-      const nodes = reportsOf(lock.fleet, lock.round, lock.claim());
+      const nodes = reportsOf(lock.fleet, this.failed ?? lock.round, lock.claim());
       throw new QuorumUnreachableError(
         `extension of ${quoted(lease.keys)} not confirmed`,
         lock.fleet.quorum,
@@ -123,6 +124,10 @@ export class Renewal {
     }
     await this.extend();
     return "extended";
+  }
+
+  #endWaits(): void {
+    for (const wait of this.#waits) wait.settle();
   }
 
   /** When an extension is due, and when a confirmation. */
@@ -194,14 +199,12 @@ export class Renewal {
       const round = await this.#ask(ttlOf);
       if (round?.win !== undefined) return true;
       if (round === undefined || !control.isOpen || givesUp(round)) break;
-      // That a server has fallen silent is no reason to ask it again.
-      const wait = new Latch(clock, this.#delayMs(round, repeats), [
-        round.isPending ? lock.fleet.change : change,
-      ]);
+      // A silent server may yet answer, and only the last round counts. So only a server's return is a reason to ask again.
+      const wait = new Latch(clock, this.#delayMs(round, repeats), round.isPending ? [] : [change]);
       this.#waits.add(wait);
       await wait.settled;
       this.#waits.delete(wait);
-      if (round.win !== undefined && lock.confirmedAt >= round.t0) return true;
+      if (round.win !== undefined && lock.round === round) return true;
     }
     return false;
   }
@@ -239,7 +242,7 @@ export class Renewal {
     lock.fleet.gate.leave();
     this.#asking = undefined;
     if (round === undefined || round.win !== undefined || round.isGone || !control.isOpen) return;
-    this.hasFailed = true;
+    this.failed = round;
     this.#emitFailure("unknown");
   }
 
@@ -247,13 +250,13 @@ export class Renewal {
   #onRound(round: Round): void {
     const control = this.#control;
     const { clock, lease, terms } = control;
-    for (const wait of this.#waits) wait.settle();
+    this.#endWaits();
     if (!control.isOpen || (round.win === undefined && !round.isGone)) return;
     if (round.isGone && round.win === undefined) {
       this.#emitFailure("lost");
       return control.lose("gone");
     }
-    this.hasFailed = false;
+    this.failed = undefined;
     if (this.#askedMs > 0) control.extensions++;
     this.#schedule();
     if (!this.#isNews || !terms.home.events.isHeard) return;

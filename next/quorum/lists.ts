@@ -8,7 +8,7 @@ import type { Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { DAY_MS } from "../options/safety-terms.ts";
-import { quorumOf } from "../rules.ts";
+import { mayMiss, quorumOf } from "../rules.ts";
 import { runIdOf } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
@@ -128,7 +128,7 @@ export class Lists {
     if (this.#context.clock.coarseNow() < this.#acceptedUntil) void this.beforeLock(0);
     else
       for (const voter of voters)
-        if (voter.table.isYoung || Number(voter.found?.horizon.ms) < this.#horizonMs)
+        if (voter.table.isYoung || voter.found?.horizons.some(({ ms }) => ms >= this.#horizonMs) !== true)
           void this.#ask(voter, 0);
   }
 
@@ -248,7 +248,5 @@ export function sharedServers(one: List, other: List): number {
 }
 
 function areRivals(one: List, other: List): boolean {
-  const shared = sharedServers(one, other);
-  const sharedVotes = ({ nodes: { length } }: List) => Math.max(0, quorumOf(length) - (length - shared));
-  return shareKeys(one, other) && sharedVotes(one) + sharedVotes(other) <= shared;
+  return shareKeys(one, other) && mayMiss(one.nodes.length, other.nodes.length, sharedServers(one, other));
 }

@@ -20,8 +20,8 @@ export interface Wish {
   readonly ttlMs: number;
   /** A grant with less validity is given back. */
   readonly minValidityMs: number;
-  /** The value of another library's lock, which it takes over (C11). */
-  readonly foreignValue?: string;
+  /** Another library's lock, which it takes over (C11). */
+  readonly foreign?: Pick<Lock, "holder" | "keeper">;
 }
 
 /** The result of `lease.release`. */
@@ -41,12 +41,13 @@ export type LockTimes = Pick<HeldLock, "endsAt" | "validUntil" | "confirmedAt" |
 
 /** One attempt. Resolves to its round if that has lost, and then leaves nothing behind. */
 export async function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<HeldLock | Round> {
-  const { nodeKeys: keys, sharedKeys, ttlMs, foreignValue } = wish;
+  const { nodeKeys: keys, sharedKeys, ttlMs, foreign } = wish;
   const turn = fleet.gate.enter("lock");
   if (turn !== undefined) await turn;
   const enlisted = fleet.upkeep?.beforeLock(ttlMs);
-  const holder = foreignValue ?? holderOf(wish.owner, fleet.unique(), wish.note);
-  const shape = foreignValue === undefined ? shapeOf(keys, sharedKeys) : "t".repeat(keys.length);
+  const holder = foreign?.holder ?? holderOf(wish.owner, fleet.unique(), wish.note);
+  const shape = foreign === undefined ? shapeOf(keys, sharedKeys) : "t".repeat(keys.length);
+  const keeper = foreign?.keeper ?? FIRST_KEEPER;
   const round = new Round(fleet, {
     kind: "lock",
     keys,
@@ -54,8 +55,8 @@ export async function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<
     holder,
     ttlMs,
     fence: 0,
-    keeper: FIRST_KEEPER,
-    from: FIRST_KEEPER,
+    keeper,
+    from: keeper,
     place,
   });
   await round.decided;
@@ -64,7 +65,8 @@ export async function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<
   const { win, request } = round;
   if (mayLock && win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
     return new HeldLock(fleet, request, sharedKeys, round);
-  undo(fleet, round);
+  if (foreign === undefined) undo(fleet, round);
+  else if (keeper !== FIRST_KEEPER) void fleet.undoing.during(disown(fleet, request));
   return round;
 }
 
@@ -85,6 +87,13 @@ function undo(fleet: Fleet, round: Round): void {
   round.onLateAnswer = (server, answer) => {
     if (spared & (1 << server) && !isByRival(answer)) release(1 << server);
   };
+}
+
+function disown(
+  { voters }: Fleet,
+  { keys, holder, keeper }: Pick<Lock, "keys" | "holder" | "keeper">,
+): Promise<unknown> {
+  return Promise.all(voters.map((voter) => voter.order({ op: "disown", keys, holder, keeper })));
 }
 
 function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
@@ -151,7 +160,7 @@ export class HeldLock implements Claimant {
   /** By server: what the lease knows of the votes that have counted (C5). */
   get stamps(): Stamps {
     const stamps = [...this.#stamps];
-    for (const vote of this.round?.win?.votes ?? []) stamps[vote.server] = stampOf(vote);
+    for (const vote of this.round?.counted ?? []) stamps[vote.server] = stampOf(vote);
     return stamps;
   }
 
@@ -244,8 +253,7 @@ export class HeldLock implements Claimant {
 
   /** After an adoption that has failed: the token's lock is free for another. */
   disown(): Promise<unknown> {
-    const { nodeKeys: keys, holder, keeper } = this;
-    return Promise.all(this.fleet.voters.map((voter) => voter.order({ op: "disown", keys, holder, keeper })));
+    return disown(this.fleet, { keys: this.nodeKeys, holder: this.holder, keeper: this.keeper });
   }
 
   #request(kind: Kind, ttlMs: number): Request {

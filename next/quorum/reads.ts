@@ -1,4 +1,5 @@
 /** Questions to the servers that change nothing. No grant rests on them. */
+import { fenceIn } from "../rules.ts";
 import type { Fault } from "../single/voter.ts";
 import { isHeldBy, type KeySnapshot, leftMs, type Snapshot } from "../table/snapshot.ts";
 import type { Fleet } from "./fleet.ts";
@@ -61,8 +62,5 @@ export async function fenceOf(
     ({ keys }) => keys[0]?.entries.find((entry) => entry.holder === holder) ?? [],
   );
   if (snapshots.length - entries.length > fleet.voters.length - fleet.quorum) return 0;
-  if (entries.length < fleet.quorum) return undefined;
-  // At most N − q of the votes have not counted, and their clocks may have been wrong either way.
-  const bounds = entries.map(({ bound }) => bound).sort((a, b) => a - b);
-  return Math.max(...entries.map(({ fence }) => fence)) || bounds[fleet.voters.length - fleet.quorum];
+  return fenceIn(entries, fleet.terms);
 }

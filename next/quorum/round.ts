@@ -4,7 +4,7 @@
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/running-time.ts";
-import { type Claim, count, isKnown, mayHaveHadRival, validityMs, type Win } from "../rules.ts";
+import { type Claim, count, isKnown, mayHaveHadRival, validityMs, type Vote, type Win } from "../rules.ts";
 import type { Answer, Ballot, Voter } from "../single/voter.ts";
 import type { Grant, Refusal, Request } from "../table/calls.ts";
 import type { Fleet } from "./fleet.ts";
@@ -34,7 +34,7 @@ export class Round implements Ballot {
   /** And for each whose connection has ended before its answer. */
   diedOn = 0;
   readonly votes: Grant[] = [];
-  /** The last count that has won. A vote that comes later may add a stamp. */
+  /** The first count that has won a new lock, and the last one of any other round. */
   win: Win | undefined;
   /** The lease can never again have a quorum. */
   isGone = false;
@@ -77,6 +77,12 @@ export class Round implements Ballot {
     return this.answers.some((answer) => answer === undefined || answer.reason === "timeout");
   }
 
+  /** The votes whose stamps its lease keeps, late ones included. Few locks need them, so a new lock's are counted only here. */
+  get counted(): readonly Vote[] {
+    const win = this.#claimant === undefined ? this.win && count(this.votes, this.#fleet.terms) : this.win;
+    return win?.votes ?? [];
+  }
+
   /** The refusals that name another client. */
   get rivals(): Refusal[] {
     return this.answers.filter(isByRival);
@@ -108,7 +114,8 @@ export class Round implements Ballot {
   #count(answer: Answer): void {
     const { quorum, terms } = this.#fleet;
     const claim = this.#claimant?.claim();
-    if (answer.reason === undefined && this.votes.push(answer) >= quorum)
+    const isEnough = answer.reason === undefined && this.votes.push(answer) >= quorum;
+    if (isEnough && (claim !== undefined || this.win === undefined))
       this.win = count(this.votes, terms, claim) ?? this.win;
     if (claim !== undefined && this.win === undefined) this.isGone = this.#isGone(claim);
   }

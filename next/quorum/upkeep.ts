@@ -7,8 +7,8 @@ import type { Settings } from "../options/settings.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { hostIn } from "../redis/address/name-lookups.ts";
 import { Link } from "../redis/link.ts";
-import { dateOf, type Terms } from "../rules.ts";
-import { type Moment, type Reading, readTime, runIdOf } from "../single/reading.ts";
+import { dateOf, type Horizon, quarantineMsOf, type Terms } from "../rules.ts";
+import { type Moment, readTime, runIdOf } from "../single/reading.ts";
 import type { Admission, Peers } from "../single/admission.ts";
 import { RedisVoter } from "../single/redis-voter.ts";
 import { outside } from "../support/callbacks.ts";
@@ -45,7 +45,8 @@ export class Upkeep implements Peers, Watchable {
   /** By server: what it was when it last changed. */
   #known: readonly string[] = [];
   #lives: readonly string[] = [];
-  #largestHorizon = { ms: 0, sinceUs: 0, until: -Infinity };
+  /** By their length: those that any server has shown, and until when this client remembers them. */
+  readonly #horizons = new Map<number, Horizon & { readonly until: Instant }>();
   /** Of the servers' time from this client's. Every call needs it. */
   #offset = { us: 0, until: -Infinity };
   #isCalled = false;
@@ -91,19 +92,17 @@ export class Upkeep implements Peers, Watchable {
     return this.#fleet.unique();
   }
 
-  noteHorizon({ ms, sinceUs }: Reading["horizon"]): void {
-    const [now, known] = [this.clock.coarseNow(), this.#largestHorizon];
-    if (ms < known.ms && now <= known.until) return;
-    this.#largestHorizon = {
-      ms,
-      sinceUs: ms === known.ms ? Math.min(sinceUs, known.sinceUs) : sinceUs,
-      until: now + HORIZON_LASTS_MS,
-    };
+  noteHorizons(read: readonly Horizon[]): void {
+    const now = this.clock.coarseNow();
+    for (const { ms, until } of this.#horizons.values()) if (until < now) this.#horizons.delete(ms);
+    for (const { ms, sinceUs } of read) {
+      const earliestUs = Math.min(sinceUs, this.#horizons.get(ms)?.sinceUs ?? Infinity);
+      this.#horizons.set(ms, { ms, sinceUs: earliestUs, until: now + HORIZON_LASTS_MS });
+    }
   }
 
   horizonMs(dateUs = Infinity): number {
-    const [own, { ms, sinceUs }] = [this.settings.horizonMs, this.#largestHorizon];
-    return sinceUs <= dateUs + own * 1_000 ? Math.max(own, ms) : own;
+    return quarantineMsOf(this.settings.horizonMs, [...this.#horizons.values()], dateUs);
   }
 
   timeUs(now: Instant): number {
@@ -267,13 +266,14 @@ export class Upkeep implements Peers, Watchable {
     );
   }
 
-  /** Under different host names, a stale DNS record may explain it, so the other servers go on. */
+  /** Under different host names or after a reconnect, a stale DNS record may explain it, so the other servers go on. */
   #noteTwins(): void {
     for (const voter of this.voters) {
       const first = voter.isFit ? this.#twinOf(voter) : undefined;
       if (first?.isFit !== true) continue;
       const detail = `${voter.name}: ${sameAs(first)}`;
-      if (hostIn(voter.name) === hostIn(first.name))
+      const isFromTheStart = voter.link.session === 1 && first.link.session === 1;
+      if (isFromTheStart && hostIn(voter.name) === hostIn(first.name))
         this.fault ??= new ConfigError(`nodes: ${detail}; ${INDEPENDENT}`);
       else
         this.#context.warn(

@@ -2,6 +2,8 @@
  * Reads one server whenever it may have changed, begins its incarnations, and says whether it may vote.
  * Kernel: one holder and rising fences depend on this file.
  */
+import { hash } from "node:crypto";
+
 import type { Clock, Instant } from "../clock/clock.ts";
 import { ServerClock } from "../clock/server-clock.ts";
 import type { Settings } from "../options/settings.ts";
@@ -9,7 +11,7 @@ import { ConnectionEndedError } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import type { Reader } from "../redis/reader.ts";
 import { isMendedByRedial, otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/trouble.ts";
-import type { Terms } from "../rules.ts";
+import type { Horizon, Terms } from "../rules.ts";
 import * as calls from "../table/calls.ts";
 import * as reading from "./reading.ts";
 import { excluded, recovering, refusing, type Standing, unconnected, VOTES } from "./standing.ts";
@@ -22,7 +24,7 @@ export interface Peers {
   readonly clock: Clock;
   readonly waiter: string;
   unique(): string;
-  noteHorizon(read: reading.Reading["horizon"]): void;
+  noteHorizons(read: readonly Horizon[]): void;
   /** The length of the quarantine of an incarnation with this date (C9). */
   horizonMs(dateUs: number): number;
   /** The servers' estimated time. */
@@ -168,7 +170,7 @@ export abstract class Admission {
     this.refusal = isFull ? { cause: "out-of-memory", detail: "" } : undefined;
     this.found = found;
     this.noteTime(found);
-    this.peers.noteHorizon(found.horizon);
+    this.peers.noteHorizons(found.horizons);
     // A vote may have shown a later head of this incarnation, but the next one would correct that.
     table.see(found.head, found);
     if (table.text !== "" && table.head === undefined) return;
@@ -189,12 +191,12 @@ export abstract class Admission {
     const { table } = this;
     const process = reading.processOf(info);
     if (table.head?.process === process && !table.isRolledBack) return undefined;
-    const lineage = reading.lineageOf(info, await reading.readStatistics(this.link));
+    const lineage = digestOf(reading.lineageOf(info, await reading.readStatistics(this.link)));
     const { head } = table;
     if (head?.lineage === lineage && lineage !== "" && !table.isRolledBack && !reading.wasPromoted(info))
       return { ...head, process };
     return calls.newHead(
-      this.peers.unique(),
+      digestOf(this.peers.unique()),
       process,
       table.hasSeenUse ? lossOf(info, head) : "new",
       lineage,
@@ -272,6 +274,11 @@ export abstract class Admission {
       ? { kind: this.isDating ? "recovering" : "out", state: "unadmitted", takes: "leases", detail: UNDATED }
       : undefined;
   }
+}
+
+/** Every call carries the head, and Lua hashes each of its bytes. Empty stays empty. */
+function digestOf(text: string): string {
+  return text && hash("sha1", text, "base64url").slice(0, 11);
 }
 
 function readAll(server: Reader, clock: Clock): Promise<Examination> {

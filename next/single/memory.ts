@@ -27,6 +27,8 @@ type Held = { -readonly [Name in keyof Entry]: Entry[Name] };
 interface Waiting extends Place {
   readonly wantsToWrite: boolean;
   readonly isWatcher: boolean;
+  /** Until when the key is reserved for it (W2). */
+  reservedUs?: number;
 }
 
 export class Memory {
@@ -169,11 +171,9 @@ export class Memory {
       return [request.keeper, request.from].includes(own.keeper) ? undefined : { reason: "kept" };
     if (request.kind !== "lock") return { reason: "missing" };
     const other = this.#firstLiving(key, nowUs);
-    if (
-      other === undefined ||
-      (isShared && other.isShared && !this.#hasEarlierWriter(key, waiter, request.place))
-    )
-      return undefined;
+    const earlier = this.#earlierWaiters(key, waiter, request.place);
+    if (other === undefined) return reservationIn(earlier, nowUs);
+    if (isShared && other.isShared && !earlier.some(({ wantsToWrite }) => wantsToWrite)) return undefined;
     return {
       reason: "held",
       holder: other.isShared ? READERS : other.holder,
@@ -190,10 +190,10 @@ export class Memory {
     return undefined;
   }
 
-  #hasEarlierWriter(key: string, waiter: string, place: Place | undefined): boolean {
-    const isEarlier = ([name, { wantsToWrite, sinceUs }]: [string, Waiting]) =>
-      wantsToWrite && name !== waiter && this.#listeners.has(name) && sinceUs < (place?.sinceUs ?? Infinity);
-    return this.#lines.get(key)?.entries().some(isEarlier) === true;
+  #earlierWaiters(key: string, waiter: string, place: Place | undefined): Waiting[] {
+    return [...(this.#lines.get(key) ?? [])].flatMap(([name, each]) =>
+      name !== waiter && this.#listeners.has(name) && each.sinceUs < (place?.sinceUs ?? Infinity) ? each : [],
+    );
   }
 
   #remove(key: string, holder: string): void {
@@ -213,6 +213,8 @@ export class Memory {
   /** Every waiter hears, oldest first, so that one asks first. Those that are refused keep their places. */
   #wake(key: string): boolean {
     const line = [...(this.#lines.get(key) ?? [])].sort(([, one], [, other]) => one.sinceUs - other.sinceUs);
+    const [, first] = line.find(([name]) => this.#listeners.has(name)) ?? [];
+    if (first !== undefined) first.reservedUs = this.#nowUs() + first.claimMs * 1_000;
     for (const [name, { isWatcher }] of line) {
       const heard = this.#listeners.get(name.replace(/ watches$/, ""));
       if (heard === undefined || isWatcher) this.#leave(key, name);
@@ -228,6 +230,13 @@ export class Memory {
     for (const key of this.#lines.keys()) if (!this.#locks.has(key)) this.#wake(key);
     this.#untilSweep = Math.max(SWEEP_EVERY_REQUESTS, this.#locks.size + this.#notes.size);
   }
+}
+
+function reservationIn(line: readonly Waiting[], nowUs: number): Omit<Refusal, "nowUs"> | undefined {
+  const { owner, reservedUs = 0 } = line.find((each) => (each.reservedUs ?? 0) > nowUs) ?? {};
+  return owner === undefined
+    ? undefined
+    : { reason: "reserved", holder: owner, remainingMs: Math.ceil((reservedUs - nowUs) / 1_000) };
 }
 
 /** Lockers and memory may come from different copies of the package. Increase it when `Memory`, its requests or its answers change. */

@@ -3,6 +3,7 @@ import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/cl
 import { deadline } from "../clock/running-time.ts";
 import type { Link } from "../redis/link.ts";
 import { outside } from "../support/callbacks.ts";
+import { type Listed, removeFrom } from "../support/unordered.ts";
 import { canShareCall, canShareRelease } from "../table/calls.ts";
 import type { Ballot, Fault, Releaser } from "./voter.ts";
 
@@ -14,7 +15,7 @@ const BATCH_KEYS_MAX = 2_000;
 export type Batch<Each> = [Each, ...Each[]];
 
 /** A request whose reply has yet to come. */
-export interface Open {
+export interface Open extends Listed {
   readonly sentAt: Instant;
   /** Called at most once, if the server is silent. */
   timeOut: ((fault: Fault) => void) | undefined;
@@ -39,7 +40,7 @@ export class Outbox {
   #releases: Batch<Releaser>[] = [];
   #locks: Batch<Ballot>[] = [];
   #isFlushDue = false;
-  readonly #open = new Set<Open>();
+  readonly #open: Open[] = [];
   #watch: Timer | undefined;
   #hasExcusedPause = false;
 
@@ -51,7 +52,7 @@ export class Outbox {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#open.length;
   }
 
   take(ballot: Ballot): void {
@@ -77,14 +78,14 @@ export class Outbox {
 
   /** Call with each request that is sent, and `end` with its reply. */
   begin(timeOut: Open["timeOut"]): Open {
-    const open = { sentAt: this.#clock.coarseNow(), timeOut };
-    this.#open.add(open);
+    const open = { sentAt: this.#clock.coarseNow(), timeOut, index: this.#open.length };
+    this.#open.push(open);
     this.#watch ??= this.#watchUntil(open.sentAt + this.#timeoutMs);
     return open;
   }
 
   end(open: Open): void {
-    this.#open.delete(open);
+    removeFrom(this.#open, open);
     if (!this.isSilent) return;
     this.isSilent = false;
     this.#sender.onSilence();
@@ -96,7 +97,7 @@ export class Outbox {
 
   /** An idle server gets a request at once. Otherwise a part of the locks in flight share a call, so that both sides work at the same time. */
   #plan(length: number): void {
-    if (this.#open.size === 0 || length >= Math.min(BATCH_MAX, Math.max(2, this.#sender.share())))
+    if (this.#open.length === 0 || length >= Math.min(BATCH_MAX, Math.max(2, this.#sender.share())))
       this.flush();
     else this.#flushLater();
   }
@@ -120,7 +121,8 @@ export class Outbox {
       now,
       wasPaused ? now : now - (this.#link.server?.connection.health?.quietForMs ?? Infinity),
     );
-    this.#watch = this.#open.size > 0 ? this.#watchUntil(Math.min(nextAt, now + this.#timeoutMs)) : undefined;
+    this.#watch =
+      this.#open.length > 0 ? this.#watchUntil(Math.min(nextAt, now + this.#timeoutMs)) : undefined;
     if (this.isSilent && !wasSilent) this.#sender.onSilence();
   }
 
@@ -131,7 +133,7 @@ export class Outbox {
       detail: `no answer within ${Math.round(this.#timeoutMs)} ms`,
     } as const;
     let nextAt = Infinity;
-    for (const open of Array.from(this.#open)) {
+    for (const open of this.#open.toSorted((a, b) => a.sentAt - b.sentAt)) {
       const { sentAt, timeOut } = open;
       const endsAt = Math.max(sentAt, heardAt) + this.#timeoutMs;
       if (timeOut === undefined) continue;

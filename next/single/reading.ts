@@ -4,10 +4,12 @@
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Settings } from "../options/settings.ts";
+import type { Horizon } from "../rules.ts";
 import type { Reader } from "../redis/reader.ts";
 import { TroubleError } from "../redis/trouble.ts";
 import { SCRIPT } from "../table/calls.ts";
 import { FIELDS, TABLE } from "../table/names.ts";
+import { horizonsIn } from "../table/snapshot.ts";
 
 export type Info = ReadonlyMap<string, string>;
 
@@ -20,8 +22,8 @@ export interface Moment {
 export interface Reading extends Moment {
   /** Empty without a table. */
   readonly head: string;
-  /** The largest that a client has stored, unless that has lapsed. */
-  readonly horizon: { readonly ms: number; readonly sinceUs: number };
+  /** Those that clients have stored, and that have not lapsed. */
+  readonly horizons: readonly Horizon[];
   /** The lists of servers that its clients use. */
   readonly lists: string;
   readonly hasScript: boolean;
@@ -57,13 +59,12 @@ export async function readTable(server: Reader, clock: Clock): Promise<Reading> 
     ask(server, "SCRIPT", "EXISTS", SCRIPT.sha).catch(() => 0),
   ]);
   const [head, horizon, lists] = fields as (string | null)[];
-  const [ms = 0, untilUs = 0, sinceUs = 0] = (horizon ?? "").split(" ").map(Number);
   // Some clients turn the number into a boolean.
   const hasScript = /^(1|true)$/.test(String(found));
   return {
     ...moment,
     head: head ?? "",
-    horizon: { ms: untilUs >= moment.nowUs ? ms : 0, sinceUs },
+    horizons: horizonsIn(horizon ?? "", moment.nowUs),
     lists: lists ?? "",
     hasScript,
   };
@@ -183,5 +184,5 @@ export function objectionToRole(info: Info, isOnly: boolean): string | undefined
   if (role === "master") return undefined;
   const advice =
     '. A master and its replicas are one node, not a quorum: list independent servers, or give only that node, with mode: "single" and restartGuard: "strict"';
-  return `it is not a master but has the role ${role}: a replica may lack writes that its master acknowledged; unless a failover is under way, give the address of the master${isOnly ? "" : advice}`;
+  return `it is not a master but has the role ${role}: a replica is READONLY, and may lack writes that its master acknowledged; unless a failover is under way, give the address of the master${isOnly ? "" : advice}`;
 }

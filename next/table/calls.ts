@@ -32,8 +32,8 @@ export interface Head extends Incarnation {
 
 /** Undefined for a missing table, and for another version's. */
 export function parseHead(text: unknown): Head | undefined {
-  const [, name, date, used, process = "", past, lineage = ""] =
-    /^1\|([^|]*)\|(\d*)\|([01])\|([^|]*)\|([^|]*)\|([^|]*)/.exec(String(text)) ?? [];
+  const [, used, process = "", name, date, past, lineage = ""] =
+    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)/.exec(String(text)) ?? [];
   if (name === undefined) return undefined;
   const firstMark = Number(/\+(\d+)$/.exec(name)?.[1] ?? 0);
   return {
@@ -48,7 +48,7 @@ export function parseHead(text: unknown): Head | undefined {
 }
 
 function headText({ name, dateUs, isUsed, process, past, lineage }: Head): string {
-  return `1|${name}|${dateUs === Infinity ? "" : dateUs}|${Number(isUsed)}|${process}|${past}|${lineage}`;
+  return `1|${Number(isUsed)}|${process}|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|${lineage}`;
 }
 
 export interface Lock {
@@ -120,24 +120,34 @@ function placeText(place: Place | undefined): string {
   return place === undefined ? "" : `${place.sinceUs} ${place.staysMs} ${place.claimMs} ${place.owner}`;
 }
 
+/** What `new_entry` in the script would store, while the mark is in the past: the end, the reliance, the bound and the fence. */
+function usualTimes(ttlMs: number, terms: Terms): string {
+  const reliedMs = terms.isGuarded ? Math.min(ttlMs, terms.horizonMs) : ttlMs;
+  return `${ttlMs}000 ${reliedMs}000 ${terms.servers === 1 ? "0 0" : `${leadUs(terms) + 1} -`}`;
+}
+
 /** The requests can share a call. */
 export function take(requests: readonly [Request, ...Request[]], caller: Caller): string[] {
   const [{ kind, ttlMs, shape }] = requests;
   const { terms, prefix, deadlineUs = "", reckonedUs = "" } = caller;
   const words = [`${requests.length * shape.length + 1}`, TABLE];
   for (const { keys } of requests) for (const key of keys) words.push(prefix + key);
-  words.push("take", kind, caller.head, caller.checksProcess ? "1" : "0", `${quarantineUs(terms)}`);
-  words.push(
-    `${deadlineUs}`,
-    `${reckonedUs}`,
-    terms.isGuarded ? `${terms.horizonMs}` : "",
-    `${leadUs(terms)}`,
-  );
-  words.push(terms.hasForeignClients ? "1" : "0", caller.waiter, shape, `${ttlMs}`);
   const hasPlaces = requests.some(({ place }) => place !== undefined);
+  const isUsual = kind === "lock" && shape === "x" && !hasPlaces;
+  const horizon = terms.isGuarded ? terms.horizonMs : "";
+  words.push(
+    "take",
+    caller.head,
+    caller.checksProcess ? "1" : "0",
+    `${deadlineUs}`,
+    isUsual ? usualTimes(ttlMs, terms) : "",
+    `${ttlMs}`,
+    `${kind} ${shape} ${quarantineUs(terms)} ${reckonedUs} ${horizon} ${leadUs(terms)} ${Number(terms.hasForeignClients)} ${caller.waiter}`,
+  );
   for (const each of requests) {
     words.push(each.holder);
     if (kind !== "lock") words.push(`${each.ttlMs}`, `${each.fence}`, each.keeper, each.from);
+    else if (shape.startsWith("t")) words.push(each.keeper);
     else if (hasPlaces) words.push(placeText(each.place));
   }
   return words;

@@ -16,8 +16,8 @@ export function lockRequestIn([name = "", , count, table, ...words]: readonly st
   LockRequest | undefined {
   const keys = words.slice(0, Number(count) - 1);
   if (!/^eval/i.test(name) || table !== TABLE || keys.length === 0) return undefined;
-  const [operation, kind] = words.slice(keys.length);
-  if (operation === "take") return { keys, steps: [kind === "lock" ? "acquire" : "extend"] };
+  const [operation, , , , , , terms = ""] = words.slice(keys.length);
+  if (operation === "take") return { keys, steps: [terms.startsWith("lock ") ? "acquire" : "extend"] };
   return { keys, steps: operation === "give" || operation === "revoke" ? ["release"] : [] };
 }
 

@@ -1,4 +1,5 @@
 /** What one server has under some keys. For diagnosis and hints, and for the adoption of a token without stamps (C11). */
+import type { Horizon } from "../rules.ts";
 import { type Head, parseHead } from "./calls.ts";
 import { OWN_PREFIX, READERS } from "./names.ts";
 
@@ -52,9 +53,22 @@ const [READER, LINE] = [`${OWN_PREFIX}reader:`, `${OWN_PREFIX}line:`];
 
 function parseEntry(text: string): Entry {
   const [holder = "", tail = ""] = text.split("\n");
-  const [keeper = "", place, , ...times] = tail.split(" ");
-  const [born = 0, firstUs = 0, endsUs = 0, reliedUs = 0, bound = 0, fence = 0] = times.map(Number);
-  return { holder, keeper, isShared: place !== "0", born, firstUs, endsUs, reliedUs, bound, fence };
+  const [keeper = "", place, , born, first, ...distances] = tail.split(" ");
+  const firstUs = Number(first);
+  const [endsUs = 0, reliedUs = 0, bound = 0, fence = 0] = distances.map((us) =>
+    us === "-" ? 0 : firstUs + Number(us),
+  );
+  return {
+    holder,
+    keeper,
+    isShared: place !== "0",
+    born: Number(born),
+    firstUs,
+    endsUs,
+    reliedUs,
+    bound,
+    fence,
+  };
 }
 
 /** `plain`: the plain key's value and TTL. */
@@ -99,6 +113,13 @@ function waitersIn(line: string, nowUs: number): Waiter[] {
   return [...line.matchAll(/^(\d+) (\d+) \d+ [xsXS] (\S+) (.*)$/gm)]
     .filter(([, , endsUs]) => Number(endsUs) >= nowUs)
     .map(([, sinceUs, , waiter = "", owner = ""]) => ({ waiter, owner, sinceUs: Number(sinceUs) }));
+}
+
+/** Of the field of horizons. */
+export function horizonsIn(text: string, nowUs: number): Horizon[] {
+  return [...text.matchAll(/^(\d+) (\d+) (\d+)$/gm)]
+    .filter(([, , untilUs]) => Number(untilUs) >= nowUs)
+    .map(([, ms, , sinceUs]) => ({ ms: Number(ms), sinceUs: Number(sinceUs) }));
 }
 
 export function isHeldBy({ holder, entries }: KeySnapshot, wanted: string): boolean {

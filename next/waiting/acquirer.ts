@@ -68,6 +68,8 @@ export class Acquisition {
   isNotified = false;
   search: Search | undefined;
   control: LeaseControl | undefined;
+  /** How many it took to get the lease. */
+  attempts = 1;
   /** In the list of held leases, or -1. */
   index = -1;
   /** When the caller got the lease; set only with `holdAtLeastMs`. */
@@ -326,16 +328,18 @@ export class Acquirer {
     // After a slow grant, the lease begins another round at once.
     const { round } = lock;
     search?.end(round);
+    acquisition.attempts += search?.attempts ?? 0;
     acquisition.search = undefined;
     held.add(acquisition);
     if (!call.leavesQueue) lines.hold(acquisition);
     const control = (acquisition.control = kept ?? new LeaseControl(lock, acquisition));
-    if (events.isHeard) this.#emitAcquired(control, round, (search?.attempts ?? 0) + 1);
+    if (events.isHeard) this.#emitAcquired(control, round);
     return control.lease;
   }
 
-  #emitAcquired(control: LeaseControl, round: Round | undefined, attempts: number): void {
+  #emitAcquired(control: LeaseControl, round: Round | undefined): void {
     const { clock, events } = this.home;
+    const { attempts } = control.terms;
     const { keys, agent, began } = control.terms.call;
     const { holder, fence } = control.lock;
     const [waitedMs, remainingMs, nodes] = [

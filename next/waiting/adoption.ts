@@ -26,14 +26,10 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
       () => fenceOf(fleet, keys, holder),
       (each) => each !== undefined,
     ));
-  if (fence === 0) return takeOver(call, holder, home);
   const isInUse = IN_USE in token;
-  const lock = new HeldLock(
-    fleet,
-    { keys, holder, fence: fence ?? 0, keeper: isInUse ? from : fleet.unique(), from },
-    sharedKeys,
-    stamps,
-  );
+  const keeper = isInUse ? from : fleet.unique();
+  if (fence === 0) return takeOver({ ...call, foreign: { holder, keeper } }, home);
+  const lock = new HeldLock(fleet, { keys, holder, fence: fence ?? 0, keeper, from }, sharedKeys, stamps);
   const ask = async () => {
     const [enlisted, round] = [
       fleet.upkeep?.beforeLock(ttlMs),
@@ -58,8 +54,8 @@ function isUsable(
 }
 
 /** Another library's lock has no entry, so it becomes a new lock with the same value (C11). */
-async function takeOver(call: AcquireCall, foreignValue: string, { fleet }: Home): Promise<HeldLock> {
-  const outcome = await attempt(fleet, { ...call, foreignValue });
+async function takeOver(call: AcquireCall, { fleet }: Home): Promise<HeldLock> {
+  const outcome = await attempt(fleet, call);
   if (outcome instanceof HeldLock) return outcome;
   const nodes = reportsOf(fleet, outcome);
   if (outcome.refusals > fleet.voters.length - fleet.quorum)

@@ -13,6 +13,12 @@ const HAND_OVERS_MS_MAX = 100;
 /** Longer serves a call for several keys behind longer holds; shorter leaves its other keys idle for less long. */
 const KEPT_MS = 250;
 
+/**
+ * Once V8 has promoted a table that a Map has discarded, it keeps every later one until a full garbage collection. A copy ends that chain,
+ * after so many deletions for each key.
+ */
+const COPY_AFTER = 32;
+
 export class Line {
   readonly key: string;
   /** The calls, by their arrival. */
@@ -59,7 +65,8 @@ export class Line {
 export class Lines {
   /** How many calls wait for another call of this locker. */
   queued = 0;
-  readonly #lines = new Map<string, Line>();
+  #lines = new Map<string, Line>();
+  #deletions = 0;
   readonly #clock: Clock;
 
   /** `clock`: one whose timers keep no process alive. */
@@ -242,11 +249,10 @@ export class Lines {
 
   #tidy(line: Line): void {
     if (line.first !== undefined || line.writer !== undefined || line.readers?.size) return;
-    if (
-      (line.openAt === -Infinity || line.openAt <= this.#clock.coarseNow()) &&
-      this.#lines.get(line.key) === line
-    )
-      this.#lines.delete(line.key);
+    if (line.openAt > -Infinity && line.openAt > this.#clock.coarseNow()) return;
+    if (this.#lines.get(line.key) === line) this.#lines.delete(line.key);
+    if (++this.#deletions < COPY_AFTER * (this.#lines.size + 256)) return;
+    [this.#lines, this.#deletions] = [new Map(this.#lines), 0];
   }
 }
 

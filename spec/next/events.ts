@@ -82,7 +82,14 @@ export const EVENTS = {
     ({ state }) => state === "detached",
     (world, lease) => world.adopt(lease),
   ),
-
+  adoptByValue: (world, choices) =>
+    choices.quorums.flatMap((servers) =>
+      ofLeases(
+        `is adopted by its value on ${servers.map(nameOfServer).join("")}`,
+        ({ state }) => state === "detached",
+        (next, lease) => next.adoptByValue(lease, servers),
+      )(world, choices),
+    ),
   retry: ofLeases(
     "tries its adoption again",
     ({ state, fence }) => state === "asking" && fence > 0,
@@ -133,6 +140,12 @@ export const EVENTS = {
   unguarded: (_, { faulty }) => [
     ["a client without a guard locks another key", (world) => world.lockUnguarded(faulty)],
   ],
+  /** Only while no lease relies on the servers, as the promises assume. */
+  init: (world, { faulty }) =>
+    world.state.leases.some((lease) => lease.state === "asking" || world.isValid(lease))
+      ? []
+      : faulty.map((server) => [`${nameOfServer(server)} is declared new`, (next) => next.declare(server)]),
+  takeOver: () => [["a client takes the other library's lock over", (world) => world.takeOver()]],
   foreign: () => [["another library locks", (world) => world.lockPlainKey()]],
 } satisfies Record<string, Events>;
 

@@ -475,4 +475,37 @@ export const THEMES = {
     pausesMs: [H / 2 + 1, H + 1],
     stages: [{ acquire: 2, save: 1, restoreTable: 1, extend: 1, pause: 1 }],
   }),
+  "an adoption by value, and a wrong clock": onQuorum({
+    wishes: [WRITER, WRITER],
+    aheadMs: [-5 * H, 0, 5 * H],
+    pausesMs: [1, H + 1],
+    quorums: [AB, BC, ALL],
+    reaches: [BC, ALL],
+    stages: [
+      { clock: 1 },
+      { acquire: 1 },
+      { clock: 1, detach: 1 },
+      { adoptByValue: 1 },
+      { release: 1, pause: 1, acquire: 1 },
+    ],
+  }),
+  "two clients take another library's lock over": onQuorum({
+    wishes: [WRITER],
+    reaches: [[B], ALL],
+    before: (world) => world.lockPlainKey(),
+    faulty: [A, B],
+    stages: [
+      { takeOver: 2, release: 1 },
+      { takeOver: 1, deletePlainKey: 2, acquire: 1 },
+    ],
+  }),
+  "a late init": alone({
+    wishes: [WRITER, WRITER],
+    pausesMs: [2 * H],
+    stages: [
+      { flush: 1, init: 2, delay: 1 },
+      { pause: 1, acquire: 1 },
+      { flush: 1, meet: 1, acquire: 1 },
+    ],
+  }),
 } satisfies Record<string, Named>;

@@ -161,7 +161,25 @@ export const WEAKENINGS: readonly Weakening[] = [
     "",
     "an adoption that is repeated after a clock was ahead",
   ],
+  [
+    "T1: init declares only the incarnation that it has read",
+    "(head or '') == known_head",
+    "true",
+    "a late init",
+  ],
+  [
+    "T6: a takeover has a keeper of its own",
+    "if entry.keeper ~= ARGV[3] then",
+    "if false then",
+    "two clients take another library's lock over",
+  ],
 
+  [
+    "C11: a bound is from a vote that has counted",
+    "bounds[servers - quorumOf(servers)]",
+    "bounds[0]",
+    "an adoption by value, and a wrong clock",
+  ],
   ["C1: the margin is three windows", "3 * clockWindowMs", "2.9 * clockWindowMs", "the margin"],
   [
     "C1: a client relies on one horizon",

@@ -6,6 +6,7 @@ import type * as production from "../../next/rules.ts";
 import type { Stamp, Stamps, Terms, Vote } from "../../next/rules.ts";
 import * as calls from "../../next/table/calls.ts";
 import { FIELDS, TABLE } from "../../next/table/names.ts";
+import { snapshotIn } from "../../next/table/snapshot.ts";
 import { EMPTY, idOf, type Servers } from "./servers.ts";
 
 export type Rules = typeof production;
@@ -13,11 +14,13 @@ export type Rules = typeof production;
 export const [WINDOW_MS, HORIZON_MS] = [100, 1_000];
 /** The key that other programs touch. */
 export const PLAIN_KEY = "k";
+/** The value of another library's lock. */
+const FOREIGN = "foreign";
 /** With as many digits as a real time. */
 const EPOCH_US = 1.8e15;
 
 /** The clients know this one, so that its calls take the usual path. */
-const OLD_HEAD = `1|old|1|1|${idOf(0)}|new|`;
+const OLD_HEAD = `1|1|${idOf(0)}|old|1|new|`;
 
 export interface Server {
   data: number;
@@ -160,7 +163,7 @@ export class World {
   /** Another library's client, which asks every server at once and releases nothing. */
   lockPlainKey(): void {
     const { rules, terms } = this.setting;
-    const words = ["SET", PLAIN_KEY, "foreign", "NX", "PX", String(HORIZON_MS)];
+    const words = ["SET", PLAIN_KEY, FOREIGN, "NX", "PX", String(HORIZON_MS)];
     if (this.all.filter((server) => this.run(server, words) !== null).length < rules.quorumOf(terms.servers))
       return;
     this.state.foreignUntil = this.state.now + HORIZON_MS - 3 * WINDOW_MS;
@@ -222,7 +225,7 @@ export class World {
 
   /** Also undoes an attempt. */
   release(lease: Lease): Message[] {
-    const isAdopting = lease.state === "asking" && lease.fence > 0;
+    const isAdopting = lease.state === "asking" && lease.keeper !== calls.FIRST_KEEPER;
     this.#end(lease, "ended");
     return this.#toAll(
       isAdopting
@@ -253,6 +256,38 @@ export class World {
     return this.#ask(leases.at(-1) as Lease, "adopt", HORIZON_MS);
   }
 
+  /** Of a token that has only its holder. The fence comes from the entries on these servers (C11). */
+  adoptByValue(token: Lease, servers: readonly number[]): Message[] {
+    const read = servers.map((server) => snapshotIn(this.run(server, calls.read(token.keys, ""))));
+    const entries = read.flatMap(
+      ({ keys }) => keys[0]?.entries.find(({ holder }) => holder === token.holder) ?? [],
+    );
+    const fence = this.setting.rules.fenceIn(entries, this.setting.terms);
+    if (fence === undefined) return [];
+    if (fence < token.fence) this.state.violation ??= "a wrong fence";
+    return this.adopt({ ...token, fence, keeper: calls.FIRST_KEEPER, stamps: [] });
+  }
+
+  /** The other library's client hands its lock over (C11). */
+  takeOver(): Message[] {
+    const keeper = `t${this.state.leases.length}`;
+    this.acquire({});
+    const lease = Object.assign(this.state.leases.at(-1) as Lease, {
+      holder: FOREIGN,
+      keeper,
+      from: keeper,
+      rounds: 0,
+    });
+    return this.#ask(lease, "lock", HORIZON_MS);
+  }
+
+  /** Declares the incarnation that it reads now (C13). */
+  declare(server: number): Message[] {
+    this.meet(server);
+    const text = this.run(server, ["HGET", TABLE, FIELDS.head]) as string;
+    return [{ server, words: calls.amend(text, { ...(calls.parseHead(text) as calls.Head), dateUs: 0 }) }];
+  }
+
   isValid(lease: Lease): boolean {
     return this.state.now < lease.validUntil;
   }
@@ -277,7 +312,8 @@ export class World {
   }
 
   #take(lease: Lease, kind: calls.Kind, ttlMs: number): string[] {
-    const shape = (lease.isShared ? "s" : "x").repeat(lease.keys.length);
+    const letter = kind === "lock" && lease.holder === FOREIGN ? "t" : "x";
+    const shape = (lease.isShared ? "s" : letter).repeat(lease.keys.length);
     const deadlineUs = kind === "adopt" ? EPOCH_US + (this.state.now + HORIZON_MS) * 1_000 : undefined;
     return calls.take([{ ...lease, kind, ttlMs, shape }], { ...this.caller(), deadlineUs });
   }
@@ -309,7 +345,7 @@ export class World {
     const validUntil = round.startedAt + rules.validityMs(round.ttlMs, terms);
     if (round.votes.some(({ server }) => server === vote.server)) return;
     round.votes.push(vote);
-    const isNew = lease.rounds === 1 && lease.keeper === calls.FIRST_KEEPER;
+    const isNew = lease.rounds === 1 && lease.keeper === lease.from;
     const claim = {
       fence: lease.fence,
       stamps: round.stamps,
@@ -347,17 +383,21 @@ export class World {
       lease.state === "forced" ? lease.round?.isLate === true && !state.hasLostTable : lease.isOvertaken;
     if (isOvertaken && this.isValid(lease)) state.violation ??= "a lease goes on after another holder";
     if (lease.state !== "asking") return;
-    const isAdoption = lease.keeper !== calls.FIRST_KEEPER;
+    const isAdoption = lease.keeper !== lease.from;
     const twins = state.leases.filter((other) => other.holder === lease.holder && other.state === "held");
     const rivals = isAdoption ? [] : this.#rivalsOf(lease);
     const others = [...twins, ...this.#rivalsOf(lease).filter(excludes)];
     const isForeign =
-      state.now < state.foreignUntil && lease.keys.includes(PLAIN_KEY) && !state.hasLostPlainKey;
+      state.now < state.foreignUntil &&
+      lease.holder !== FOREIGN &&
+      lease.keys.includes(PLAIN_KEY) &&
+      !state.hasLostPlainKey;
     if (isForeign || others.some((other) => other.state === "held" && this.isValid(other)))
       state.violation ??= "two holders";
     if (rivals.some(({ fence }) => fence === lease.fence) || lease.fence <= lease.floor)
       state.violation ??= "a wrong fence";
     for (const other of others) other.isOvertaken = true;
+    if (lease.holder === FOREIGN) state.foreignUntil = 0;
     lease.state = "held";
   }
 }

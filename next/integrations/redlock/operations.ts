@@ -271,7 +271,7 @@ export class Operations {
     const attempts = [...failed.map(async (stats) => stats), last];
     const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);
     if (version === 4) {
-      const { attempts: count = 1 } = controlOf(lease).terms as { readonly attempts?: number };
+      const count = controlOf(lease).terms.attempts;
       Object.assign(lock, { attempts: count, attemptsRemaining: call.retryCount - count });
     }
     origins.set(lock, { lease, version });

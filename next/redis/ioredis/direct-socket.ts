@@ -12,16 +12,22 @@ import { type Answered, ConnectionEndedError, type Failed } from "../connection.
 /** A larger command keeps the server busy while this process makes the next. */
 const SMALL_BYTES = 1_500;
 
+/** What precedes an argument, by its length. */
+const HEADERS = Array.from({ length: 256 }, (_, length) => `\r\n$${length}\r\n`);
+
 /** Most commands are ASCII, and one count of bytes shows that. */
 function commandText(args: readonly string[]): string {
-  const text = joined(args, ({ length }) => length);
-  return Buffer.byteLength(text) === text.length ? text : joined(args, (arg) => Buffer.byteLength(arg));
+  const text = joined(args, false);
+  return Buffer.byteLength(text) === text.length ? text : joined(args, true);
 }
 
-function joined(args: readonly string[], bytesOf: (arg: string) => number): string {
-  let text = `*${args.length}\r\n`;
-  for (const arg of args) text += `$${bytesOf(arg)}\r\n${arg}\r\n`;
-  return text;
+function joined(args: readonly string[], countsBytes: boolean): string {
+  let text = `*${args.length}`;
+  for (const arg of args) {
+    const length = countsBytes ? Buffer.byteLength(arg) : arg.length;
+    text += (HEADERS[length] ?? `\r\n$${length}\r\n`) + arg;
+  }
+  return `${text}\r\n`;
 }
 
 class Command {

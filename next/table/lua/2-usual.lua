@@ -4,16 +4,17 @@
 -- How many requests have been granted here.
 local granted = 0
 
-local are_new = kind == 'lock' and shape == 'x' and #ARGV == #KEYS + 12
-if are_new and not refusal and not waiting and used == '1' and head == known_head then
+-- For such locks, the client sends the end of an entry's text, so that the server converts no number.
+local are_usual = used == '1' and ARGV[5] ~= '' and head == ARGV[2]
+if are_usual and not refusal and not waiting and mark < now then
   local are_free = true
   for at = 4, #stored do
     are_free = are_free and not stored[at]
   end
-  local ttl, words = ARGV[13], {}
-  local tail = are_free and tail_of(new_entry(ttl, FIRST, 0))
+  local ttl, words = ARGV[6], {}
+  local tail = format('\n- 0 - %s %s%06d %s', stored[2] or 0, time[1], time[2], ARGV[5])
   for at = 2, are_free and #KEYS or 0 do
-    local key, holder = KEYS[at], ARGV[at + 12]
+    local key, holder = KEYS[at], ARGV[at + 6]
     if not call('SET', key, holder, 'NX', 'PX', ttl) then
       break
     end
@@ -29,7 +30,7 @@ if are_new and not refusal and not waiting and used == '1' and head == known_hea
 end
 
 -- For `give`: the plain keys' values.
-local values = operation == 'give' and call('MGET', unpack(KEYS, 2))
+local values = is_release and call('MGET', unpack(KEYS, 2))
 if values and not waiting then
   local are_own, ending = true, '\n' .. ARGV[3] .. ' 0 '
   for at = 2, #KEYS do

@@ -24,10 +24,13 @@ local function raise(least)
   end
 end
 
--- The largest horizon in use, in ms, and since when it has been stored (C9).
-local function stored_horizon()
-  local ms, ends, since = match(get(HORIZON) or '0 0 0', '^(%d+) (%d+) (%d+)')
-  return ends + 0 >= now and ms + 0 or 0, since + 0
+-- The horizons in use, from the shortest: in ms, until when and since when (C9).
+local function stored_horizons()
+  local horizons = {}
+  for ms, ends, since in string.gmatch(get(HORIZON) or '', '(%d+) (%d+) (%d+)') do
+    horizons[#horizons + 1] = ends + 0 >= now and { ms = ms + 0, ends = ends + 0, since = since + 0 } or nil
+  end
+  return horizons
 end
 
 -- Lua's stack limits the arguments of one command.

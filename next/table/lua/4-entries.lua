@@ -3,8 +3,8 @@
 
 -- The plain key's value while readers hold it.
 local READERS = 'readers#table'
--- The keeper of a lock that nobody may extend (T7).
-local REVOKED = '!'
+-- The keepers of a lock that nobody has adopted, and of one that nobody may extend (T7).
+local FIRST, REVOKED = '-', '!'
 
 -- The count of a key's readers, or nil if it has none.
 local function readers_of(key)
@@ -25,9 +25,19 @@ local function field_of(key, holder)
   return readers_of(key) and reader_field(key, holder) or key
 end
 
+-- An entry's later times are stored as their distance from its first grant, and as `-` if they are 0.
+local function time_after(first, distance)
+  return distance == '-' and 0 or first + distance
+end
+
+local function distance_from(first, us)
+  return us == 0 and '-' or format('%.0f', us - first)
+end
+
 local function read_entry(key, field)
   local holder, keeper, place, previous, born, first, ends, relied, bound, fence =
-    match(get(field) or '', '^([^\n]*)\n(%S+) (%d+) (%S+) (%d+) (%d+) (%d+) (%d+) (%d+) (%d+)')
+    match(get(field) or '', '^([^\n]*)\n(%S+) (%d+) (%S+) (%d+) (%d+) (%S+) (%S+) (%S+) (%S+)')
+  first = tonumber(first)
   return holder
     and {
       key = key,
@@ -37,17 +47,26 @@ local function read_entry(key, field)
       place = place + 0,
       previous = previous,
       born = born + 0,
-      first = first + 0,
-      ends = ends + 0,
-      relied = relied + 0,
-      bound = bound + 0,
-      fence = fence + 0,
+      first = first,
+      ends = time_after(first, ends),
+      relied = time_after(first, relied),
+      bound = time_after(first, bound),
+      fence = time_after(first, fence),
     }
 end
 
 local function own_entry(key, holder)
   local entry = read_entry(key, field_of(key, holder))
   return entry and entry.holder == holder and entry or nil
+end
+
+-- An entry's text after its holder. Lua's own conversion keeps only 14 digits.
+local function tail_of(e)
+  local words = { format('\n%s %d %s %.0f %.0f', e.keeper, e.place, e.previous, e.born, e.first) }
+  for at, us in ipairs({ e.ends, e.relied, e.bound, e.fence }) do
+    words[at + 1] = distance_from(e.first, us)
+  end
+  return table.concat(words, ' ')
 end
 
 local function write_entry(entry)
@@ -87,5 +106,9 @@ end
 -- Removes an entry that its holder has not released (T4).
 local function remove(entry, least_mark)
   raise(max(mark + 1, least_mark or max(entry.relied, entry.bound)))
-  delete_plain(entry.key, drop(entry.key, entry.field, entry.holder, entry.place))
+  local value, left = drop(entry.key, entry.field, entry.holder, entry.place), call('PTTL', entry.key)
+  -- Another library may have set its own value again, for longer.
+  if value == READERS or (left >= 0 and left <= max(0, entry.ends - now) / 1000 + 2) then
+    delete_plain(entry.key, value)
+  end
 end

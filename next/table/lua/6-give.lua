@@ -1,6 +1,6 @@
 -- Releases a holder's lock on each key, unless another client has adopted it (T4, T6). Replies with the keys of which
 -- a waiter has heard.
-if operation == 'give' then
+if is_release then
   local fence, keeper, from, wakes = ARGV[2] + 0, ARGV[3], ARGV[4], ARGV[5] == '1'
   local freed, told, is_changed = {}, {}, false
   for at = 2, #KEYS do
@@ -29,7 +29,8 @@ if operation == 'give' then
   end
   raise(max(mark + 1, fence))
   if waiting and wakes then
-    read_time()
+    time = call('TIME')
+    now = time[1] * 1e6 + time[2]
     for at = 2, #KEYS do
       told[#told + 1] = not get(KEYS[at]) and wake(KEYS[at]) and KEYS[at] or nil
     end

@@ -5,6 +5,8 @@
          another, why the whole call was refused, and for each other request its position, a word and three details.
 ]]
 if operation == 'take' then
+  local known_head, kind, shape, quarantine, reckoned, horizon, lead, needs_plain, id =
+    ARGV[2], match(ARGV[7], '^(%a+) (%a+) (%d+) (%S*) (%d*) (%d+) (%d) (.*)')
   local is_new, takes_over = kind == 'lock', find(shape, 't', 1, true)
   local may_create = kind ~= 'confirm' and kind ~= 'adopt'
   local reply = { now, mark, false, false }
@@ -20,14 +22,34 @@ if operation == 'take' then
     allow_growth()
   elseif used == '0' then
     -- T2
-    local others, since = stored_horizon()
-    local lasts = max(quarantine + 0, since <= (tonumber(date) or 0) + quarantine and others * 1000 or 0)
+    local date = match(head, '^1|0|[^|]*|[^|]*|(%d*)')
+    local lasts = quarantine + 0
+    for _, other in ipairs(stored_horizons()) do
+      lasts = max(lasts, other.since <= (tonumber(date) or 0) + quarantine and other.ms * 1000 or 0)
+    end
     if quarantine ~= '0' and (date == '' or now < date + lasts) then
       return finish('quarantined')
     end
     raise(math.min(now, match(head, '@(%d+)%+') or now) + (lead == '0' and 1e6 or lead))
   end
   reckoned = tonumber(reckoned) or now
+
+  -- T3. On a quorum, the lock's next request brings the fence. Until then, only a bound on it is known.
+  local function new_entry(ttl, keeper, fence)
+    local ends = now + ttl * 1000
+    local bound = fence > 0 and fence or (lead == '0' and max(now, mark + 1) or now + lead + 1)
+    return {
+      keeper = keeper,
+      place = 0,
+      previous = keeper,
+      born = mark,
+      first = now,
+      ends = ends,
+      relied = horizon == '' and ends or math.min(ends, now + horizon * 1000),
+      bound = bound,
+      fence = (fence > 0 or lead == '0') and bound or 0,
+    }
+  end
 
   -- T3. The client's own reckoning of the time keeps a jump of this clock from ending a lock.
   local function has_expired(entry)
@@ -171,7 +193,7 @@ if operation == 'take' then
 
   local size, request = #shape, { fence = 0, keeper = FIRST, place = '' }
   local count = (#KEYS - 1) / size
-  local stride = (#ARGV - 13) / count
+  local stride = (#ARGV - 7) / count
   local function is_shared_at(at)
     return string.sub(shape, at, at) == 's'
   end
@@ -179,17 +201,19 @@ if operation == 'take' then
   -- The reply has one mark, so that must stand before a lone server computes the first fence from it.
   for at = 2, is_new and #KEYS or 0 do
     if stored[at + 2] then
-      clear(KEYS[at], ARGV[14 + stride * math.floor((at - 2) / size)], is_shared_at((at - 2) % size + 1), 0)
+      clear(KEYS[at], ARGV[8 + stride * math.floor((at - 2) / size)], is_shared_at((at - 2) % size + 1), 0)
     end
   end
 
   local is_granted
   for index = granted, count - 1 do
-    local from = 14 + index * stride
-    request.holder, request.ttl = ARGV[from], is_new and ARGV[13] or ARGV[from + 1]
+    local from = 8 + index * stride
+    request.holder, request.ttl = ARGV[from], is_new and ARGV[6] or ARGV[from + 1]
     if not is_new then
       request.fence, request.keeper, request.from = ARGV[from + 2] + 0, ARGV[from + 3], ARGV[from + 4]
       raise(request.fence)
+    elseif takes_over then
+      request.keeper = ARGV[from + 1]
     elseif stride > 1 then
       request.place = ARGV[from + 1]
     end
@@ -220,7 +244,7 @@ if operation == 'take' then
     end
   end
   if is_new and is_granted and used == '0' then
-    head = string.gsub(head, '^(1|[^|]*|%d*|)0', '%11')
+    head = '1|1' .. string.sub(head, 4)
     set(HEAD, head)
   end
   return finish()

@@ -50,12 +50,18 @@ local function edit_entries(holder, edit)
   flush()
 end
 
--- After an adoption that has failed (T6).
+-- After an adoption that has failed (T6). An entry that it has created goes, and leaves the plain key to its library (C11).
 function operations.disown()
   edit_entries(ARGV[2], function(entry)
-    local is_own = entry.keeper == ARGV[3]
+    if entry.keeper ~= ARGV[3] then
+      return false
+    elseif entry.previous == entry.keeper then
+      raise(mark + 1)
+      drop(entry.key, entry.field, entry.holder, entry.place)
+      return false
+    end
     entry.keeper = entry.previous
-    return is_own
+    return true
   end)
 end
 
@@ -108,7 +114,7 @@ function operations.amend()
   local known_head, next_head, resets_mark = unpack(ARGV, 2, 4)
   if (head or '') == known_head then
     -- A name that ends in `@` is new, and gets its time and its first mark. So a request that runs twice gives two names.
-    if find(next_head, '^1|[^|]*@|') then
+    if find(next_head, '@|', 1, true) then
       mark = resets_mark == '1' and 0 or mark
       raise(mark + 1)
       next_head = string.gsub(next_head, '@|', format('@%.0f+%.0f|', now, mark), 1)
@@ -125,10 +131,15 @@ end
 function operations.enlist()
   local horizon, horizon_lasts, id, list, lasts = ARGV[2] + 0, ARGV[3] + 0, ARGV[4], ARGV[5], ARGV[6] + 0
   allow_growth()
-  local others, since = stored_horizon()
-  if horizon > 0 and horizon >= others then
-    set(HORIZON, format('%.0f %.0f %.0f', horizon, now + horizon_lasts, horizon == others and since or now))
+  local horizons, rows = stored_horizons(), {}
+  if horizon > (horizons[#horizons] or { ms = 0 }).ms then
+    horizons[#horizons + 1] = { ms = horizon, since = now }
   end
+  for at, each in ipairs(horizons) do
+    rows[at] =
+      format('%.0f %.0f %.0f\n', each.ms, each.ms == horizon and now + horizon_lasts or each.ends, each.since)
+  end
+  set(HORIZON, #rows > 0 and table.concat(rows))
   local earlier, texts, is_listed = {}, {}, false
   for ends, others_id, others_list in string.gmatch(get(LISTS) or '', '(%d+) (%S+) ([^\n]*)\n') do
     if ends + 0 >= now and others_id == id then
