@@ -53,7 +53,10 @@ inEachMode(MODES, (test) => {
   });
 
   test("holdAtLeastMs keeps the key locked after the callback returns", async ({ client, key }) => {
-    const [mine, theirs] = [await client({ maxTtlMs: 6 * TTL_MS }), await client()];
+    const [mine, theirs] = [
+      await client({ maxTtlMs: 6 * TTL_MS, quarantineTtlMs: 6 * TTL_MS }),
+      await client(),
+    ];
     expect(await mine.using(key, { holdAtLeastMs: 6 * TTL_MS }, () => "done")).toBe("done");
     expect(await theirs.tryAcquire(key)).toBeUndefined();
     const { remainingMs } = await theirs.inspect(key);

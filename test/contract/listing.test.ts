@@ -20,6 +20,8 @@ inEachMode(modes, (test) => {
     await web.acquire(`${key}b`, { shared: true });
     await web.acquire(`${key}b`, { shared: true, owner: "indexer" });
     await web.semaphore(`${key}c`, { permits: 1 }).acquire();
+    // A quorum may learn a fence only from the lease's next request.
+    await lease.extend();
     const locks = await operator.list({ prefix: key });
     expect(locks.map((lock) => [lock.key, lock.shared, lock.permit, lock.state])).toEqual([
       [`${key}a`, false, undefined, "held"],

@@ -131,7 +131,10 @@ describe.skipIf(why !== undefined)(why === undefined ? "a locker" : `not run: ${
       client,
       key,
     }) => {
-      const [mine, theirs] = [await client(), await client({ maxTtlMs: 4 * TTL_MS })];
+      const [mine, theirs] = [
+        await client(),
+        await client({ maxTtlMs: 4 * TTL_MS, quarantineTtlMs: 4 * TTL_MS }),
+      ];
       const lease = await theirs.acquire(key);
       const { fence } = lease;
       expect((await mine.inspect(key)).remainingMs).toBeLessThanOrEqual(TTL_MS);

@@ -20,7 +20,10 @@ async function start(mode: "single" | "quorum", size: number) {
 
 test("a quorum holder keeps and extends its lease after a server is killed, and a rival is refused", async () => {
   const { servers, client } = await start("quorum", 3);
-  const [mine, theirs] = [await client({ maxTtlMs: 4 * TTL_MS }), await client()];
+  const [mine, theirs] = [
+    await client({ maxTtlMs: 4 * TTL_MS, quarantineTtlMs: 4 * TTL_MS }),
+    await client(),
+  ];
   const fence = await mine.using("job", async (lease) => {
     await untilOnAllNodes(servers, "job");
     await servers.nodes[0]!.kill();
@@ -73,6 +76,7 @@ test("attempt() returns 'unknown' while a single server is down, and succeeds on
   expect(away.outcome === "unknown" && away.error).toBeInstanceOf(QuorumUnreachableError);
   expect(await failure(lease.refresh())).toMatchObject({ code: "QUORUM_UNREACHABLE" });
   await servers.nodes[0]!.restartEmpty();
+  await lease.release();
   await waitFor(async () => (await locker.attempt("agent")).outcome === "acquired", {
     what: "it is acquired again",
   });

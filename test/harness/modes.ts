@@ -39,6 +39,7 @@ const STALL_MS = 60_000;
 export function patientOptions(mode: Mode["mode"]) {
   return {
     ttlMs: TTL_MS,
+    quarantineTtlMs: TTL_MS,
     waitMs: 2 * STALL_MS,
     nodeTimeoutMs: STALL_MS,
     connectTimeoutMs: STALL_MS,

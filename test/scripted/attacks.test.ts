@@ -423,7 +423,7 @@ describe("N2: a lock whose TTL exceeds quarantineTtlMs", () => {
 });
 
 describe("E3: late extensions", () => {
-  const TERMS = { ttlMs: 2_000, maxTtlMs: 20_000 } as const;
+  const TERMS = { ttlMs: 2_000, maxTtlMs: 20_000, quarantineTtlMs: 20_000 } as const;
 
   /** Delays an extension with the default ttl on its way to `nodes`, then replaces those connections with fast ones. */
   async function shortened(here: Here, nodes: readonly string[], delayMs: number): Promise<void> {

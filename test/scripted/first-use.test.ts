@@ -98,7 +98,10 @@ describe("first-use on nodes that were never admitted", () => {
     "a client that has waited %i ms for two servers doesn't go by its old reading of the third (S1)",
     async (waitedMs) => {
       const simulation = new Simulation({ seed: 1, nodes: 3 });
-      const [late, options] = [simulation.servers.slice(1), { ...OPTIONS, ttlMs: 30_000 }];
+      const [late, options] = [
+        simulation.servers.slice(1),
+        { ...OPTIONS, ttlMs: 30_000, quarantineTtlMs: 30_000 },
+      ];
       for (const server of late) server.kill();
       const bob = simulation.start("bob", options).locker;
       await simulation.run(bob.attempt("warm"));
@@ -115,7 +118,10 @@ describe("first-use on nodes that were never admitted", () => {
     "nor does a client whose connections to those two hung for %i ms (S1)",
     async (hungMs) => {
       const simulation = new Simulation({ seed: 1, nodes: 3 });
-      const [late, options] = [simulation.servers.slice(1), { ...OPTIONS, ttlMs: 30_000 }];
+      const [late, options] = [
+        simulation.servers.slice(1),
+        { ...OPTIONS, ttlMs: 30_000, quarantineTtlMs: 30_000 },
+      ];
       for (const { name } of late) simulation.network.cut("bob", name);
       const asked = simulation.start("bob", options).locker.attempt("k", { waitMs: 15_000 });
       await simulation.pass(hungMs);

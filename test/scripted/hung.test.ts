@@ -163,8 +163,8 @@ describe("a consistently slow node", () => {
         b?.locker.attempt("k") ?? Promise.reject(new Error("no client")),
       );
       expect(outcome).toMatchObject({ outcome: "held", holder: lease.holder });
-      const asked = here.traffic.about("k").length;
-      expect(asked).toBe(2 + 3);
+      const asked = here.traffic.about("k", `b${seed}`).length;
+      expect(asked, "one request to each node").toBe(3);
     }
   });
 

@@ -197,7 +197,11 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
   });
 
   test("a long ttl doesn't make a single try bear a long outage", async () => {
-    const { locker, restart, failureOf } = await start(mode, nodes, { ...STRICT, ttlMs: 600_000 });
+    const { locker, restart, failureOf } = await start(mode, nodes, {
+      ...STRICT,
+      ttlMs: 600_000,
+      quarantineTtlMs: 600_000,
+    });
     restart(60_000);
     expect((await failureOf(locker.tryAcquire("k"))).ms).toBeCloseTo(mode === "quorum" ? 15_000 : 10_000, -2);
   });

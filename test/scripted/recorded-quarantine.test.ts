@@ -17,13 +17,13 @@ test.each([
   "with servers %s, the first is for a %s client %s after its own quarantine",
   async (fates, restartGuard, state) => {
     const site = new Site(fates.length, { mode: fates.length === 1 ? "single" : "quorum" });
-    await site.open("long", { ttlMs: 60_000 });
+    await site.open("long", { ttlMs: 60_000, quarantineTtlMs: 60_000 });
     for (const [index, server] of site.servers.entries()) {
       if (fates[index] !== "k") server.kill();
       if (fates[index] === "r") server.start("nothing");
     }
     await site.simulation.pass(3_000);
-    const { locker } = site.start("short", { ttlMs: 1_000, restartGuard });
+    const { locker } = site.start("short", { ttlMs: 1_000, quarantineTtlMs: 1_000, restartGuard });
     await site.simulation.pass(3_000);
     expect(locker.nodes()[0]?.state).toBe(state);
   },

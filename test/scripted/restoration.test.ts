@@ -4,9 +4,10 @@ import { expect, test } from "vitest";
 import type { SimServer } from "../../lab/sim/server.ts";
 import { client, TTL_MS, world, type World } from "./support/sim-world.ts";
 
-const STRICT = { restartGuard: "strict" } as const;
+const STRICT = { restartGuard: "strict", quarantineTtlMs: TTL_MS } as const;
 
 async function restart({ simulation }: World, server: SimServer | undefined, downMs = 10): Promise<void> {
+  server?.resetConnections();
   server?.kill();
   await simulation.pass(downMs);
   server?.start("nothing");

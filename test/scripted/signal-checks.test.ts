@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import type { Lease, Locker } from "../../src/index.ts";
 import { KEY, Site } from "./support/site.ts";
 
-const SINGLE = { mode: "single", ttlMs: 2_000 } as const;
+const SINGLE = { mode: "single", ttlMs: 2_000, quarantineTtlMs: 2_000 } as const;
 const STEP_MS = 30;
 
 type Work = (signal: AbortSignal, lease: Lease) => void;

@@ -11,6 +11,7 @@ import type { SimServer } from "../../lab/sim/server.ts";
 import { KEY, Site } from "./support/site.ts";
 
 const DAY_MS = 86_400_000;
+const TWO_SECONDS = { ttlMs: 2_000, quarantineTtlMs: 2_000 };
 
 /** The server's next reply to TIME takes `ms` to reach the process. */
 function delayTime({ simulation }: Site, server: SimServer, process: string, ms: number): void {
@@ -50,7 +51,7 @@ function switchTo({ sentinels }: SimReplicaSet, server: SimServer, epoch: number
 
 describe("failovers", () => {
   test("E4: the Sentinels switch there and back, and the holder's clock has been 50 ppm fast for a day", async () => {
-    const site = new Site(2, { mode: "single", knows: ["sentinel"], ttlMs: 2_000 });
+    const site = new Site(2, { mode: "single", knows: ["sentinel"], ...TWO_SECONDS });
     const set = new SimReplicaSet(site.simulation);
     const [n1, n2] = site.servers;
     const alice = await site.open("alice", { clockRate: 1.00005 });
@@ -70,7 +71,7 @@ describe("failovers", () => {
   });
 
   test("N2, P5: the Sentinels return to a server that init had declared, and a rival's clock is set forward", async () => {
-    const site = new Site(2, { mode: "single", knows: ["sentinel"], ttlMs: 2_000 });
+    const site = new Site(2, { mode: "single", knows: ["sentinel"], ...TWO_SECONDS });
     const set = new SimReplicaSet(site.simulation);
     const [n1, n2] = site.servers;
     (await site.open("tool")).crash();
@@ -94,7 +95,7 @@ describe("failovers", () => {
   test.each([1.01, 1.08])(
     "P4: an address takes 60 s to move, and the new primary's clock runs at %d",
     async (rate) => {
-      const site = new Site(2, { mode: "single", knows: ["address"], ttlMs: 2_000, addressMoveMs: 60_000 });
+      const site = new Site(2, { mode: "single", knows: ["address"], ...TWO_SECONDS, addressMoveMs: 60_000 });
       const set = new SimReplicaSet(site.simulation);
       const [, n2] = site.servers;
       const lease = await site.take(await site.open("alice"));
@@ -172,7 +173,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
   }
 
   async function withoutN3(): Promise<[Site, Client]> {
-    const site = new Site(3, { ttlMs: 2_000 });
+    const site = new Site(3, { ...TWO_SECONDS });
     const alice = await site.open("alice");
     for (const process of ["alice", "carol"]) site.cut(process, site.servers[2]);
     return [site, alice];
@@ -274,7 +275,7 @@ test("G3: a slow request and two clocks that are ahead 6 s apart don't cut a pro
 });
 
 test("the assumption of S1: a node is flushed while an ADMIT is in transit, and its clock is behind by that delay", async () => {
-  const site = new Site(3, { ttlMs: 2_000 });
+  const site = new Site(3, { ...TWO_SECONDS });
   const { network } = site.simulation;
   const [n1, n2, n3] = site.servers;
   // Carol has read the new n1, and her ADMIT is held up.
@@ -381,7 +382,7 @@ describe("a node whose clock jumps ahead", () => {
     ["writer", {}],
     ["reader", { shared: true }],
   ])("K4: a %s's top-up there replaces a rival's vote", async (_, options) => {
-    const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
+    const site = new Site(3, { ...TWO_SECONDS, nodeTimeoutMs: 1_000 });
     const [, lease] = await replaceVote(site, options);
     await extendTwice(site, lease);
     await letBobWin(site);
@@ -389,7 +390,7 @@ describe("a node whose clock jumps ahead", () => {
   });
 
   test("E4: it restarts from a disk without a rival's vote, and the holder reaches only a majority", async () => {
-    const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
+    const site = new Site(3, { ...TWO_SECONDS, nodeTimeoutMs: 1_000 });
     const [n1] = site.servers;
     const [alice, lease] = await giveBobVote(site, {});
     n1.setClockRight();
@@ -403,7 +404,7 @@ describe("a node whose clock jumps ahead", () => {
   });
 
   test("K4, H1: another process adopts the lock after such a top-up", async () => {
-    const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
+    const site = new Site(3, { ...TWO_SECONDS, nodeTimeoutMs: 1_000 });
     const [, lease] = await replaceVote(site, {});
     const token = await site.simulation.run(lease.detach());
     site.cut("carol", site.servers[2]);

@@ -134,7 +134,9 @@ testStories({
       let leftMs: number | undefined;
       lease.signal.addEventListener("abort", () => (leftMs = lease.remainingMs()));
       await stage.pass(ttlMs);
-      expect(leftMs).toBeCloseTo(guardMs, 0);
+      // A timer is never early, and up to 1 ms late.
+      expect(leftMs).toBeLessThan(guardMs + 1e-6);
+      expect(leftMs).toBeGreaterThan(guardMs - 1 - 1e-6);
     }
   },
 

@@ -64,7 +64,7 @@ testStories({
       const host = stage.world.startHost(name);
       const clocks = host.process.clocks();
       host.process.stepWall(clocks.monotonicMs() - clocks.wallMs());
-      return { ...host, locker: host.createLocker({ ...SINGLE, ttlMs: 1_000 }) };
+      return { ...host, locker: host.createLocker({ ...SINGLE, ttlMs: 1_000, quarantineTtlMs: 1_000 }) };
     };
     const [holder, rival] = [start("holder"), start("rival")];
     await stage.pass(1_100);
