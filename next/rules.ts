@@ -58,6 +58,8 @@ export interface Claim {
   readonly isValid: boolean;
   /** It has yet to win its first round, and may have replaced a keeper too early (T6). */
   readonly isAdoption: boolean;
+  /** Without a guard: a server that restarts with the lease's first entry has had no other. */
+  readonly trustsDisks?: boolean;
 }
 
 /** A round that has won. */
@@ -121,9 +123,10 @@ export function fenceOf(earliestUs: number, largestMark: number): number {
  * Whether the server has had the entry ever since it gave a stamp, or since the acquire (C5). One that was put back was born after a
  * removal, which raised the mark, and at a mark of at least the fence (T4).
  */
-export function isKnown(vote: Vote, { fence, stamps }: Claim): boolean {
+export function isKnown(vote: Vote, { fence, stamps, trustsDisks }: Claim): boolean {
   const { name, firstMark, dateUs } = vote.incarnation;
   const isFirst = !stamps[vote.server] && firstMark <= vote.born && vote.born < fence && dateUs <= fence;
+  if (trustsDisks === true && vote.born < fence) return true;
   return isFirst || stamps.some((stamp) => stamp?.name === name && vote.born <= stamp.mark);
 }
 
@@ -133,7 +136,8 @@ export function stampOf({ incarnation, mark }: Vote): Stamp {
 
 /** Whether the server may have granted the key to another client since the lease last had it there (C6). */
 export function mayHaveHadRival(vote: Vote, claim: Claim, terms: Terms): boolean {
-  return !isKnown(vote, claim) && (vote.incarnation.isUsed || terms.hasForeignClients);
+  const wasPutBack = vote.born >= claim.fence;
+  return !isKnown(vote, claim) && (vote.incarnation.isUsed || (terms.hasForeignClients && wasPutBack));
 }
 
 /** Counts the votes so far, at most one of each server. Without a `claim`, they are for a new lock (C2 to C6). */
@@ -169,16 +173,13 @@ export function dateOf(timesUs: readonly number[], terms: Terms): number | undef
 /** A horizon that a client has stored in a table. */
 export interface Horizon {
   readonly ms: number;
-  /** When it was first stored. */
+  /** Since when a client has relied on it. */
   readonly sinceUs: number;
 }
 
-/** How long an incarnation of this date stays in quarantine. A horizon that came after this client's own had passed doesn't count (C9). */
+/** How long an incarnation of this date stays in quarantine. It can have lost no lock of a horizon that came later (C9). */
 export function quarantineMsOf(ownMs: number, read: readonly Horizon[], dateUs: number): number {
-  return Math.max(
-    ownMs,
-    ...read.filter(({ sinceUs }) => sinceUs <= dateUs + ownMs * 1_000).map(({ ms }) => ms),
-  );
+  return Math.max(ownMs, ...read.filter(({ sinceUs }) => sinceUs <= dateUs).map(({ ms }) => ms));
 }
 
 /** Whether a quorum of one list of servers can miss a quorum of another, if they have so many servers in common (C10). */

@@ -29,8 +29,10 @@ import { ThreadLink } from "../recipes/thread/thread-link.ts";
 
 export interface Environment extends Pick<
   ShardContext,
-  "databases" | "notesWholeTtl" | "horizonMs" | "ignoresGarbage" | "areServersNew" | "onInitDeclined"
+  "databases" | "notesWholeTtl" | "ignoresGarbage" | "areServersNew" | "onInitDeclined"
 > {
+  /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
+  readonly horizonMs?: number;
   /** Makes the clocks of the machine; the locker closes them. */
   readonly clocks: () => ClockSource;
   readonly entropy: Entropy;
@@ -90,6 +92,7 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
   const resolved = resolveOptions(options);
   const settings = {
     ...resolved,
+    horizonMs: Math.min(resolved.horizonMs, environment.horizonMs ?? Infinity),
     ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
     ...(environment.isOnlooker === true && { needsIds: resolved.isGuarded }),
   };

@@ -30,11 +30,11 @@ export async function init(
 ): Promise<readonly FleetNodeState[]> {
   const voters = await examined(shards, context, !isForced);
   const young = seenYoung(voters);
-  const signOf = young.length > 0 ? signOfUse : resetsFences ? signOfHolder : undefined;
-  const sign = isForced ? undefined : await signOf?.(shards, voters);
+  const signOf = resetsFences && young.length === 0 ? signOfHolder : signOfUse;
+  const sign = isForced ? undefined : await signOf(shards, voters);
   if (sign === undefined) await declare(shards, young, resetsFences, context);
   else if (context.onInitDeclined !== undefined) context.onInitDeclined(sign);
-  else
+  else if (young.length > 0 || resetsFences)
     context.warn(
       "HOLDFAST_INIT",
       `init has ended no quarantine${resetsFences ? " and reset no fence" : ""}, since locks may be in use: ${sign}. ` +

@@ -10,7 +10,10 @@ export function quarantineWarning(states: readonly FleetNodeState[], quorum: num
   const able = states.filter(({ state }) => state === "admitted").length;
   if (able >= quorum || able + waiting.length < quorum) return undefined;
   // Behind a name that leads to several servers, the quarantine never ends.
-  if (states.every(({ quarantine, cause }) => quarantine?.cause === "new" && cause !== "several-servers"))
+  const isNew = ({ quarantine, cause }: FleetNodeState) =>
+    quarantine?.cause === "new" && cause !== "several-servers";
+  // The slowest server may have yet to be read.
+  if (states.every((each) => isNew(each) || each.state === "unadmitted" || each.state === "connecting"))
     return onNewServers(waiting, quorum);
   const advice = adviceOnQuarantined(reportsOfStates(states));
   const details = states.map(({ node, detail }) => printable(`${node} ${detail}`)).join(", ");

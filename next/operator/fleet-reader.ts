@@ -93,7 +93,7 @@ function nodeOf(
     isScanned: false,
   };
   // A server that only refuses the scan still grants locks.
-  if (scan.reason === "error") return { ...failed, latencyMs };
+  if (scan.reason === "error") return { ...failed, answered: true, latencyMs };
   // The last trial may be seconds old.
   const state = health.state === "connecting" || health.state === "excluded" ? health.state : "unreachable";
   return { ...failed, state, votes: false, latencyMs: undefined };

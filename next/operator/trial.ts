@@ -51,7 +51,7 @@ async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: Node
     keeper: FIRST_KEEPER,
     from: FIRST_KEEPER,
   };
-  const request: Request = { ...lock, kind: "lock", shape: "x", ttlMs: 2 * TIMEOUT_MS };
+  const request: Request = { ...lock, kind: "lock", shape: "p", ttlMs: 2 * TIMEOUT_MS };
   const askedAt = fleet.clock.now();
   const answer = await lastWord<Answer>((hear) => voter.take({ request, hear }));
   const tookMs = fleet.clock.now() - askedAt;

@@ -144,8 +144,8 @@ export function resolveOptions(options: LockerOptions): Settings {
 }
 
 /** How long a new fleet waits before it grants its first lock. */
-export function imposedQuarantineMs({ isGuarded, horizonMs }: SafetyValues): number {
-  return isGuarded ? horizonMs : 0;
+export function imposedQuarantineMs({ isGuarded, quarantineTtlMs }: SafetyValues): number {
+  return isGuarded ? quarantineTtlMs : 0;
 }
 
 function checkedSafetyValues(mode: string, given: Given): SafetyValues {

@@ -32,8 +32,6 @@ export interface FleetContext {
   readonly databases?: readonly number[];
   /** For holdfast/redlock on several servers, whose plain holders can't be told of a loss: quarantines wait out every whole ttl. */
   readonly notesWholeTtl?: boolean;
-  /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
-  readonly horizonMs?: number;
 }
 
 /**
@@ -94,9 +92,8 @@ export class Fleet {
 
   constructor(shard: ShardSettings, context: FleetContext) {
     const { settings, clock } = context;
-    const { clockWindowMs, driftFactor, isGuarded, hasForeignClients } = settings;
+    const { clockWindowMs, driftFactor, horizonMs, isGuarded, hasForeignClients } = settings;
     const servers = Math.max(1, shard.nodes.length);
-    const horizonMs = Math.min(settings.horizonMs, context.horizonMs ?? Infinity);
     const now = clock.coarseNow();
     this.terms = Object.freeze({
       servers,

@@ -8,7 +8,7 @@ import type { Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { DAY_MS } from "../options/safety-terms.ts";
-import { mayMiss, quorumOf } from "../rules.ts";
+import { type Horizon, mayMiss, quorumOf } from "../rules.ts";
 import { runIdOf } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
@@ -57,7 +57,9 @@ export class Lists {
   #lookedUntil: Instant = -Infinity;
   #checking: Promise<boolean> | undefined;
   /** The longest lock whose holder can't be told of a loss. */
-  #whole = { ttlMs: 0, until: -Infinity };
+  #whole = { ms: 0, sinceUs: 0, until: -Infinity };
+  /** Since when this client may have relied on its own horizon. */
+  #sinceUs: number | undefined;
 
   constructor(upkeep: Upkeep, fleet: Fleet, shard: string, context: FleetContext) {
     this.#upkeep = upkeep;
@@ -69,16 +71,31 @@ export class Lists {
   /** The check is sent just before the attempt, so it costs no round trip. */
   beforeLock(lockMs: number): Promise<boolean> | undefined {
     const [now, ttlMs] = [this.#context.clock.coarseNow(), Math.min(lockMs, DAY_MS)];
-    if (this.#context.notesWholeTtl === true && now + ttlMs > this.#whole.until) {
-      const isLonger = ttlMs > this.#horizonMs;
-      this.#whole = {
-        ttlMs: Math.max(ttlMs, now < this.#whole.until ? this.#whole.ttlMs : 0),
-        until: now + ttlMs,
-      };
-      if (isLonger) return this.#check();
-    }
+    if (this.#context.notesWholeTtl === true && this.#fleet.canLock && this.#noteWhole(ttlMs, now))
+      return this.#check();
     if (now < this.#checkedUntil || this.#context.settings.readOnly) return undefined;
     return (this.#checking ??= this.#check().finally(() => (this.#checking = undefined)));
+  }
+
+  /** Returns whether the servers have yet to hear of so long a lock. */
+  #noteWhole(ms: number, now: Instant): boolean {
+    const isLonger = ms > this.#horizonMs;
+    if (isLonger) this.#whole = { ms, sinceUs: this.#earliestUs(now), until: now + ms };
+    else if (now < this.#whole.until) this.#whole.until = Math.max(this.#whole.until, now + ms);
+    return isLonger;
+  }
+
+  /** No right clock shows less. */
+  #earliestUs(now: Instant): number {
+    return Math.max(0, this.#fleet.timeUs(now) - 1_000 * this.#upkeep.terms.clockWindowMs);
+  }
+
+  /** A young table has lost what other clients had stored too. */
+  #horizonsFor({ table }: RedisVoter): Horizon[] {
+    const [now, { horizons, terms }] = [this.#context.clock.coarseNow(), this.#upkeep];
+    const own = { ms: terms.horizonMs, sinceUs: (this.#sinceUs ??= this.#earliestUs(now)) };
+    const whole = now < this.#whole.until ? [this.#whole] : [];
+    return terms.isGuarded ? [own, ...whole, ...(table.isYoung ? horizons : [])] : [];
   }
 
   /** The lists that each fit server had at its last reading, in the order of their arrival. */
@@ -133,8 +150,8 @@ export class Lists {
   }
 
   get #horizonMs(): number {
-    const { ttlMs, until } = this.#whole;
-    return Math.max(this.#upkeep.terms.horizonMs, this.#context.clock.coarseNow() < until ? ttlMs : 0);
+    const { ms, until } = this.#whole;
+    return Math.max(this.#upkeep.terms.horizonMs, this.#context.clock.coarseNow() < until ? ms : 0);
   }
 
   get #graceMs(): number {
@@ -188,14 +205,11 @@ export class Lists {
   }
 
   async #ask(voter: RedisVoter, lastsMs: number): Promise<void> {
-    const { settings } = this.#context;
     const { own } = this;
-    // A young table has lost what other clients had stored.
-    const horizonMs = Math.max(this.#horizonMs, voter.table.isYoung ? this.#upkeep.horizonMs() : 0);
     const parse = (reply: unknown) =>
       (reply as [string, number][]).map(([text, leftUs]) => ({ list: JSON.parse(text) as List, leftUs }));
     const earlier = await voter.run(
-      enlist(settings.isGuarded ? horizonMs : 0, this.#id, JSON.stringify(own), lastsMs),
+      enlist(this.#horizonsFor(voter), this.#id, JSON.stringify(own), lastsMs),
       parse,
     );
     if ("reason" in earlier || (lastsMs === 0 && this.refusal === undefined)) return;

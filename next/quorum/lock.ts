@@ -46,7 +46,7 @@ export async function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<
   if (turn !== undefined) await turn;
   const enlisted = fleet.upkeep?.beforeLock(ttlMs);
   const holder = foreign?.holder ?? holderOf(wish.owner, fleet.unique(), wish.note);
-  const shape = foreign === undefined ? shapeOf(keys, sharedKeys) : "t".repeat(keys.length);
+  const shape = foreign ? "t".repeat(keys.length) : shapeOf(keys, sharedKeys);
   const keeper = foreign?.keeper ?? FIRST_KEEPER;
   const round = new Round(fleet, {
     kind: "lock",
@@ -185,6 +185,7 @@ export class HeldLock implements Claimant {
       stamps: this.#stamps,
       isValid: this.fleet.clock.now() < this.validUntil,
       isAdoption: this.validUntil === -Infinity,
+      trustsDisks: !this.fleet.terms.isGuarded,
     };
   }
 

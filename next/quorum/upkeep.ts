@@ -101,8 +101,12 @@ export class Upkeep implements Peers, Watchable {
     }
   }
 
+  get horizons(): Horizon[] {
+    return [...this.#horizons.values()];
+  }
+
   horizonMs(dateUs = Infinity): number {
-    return quarantineMsOf(this.settings.horizonMs, [...this.#horizons.values()], dateUs);
+    return quarantineMsOf(this.settings.quarantineTtlMs, this.horizons, dateUs);
   }
 
   timeUs(now: Instant): number {
@@ -126,6 +130,14 @@ export class Upkeep implements Peers, Watchable {
     clock.observe(offset);
     // A jump would pass for a rate, and speed up the clock by which this client waits out the quarantine.
     if (!table.isYoung) this.#rate.observe(index, offset);
+  }
+
+  onMarkAhead({ name }: Admission, aheadMs: number): void {
+    const what = `its fences are ${Math.round(aheadMs)} ms ahead of its clock, which was ahead and has been corrected`;
+    this.#context.warn(
+      "HOLDFAST_FENCES",
+      `${name}: ${what}. They go on rising by 1, but would fall if it lost its data before it has caught up`,
+    );
   }
 
   onChange(): void {
@@ -227,6 +239,9 @@ export class Upkeep implements Peers, Watchable {
   async #check(voter: RedisVoter, sweeps: boolean): Promise<void> {
     await voter.examine();
     if (!voter.isFit) return;
+    // One of their names may lead elsewhere by now.
+    const first = this.#twinOf(voter);
+    for (const { link } of first === undefined ? [] : [first, voter]) link.redial();
     const now = this.clock.coarseNow();
     const skewMs = (voter.clock.estimateUs(now) - this.#fleet.timeUs(now)) / 1_000;
     this.#context.events.emit(() => ({ type: "node-clock", node: voter.name, skewMs }));

@@ -34,6 +34,8 @@ export interface Peers {
   /** Why this server must not vote beside the others. */
   objectionTo(voter: Admission): string | undefined;
   onTime(voter: Admission, moment: reading.Moment): void;
+  /** Of a lone server, which goes on counting. */
+  onMarkAhead(voter: Admission, aheadMs: number): void;
   onChange(): void;
 }
 
@@ -97,7 +99,10 @@ export abstract class Admission {
         this.onFit();
         void this.examine(reader && greeting?.reader === reader ? greeting.reading : undefined);
       },
-      down: () => this.update(),
+      down: () => {
+        this.#objection = undefined;
+        this.update();
+      },
     });
   }
 
@@ -135,7 +140,7 @@ export abstract class Admission {
       if (error instanceof ConnectionEndedError) return;
       const trouble = troubleOf(error);
       if (isMendedByRedial(trouble.cause)) link.redial();
-      this.#objection = refusing(trouble, this.#hasWorked, "none");
+      this.#objection = refusing(trouble, "refused the first queries", this.#hasWorked, "none");
     }
     if (link.session === session) this.#examined = session;
   }
@@ -220,7 +225,12 @@ export abstract class Admission {
     if (head?.name !== name || dateUs + DATE_SLACK_US >= head.dateUs) return;
     await this.amend({ ...head, dateUs }).catch((error: unknown) => {
       if (!(error instanceof ConnectionEndedError))
-        this.#objection = refusing(troubleOf(error), this.#hasWorked, "none");
+        this.#objection = refusing(
+          troubleOf(error),
+          "refused the date of its quarantine",
+          this.#hasWorked,
+          "none",
+        );
     });
   }
 
@@ -250,17 +260,24 @@ export abstract class Admission {
     const { link } = this;
     const wasIdle = this.peers.clock.coarseNow() - this.#heardAt > IDLE_MS;
     if (!link.isReady) return unconnected(link, this.#hasWorked, wasIdle);
+    // It stands until the next reading, since a server with an objection is dialled again and again.
+    if (this.#objection !== undefined) return this.#objection;
     if (this.#examined !== link.session)
       return recovering("not examined yet", this.#hasWorked ? undefined : "connecting");
-    if (this.#objection !== undefined) return this.#objection;
     const objection = this.peers.objectionTo(this);
     if (objection !== undefined) return excluded(objection);
-    const ofCalls = this.refusal && refusing(this.refusal, false, "all");
     return (
       this.#youth() ??
-      ofCalls ??
+      this.#ofCalls() ??
       (this.shortage === undefined ? VOTES : { ...excluded(this.shortage), takes: "leases" })
     );
+  }
+
+  /** After a failover, the next session reaches the new primary. */
+  #ofCalls(): Standing | undefined {
+    const standing = this.refusal && refusing(this.refusal, "answers no request for a vote", false, "all");
+    const isLeaving = this.refusal?.cause === "replica" && this.link.phase === "replacing";
+    return standing && isLeaving ? { ...standing, kind: "recovering" } : standing;
   }
 
   /** Undefined if its incarnation may vote. */

@@ -128,10 +128,7 @@ export class Outbox {
 
   /** Returns when the next request times out. */
   #timeOutAll(now: Instant, heardAt: Instant): Instant {
-    const fault = {
-      reason: "timeout",
-      detail: `no answer within ${Math.round(this.#timeoutMs)} ms`,
-    } as const;
+    const fault = { reason: "timeout", detail: silenceText(this.#timeoutMs, this.#link) } as const;
     let nextAt = Infinity;
     for (const open of this.#open.toSorted((a, b) => a.sentAt - b.sentAt)) {
       const { sentAt, timeOut } = open;
@@ -145,6 +142,12 @@ export class Outbox {
     }
     return nextAt;
   }
+}
+
+function silenceText(timeoutMs: number, { server }: Link): string {
+  const tripMs = Math.ceil(server?.connection.health?.roundTripMs ?? 0);
+  const advice = `, since it is too far: a round trip takes ${tripMs} ms. On a quorum, set clockWindowMs to ${tripMs}, and in any mode nodeTimeoutMs to ${2 * tripMs}`;
+  return `no answer within ${Math.round(timeoutMs)} ms${tripMs > timeoutMs && tripMs < Infinity ? advice : ""}`;
 }
 
 /** Sums of instants are not exact. */

@@ -18,6 +18,8 @@ import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
 
 /** A server with more unanswered calls gets no further locks, since it can't keep up with the others. */
 const BACKLOG_MAX = 4_096;
+/** A new table's mark may be 1 s ahead. */
+const AHEAD_US = 60_000_000;
 const NOT_NOW: Fault = { reason: "not-admitted", detail: "not examined yet" };
 
 export class RedisVoter extends Admission implements Voter {
@@ -152,6 +154,8 @@ export class RedisVoter extends Admission implements Voter {
       table.see(text, moment);
       this.update();
     }
+    if (mark > nowUs + AHEAD_US && caller.terms.servers === 1)
+      this.peers.onMarkAhead(this, (mark - nowUs) / 1_000);
     if (refusal === "quarantined") void this.examine();
     return calls.answersIn(reply, ballots.length, this.index, table.incarnation);
   }

@@ -71,12 +71,20 @@ export function excluded(detail: string, needsOperator = false): Standing {
 }
 
 /** For a server that replies with errors. Credentials that have worked once may be in rotation, so the next connection decides. */
-export function refusing(trouble: Trouble, hasWorked: boolean, takes: Standing["takes"]): Standing {
+export function refusing(
+  trouble: Trouble,
+  what: string,
+  hasWorked: boolean,
+  takes: Standing["takes"],
+): Standing {
   const { cause } = trouble;
   const full =
     "its memory is full (OOM command not allowed), so it grants no new lock: raise maxmemory, or move other data away";
   return {
-    ...excluded(cause === "out-of-memory" ? full : withRemedy(trouble), !hasWorked && hasRemedy(cause)),
+    ...excluded(
+      cause === "out-of-memory" ? full : `${what}: ${withRemedy(trouble)}`,
+      !hasWorked && hasRemedy(cause),
+    ),
     cause,
     takes,
   };

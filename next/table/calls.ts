@@ -1,7 +1,7 @@
 /** The arguments and replies of the script in lua/. Each call is the words of an EVAL after the script. */
 import { hash } from "node:crypto";
 
-import { type Incarnation, leadUs, quarantineUs, type Terms, type Vote } from "../rules.ts";
+import { type Horizon, type Incarnation, leadUs, quarantineUs, type Terms, type Vote } from "../rules.ts";
 import { TABLE } from "./names.ts";
 import { LUA } from "./script.ts";
 
@@ -83,7 +83,7 @@ export interface Place {
 export interface Request extends Lock {
   readonly kind: Kind;
   readonly ttlMs: number;
-  /** One letter for each key: `x` if it is exclusive, `s` if it is shared, and `t` if a new lock takes another library's over (C11). */
+  /** One letter for each key: `x` if it is exclusive, `s` if it is shared, `t` if a new lock takes another library's over (C11), and `p` for a command's test lock, which is no sign of use. */
   readonly shape: string;
   /** A new lock that is refused takes this place. */
   readonly place?: Place | undefined;
@@ -311,6 +311,7 @@ export function amend(known: string, head: Head, resetsMark = false): string[] {
 }
 
 /** `id` has no space, and `list` no line break. The reply has each earlier list with the µs for which it stays in use. */
-export function enlist(horizonMs: number, id: string, list: string, lastsMs: number): string[] {
-  return call("", [], "enlist", horizonMs, HORIZON_LASTS_MS * 1_000, id, list, lastsMs * 1_000);
+export function enlist(horizons: readonly Horizon[], id: string, list: string, lastsMs: number): string[] {
+  const text = horizons.map(({ ms, sinceUs }) => `${ms} ${sinceUs}`).join();
+  return call("", [], "enlist", text, HORIZON_LASTS_MS * 1_000, id, list, lastsMs * 1_000);
 }

@@ -25,46 +25,36 @@ function* sequencesOf<T>(choices: readonly T[], length: number): Generator<T[]> 
 
 describe("C9", () => {
   const OWN_MS = 1_000;
-  /** Each is a pause in ms, and then a client's horizon. Another server of the quorum loses its data after the first. */
-  const STEPS = [0, OWN_MS, OWN_MS + 1].flatMap((ms) =>
-    [1_000, 3_000, 5_000].map((horizon) => [ms, horizon] as const),
+  /** Clients store these in any order, and an incarnation is dated between the two times. */
+  const DATE_US = START_US + 1;
+  const HORIZONS = [1_000, 3_000, 5_000].flatMap((ms) =>
+    [START_US, DATE_US + 1].map((sinceUs) => ({ ms, sinceUs })),
   );
 
-  /** By how much the quarantine is shorter than the first horizon, at worst, and whether a later one can begin it again. */
-  function outcomeOf({ quarantineMsOf }: Rules) {
-    const outcomes = [...sequencesOf(STEPS, 4)].map((steps) => {
-      let [data, nowUs, dateUs] = [EMPTY, START_US, 0];
-      const lengthsMs = steps.map(([pauseMs, horizonMs]) => {
-        nowUs += pauseMs * 1_000;
-        dateUs ||= nowUs;
-        ({ data } = redis.run(data, 0, nowUs, enlist(horizonMs, "id", "[]", 0)));
-        const { reply } = redis.run(data, 0, nowUs, ["HGET", TABLE, FIELDS.horizon]);
-        return { nowUs, ms: quarantineMsOf(OWN_MS, horizonsIn(reply as string, nowUs), dateUs) };
-      });
-      const hasEnded = ({ nowUs: atUs, ms }: (typeof lengthsMs)[number], next = atUs) =>
-        next > dateUs + ms * 1_000;
-      return {
-        shortMs: Math.max(...lengthsMs.map(({ ms }) => steps[0]![1] - ms)),
-        beginsAgain: lengthsMs.some(
-          (each, at) => at > 0 && hasEnded(lengthsMs[at - 1]!, each.nowUs) && !hasEnded(each),
-        ),
-      };
+  /** By how much a quarantine can differ from the longest horizon of a lock that the incarnation may have lost. */
+  function errorsMs({ quarantineMsOf }: Rules): number[] {
+    const nowUs = DATE_US + 1;
+    const errors = sequencesOf(HORIZONS, 4).map((stored) => {
+      const data = stored.reduce(
+        (before, each) => redis.run(before, 0, nowUs, enlist([each], "id", "[]", 0)).data,
+        EMPTY,
+      );
+      const { reply } = redis.run(data, 0, nowUs, ["HGET", TABLE, FIELDS.horizon]);
+      const neededMs = Math.max(OWN_MS, ...stored.map(({ ms, sinceUs }) => (sinceUs < DATE_US ? ms : 0)));
+      return quarantineMsOf(OWN_MS, horizonsIn(reply as string, nowUs), DATE_US) - neededMs;
     });
-    return {
-      shortMs: Math.max(...outcomes.map(({ shortMs }) => shortMs)),
-      beginsAgain: outcomes.some(({ beginsAgain }) => beginsAgain),
-    };
+    return [...new Set(errors)];
   }
 
-  test("a quarantine covers a horizon that was stored before the loss, and once it has ended, no later one begins it again", () => {
-    expect(outcomeOf(rules)).toEqual({ shortMs: 0, beginsAgain: false });
+  test("a quarantine covers every horizon from before its date, and no later one", () => {
+    expect(errorsMs(rules)).toEqual([0]);
   });
 
   test("each needs its clause", async () => {
-    const without = (text: string, replacement: string) =>
-      edited<Rules>("../next/rules.ts", text, replacement).then(outcomeOf);
-    expect((await without("sinceUs <= dateUs + ownMs * 1_000", "false")).shortMs).toBeGreaterThan(0);
-    expect((await without("sinceUs <= dateUs + ownMs * 1_000", "true")).beginsAgain).toBe(true);
+    const withClause = (text: string) =>
+      edited<Rules>("../next/rules.ts", "sinceUs <= dateUs", text).then(errorsMs);
+    expect(Math.min(...(await withClause("false")))).toBeLessThan(0);
+    expect(Math.max(...(await withClause("true")))).toBeGreaterThan(0);
   });
 });
 
@@ -95,7 +85,7 @@ describe("C10", () => {
       const askedAt = new Map<string, number>();
       for (const [pauseMs, id] of sequence) {
         nowUs += pauseMs * 1_000;
-        const result = redis.run(data, 0, nowUs, enlist(0, id, id, LASTS_MS));
+        const result = redis.run(data, 0, nowUs, enlist([], id, id, LASTS_MS));
         const [isRefused, other] = [(result.reply as unknown[]).length > 0, id === "a" ? "b" : "a"];
         ({ data } = result);
         if (isRefused)

@@ -242,7 +242,12 @@ export const WEAKENINGS: readonly Weakening[] = [
     "true",
     "a forced release and lost replies",
   ],
-  ["C6: other libraries leave no trace", "|| terms.hasForeignClients", "", "another library after a loss"],
+  [
+    "C6: other libraries leave no trace",
+    "terms.hasForeignClients && wasPutBack",
+    "false",
+    "another library after a loss",
+  ],
   [
     "C7: one of a date's clocks is right",
     "[quorumOf(terms.servers) - 1]",

@@ -57,7 +57,7 @@ export interface Lease extends calls.Lock {
   rounds: number;
   /** For the referee: the largest fence that was there before it asked, and whether a conflicting lease has begun since it did. */
   readonly floor: number;
-  isOvertaken: boolean;
+  isOvertaken: boolean | "by a library";
 }
 
 export interface Message {
@@ -141,6 +141,9 @@ export class World {
   restart(index: number, data: number): void {
     Object.assign(this.server(index), { data, process: this.server(index).process + 1 });
     this.state.hasLostPlainKey = this.state.hasLostTable = true;
+    // Nothing shows that another library had the key between a loss and a restart from an older disk (C6).
+    for (const lease of this.state.leases)
+      if (lease.isOvertaken === "by a library") lease.isOvertaken = false;
   }
 
   /** A client begins an incarnation if one is due. With a quorum of `clocks`, it returns the request that dates it. */
@@ -171,7 +174,7 @@ export class World {
       ({ state, keys }) => state === "held" && keys.includes(PLAIN_KEY),
     )) {
       if (this.isValid(lease) && !this.state.hasLostPlainKey) this.state.violation ??= "two holders";
-      lease.isOvertaken = true;
+      lease.isOvertaken ||= "by a library";
     }
   }
 
@@ -328,7 +331,7 @@ export class World {
       ttlMs,
       stamps: [...lease.stamps],
       votes: [],
-      isLate: lease.isOvertaken,
+      isLate: lease.isOvertaken !== false,
     };
     const of = [this.state.leases.indexOf(lease), ++lease.rounds] as const;
     const words = this.#take(lease, kind, ttlMs);
@@ -351,6 +354,7 @@ export class World {
       stamps: round.stamps,
       isValid: this.isValid(lease),
       isAdoption: lease.state === "asking",
+      trustsDisks: !terms.isGuarded,
     };
     const win = rules.count(round.votes, terms, isNew ? undefined : claim);
     if (win === undefined) return;

@@ -9,6 +9,7 @@ import {
   mayEvictTable,
   objectionToIds,
   objectionToRole,
+  type Reading,
 } from "../../single/reading.ts";
 import type { Cause } from "../../support/cause.ts";
 import { counted } from "../../support/text.ts";
@@ -306,6 +307,7 @@ function checkAdmission(
   {
     voter: {
       table: { head },
+      found,
     },
     health: trial,
   }: Member,
@@ -321,7 +323,8 @@ function checkAdmission(
       advice: FAILOVER_ADVICE,
     };
   const shortcut = settings.areUnused ? `; ${END_OF_QUARANTINE}` : "";
-  if (state === "admitted") return { check: "admission", verdict: "good", detail: sinceOf(head) };
+  if (state === "admitted")
+    return { check: "admission", verdict: "good", detail: sinceOf(head) + longestOf(found) };
   if (state === "quarantined")
     return {
       check: "admission",
@@ -341,6 +344,11 @@ function checkAdmission(
       ? "nothing to do: the first client admits the node, and with these options it votes at once"
       : `start a client: it admits the node, which begins its quarantine${shortcut}`,
   };
+}
+
+function longestOf(found: Reading | undefined): string {
+  const lengthsMs = found?.horizons.map(({ ms }) => ms) ?? [];
+  return lengthsMs.length === 0 ? "" : `; longest recent ttl ${Math.max(...lengthsMs)} ms`;
 }
 
 function sinceOf(head: Head | undefined): string {

@@ -39,7 +39,9 @@ const BACKOFF_RESET_MS = 5_000;
 
 /** A session in steady use never pauses this long, so its requests need no timer of their own. */
 const IDLE_MS = 500;
-const DROPPED = otherTrouble("the connection was dropped without a reset: a new one was answered first");
+const DROPPED = otherTrouble(
+  "no reply came before a new connection had one: the old one was dropped without a reset, or the server pauses writes",
+);
 const NAMING_REFUSALS: readonly Cause[] = [
   "no-permission",
   "unknown-command",

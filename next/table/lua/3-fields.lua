@@ -24,7 +24,7 @@ local function raise(least)
   end
 end
 
--- The horizons in use, from the shortest: in ms, until when and since when (C9).
+-- The horizons in use: in ms, until when, and since when a client has relied on each (C9).
 local function stored_horizons()
   local horizons = {}
   for ms, ends, since in string.gmatch(get(HORIZON) or '', '(%d+) (%d+) (%d+)') do

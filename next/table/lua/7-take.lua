@@ -25,7 +25,7 @@ if operation == 'take' then
     local date = match(head, '^1|0|[^|]*|[^|]*|(%d*)')
     local lasts = quarantine + 0
     for _, other in ipairs(stored_horizons()) do
-      lasts = max(lasts, other.since <= (tonumber(date) or 0) + quarantine and other.ms * 1000 or 0)
+      lasts = max(lasts, other.since <= (tonumber(date) or 0) and other.ms * 1000 or 0)
     end
     if quarantine ~= '0' and (date == '' or now < date + lasts) then
       return finish('quarantined')
@@ -243,7 +243,7 @@ if operation == 'take' then
       reply[length + 4], reply[length + 5] = left or born, word and #claims - 1 or waiters
     end
   end
-  if is_new and is_granted and used == '0' then
+  if is_new and is_granted and used == '0' and shape ~= 'p' then
     head = '1|1' .. string.sub(head, 4)
     set(HEAD, head)
   end

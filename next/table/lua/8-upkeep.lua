@@ -127,17 +127,29 @@ function operations.amend()
   return { now, head }
 end
 
--- Notes a client's horizon (C9) and its list of servers (C10). Replies with the lists that were in use before that one.
+-- Stores a horizon, unless one is in use that is longer and no younger (C9).
+local function note_horizon(horizons, ms, since, ends)
+  for _, each in ipairs(horizons) do
+    if each.ms == ms then
+      each.since, each.ends = math.min(each.since, since), ends
+    end
+    if each.ms >= ms and each.since <= since then
+      return
+    end
+  end
+  horizons[#horizons + 1] = { ms = ms, since = since, ends = ends }
+end
+
+-- Notes a client's horizons (C9) and its list of servers (C10). Replies with the lists that were in use before that one.
 function operations.enlist()
-  local horizon, horizon_lasts, id, list, lasts = ARGV[2] + 0, ARGV[3] + 0, ARGV[4], ARGV[5], ARGV[6] + 0
+  local id, list, lasts = ARGV[4], ARGV[5], ARGV[6] + 0
   allow_growth()
   local horizons, rows = stored_horizons(), {}
-  if horizon > (horizons[#horizons] or { ms = 0 }).ms then
-    horizons[#horizons + 1] = { ms = horizon, since = now }
+  for ms, since in string.gmatch(ARGV[2], '(%d+) (%d+)') do
+    note_horizon(horizons, ms + 0, since + 0, now + ARGV[3])
   end
   for at, each in ipairs(horizons) do
-    rows[at] =
-      format('%.0f %.0f %.0f\n', each.ms, each.ms == horizon and now + horizon_lasts or each.ends, each.since)
+    rows[at] = format('%.0f %.0f %.0f\n', each.ms, each.ends, each.since)
   end
   set(HORIZON, #rows > 0 and table.concat(rows))
   local earlier, texts, is_listed = {}, {}, false
