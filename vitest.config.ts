@@ -21,6 +21,7 @@ delete process.env["NODE_EXTRA_CA_CERTS"];
 /** Every other test is in the project `unit`, so none is forgotten. */
 const FOLDERS = {
   scripted: ["test/scripted"],
+  next: ["test/next"],
   contract: ["test/contract"],
   integration: ["test/integration"],
   internals: ["test/internals"],
@@ -86,6 +87,7 @@ export default defineConfig(({ mode }) => {
   const isQuick = !isWhole && !namesTests;
   const lacksServer = isQuick && findServer() === undefined;
   const filesOf = (name: string, folders: readonly string[]) => {
+    if (name === "next") return CORE === "next" ? testsIn(folders) : [];
     if (name === "scripted") return testsIn(folders);
     if (isChanged) return editedIn(folders);
     return isQuick && (name !== "contract" || lacksServer) ? [] : testsIn(folders);

@@ -63,6 +63,9 @@ export interface SimulatedClocks {
   close(): void;
 }
 
+/** Whether the core keeps its locks in one table, for the checkers of what only one core promises. */
+export const HAS_TABLE: boolean = false;
+
 /** All that a locker takes from its machine, apart from connections. */
 export interface MachineTerms {
   readonly clocks: SimulatedClocks;

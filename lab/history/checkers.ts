@@ -1,4 +1,5 @@
 /** One checker per property of spec/algorithm.md. Each is tested against a forged history that violates it. */
+import { HAS_TABLE } from "../../src/for-lab.ts";
 import {
   eventsOf,
   groupedBy,
@@ -187,20 +188,29 @@ function isReclaimed(
 ): boolean {
   const startedAt = history.find((event) => event.type === "acquiring" && event.op === op)?.at ?? at;
   const votes = eventsOf(history, "vote").filter((vote) => vote.holder === holder);
-  return adopts !== undefined && isGrantedByAll(votes, { startedAt, at }, quorum);
+  return adopts !== undefined && isGrantedByAll(votes, { startedAt, at }, nodesIn(history)(quorum));
+}
+
+/** By a lease's quorum, the number of its nodes. Only a table's leases outlive the loss of an even number. */
+function nodesIn(history: History): (quorum: number) => number {
+  const voters = HAS_TABLE ? new Set(eventsOf(history, "vote").map(({ node }) => node)).size : 0;
+  return (quorum) => (quorum > 1 && voters === 2 * quorum - 2 ? voters : 2 * quorum - 1);
 }
 
 /** E4: every node has extended the lock, or has got it back after a data loss. */
 function isGrantedByAll(
   votes: readonly VoteFact[],
   round: { startedAt: number; at: number },
-  quorum: number,
+  all: number,
 ): boolean {
   const reclaims = votes.filter(
-    ({ at, isReclaim }) => isReclaim && at >= round.startedAt - NOISE_MS && at <= round.at + NOISE_MS,
+    (vote) =>
+      (HAS_TABLE ? isTopUp(vote) : vote.isReclaim) &&
+      vote.at >= round.startedAt - NOISE_MS &&
+      vote.at <= round.at + NOISE_MS,
   );
   const grants = [...reclaims, ...votes.filter((vote) => isExtensionWithin(vote, round))];
-  return reclaims.length > 0 && new Set(grants.map(({ node }) => node)).size >= 2 * quorum - 1;
+  return (HAS_TABLE || reclaims.length > 0) && new Set(grants.map(({ node }) => node)).size >= all;
 }
 
 /** An adopted lock is the same lease in another process. A client that reports a fence again has extended its claim. */
@@ -238,6 +248,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
   const leases = new Map(leasesOf(history).map((lease) => [lease.op, lease]));
   const quorums = new Map(eventsOf(history, "acquired").map(({ op, quorum }) => [op, quorum]));
   const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
+  const nodesOf = nodesIn(history);
   return eventsOf(history, "extended").flatMap((event) => {
     const lease = leases.get(event.op);
     if (lease === undefined) return [];
@@ -250,7 +261,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
       if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
     }
     const quorum = quorums.get(event.op) ?? 0;
-    if (counted.size >= quorum || isGrantedByAll(own, event, quorum)) return [];
+    if (counted.size >= quorum || isGrantedByAll(own, event, nodesOf(quorum))) return [];
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
     return [violation("S8", event.at, detail)];
   });
@@ -321,7 +332,8 @@ function noLockAfterRelease(history: History): Violation[] {
         violation("S9", at, `${key} is still held by ${holder} on ${node}, and no client works under it`),
       ];
     }
-    if (event.type !== "vote") return [];
+    // A table keeps no tombstone. Its client releases again once no late request can arrive.
+    if (event.type !== "vote" || HAS_TABLE) return [];
     const mark = `${event.node} ${event.holder}`;
     if (event.request === "release" && event.vote === "granted") releasedAt.set(mark, event.at);
     // A holder that was handed over must not come back either.
@@ -363,12 +375,14 @@ function continuesLease({ request, isTopUp }: VoteFact): boolean {
 function extendedInQuarantine(history: History, inQuarantine: ReadonlySet<VoteFact>): Violation[] {
   const leases = new Map(eventsOf(history, "acquired").map((lease) => [lease.op, lease]));
   const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
+  const nodesOf = nodesIn(history);
   return eventsOf(history, "extended").flatMap((event) => {
     const { holder = "", quorum = 0 } = leases.get(event.op) ?? {};
     const grants = (votes.get(holder) ?? []).filter((vote) => isExtensionWithin(vote, event));
     const nodes = (some: VoteFact[]) => new Set(some.map(({ node }) => node)).size;
     const [all, voters] = [nodes(grants), nodes(grants.filter((vote) => !inQuarantine.has(vote)))];
     if (all === voters || voters >= quorum || all >= 2 * quorum - 1) return [];
+    if (HAS_TABLE && isGrantedByAll(votes.get(holder) ?? [], event, nodesOf(quorum))) return [];
     const detail = `${event.op} was extended by ${all} nodes, ${all - voters} of them in quarantine`;
     return [violation("S10", event.at, detail)];
   });

@@ -137,7 +137,7 @@ export interface Plan {
   readonly ttlMs: number;
   /** Per client. All are equal unless the plan breaks that assumption. */
   readonly maxTtlMs: readonly number[];
-  /** Undefined for the library's default: the client's `maxTtlMs`. */
+  /** Undefined for each client's `maxTtlMs`. */
   readonly quarantineTtlMs: number | undefined;
   readonly clockWindowMs: number;
   readonly isStrict: boolean;
@@ -308,9 +308,16 @@ export function optionsOf(plan: Plan): HostOptions {
 export function optionsOfClient(plan: Plan, index: number, changes: number): HostOptions {
   const maxTtlMs = plan.maxTtlMs[index];
   const knows = plan.lists[changes];
-  const options = { ...optionsOf(plan), maxTtlMs, ...(knows && { knows }) };
-  if (!plan.hasOtherOptions || !isOther(index)) return options;
-  return { ...options, ttlMs: maxTtlMs, quarantineTtlMs: undefined, notify: !plan.notify };
+  const hasOthers = plan.hasOtherOptions && isOther(index);
+  return {
+    ...optionsOf(plan),
+    maxTtlMs,
+    ...(plan.mode !== "memory" && {
+      quarantineTtlMs: (hasOthers ? undefined : plan.quarantineTtlMs) ?? maxTtlMs,
+    }),
+    ...(knows && { knows }),
+    ...(hasOthers && { ttlMs: maxTtlMs, notify: !plan.notify }),
+  };
 }
 
 export function permitsOf({ permits, hasOtherOptions }: Plan, index: number): number {

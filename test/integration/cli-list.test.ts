@@ -8,6 +8,9 @@ import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
+import { endLockOn, IS_NEXT } from "../harness/core.ts";
+
+const SCAN = IS_NEXT ? "hscan" : "scan";
 
 const cleanUp = afterEachTest();
 
@@ -157,11 +160,13 @@ describe("holdfast list", () => {
       const cluster = await fleet();
       const allow = (rule: string) =>
         Promise.all(cluster.nodes.map((node) => node.cli("ACL", "SETUSER", "default", rule)));
-      await allow("-scan");
+      await allow(`-${SCAN}`);
       const { code, err } = await holdfast(cluster.urls, ...args);
-      expect([code, err.match(/was not scanned: NOPERM.*'scan'.*grant this user/g)?.length]).toEqual([69, 3]);
+      expect([code, err.match(/was not scanned: NOPERM.*'h?scan'.*grant this user/g)?.length]).toEqual([
+        69, 3,
+      ]);
       expect(err).not.toContain("doctor");
-      await allow("+scan");
+      await allow(`+${SCAN}`);
       expect((await holdfast(cluster.urls, ...args)).code).toBe(0);
     },
   );
@@ -172,9 +177,9 @@ describe("holdfast list", () => {
     await Promise.all([locker.acquire("two"), locker.acquire("one")]);
     await untilOnAllNodes(cluster, "one", "two");
     const [first, second, third] = cluster.nodes;
-    await third?.cli("DEL", "two");
-    await first?.cli("DEL", "one");
-    await second?.cli("DEL", "one");
+    await endLockOn(third!, "two");
+    await endLockOn(first!, "one");
+    await endLockOn(second!, "one");
     const { locks } = await listed(cluster.urls, "--sort", "key");
     expect(locks.map(({ key, state }) => [key, state])).toEqual([
       ["one", "minority"],
@@ -192,7 +197,7 @@ describe("holdfast list", () => {
     await untilOnAllNodes(cluster, "k");
     const [first, second] = cluster.nodes;
     await first?.cli("FLUSHALL");
-    await second?.cli("DEL", "k");
+    await endLockOn(second!, "k");
     const { locks } = await listed(cluster.urls);
     expect(locks.map((lock) => lock.state)).toEqual(["unknown"]);
     const { out } = await holdfast(cluster.urls, "inspect", "k", "--json");
@@ -211,7 +216,7 @@ describe("holdfast list", () => {
     expect((await listed(cluster.urls)).locks).toHaveLength(300);
     const stats = String(await node?.cli("INFO", "commandstats"));
     const called = [...stats.matchAll(/^cmdstat_([a-z|]+):/gm)].map(([, name]) => name);
-    expect(called).toContain("scan");
+    expect(called).toContain(SCAN);
     for (const write of ["set", "del", "hset", "pexpire", "zadd", "zrem", "publish", "keys"])
       expect(called).not.toContain(write);
   });

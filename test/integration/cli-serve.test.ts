@@ -10,6 +10,7 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli, type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const TOKEN = "correct-horse-battery";
@@ -169,7 +170,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
       const { fence } = await locker.acquire("contended");
       // A rival's failed attempt may leave a larger fence on a node that lacks the lock.
       await untilOnAllNodes(cluster, "contended");
-      await cluster.nodes[2]?.cli("DEL", "contended");
+      await endLockOn(cluster.nodes[2]!, "contended");
       await runCli(["hold", "contended", "--max", "1ms", "--nodes", cluster.urls.join()]);
       const { url } = await serve(cluster.urls);
       const tab = await browser.newPage({ colorScheme, viewport: { width, height: 900 } });

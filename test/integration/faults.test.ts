@@ -39,10 +39,11 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { stall } from "../harness/stall.ts";
+import { endLockOn } from "../harness/core.ts";
 
 /** For tests that wait until a lease or a quarantine ends. */
 const TTL_MS = 1_500;
-const SHORT = { ttlMs: TTL_MS, nodeTimeoutMs: 1_000 };
+const SHORT = { ttlMs: TTL_MS, quarantineTtlMs: TTL_MS, nodeTimeoutMs: 1_000 };
 /** For tests that wait until a request times out. */
 const HASTY = { nodeTimeoutMs: 500 };
 const KEY = "fault";
@@ -317,7 +318,7 @@ describe("nodes that lose their data", () => {
     const locker = await pioneer(cluster.urls);
     const lease = await locker.acquire(KEY);
     await untilOnAllNodes(cluster, KEY);
-    await Promise.all(cluster.nodes.map((node) => node.cli("DEL", KEY)));
+    await Promise.all(cluster.nodes.map((node) => endLockOn(node, KEY)));
     await failure(lease.extend());
     expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
     expect(lease.isHeld()).toBe(false);

@@ -159,7 +159,10 @@ describe("N3: the longest TTL in use", () => {
 
   test("a restarted node is quarantined for the longest TTL recorded on the other nodes", async () => {
     const cluster = await servers(3);
-    const [usual, long] = [quorum(cluster.urls), quorum(cluster.urls, { maxTtlMs: 3_600_000 })];
+    const [usual, long] = [
+      quorum(cluster.urls),
+      quorum(cluster.urls, { maxTtlMs: 3_600_000, quarantineTtlMs: 3_600_000 }),
+    ];
     await usual.init();
     await usual.ready();
     await long.using("warm", () => {});
@@ -402,7 +405,7 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     const observer = (event: HoldfastEvent) => {
       if (event.type === "node") states.push(event.state);
     };
-    const mine = single(node.url, { ttlMs: 1_000, nodeTimeoutMs: 900, observer });
+    const mine = single(node.url, { ttlMs: 1_000, quarantineTtlMs: 1_000, nodeTimeoutMs: 900, observer });
     await waitFor(() => states.includes("quarantined"), { what: "the quarantine has begun" });
     node.clock?.step(-HOUR_MS);
     await mine.ready({ timeoutMs: 60_000 });

@@ -13,6 +13,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { RunningCli, runCli } from "../harness/cli.ts";
 import { initialize, untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -79,7 +80,7 @@ describe("the holder's fence", () => {
     const [, , third] = cluster.nodes;
     const lease = await holder.acquire(KEY);
     await untilOnAllNodes(cluster, KEY);
-    await third?.cli("DEL", KEY);
+    await endLockOn(third!, KEY);
     const isWhole = async (): Promise<boolean> => {
       // An extension may time out on a busy machine.
       await lease.extend().catch(() => {});
@@ -158,7 +159,7 @@ describe("lock states", () => {
       await holder.acquire(KEY);
       await untilOnAllNodes(cluster, KEY);
       for (const [index, node] of cluster.nodes.entries())
-        if (has[index] !== true) await node.cli("DEL", KEY);
+        if (has[index] !== true) await endLockOn(node, KEY);
       for (const [index, node] of cluster.nodes.entries()) if (lives[index] !== true) await node.kill();
       expect(await seen(cluster.urls)).toMatchObject({ state, code: state === "unknown" ? 69 : 0 });
     },
@@ -201,7 +202,7 @@ describe("lock states", () => {
     await untilOnAllNodes(cluster, KEY);
     const [first, second] = cluster.nodes;
     await first?.cli("FLUSHALL");
-    await second?.cli("DEL", KEY);
+    await endLockOn(second!, KEY);
     expect(await seen(cluster.urls)).toMatchObject({ state: "unknown", code: 69 });
   });
 
@@ -211,7 +212,7 @@ describe("lock states", () => {
     await untilOnAllNodes(cluster, KEY);
     const [first, second, third] = cluster.nodes;
     await first?.cli("FLUSHALL");
-    await second?.cli("DEL", KEY);
+    await endLockOn(second!, KEY);
     await third?.kill();
     expect(await seen(cluster.urls)).toMatchObject({ state: "unknown", code: 69 });
   });

@@ -14,13 +14,16 @@ import * as users from "../../lab/chaos/servers/users.ts";
 import { RunningCli } from "../harness/cli.ts";
 import type { Rivalry } from "../harness/rivals.ts";
 import { urlIn } from "../releases/release.ts";
+import { MORE_RIGHTS } from "../harness/core.ts";
 
 /** Leaves a busy machine 10 s for the event. */
 const TTL_MS = 15_000;
 const OPTIONS = { mode: "single", restartGuard: "strict", ttlMs: TTL_MS } as const;
 
 const FOR_READERS = "+zscore +zrange +zcount +zremrangebyscore +pubsub|numsub";
-const USERS = { config: users.usersWith(`${users.SERVER_PERMISSIONS} ${FOR_READERS}`) };
+const USERS = {
+  config: users.usersWith(`${users.SERVER_PERMISSIONS} ${FOR_READERS} ${MORE_RIGHTS.join(" ")}`),
+};
 const LOGIN = `${users.RESTRICTED_USER}:${users.PASSWORD}`;
 
 interface Topology {

@@ -16,6 +16,7 @@ import {
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const KEY = "account";
 const MINUTE_MS = 60_000;
@@ -69,7 +70,7 @@ describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahea
       // An extension could meet the jump.
       const lease = await heldEverywhere(mine, { autoExtend: false });
       // The other nodes lose the lock, so only those with the clock jump can still deny a contender.
-      for (const node of spare) await node.cli("DEL", KEY);
+      for (const node of spare) await endLockOn(node, KEY);
       for (const direction of [1, -1, 1, -1]) {
         for (const index of wrong) cluster.nodes[index]?.clock?.step(direction * MINUTE_MS);
         await touch(cluster);
@@ -89,7 +90,7 @@ describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahea
     const [mine, theirs] = [client(cluster, { redlockClients: true }), client(cluster)];
     await theirs.ready();
     const lease = await heldEverywhere(mine);
-    for (const node of cluster.nodes.slice(2)) await node.cli("DEL", KEY);
+    for (const node of cluster.nodes.slice(2)) await endLockOn(node, KEY);
     const [, leaping] = cluster.nodes;
     leaping?.clock?.step(MINUTE_MS);
     await touch(cluster);

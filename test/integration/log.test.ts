@@ -43,7 +43,7 @@ test("logObserver logs lost leases, node changes and failures, but not routine o
   expect(lines).toEqual([]);
 
   await untilOnAllNodes(cluster, lease.key);
-  for (const node of cluster.nodes) await node.cli("DEL", lease.key);
+  for (const node of cluster.nodes) await endLockOn(node, lease.key);
   await failure(lease.extend());
   for (const node of cluster.nodes.slice(1)) await node.kill();
   await waitFor(
@@ -67,6 +67,7 @@ test("logObserver logs lost leases, node changes and failures, but not routine o
 const PROGRAM = `
 import { spawnSync } from "node:child_process";
 import { createLocker } from "holdfast";
+import { endLockOn } from "../harness/core.ts";
 if (process.env["INNER"] === undefined) {
   const { stdout, stderr } = spawnSync(process.execPath, [process.argv[1] ?? ""], {
     env: { ...process.env, INNER: "1" },

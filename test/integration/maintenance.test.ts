@@ -20,10 +20,16 @@ import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { CLI_MAIN, runCli } from "../harness/cli.ts";
 import { OPERATIONS as PAGE, REPLACEMENTS, STEP_WAIT_MS, stepsOf } from "../harness/maintenance-steps.ts";
 import { alarmsOf, startLockProcess } from "../harness/lock-process.ts";
+import { MORE_RIGHTS } from "../harness/core.ts";
 
 /** A pause of this process must look like no distant server. */
-const TIMES = { ttlMs: 6_000, nodeTimeoutMs: 2_000, clockWindowMs: 0 };
-const ENV = { HOLDFAST_TTL_MS: "6000", HOLDFAST_NODE_TIMEOUT_MS: "2000", HOLDFAST_CLOCK_WINDOW_MS: "0" };
+const TIMES = { ttlMs: 6_000, quarantineTtlMs: 6_000, nodeTimeoutMs: 2_000, clockWindowMs: 0 };
+const ENV = {
+  HOLDFAST_TTL_MS: "6000",
+  HOLDFAST_QUARANTINE_TTL_MS: "6000",
+  HOLDFAST_NODE_TIMEOUT_MS: "2000",
+  HOLDFAST_CLOCK_WINDOW_MS: "0",
+};
 /** spec/servers.md#when-a-list-is-in-use */
 const OUT_OF_USE_MS = 12_000;
 const REDLOCK_QUARANTINE_MS = 12_000;
@@ -197,7 +203,7 @@ test.skipIf(!hasChannelAcl())(
   "the manual's ACL user survives a restart, whichever way it is stored",
   async () => {
     const [, rules = ""] = /ACL SETUSER (holdfast [^`]+)```/.exec(PAGE) ?? [];
-    const words = rules.trim().split(/\s+/);
+    const words = [...rules.trim().split(/\s+/), ...MORE_RIGHTS];
     await using rewritten = await startCluster(1, { config: [] });
     await using configured = await startCluster(1, { config: [`user ${words.join(" ")}`] });
     await rewritten.nodes[0]?.cli("ACL", "SETUSER", ...words);

@@ -26,6 +26,7 @@ async function fleetOf(mode: "single" | "quorum" | "cluster", size: number, cloc
       nodes: servers.urls,
       restartGuard: "strict",
       ttlMs,
+      quarantineTtlMs: ttlMs,
       nodeTimeoutMs: ttlMs / 2,
     });
     cleanUp(() => locker.close({ withinMs: 0 }));
@@ -39,6 +40,7 @@ async function fleetOf(mode: "single" | "quorum" | "cluster", size: number, cloc
         mode: mode as "quorum",
         nodes: servers.urls,
         ttlMs: 600_000,
+        quarantineTtlMs: 600_000,
         nodeTimeoutMs: 60_000,
       })
     ).map((state) => state === "admitted");

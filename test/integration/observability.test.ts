@@ -21,6 +21,7 @@ import { prometheusObserver } from "../../src/observe/prometheus.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { endLockOn } from "../harness/core.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -48,7 +49,7 @@ async function everything(observer: Observer): Promise<void> {
   await theirs.release();
   const lost = await locker.acquire("a");
   await untilOnAllNodes(cluster, "a");
-  for (const node of cluster.nodes) await node.cli("DEL", "a");
+  for (const node of cluster.nodes) await endLockOn(node, "a");
   await failure(lost.extend());
   await lost.release();
   await cluster.nodes[0]?.kill();

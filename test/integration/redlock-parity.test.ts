@@ -13,6 +13,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
 import { ownKeyNames } from "../harness/own-keys.ts";
+import { endLockOn, IS_NEXT } from "../harness/core.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];
@@ -129,7 +130,7 @@ describe("error compatibility", () => {
       let signalled = "";
       const lost = await said(() =>
         redlock.using([`${key}3`], 2_000, async (signal) => {
-          await cluster.nodes[0]?.cli("DEL", `${key}3`);
+          await endLockOn(cluster.nodes[0]!, `${key}3`);
           await waitFor(() => signal.aborted, { what: "the loss is signalled" });
           signalled = signal.error?.name ?? "";
         }),
@@ -233,7 +234,7 @@ describe("a lock that is rebuilt from its value", () => {
     const redlock = made(ours, await servers(1));
     const lock = await redlock.acquire(["a"], MINUTE);
     const rebuilt = new ours.Lock(redlock, ["a"], lock.value, [], lock.expiration);
-    expect(rebuilt.fence).toBe(lock.fence);
+    expect(rebuilt.fence).toBe(IS_NEXT ? 0 : lock.fence);
     await rebuilt.release();
     expect(lock.lease.isHeld()).toBe(false);
   });

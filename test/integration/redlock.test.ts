@@ -19,6 +19,7 @@ import Redlock, {
 import { failure, isSignalledInTime } from "../harness/failure.ts";
 import { fleetsFor, untilAllGrant, quarantineAfterRestart, untilOnAllNodes } from "../harness/fleet.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
+import { endLockOn } from "../harness/core.ts";
 
 interface TheirLock {
   readonly expiration: number;
@@ -242,7 +243,7 @@ describe("the redlock 5 API", () => {
     const redlock = ours(cluster);
     const error = await failure(
       redlock.using(["a"], EXTENDED_MS, async (signal) => {
-        await cluster.nodes[0]?.cli("DEL", "a");
+        await endLockOn(cluster.nodes[0]!, "a");
         await waitFor(() => signal.aborted, { what: "it is told" });
         expect(signal.error).toMatchObject({ name: "ExecutionError", cause: { code: "LEASE_LOST" } });
         return "done all the same";

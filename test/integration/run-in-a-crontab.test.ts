@@ -12,6 +12,7 @@ import { CLI_MAIN, runCli, startCli } from "../harness/cli.ts";
 import { longestRecentTtlMs } from "../harness/findings.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { notRun, withoutLinux } from "../harness/system.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 let cluster: Cluster;
@@ -145,7 +146,7 @@ test.each([
 ])("%s reports a lost lock despite --quiet", async (command, ...args) => {
   const cli = startCli(cleanUp, [command, "--quiet", ...args], { HOLDFAST_NODES: cluster.urls[0] ?? "" });
   await waitFor(() => cli.out !== "", { what: "it holds the lock" });
-  await cluster.nodes[0]?.cli("DEL", "taken");
+  await endLockOn(cluster.nodes[0]!, "taken");
   expect(await cli.end()).toMatchObject({ code: 74, err: expect.stringContaining('"taken"') });
 });
 

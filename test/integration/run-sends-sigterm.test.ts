@@ -12,6 +12,7 @@ import { CLI_MAIN, startCli } from "../harness/cli.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterAllTests();
 const RELAY = `trap "sleep 0.2; echo passed on; exit" TERM; echo $$; while :; do sleep 0.1; done`;
@@ -65,7 +66,7 @@ test.concurrent.each([
   ["run --ttl 1h", `${process.execPath} ${CLI_MAIN} run --key inner -- sh -c '${RELAY}'`],
 ])("if the key of `%s` is deleted, SIGTERM still comes first", async (words, script) => {
   const { fleet, expectObeyed } = await start(words, 1, script);
-  await fleet.nodes[0]?.cli("DEL", "job");
+  await endLockOn(fleet.nodes[0]!, "job");
   await expectObeyed();
 });
 
@@ -73,7 +74,7 @@ test.concurrent(
   "if the key is deleted, a command that ignores SIGTERM gets no more than an outage's grace period",
   async () => {
     const { cli, fleet } = await start("run --grace 1h", 1, `trap "" TERM; echo $$; exec sleep 600`);
-    await fleet.nodes[0]?.cli("DEL", "job");
+    await endLockOn(fleet.nodes[0]!, "job");
     expect(await cli.end()).toMatchObject({ code: 74, err: expect.stringContaining("killing sh") });
   },
 );

@@ -14,6 +14,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { skipFor } from "../harness/system.ts";
 import { idleSeconds, untilAtRest, untilIdleFor } from "../harness/server-facts.ts";
+import { MORE_RIGHTS } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -90,7 +91,7 @@ async function smallServer() {
   const [, patterns = ""] = /replace `~\*` by `([^`]+)`/.exec(page) ?? [];
   const lockerOf = async (prefix: string) => {
     const own = rights.replace("~*", patterns.replaceAll(/\block:/g, `${prefix}:`));
-    await node.cli("ACL", "SETUSER", prefix, ...own.trim().split(/\s+/), ...IDLE_LIST_RIGHTS);
+    await node.cli("ACL", "SETUSER", prefix, ...own.trim().split(/\s+/), ...IDLE_LIST_RIGHTS, ...MORE_RIGHTS);
     const locker = createLocker({
       mode: "single",
       nodes: [node.url.replace("//", `//${prefix}:secret@`)],

@@ -36,6 +36,7 @@ import { fleetsFor } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
+import { endLockOn, IS_NEXT } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -263,7 +264,7 @@ test("with awaitRelease: false, using() rejects on a callback error or lost leas
   deliverReplies();
 
   const losing = locker.using("lost", async (lease) => {
-    await nodes[0]?.cli("DEL", "lost");
+    await endLockOn(nodes[0]!, "lost");
     await failure(lease.extend());
     holdReplies();
   });
@@ -329,9 +330,12 @@ test("with awaitRelease: false, at most 1,024 calls return while their releases 
   workEnds.open();
   await waitFor(() => returned >= 1_024, { what: "the written releases have returned" });
 
-  await waitFor(async () => (await nodes[0]?.cli("EXISTS", ...keys)) === keys.length - 1_024, {
-    what: "the server has executed them",
-  });
+  await waitFor(
+    async () => (await nodes[0]?.cli("EXISTS", ...keys)) === (IS_NEXT ? 0 : keys.length - 1_024),
+    {
+      what: "the server has executed them",
+    },
+  );
   expect(returned).toBe(1_024);
   deliverReplies();
   await Promise.all(calls);

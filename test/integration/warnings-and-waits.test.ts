@@ -11,6 +11,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { collectWarnings } from "../harness/warnings.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -91,7 +92,7 @@ test("commands that wait at a replica or for a key without a ttl say so, also wi
   expect(forEver.err).toMatch(/taken cannot be locked: held by .* never expires/);
 
   await replica.cli("REPLICAOF", "NO", "ONE");
-  await primary.cli("DEL", "taken");
+  await endLockOn(primary, "taken");
   for (const cli of all) expect(await cli.end()).toMatchObject({ code: 0, out: "ran\n" });
   expect(await led).toBe("led");
 });

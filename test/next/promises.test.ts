@@ -1,0 +1,137 @@
+/** What only the new core promises (spec/next), on virtual time. */
+import { describe, expect, test } from "vitest";
+
+import { reasonOf } from "../scripted/support/sim-world.ts";
+import { KEY, Site } from "../scripted/support/site.ts";
+
+const HOUR_MS = 3_600_000;
+
+describe.each([
+  { mode: "single", size: 1 },
+  { mode: "quorum", size: 3 },
+] as const)("in $mode mode", ({ mode, size }) => {
+  async function start(options = {}) {
+    const site = new Site(size, { mode, ...options });
+    const [alice, bob] = [await site.open("alice"), site.start("bob")];
+    await site.simulation.pass(2_000);
+    return { site, simulation: site.simulation, alice, bob };
+  }
+
+  test("T5: deleting the plain key frees nothing, and the next extension puts it back", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const lease = await site.take(alice);
+    for (const server of site.servers) server.evict(KEY);
+    expect(await simulation.run(bob.locker.attempt(KEY))).toMatchObject({
+      outcome: "held",
+      holder: lease.holder,
+    });
+    await simulation.run(lease.extend());
+    await simulation.pass(10);
+    expect(site.servers.map((server) => server.get(KEY))).toEqual(site.servers.map(() => lease.holder));
+    expect(bob.locker.nodes().map(({ state }) => state)).toEqual(site.servers.map(() => "admitted"));
+  });
+
+  test("T1: a server that evicts every key has lost its data, and says why", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const lease = await site.take(alice);
+    await simulation.run(bob.locker.using("other", () => {}));
+    site.cut("alice", ...site.servers);
+    for (const server of site.servers) {
+      server.mayEvict = true;
+      while (server.stores(lease.holder)) server.evict();
+    }
+    void site.ask(bob);
+    await site.watch(1_000);
+    expect(bob.locker.nodes()[0]).toMatchObject({ state: "quarantined", quarantine: { cause: "eviction" } });
+    await site.watch(11_000);
+    site.expectOneHolderAtATime();
+  });
+
+  test("C1: lockers with different TTLs have one holder through a data loss", async () => {
+    const { site, alice } = await start({ ttlMs: 60_000 });
+    await site.take(alice);
+    site.cut("alice", ...site.servers);
+    for (const server of site.servers) server.flush();
+    void site.ask(site.start("carol", { ttlMs: 1_000 }));
+    await site.watch(12_000);
+    site.expectOneHolderAtATime();
+  });
+
+  test("T6: a second adoption is refused while the first can be valid, and the error says so", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const token = await simulation.run((await site.take(alice)).detach());
+    const adopted = await simulation.run(bob.locker.adopt(token));
+    expect(await simulation.run(reasonOf(alice.locker.adopt(token)))).toMatchObject({
+      code: "LEASE_LOST",
+      message: expect.stringContaining("another process has adopted"),
+    });
+    await simulation.run(adopted.extend());
+  });
+
+  test("C11: of two clients that take another library's lock over, the one that fails releases nothing", async () => {
+    const { site, simulation, alice, bob } = await start();
+    for (const server of site.servers) server.setIfAbsent(KEY, "theirs", 60_000);
+    const token = { keys: [KEY], holder: "theirs", fence: 0, proposal: 0, ttlMs: 10_000 };
+    const adoptions = await simulation.run(
+      Promise.allSettled([alice, bob].map(({ locker }) => locker.adopt(token))),
+    );
+    expect(adoptions.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
+    await simulation.pass(100);
+    expect(await simulation.run(site.start("carol").locker.attempt(KEY))).toMatchObject({ outcome: "held" });
+  });
+
+  test("a lease is extended although each round trip takes longer than the node timeout", async () => {
+    const { site, simulation, alice } = await start();
+    const lease = await site.take(alice, { autoExtend: true });
+    for (const { name } of site.servers) simulation.network.path(name, "alice").delayMs = 400;
+    await simulation.pass(60_000);
+    expect(lease.isHeld()).toBe(true);
+  });
+
+  test("a call fails promptly once quarantines have followed each other for longer than a default wait", async () => {
+    const { site, simulation, bob } = await start();
+    await simulation.run(bob.locker.using("other", () => {}));
+    const flush = () => {
+      for (const server of site.servers) server.flush();
+      simulation.clock.at(simulation.clock.now() + 3_000, flush);
+    };
+    flush();
+    await simulation.run(reasonOf(bob.locker.acquire(KEY)), 120_000);
+    const askedAt = simulation.clock.now();
+    expect(await simulation.run(reasonOf(bob.locker.acquire(KEY)))).toMatchObject({
+      code: "QUORUM_UNREACHABLE",
+    });
+    expect(simulation.clock.now() - askedAt).toBeLessThan(1_000);
+  });
+
+  test("after all clocks step back, fences go on rising, and only a quorum's locks wait", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const fenceOf = (key: string) =>
+      simulation.run(bob.locker.using(key, { waitMs: 20_000 }, ({ fence }) => fence));
+    const before = await simulation.run(alice.locker.using(KEY, ({ fence }) => fence));
+    for (const server of site.servers) server.stepClock(-5_000);
+    const askedAt = simulation.clock.now();
+    expect(await fenceOf("other")).toBeGreaterThan(before);
+    expect(simulation.clock.now() - askedAt > 4_000).toBe(mode === "quorum");
+  });
+});
+
+test("C8: a connected client counts no grant that a jump of its only server's clock has made early", async () => {
+  const site = new Site(1, { mode: "single" });
+  const [alice, bob] = [await site.open("alice"), await site.open("bob")];
+  await site.take(alice);
+  site.servers[0].stepClock(HOUR_MS);
+  void site.ask(bob);
+  await site.watch(12_000);
+  site.expectOneHolderAtATime();
+});
+
+test("a quorum locks although most of its servers are far away", async () => {
+  const site = new Site(3, { nodeTimeoutMs: 1_000 });
+  for (const [name, ms] of [
+    ["n2", 110],
+    ["n3", 120],
+  ] as const)
+    site.simulation.network.distanceMs.set(name, ms);
+  expect((await site.take(await site.open("alice"))).isHeld()).toBe(true);
+});
