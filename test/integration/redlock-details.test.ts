@@ -261,6 +261,30 @@ describe("compatibility with @sesamecare-oss/redlock", () => {
 });
 
 describe("client lifecycle", () => {
+  test("a short lock that another process has rebuilt and extended outlasts its first duration", async () => {
+    const cluster = await servers(1);
+    const [first, second, third] = [1, 2, 3].map(() => over(clientsOf(cluster))) as [
+      Redlock,
+      Redlock,
+      Redlock,
+    ];
+    await Promise.all(
+      [first, second, third].map((each) => each.using([String(Math.random())], LONG_MS, async () => {})),
+    );
+    // The shorter extension leaves the lock on the server, so a stall can't fail this test.
+    const long = await first.acquire(["passed", "on"], LONG_MS);
+    const unread = await first.acquire(["kept here"], LONG_MS);
+    const { value, expiration } = long;
+    await long.extend(300);
+    const extended = await new Lock(second, ["passed", "on"], value, [], expiration).extend(LONG_MS);
+    await unread.extend(300);
+    await (await third.acquire(["kept here"], LONG_MS, { retryCount: -1 })).release();
+    expect(await failed(third.acquire(["passed"], LONG_MS, { retryCount: 0 }))).toBeInstanceOf(
+      ExecutionError,
+    );
+    await extended.release();
+  });
+
   test("Redlock instances on the same clients share connections, and quit() on one closes them for all", async () => {
     const cluster = await servers(1);
     const clients = clientsOf(cluster);

@@ -5,6 +5,12 @@ import { fakeableTimer } from "../../clock/machine-clocks.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
 
 const timers = new WeakMap<Lease, Timer>();
+/** Those whose value the program has read. Another process may have rebuilt and extended such a lock, so no timer releases it. */
+const passedOn = new WeakSet<Lease>();
+
+export function noteValueRead(lease: Lease): void {
+  passedOn.add(lease);
+}
 
 /** Compute the lock's `expiration` first, so that the release never comes before it. */
 export function endAfter(lease: Lease, durationMs: number, isMock: boolean): void {
@@ -13,6 +19,7 @@ export function endAfter(lease: Lease, durationMs: number, isMock: boolean): voi
   const { extensions, terms } = control;
   if (terms.call.autoExtend || (!isMock && control.lastsMs() <= durationMs)) return;
   const end = (): void => {
+    if (passedOn.has(lease) && !isMock) return;
     const { isExtending, isInFlight } = control.extender;
     // The holder may have extended `lock.lease` directly.
     if (control.extensions === extensions && !isExtending && !isInFlight) void lease.release();

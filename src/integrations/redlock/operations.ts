@@ -10,7 +10,7 @@ import { isObject } from "../../options/checks.ts";
 import type { ReleaseReport } from "../../quorum/contract.ts";
 import { emitTo } from "./callbacks.ts";
 import { type Client, isMock } from "./clients.ts";
-import { cancelEnd, endAfter } from "./early-ends.ts";
+import { cancelEnd, endAfter, noteValueRead } from "./early-ends.ts";
 import {
   type ExecutionError,
   executionErrorOf,
@@ -158,7 +158,10 @@ export class Operations {
   /** Like redlock, accepts any object that has a lock's resources and value. */
   #callOnLock(version: Version, lock: Lock, settings?: object): Call {
     const resources: unknown = isObject(lock) ? (lock.resources ?? lock.resource) : undefined;
-    if (resources === undefined || typeof lock.value !== "string" || lock.value === "")
+    if (
+      resources === undefined ||
+      (!origins.has(lock) && (typeof lock.value !== "string" || lock.value === ""))
+    )
       throw new OptionRangeError("lock", "have the resources and the value of a lock", lock);
     return this.#callOf(version, resources, settings);
   }
@@ -172,7 +175,7 @@ export class Operations {
         locker.adopt({ keys, holder, fence, proposal: fence, ttlMs }, { ttlMs, signal });
       return locker.leases().find(isSame) ?? this.#offline.during(locker, keys, retriesMsOf(call), adopt);
     };
-    return this.#withLocker(call, step, find);
+    return this.#withLocker(call, step, find).then((lease) => (noteValueRead(lease), lease));
   }
 
   async #releaseUnlessOffline(lease: Lease, call: Call): Promise<ReleaseReport> {
@@ -274,6 +277,7 @@ export class Operations {
     const expiration = Math.floor(wallMs() + Math.min(controlOf(lease).lastsMs(), duration - drift));
     const attempts = [...failed.map(async (stats) => stats), last];
     const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);
+    Object.defineProperty(lock, "value", { get: () => (noteValueRead(lease), lease.holder) });
     if (version === 4) {
       const { attempts: count = 1 } = controlOf(lease).terms as { readonly attempts?: number };
       Object.assign(lock, { attempts: count, attemptsRemaining: call.retryCount - count });
