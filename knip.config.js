@@ -18,6 +18,8 @@ export default {
         "spec/**/*.test.ts",
         // Read by npm run lua.
         "src/**/lua/*.ts",
+        // The solver reads its functions by name.
+        "next/rules.ts",
       ],
       project: [
         "{src,next,lab,cli}/**/*.ts",
@@ -29,7 +31,11 @@ export default {
       ],
     },
     test: {
-      entry: [...programsIn("test").map((file) => posix.relative("test", file)), "{harness,releases}/*.mjs"],
+      entry: [
+        ...programsIn("test").map((file) => posix.relative("test", file)),
+        "{harness,releases}/*.mjs",
+        "next/left-out.ts",
+      ],
       project: ["**/*.ts"],
       ignore: ["projects/*/**"],
       // Of examples, benchmarks, scripts and spec, which knip takes for another package.

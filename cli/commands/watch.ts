@@ -97,9 +97,12 @@ function lineDisplay(json: boolean, out: Terminal): Display {
   };
 }
 
+const isSameHold = (one: Inspection, other: Inspection): boolean =>
+  one.state === other.state && one.holder === other.holder && one.fence === other.fence;
+
 function describeChange(inspection: Inspection, last: Inspection | undefined): string | undefined {
   const { state, holder = "", remainingMs, fence } = inspection;
-  if (last !== undefined && last.state === state && last.holder === inspection.holder) {
+  if (last !== undefined && isSameHold(last, inspection)) {
     const isExtended = state === "held" && remainingMs > last.remainingMs;
     return isExtended ? `extended, for ${formatDuration(remainingMs)} more` : undefined;
   }

@@ -162,6 +162,13 @@ export class Steps implements Course {
     }
   }
 
+  /** For a holder that was caught, a pause began when it froze, however late the signal comes. */
+  #beganAt(once: Step["once"], fault: Step["fault"]): number | undefined {
+    const isFrozen =
+      once !== undefined && "holds" in once && fault.do === "stop" && fault.clients.length === 0;
+    return isFrozen ? this.#cues.frozenAt : undefined;
+  }
+
   /** Resolves to the time of the fault. */
   async #runStep(
     { once, afterMs = 0, fault: given, forMs, untilExpiry, untilFailure }: Step,
@@ -173,10 +180,7 @@ export class Steps implements Course {
     if (once !== undefined && "holds" in once) await this.#findSlot();
     const fault = this.#aimedFault(given);
     await world.sleep(afterMs);
-    // For a holder that was caught, a pause began when it froze, however late the signal comes.
-    const isFrozen =
-      once !== undefined && "holds" in once && given.do === "stop" && given.clients.length === 0;
-    await this.#inflict(fault, isFrozen ? this.#cues.frozenAt : undefined);
+    await this.#inflict(fault, this.#beganAt(once, given));
     const at = world.now();
     kept?.release();
     const repair = repairOf(fault);
