@@ -63,11 +63,16 @@ export interface Claim {
 }
 
 /** A round that has won. */
-export interface Win {
+export class Win {
   /** The lease keeps their stamps. */
   readonly votes: readonly Vote[];
   /** For a new lock. */
   readonly fence: number;
+
+  constructor(votes: readonly Vote[], fence: number) {
+    this.votes = votes;
+    this.fence = fence;
+  }
 }
 
 /** The part of ρ for a clock that isn't being slewed. A slewed client beside a wrong server would be two faults at once. */
@@ -142,21 +147,34 @@ export function mayHaveHadRival(vote: Vote, claim: Claim, terms: Terms): boolean
 
 /** Counts the votes so far, at most one of each server. Without a `claim`, they are for a new lock (C2 to C6). */
 export function count(votes: readonly Vote[], terms: Terms, claim?: Claim): Win | undefined {
-  const isKept = (vote: Vote) => claim !== undefined && isKnown(vote, claim);
-  const isOld = ({ nowUs, incarnation }: Vote) =>
-    incarnation.isOld ?? !isQuarantined(nowUs, incarnation.dateUs, terms);
   for (const { nowUs: earliestUs } of votes) {
-    const fitting = votes.filter((vote) =>
-      fits(vote.nowUs, isKept(vote) && claim?.isAdoption === false ? 0 : vote.mark, earliestUs, terms),
-    );
-    const counting = fitting.filter((vote) => isOld(vote) && (claim === undefined || isKept(vote)));
-    if (
-      counting.length >= quorumOf(terms.servers) ||
-      (claim !== undefined && outlivesLosses(fitting, claim, terms))
-    )
-      return { votes: fitting, fence: fenceOf(earliestUs, Math.max(...fitting.map(({ mark }) => mark))) };
+    const fitting = fittingOf(votes, earliestUs, terms, claim);
+    let counting = 0;
+    let largestMark = 0;
+    for (const vote of fitting) {
+      if (isOld(vote, terms) && (claim === undefined || isKnown(vote, claim))) counting++;
+      largestMark = Math.max(largestMark, vote.mark);
+    }
+    if (counting >= quorumOf(terms.servers) || (claim !== undefined && outlivesLosses(fitting, claim, terms)))
+      return new Win(fitting, fenceOf(earliestUs, largestMark));
   }
   return undefined;
+}
+
+/** C2. Usually all of them fit. */
+function fittingOf(votes: readonly Vote[], earliestUs: number, terms: Terms, claim?: Claim): readonly Vote[] {
+  let fitting = votes;
+  for (const vote of votes) {
+    const needsNoMark = claim?.isAdoption === false && isKnown(vote, claim);
+    if (!fits(vote.nowUs, needsNoMark ? 0 : vote.mark, earliestUs, terms))
+      fitting = fitting.toSpliced(fitting.indexOf(vote), 1);
+  }
+  return fitting;
+}
+
+/** C3 */
+function isOld({ nowUs, incarnation }: Vote, terms: Terms): boolean {
+  return incarnation.isOld ?? !isQuarantined(nowUs, incarnation.dateUs, terms);
 }
 
 /** C6 */

@@ -44,7 +44,8 @@ export abstract class ElapsedClock implements Paced {
   }
 
   now(): Instant {
-    let [monotonicMs, wallMs] = [this.#source.monotonicMs(), this.#source.wallMs()];
+    let monotonicMs = this.#source.monotonicMs();
+    let wallMs = this.#source.wallMs();
     if (this.#hasMoved(wallMs - monotonicMs)) ({ monotonicMs, wallMs } = this.#readTogether());
     const wallOffset = wallMs - monotonicMs;
     const hasWallMoved = this.#hasMoved(wallOffset);

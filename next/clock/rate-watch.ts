@@ -38,24 +38,26 @@ export interface ClockAdvance {
 
 /**
  * Speeds up the client's clock if it runs slower than the nodes'. On Linux, NTP slews every clock that Node can read, by up to 9 %,
- * so only the times in replies reveal it. A quorum must prove the rate. If that quorum is wrong, leases end early, which is safe.
+ * so only the times in replies reveal it. One measurement can't tell a rate from a jump (C8), so a quorum of nodes must prove it, or a lone
+ * node twice in a row. If they are wrong, leases end early, which is safe.
  */
 export class RateWatch {
-  /** How many nodes must prove a rate. */
-  readonly quorum: number;
+  /** How many measurements must prove a rate. */
+  readonly #proofs: number;
   readonly #clock: Paced;
   readonly #changed: (rate: number) => void;
   /** The start of each node's baseline. A change of pace invalidates it. */
   readonly #baselineStarts: ((Offset & { readonly pace: number }) | undefined)[];
-  readonly #gains: (Gain | undefined)[];
+  /** By node, the latest first. */
+  readonly #gains: (readonly (Gain | undefined)[])[];
   readonly #ignoredUntil: Instant[];
 
   constructor(nodes: number, quorum: number, clock: Paced, changed: (rate: number) => void) {
-    this.quorum = quorum;
+    this.#proofs = Math.max(2, quorum);
     this.#clock = clock;
     this.#changed = changed;
     this.#baselineStarts = Array.from({ length: nodes }, () => undefined);
-    this.#gains = Array.from({ length: nodes }, () => undefined);
+    this.#gains = Array.from({ length: nodes }, () => []);
     this.#ignoredUntil = Array.from({ length: nodes }, () => -Infinity);
   }
 
@@ -72,16 +74,19 @@ export class RateWatch {
     this.#ignoredUntil[index] = isLongEnough ? end.at + BASELINE_MS_MIN : endsAt;
     if (!isLongEnough) return undefined;
     this.#baselineStarts[index] = { ...end, pace };
-    this.#gains[index] = begin && gainBetween(begin, end);
+    const gain = begin && gainBetween(begin, end);
+    this.#gains[index] = this.#gains.length === 1 ? [gain, this.#gains[index]?.[0]] : [gain];
     return this.#decide(end.at);
   }
 
   #decide(now: Instant): ClockAdvance | undefined {
-    const recent = this.#gains.filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
-    const faster = recent.toSorted((a, b) => b.low - a.low)[this.quorum - 1];
+    const recent = this.#gains
+      .flat()
+      .filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
+    const faster = recent.toSorted((a, b) => b.low - a.low)[this.#proofs - 1];
     if (faster === undefined) return undefined;
     if (faster.low > RATE_NOISE) return this.#follow(faster.low, faster.baselineMs);
-    const gain = recent.toSorted((a, b) => a.high - b.high)[this.quorum - 1]?.high ?? 0;
+    const gain = recent.toSorted((a, b) => a.high - b.high)[this.#proofs - 1]?.high ?? 0;
     return this.#clock.pace > 1 && gain < -RATE_NOISE / 2 ? this.#follow(gain, 0) : undefined;
   }
 
@@ -93,7 +98,7 @@ export class RateWatch {
     if (pace === before) return undefined;
     const lostMs = Math.max(0, (pace / before - 1) * baselineMs);
     this.#clock.follow(pace, lostMs);
-    this.#gains.fill(undefined);
+    this.#gains.fill([]);
     this.#changed(pace);
     return lostMs > 0 ? { lostMs, baselineMs } : undefined;
   }

@@ -46,30 +46,41 @@ export class HeldLeases {
   }
 
   /** Never rejects. */
-  async release(control: LeaseControl, work: Work): Promise<ReleaseReport> {
+  release(control: LeaseControl, work: Work): Promise<ReleaseReport> {
+    if (this.#isClosed) return Promise.resolve({ outcome: "uncertain", uncertain: control.lock.serverNames });
+    const keptUntil = keptUntilOf(control, work);
+    return keptUntil > -Infinity && keptUntil > control.clock.now()
+      ? this.#keep(control, keptUntil)
+      : this.#give(control);
+  }
+
+  async #keep(control: LeaseControl, until: Instant): Promise<ReleaseReport> {
+    const { lock, terms } = control;
+    const isDelay = terms.call.lockDelayMs > 0 && wasLost(control);
+    terms.home.lines.leave(terms);
+    const report = await this.kept.keep(lock, until);
+    return isDelay ? { ...report, outcome: "expired" } : report;
+  }
+
+  #give(control: LeaseControl): Promise<ReleaseReport> {
     const { lock, terms, clock } = control;
     const { lines, open } = terms.home;
-    if (this.#isClosed) return { outcome: "uncertain", uncertain: lock.serverNames };
-    const keptUntil = keptUntilOf(control, work);
-    const isDelay = terms.call.lockDelayMs > 0 && wasLost(control);
-    if (keptUntil > -Infinity && keptUntil > clock.now()) {
-      lines.leave(terms);
-      const report = await this.kept.keep(lock, keptUntil);
-      return isDelay ? { ...report, outcome: "expired" } : report;
-    }
-    const beganAt = clock.coarseNow();
+    if (terms.call.cannotBeTold === true) this.kept.forget(lock);
     const next = lines.successorOf(terms);
     const releasing = lock.release(next !== "at once");
     if (next !== "after others") lines.leave(terms);
     if (terms.onReleaseWritten !== undefined) this.#afterWrite(control, terms.onReleaseWritten);
     open.begin();
     lock.fleet.releases++;
-    await releasing.decided;
-    lock.fleet.releases--;
-    open.end();
-    if (releasing.hasTold) lines.holdBack(lock.nodeKeys, YIELD_TRIPS * (clock.coarseNow() - beganAt));
-    if (next === "after others") lines.leave(terms);
-    return { outcome: releasing.isConfirmed ? "released" : "uncertain", uncertain: releasing.uncertain };
+    return releasing.decided.then(() => {
+      lock.fleet.releases--;
+      if (!releasing.isConfirmed) lock.fleet.unconfirmed = releasing;
+      open.end();
+      if (releasing.hasTold)
+        lines.holdBack(lock.nodeKeys, YIELD_TRIPS * (clock.coarseNow() - control.endedAt));
+      if (next === "after others") lines.leave(terms);
+      return { outcome: releasing.isConfirmed ? "released" : "uncertain", uncertain: releasing.uncertain };
+    });
   }
 
   /** For `awaitRelease: false`. Some clients write only in a later turn of the event loop. */

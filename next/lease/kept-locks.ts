@@ -16,7 +16,7 @@ export class KeptLocks {
   /** Locks whose end too few servers know. A closing locker waits for them. */
   readonly storing: OpenCalls = new OpenCalls();
   readonly #context: Context;
-  readonly #locks = new Map<HeldLock, { readonly until: Instant; readonly timer: Timer }>();
+  readonly #locks = new Map<HeldLock, { readonly until: Instant | undefined; readonly timer: Timer }>();
   #isClosed = false;
 
   constructor(context: Context) {
@@ -25,17 +25,25 @@ export class KeptLocks {
 
   /** Resolves once a quorum knows the end, so that the process may exit, or once the lock has expired without that. */
   keep(lock: HeldLock, until: Instant): Promise<ReleaseReport> {
-    this.#locks.set(lock, { until, timer: this.#context.background.at(until, () => this.#forget(lock)) });
+    this.#locks.set(lock, { until, timer: this.#context.background.at(until, () => this.forget(lock)) });
     return this.storing.during(this.#store(lock, until));
   }
 
+  /** For a lost lease whose holder can't be told. Until its end or release, its plain key still keeps other libraries out. */
+  protect(lock: HeldLock): void {
+    const timer = this.#context.background.at(lock.endsAt, () => this.forget(lock));
+    this.#locks.set(lock, { until: undefined, timer });
+  }
+
   restoreAll(): void {
-    for (const [lock, { until }] of this.#locks) void this.#ask(lock, until);
+    for (const [lock, { until }] of this.#locks)
+      if (until !== undefined) void this.#ask(lock, until);
+      else lock.putBack();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const lock of this.#locks.keys()) this.#forget(lock);
+    for (const lock of this.#locks.keys()) this.forget(lock);
   }
 
   async #store(lock: HeldLock, until: Instant): Promise<ReleaseReport> {
@@ -62,11 +70,11 @@ export class KeptLocks {
     await round.decided;
     fleet.gate.leave();
     // It was released by force, or has had another holder.
-    if (round.refusals > fleet.voters.length - fleet.quorum) this.#forget(lock);
+    if (round.refusals > fleet.voters.length - fleet.quorum) this.forget(lock);
     return round;
   }
 
-  #forget(lock: HeldLock): void {
+  forget(lock: HeldLock): void {
     this.#locks.get(lock)?.timer.cancel();
     this.#locks.delete(lock);
   }

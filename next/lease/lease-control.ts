@@ -40,6 +40,8 @@ export class LeaseControl {
   readonly lock: HeldLock;
   readonly clock: Clock;
   readonly acquiredAt: Instant;
+  /** When its release began. */
+  endedAt: Instant = Infinity;
   /** Released or detached; not set by the automatic release at the end of `maxHoldMs`. */
   isReleased = false;
   /** What the release said of the work. */
@@ -208,9 +210,11 @@ export class LeaseControl {
 
   /** A hung holder would otherwise block the key for the rest of the ttl, and so would a lock that the last round has put back. */
   #freeAfter(cause: DetectedLoss): void {
-    const { inThread, lockDelayMs } = this.terms.call;
+    const { cannotBeTold, inThread, lockDelayMs } = this.terms.call;
     if (cause === "max-hold" || (cause === "expired" && this.#shortUntil === this.endsAt))
       this.#atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
+    // Its holder works on, or has passed it to another process.
+    else if (cannotBeTold === true) this.terms.home.held.kept.protect(this.lock);
     else if (cause === "gone" && !inThread && lockDelayMs === 0 && !this.lock.isOnYoungServer)
       this.lock.release();
   }
@@ -399,7 +403,8 @@ export class LeaseControl {
     if (this.isTold && said !== "done") this.stoppedBy = known;
     const work = (this.work = said ?? (this.stoppedBy === undefined ? "done" : "undone"));
     this.isReleased = true;
-    this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
+    this.#report =
+      this.resolveDoubt()?.then(this.#endAndRelease.bind(this, work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();
     return this.#report;
   }
@@ -425,8 +430,12 @@ export class LeaseControl {
   close(): Promise<unknown> {
     this.lose("closed");
     if (this.#report !== undefined) return this.#report; // A listener of the signal has released it.
-    this.#atExpiry(() => void this.release("undone"));
-    return new Promise((resolve) => (this.#onRelease = resolve));
+    return new Promise((resolve) => {
+      this.#onRelease = resolve;
+      this.#atExpiry(() =>
+        this.terms.call.cannotBeTold === true ? resolve(undefined) : void this.release("undone"),
+      );
+    });
   }
 
   /** Never rejects. */
@@ -457,7 +466,7 @@ export class LeaseControl {
     const { clock, terms, validUntil } = this;
     this.onEnding?.();
     this.onYield?.("release");
-    const beganAt = clock.now();
+    const beganAt = (this.endedAt = clock.now());
     this.#end();
     terms.home.held.remove(terms);
     const reply = this.releaseLock(work);

@@ -23,7 +23,7 @@ export class LockKeys {
     { shared }: { readonly shared?: unknown },
     { keyPrefix }: { readonly keyPrefix: string },
   ) {
-    this.keys = typeof keys === "string" ? [keys] : [...new Set(keys)];
+    this.keys = typeof keys === "string" ? Array.of(keys) : [...new Set(keys)];
     this.nodeKeys = keyPrefix === "" ? this.keys : this.keys.map((key) => keyPrefix + key);
     this.sharedKeys = shared === undefined ? undefined : sharedKeysOf(this, shared);
   }

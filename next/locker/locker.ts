@@ -183,14 +183,14 @@ export class Locker implements AsyncDisposable {
    */
   using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   async using<T>(keys: Keys, first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
-    const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);
+    const { 0: options, 1: body } = usingArguments<UsingOptions, Body<T>>(first, second);
     const { kinds, settings } = this.#parts;
     const call = kinds.using(keys, options);
     const outer = outerLeaseOf(call, options, this.#parts);
     if (outer !== undefined) return workUnder(outer, call.nodeKeys, body, "nested");
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return this.#reject(lease, call);
-    return await workUnder(ownLease(lease, call), call.nodeKeys, body, endingOf(options, settings));
+    return workUnder(ownLease(lease, call), call.nodeKeys, body, endingOf(options, settings));
   }
 
   /**

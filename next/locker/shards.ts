@@ -50,8 +50,12 @@ export class Shards {
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const shard = this.#shardFor(call);
+    const isReady = shard.isOpen && this.#starting === undefined && !call.inThread;
+    return isReady ? shard.acquirer.acquire(call) : this.#acquireLater(call, shard);
+  }
+
+  #acquireLater(call: AcquireCall, shard: Shard): Promise<Lease | AcquireFailure> {
     if (call.inThread) return this.#withThread(call, shard, (later) => shard.acquirer.acquire(later));
-    if (shard.isOpen && this.#starting === undefined) return shard.acquirer.acquire(call);
     return this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
   }
 

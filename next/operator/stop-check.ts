@@ -1,6 +1,5 @@
 /** Answers `holdfast ok-to-stop`. */
 import type { LockerOptions } from "../options/options.ts";
-import { hostIn } from "../redis/address/name-lookups.ts";
 import { TEST_LOCK_PREFIX } from "../table/names.ts";
 import { Onlooker } from "./onlooker.ts";
 import { readinessOf, type ServerReadiness, type StopVerdict, stopVerdict } from "./stop-verdict.ts";
@@ -70,7 +69,7 @@ export class StopCheck implements AsyncDisposable {
 
 /** With or without its port and its database. */
 function isNamed(node: string, name: string): boolean {
-  return [node, node.replace(/^([^/]+)\/\d+$/, "$1"), hostIn(node)].some(
+  return [node, node.replace(/^([^/]+)\/\d+$/, "$1"), node.replace(/:\d+(?:\/\d+)?$/, "")].some(
     (each) => each?.toLowerCase() === name.toLowerCase(),
   );
 }

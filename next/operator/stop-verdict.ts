@@ -33,9 +33,11 @@ export interface StopVerdict {
 
 /** How each server of one quorum stands with the largest horizon in use, which is at least `leastMs`. */
 export function readinessOf({ fleet, members }: Group, leastMs = 0): Readiness {
+  const inUseMs =
+    fleet.upkeep?.lists.seen.map(({ list, leftUs }) => (leftUs > 0 ? (list.quarantineMs ?? 0) : 0)) ?? [];
   const servers = members.map((member) => {
     const { name: node, clock, table } = member.voter;
-    const horizonMs = Math.max(leastMs, fleet.upkeep?.horizonMs(table.head?.dateUs) ?? 0);
+    const horizonMs = Math.max(leastMs, ...inUseMs, fleet.upkeep?.horizonMs(table.head?.dateUs) ?? 0);
     const server = {
       node,
       offsetMs: clock.estimateUs(0) / 1_000,

@@ -3,6 +3,7 @@ import { attempt, HeldLock } from "../quorum/lock.ts";
 import { describedRival } from "../quorum/lists.ts";
 import type { Fleet } from "../quorum/fleet.ts";
 import { reportsOf } from "../quorum/reports.ts";
+import { distanceText } from "../single/outbox.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Answer, Fault, Receipt } from "../single/voter.ts";
 import { troubleOf } from "../redis/trouble.ts";
@@ -71,6 +72,8 @@ async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: Node
       ...receipt,
       detail: `granted a lock, and did not release it in time: ${receipt.detail}`,
     });
+  const distance = distanceText(fleet.upkeep?.settings.nodeTimeoutMs ?? Infinity, voter.link);
+  if (distance !== undefined) return refused(health, { reason: "excluded", detail: distance });
   return { ...health, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
 }
 

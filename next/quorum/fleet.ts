@@ -72,6 +72,8 @@ export class Fleet {
   readonly upkeep: Upkeep | undefined;
   /** How many releases of leases are in flight. */
   releases = 0;
+  /** The last one that too few servers had confirmed when its caller went on. */
+  unconfirmed: { readonly isConfirmed: boolean } | undefined;
   /** Whether a quorum takes new locks, and the requests of leases. */
   canLock = true;
   canRenew = true;
@@ -204,8 +206,10 @@ export class Fleet {
 
   report(states: readonly FleetNodeState[]): void {
     const { upkeep } = this;
-    for (const { node, state, detail } of states)
-      if (upkeep) this.#context.events.emit(() => watchable({ type: "node", node, state, detail }, upkeep));
+    // Not the upkeep itself, through which a log of the event would reach the passwords.
+    const source = { watch: () => upkeep?.watch() };
+    for (const { node, state, detail } of upkeep ? states : [])
+      this.#context.events.emit(() => watchable({ type: "node", node, state, detail }, source));
   }
 
   /** Settles when a quorum has been read, or every server has been tried once. */
@@ -223,18 +227,24 @@ export class Fleet {
 
   /** True once a quorum may vote; false at the deadline, on abort, or if waiting can't help. */
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
-    const isOver = () =>
-      this.#count(({ kind }) => kind === "votes") >= this.quorum ||
-      this.needsOperator ||
-      this.upkeep?.fault !== undefined;
+    const ends = [signal, this.#context.closing];
+    const hasQuorum = () => this.#count(({ kind }) => kind === "votes") >= this.quorum;
+    const isOver = () => hasQuorum() || this.needsOperator || this.upkeep?.fault !== undefined;
+    // The operator may have stepped in.
+    if (this.needsOperator) await this.upkeep?.examineAll();
     do {
       await this.upkeep?.wake();
-      await this.until(isOver, deadline, [signal, this.#context.closing]);
-      if (this.canLock) await this.settled(LAGGARDS_MS);
-      if (this.canLock) this.upkeep?.lists.look();
-    } while (!isOver() && this.clock.now() < deadline && !hasAborted([signal, this.#context.closing]));
+      await this.until(isOver, deadline, ends);
+      await this.#hearLaggards();
+    } while (!isOver() && this.clock.now() < deadline && !hasAborted(ends));
     if (this.upkeep?.fault !== undefined) throw this.upkeep.fault;
-    return this.#count(({ kind }) => kind === "votes") >= this.quorum || this.#context.closing.aborted;
+    return hasQuorum() || this.#context.closing.aborted;
+  }
+
+  /** A slower server may show that the list of nodes is wrong. */
+  async #hearLaggards(): Promise<void> {
+    if (this.canLock) await this.settled(LAGGARDS_MS);
+    if (this.canLock) this.upkeep?.lists.look();
   }
 
   /** Looks again whenever anything has happened to a server. */

@@ -21,6 +21,8 @@ export interface List {
   /** Empty without named shards. */
   readonly shard: string;
   readonly nodes: readonly { readonly name: string; readonly runId?: string | undefined }[];
+  /** For `ok-to-stop`. The facade's is longer than its horizon. */
+  readonly quarantineMs?: number;
 }
 
 export interface Sighting {
@@ -36,6 +38,8 @@ const CHECKED_MS = 10_000;
 const MARGIN_MS = 2_000;
 /** A list that has yet to be accepted holds its places for this long, so that two rivals that refuse each other can soon try again. */
 const TRIAL_MS = 1_000;
+/** Holds no place, but lets `doctor` and `init` tell a part of a fleet from the whole. */
+const NOTED_MS = 1;
 /** The longest wait for a slow server. A shorter one misses more rivals there; a longer one delays first locks beside a server that hangs. */
 const GRACE_MS_MAX = 500;
 
@@ -70,15 +74,26 @@ export class Lists {
 
   /** The check is sent just before the attempt, so it costs no round trip. */
   beforeLock(lockMs: number): Promise<boolean> | undefined {
-    const [now, ttlMs] = [this.#context.clock.coarseNow(), Math.min(lockMs, DAY_MS)];
-    if (this.#context.notesWholeTtl === true && this.#fleet.canLock && this.#noteWhole(ttlMs, now))
+    const now = this.#context.clock.coarseNow();
+    if (this.#context.notesWholeTtl === true && this.#fleet.canLock && this.#noteWhole(lockMs, now))
       return this.#check();
     if (now < this.#checkedUntil || this.#context.settings.readOnly) return undefined;
-    return (this.#checking ??= this.#check().finally(() => (this.#checking = undefined)));
+    return (this.#checking ??= this.#checkOnce());
+  }
+
+  #checkOnce(): Promise<boolean> {
+    return this.#check().finally(() => (this.#checking = undefined));
+  }
+
+  /** The check is sent just before the extension. */
+  beforeExtension(lockMs: number): void {
+    const { clock, notesWholeTtl } = this.#context;
+    if (notesWholeTtl === true && this.#noteWhole(lockMs, clock.coarseNow())) void this.#check();
   }
 
   /** Returns whether the servers have yet to hear of so long a lock. */
-  #noteWhole(ms: number, now: Instant): boolean {
+  #noteWhole(lockMs: number, now: Instant): boolean {
+    const ms = Math.min(lockMs, DAY_MS);
     const isLonger = ms > this.#horizonMs;
     if (isLonger) this.#whole = { ms, sinceUs: this.#earliestUs(now), until: now + ms };
     else if (now < this.#whole.until) this.#whole.until = Math.max(this.#whole.until, now + ms);
@@ -146,7 +161,7 @@ export class Lists {
     else
       for (const voter of voters)
         if (voter.table.isYoung || voter.found?.horizons.some(({ ms }) => ms >= this.#horizonMs) !== true)
-          void this.#ask(voter, 0);
+          void this.#ask(voter, NOTED_MS);
   }
 
   get #horizonMs(): number {
@@ -173,6 +188,7 @@ export class Lists {
       prefix: (voters[0]?.link.keyPrefix ?? "") + this.#context.settings.keyPrefix,
       shard: this.#shard,
       nodes,
+      quarantineMs: this.#context.settings.quarantineTtlMs,
     };
   }
 
@@ -212,7 +228,7 @@ export class Lists {
       enlist(this.#horizonsFor(voter), this.#id, JSON.stringify(own), lastsMs),
       parse,
     );
-    if ("reason" in earlier || (lastsMs === 0 && this.refusal === undefined)) return;
+    if ("reason" in earlier || (lastsMs <= NOTED_MS && this.refusal === undefined)) return;
     for (const each of earlier.filter(({ list }) => areRivals(own, list))) this.#yieldTo({ ...each, voter });
   }
 

@@ -5,7 +5,15 @@
 import type { Instant } from "../clock/clock.ts";
 import { isShared, type SharedKeys } from "../lease/lock-keys.ts";
 import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
-import { FIRST_KEEPER, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
+import {
+  FIRST_KEEPER,
+  type Grant,
+  type Kind,
+  type Lock,
+  NewLock,
+  type Place,
+  type Request,
+} from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
 import type { Fleet } from "./fleet.ts";
 import { Releasing } from "./release.ts";
@@ -40,52 +48,57 @@ export interface ReleaseReport {
 export type LockTimes = Pick<HeldLock, "endsAt" | "validUntil" | "confirmedAt" | "ttlMs" | "waiters">;
 
 /** One attempt. Resolves to its round if that has lost, and then leaves nothing behind. */
-export async function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<HeldLock | Round> {
-  const { nodeKeys: keys, sharedKeys, ttlMs, foreign } = wish;
+export function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<HeldLock | Round> {
   const turn = fleet.gate.enter("lock");
-  if (turn !== undefined) await turn;
+  return turn === undefined ? ask(fleet, wish, place) : turn.then(ask.bind(undefined, fleet, wish, place));
+}
+
+/** Not async: a suspended function would be a tenth of all that a lock allocates. */
+function ask(fleet: Fleet, wish: Wish, place: Place | undefined): Promise<HeldLock | Round> {
+  const { nodeKeys: keys, sharedKeys, ttlMs, foreign } = wish;
   const enlisted = fleet.upkeep?.beforeLock(ttlMs);
   const holder = foreign?.holder ?? holderOf(wish.owner, fleet.unique(), wish.note);
   const shape = foreign ? "t".repeat(keys.length) : shapeOf(keys, sharedKeys);
-  const keeper = foreign?.keeper ?? FIRST_KEEPER;
-  const round = new Round(fleet, {
-    kind: "lock",
-    keys,
-    shape,
-    holder,
-    ttlMs,
-    fence: 0,
-    keeper,
-    from: keeper,
-    place,
+  const round = new Round(
+    fleet,
+    new NewLock(keys, shape, holder, foreign?.keeper ?? FIRST_KEEPER, ttlMs, place),
+  );
+  return round.decided.then(() => {
+    fleet.gate.leave();
+    return (
+      enlisted?.then((mayLock) => outcomeOf(fleet, wish, round, mayLock)) ??
+      outcomeOf(fleet, wish, round, true)
+    );
   });
-  await round.decided;
-  fleet.gate.leave();
-  const mayLock = enlisted === undefined || (await enlisted);
+}
+
+function outcomeOf(fleet: Fleet, wish: Wish, round: Round, mayLock: boolean): HeldLock | Round {
   const { win, request } = round;
   if (mayLock && win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
-    return new HeldLock(fleet, request, sharedKeys, round);
-  if (foreign === undefined) undo(fleet, round);
-  else if (keeper !== FIRST_KEEPER) void fleet.undoing.during(disown(fleet, request));
+    return new HeldLock(fleet, request, wish.sharedKeys, round);
+  if (wish.foreign === undefined) undo(fleet, round);
+  else if (request.keeper !== FIRST_KEEPER) void fleet.undoing.during(disown(fleet, request));
   return round;
 }
 
 /** Where a quorum has refused, the other servers will too, so only their answers call for a release. */
 function undo(fleet: Fleet, round: Round): void {
   const { request, answers, t0, sentTo } = round;
-  const release = (servers: number): void => {
-    const releasing = new Releasing(fleet, { ...request, wakes: true }, servers, t0 + 2 * request.ttlMs);
+  const release = (servers: number): Releasing => {
+    const releasing = new Releasing(fleet, request, true, servers, t0 + 2 * request.ttlMs);
     releasing.repeatOn(servers & round.diedOn);
     void fleet.undoing.during(releasing.decided);
+    return releasing;
   };
   const isRefused = round.rivals.length >= fleet.quorum;
   const spared = answers.reduce(
     (bits, answer, server) => (isByRival(answer) || (isRefused && !answer) ? bits | (1 << server) : bits),
     0,
   );
-  if ((sentTo & ~spared) !== 0) release(sentTo & ~spared);
+  const first = (sentTo & ~spared) === 0 ? undefined : release(sentTo & ~spared);
   round.onLateAnswer = (server, answer) => {
-    if (spared & (1 << server) && !isByRival(answer)) release(1 << server);
+    if ((spared & (1 << server)) === 0) first?.repeatIfOvertaken(server);
+    else if (!isByRival(answer)) release(1 << server);
   };
 }
 
@@ -97,17 +110,18 @@ function disown(
 }
 
 function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
-  return sharedKeys === undefined
-    ? "x".repeat(keys.length)
-    : keys.map((key) => (isShared(sharedKeys, key) ? "s" : "x")).join("");
+  let shape = "";
+  for (const key of keys) shape += isShared(sharedKeys, key) ? "s" : "x";
+  return shape;
 }
 
-export class HeldLock implements Claimant {
+export class HeldLock implements Claimant, Lock {
   readonly fleet: Fleet;
   readonly nodeKeys: readonly string[];
   readonly holder: string;
   readonly fence: number;
   readonly keeper: string;
+  readonly from: string;
   sharedKeys: SharedKeys;
   /** No other client gets the keys before this, whatever the servers lose (C1). */
   validUntil: Instant = -Infinity;
@@ -127,7 +141,6 @@ export class HeldLock implements Claimant {
   onRound: ((round: Round) => void) | undefined;
   /** Called before a round moves the times, so that a lease which has ended meanwhile stays ended. */
   beforeWin: (() => void) | undefined;
-  readonly #from: string;
   #stamps: Stamps;
   /** The TTL by which the last round extends the lock; 0 if it only confirms it. */
   #extendsMs = 0;
@@ -148,13 +161,17 @@ export class HeldLock implements Claimant {
     this.fence = (origin instanceof Round ? origin.win?.fence : undefined) ?? lock.fence;
     this.keeper = lock.keeper;
     this.sharedKeys = sharedKeys;
-    this.#from = lock.from;
+    this.from = lock.from;
     this.#stamps = origin instanceof Round ? NO_STAMPS : origin;
     this.#servers = origin instanceof Round ? origin.sentTo : 2 ** fleet.voters.length - 1;
     if (!(origin instanceof Round)) return;
     this.round = origin;
     this.#extendsMs = origin.request.ttlMs;
     this.#count(origin);
+  }
+
+  get keys(): readonly string[] {
+    return this.nodeKeys;
   }
 
   /** By server: what the lease knows of the votes that have counted (C5). */
@@ -191,6 +208,7 @@ export class HeldLock implements Claimant {
 
   /** Begins a round that extends the lock by `ttlMs`. With 0, it only confirms the lock, and puts it back where that is missing. */
   renew(ttlMs: number, kind: Kind = this.claim().isValid ? "extend" : "confirm"): Round {
+    this.fleet.upkeep?.lists.beforeExtension(ttlMs);
     this.#stamps = this.stamps;
     this.#diedOn |= this.round?.diedOn ?? 0;
     [this.#extendsMs, this.#isRestoring, this.#hasCounted] = [ttlMs, false, false];
@@ -215,17 +233,20 @@ export class HeldLock implements Claimant {
     if (isNews || (round.win === undefined && (round.isGone || !round.isPending))) this.onRound?.(round);
   }
 
-  #count({ t0, validUntil, votes }: Round): void {
+  #count({ t0, validUntil, win }: Round): void {
     this.#hasCounted = true;
     if (this.#isRestoring) return;
     this.confirmedAt = t0;
     this.validUntil = Math.max(this.validUntil, validUntil);
-    this.waiters = votes.reduce((most, { waiters }) => Math.max(most, waiters), 0);
+    this.waiters = 0;
+    for (const { waiters } of (win?.votes ?? []) as readonly Grant[])
+      this.waiters = Math.max(this.waiters, waiters);
     if (this.#extendsMs === 0) return;
     const endsAt = t0 + lastingMs(this.#extendsMs, this.fleet.terms);
     this.extendedAt = t0;
     this.#askedUntil = Math.max(this.#askedUntil, t0 + this.#extendsMs);
-    if (endsAt > this.endsAt) [this.endsAt, this.ttlMs] = [endsAt, this.#extendsMs];
+    if (endsAt > this.endsAt) this.ttlMs = this.#extendsMs;
+    this.endsAt = Math.max(this.endsAt, endsAt);
   }
 
   /** From the next round on, other readers may share its keys. */
@@ -236,14 +257,10 @@ export class HeldLock implements Claimant {
   /** The lease must have ended. `wakes`: whether waiters hear of it. */
   release(wakes = true): Releasing {
     const until = Math.max(this.#askedUntil, (this.round?.t0 ?? 0) + (this.round?.request.ttlMs ?? 0));
-    const { nodeKeys: keys, holder, fence, keeper } = this;
-    this.releasing ??= new Releasing(
-      this.fleet,
-      { keys, holder, fence, keeper, from: this.#from, wakes },
-      this.#servers,
-      until,
-    );
+    this.releasing ??= new Releasing(this.fleet, this, wakes, this.#servers, until);
     this.releasing.repeatOn(this.#diedOn | (this.round?.diedOn ?? 0));
+    if (this.round?.isPending === true)
+      this.round.onLateAnswer = this.releasing.repeatIfOvertaken.bind(this.releasing);
     return this.releasing;
   }
 
@@ -252,9 +269,14 @@ export class HeldLock implements Claimant {
     return new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs))));
   }
 
+  /** The lease must have ended. Servers that lack the lock get it for the rest of its TTL, and no vote counts. */
+  putBack(): void {
+    this.#servers |= new Round(this.fleet, this.#request("extend", Math.max(1, this.leftMs))).sentTo;
+  }
+
   /** After an adoption that has failed: the token's lock is free for another. */
   disown(): Promise<unknown> {
-    return disown(this.fleet, { keys: this.nodeKeys, holder: this.holder, keeper: this.keeper });
+    return disown(this.fleet, this);
   }
 
   #request(kind: Kind, ttlMs: number): Request {
@@ -267,7 +289,7 @@ export class HeldLock implements Claimant {
       ttlMs,
       fence,
       keeper,
-      from: this.#from,
+      from: this.from,
       place: undefined,
     };
   }

@@ -1,11 +1,16 @@
 /** The release of one lock, on every server that may have it. */
 import type { Instant } from "../clock/clock.ts";
 import type { Receipt, Releaser } from "../single/voter.ts";
-import type { Release } from "../table/calls.ts";
+import type { Lock, Release } from "../table/calls.ts";
 import type { Fleet } from "./fleet.ts";
 
-export class Releasing implements Releaser {
-  readonly request: Release;
+export class Releasing implements Releaser, Release {
+  readonly keys: readonly string[];
+  readonly holder: string;
+  readonly fence: number;
+  readonly keeper: string;
+  readonly from: string;
+  readonly wakes: boolean;
   readonly until: Instant;
   /** Resolves once a quorum has confirmed it, or every server has answered or is silent. The others are asked again later. */
   readonly decided: Promise<void>;
@@ -19,14 +24,23 @@ export class Releasing implements Releaser {
   #repeated = 0;
   #resolve: (() => void) | undefined;
 
-  constructor(fleet: Fleet, request: Release, servers: number, until: Instant) {
-    this.request = request;
+  constructor(fleet: Fleet, lock: Lock, wakes: boolean, servers: number, until: Instant) {
+    this.keys = lock.keys;
+    this.holder = lock.holder;
+    this.fence = lock.fence;
+    this.keeper = lock.keeper;
+    this.from = lock.from;
+    this.wakes = wakes;
     this.until = until;
     this.decided = new Promise((resolve) => (this.#resolve = resolve));
     this.#fleet = fleet;
     this.#unconfirmed = this.#unanswered = servers;
-    fleet.voters.forEach((voter, server) => servers & (1 << server) && voter.give(this));
+    this.#send(servers);
     if (servers === 0) this.#resolve?.();
+  }
+
+  get request(): Release {
+    return this;
   }
 
   get isConfirmed(): boolean {
@@ -40,13 +54,14 @@ export class Releasing implements Releaser {
 
   /** A request that has died with its connection may yet arrive, until its deadline. So these servers are asked again then. */
   repeatOn(servers: number): void {
-    const fleet = this.#fleet;
     const due = servers & ~this.#repeated;
     this.#repeated |= due;
-    if (due !== 0)
-      fleet.afterDeadline(() =>
-        fleet.voters.forEach((voter, server) => due & (1 << server) && voter.give(this)),
-      );
+    if (due !== 0) this.#fleet.afterDeadline(this.#send.bind(this, due));
+  }
+
+  /** Call when an earlier request is answered. One that was sent again after NOSCRIPT may have run after this release. */
+  repeatIfOvertaken(server: number): void {
+    if ((this.#unconfirmed & (1 << server)) === 0) this.#send(1 << server);
   }
 
   hear(server: number, receipt: Receipt): void {
@@ -58,5 +73,11 @@ export class Releasing implements Releaser {
       this.hasTold ||= receipt === "told";
     }
     if (this.#unanswered === 0 || this.isConfirmed) this.#resolve?.();
+  }
+
+  #send(servers: number): void {
+    const { voters } = this.#fleet;
+    for (let server = 0; server < voters.length; server++)
+      if (servers & (1 << server)) voters[server]?.give(this);
   }
 }

@@ -33,7 +33,6 @@ export class Round implements Ballot {
   readonly sentTo: number = 0;
   /** And for each whose connection has ended before its answer. */
   diedOn = 0;
-  readonly votes: Grant[] = [];
   /** The first count that has won a new lock, and the last one of any other round. */
   win: Win | undefined;
   /** The lease can never again have a quorum. */
@@ -44,6 +43,7 @@ export class Round implements Ballot {
   readonly decided: Promise<void>;
   readonly #fleet: Fleet;
   readonly #claimant: Claimant | undefined;
+  #grants = 0;
   #resolve: (() => void) | undefined;
   #complete: PromiseWithResolvers<void> | undefined;
   #timer: Timer | undefined;
@@ -69,12 +69,16 @@ export class Round implements Ballot {
         voter.take(this);
       } else this.answers[server] = { reason: "withheld", detail: standing.detail, standing };
     }
-    if (!canWin) this.#decide();
+    if (!canWin) this.#decideLater();
   }
 
   /** Whether a server that has timed out, or was not waited for, may still answer. */
   get isPending(): boolean {
-    return this.answers.some((answer) => answer === undefined || answer.reason === "timeout");
+    return this.#grants < this.answers.length && this.answers.some(mayFollow);
+  }
+
+  get votes(): readonly Grant[] {
+    return this.#grants === this.answers.length ? (this.answers as Grant[]) : this.answers.filter(isGrant);
   }
 
   /** The votes whose stamps its lease keeps, late ones included. Few locks need them, so a new lock's are counted only here. */
@@ -114,7 +118,7 @@ export class Round implements Ballot {
   #count(answer: Answer): void {
     const { quorum, terms } = this.#fleet;
     const claim = this.#claimant?.claim();
-    const isEnough = answer.reason === undefined && this.votes.push(answer) >= quorum;
+    const isEnough = answer.reason === undefined && ++this.#grants >= quorum;
     if (isEnough && (claim !== undefined || this.win === undefined))
       this.win = count(this.votes, terms, claim) ?? this.win;
     if (claim !== undefined && this.win === undefined) this.isGone = this.#isGone(claim);
@@ -122,8 +126,12 @@ export class Round implements Ballot {
 
   #decideIfClear(at: Instant): void {
     if (this.win !== undefined || this.isGone || !this.answers.includes(undefined)) this.#decide();
-    else if (this.request.kind === "lock") this.#giveUpIfLost(at);
-    else if (this.request.kind === "keep" && this.votes.length >= this.#fleet.quorum) this.#decide();
+    else if (this.request.kind === "keep" && this.#grants >= this.#fleet.quorum) this.#decide();
+    else if (
+      this.request.kind === "lock" &&
+      (this.#grants >= this.#fleet.quorum || this.answers.some(isAgainst))
+    )
+      this.#giveUpIfLost(at);
   }
 
   /** A valid lease is gone if a quorum may have had another holder. Any other needs a quorum that has kept its entries (C5, C6). */
@@ -140,12 +148,6 @@ export class Round implements Ballot {
   #giveUpIfLost(at: Instant): void {
     const { clock, quorum, voters } = this.#fleet;
     const { rivals, votes } = this;
-    if (
-      rivals.length === 0 &&
-      votes.length < quorum &&
-      this.answers.every((answer) => answer?.reason === undefined)
-    )
-      return;
     const missing = voters.filter((_, server) => this.answers[server] === undefined);
     const most = Math.max(
       0,
@@ -160,6 +162,11 @@ export class Round implements Ballot {
     );
   }
 
+  /** A loop of calls that need no reply must let the process read its sockets, or it would never reconnect. */
+  #decideLater(): void {
+    this.#fleet.clock.whenRead(() => this.#decide());
+  }
+
   #decide(): void {
     this.isDecided = true;
     this.#timer?.cancel();
@@ -168,6 +175,11 @@ export class Round implements Ballot {
 }
 
 const nothing = (): undefined => undefined;
+const isGrant = (answer: Answer | undefined): answer is Grant =>
+  answer !== undefined && answer.reason === undefined;
+const isAgainst = (answer: Answer | undefined): boolean => answer?.reason !== undefined;
+const mayFollow = (answer: Answer | undefined): boolean =>
+  answer === undefined || answer.reason === "timeout";
 
 const ENDS_LEASE: ReadonlySet<Answer["reason"]> = new Set(["held", "foreign", "missing", "kept", "revoked"]);
 

@@ -128,7 +128,7 @@ export class Upkeep implements Peers, Watchable {
   onTime({ clock, index, table }: Admission, { nowUs, askedAt, answeredAt }: Moment): void {
     const offset = { low: nowUs - answeredAt * 1_000, high: nowUs - askedAt * 1_000, at: answeredAt };
     clock.observe(offset);
-    // A jump would pass for a rate, and speed up the clock by which this client waits out the quarantine.
+    // A jump could pass for a rate, and speed up the clock by which this client waits out a quarantine.
     if (!table.isYoung) this.#rate.observe(index, offset);
   }
 
@@ -196,8 +196,13 @@ export class Upkeep implements Peers, Watchable {
   async close(): Promise<void> {
     const mayRepay = ({ owesReleases, link }: RedisVoter) =>
       owesReleases && (link.phase === "reconnecting" || link.phase === "doubted");
+    // A silent connection is replaced within a second, and its releases are sent again.
+    const mayConfirm = ({ isSilent, link, standing }: RedisVoter) =>
+      this.#fleet.unconfirmed?.isConfirmed === false &&
+      (isSilent || (!link.isReady && standing.silentSince !== undefined));
+    const isDone = () => !this.voters.some((voter) => mayRepay(voter) || mayConfirm(voter));
     await this.#fleet.undoing.allEnded();
-    await this.#fleet.until(() => !this.voters.some(mayRepay), this.clock.now() + LAST_DIAL_MS, []);
+    await this.#fleet.until(isDone, this.clock.now() + LAST_DIAL_MS, []);
     this.#isClosed = true;
     this.#timer?.cancel();
     await Promise.all(this.voters.map((voter) => voter.close()));

@@ -82,7 +82,7 @@ export abstract class Admission {
     this.index = index;
     this.link = link;
     this.clock = new ServerClock(peers.terms.horizonMs);
-    this.table = new TableWatch(peers.terms, (dateUs) => peers.horizonMs(dateUs));
+    this.table = new TableWatch(peers.terms, this.clock, (dateUs) => peers.horizonMs(dateUs));
     this.standing = unconnected(link, false, false);
     this.peers = peers;
   }

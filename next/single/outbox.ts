@@ -66,7 +66,9 @@ export class Outbox {
   }
 
   readonly flush = (): void => {
-    const [renewals, releases, locks] = [this.#renewals, this.#releases, this.#locks];
+    const renewals = this.#renewals;
+    const releases = this.#releases;
+    const locks = this.#locks;
     this.#isFlushDue = false;
     if (renewals.length > 0) this.#renewals = [];
     if (releases.length > 0) this.#releases = [];
@@ -86,6 +88,7 @@ export class Outbox {
 
   end(open: Open): void {
     removeFrom(this.#open, open);
+    open.timeOut = undefined;
     if (!this.isSilent) return;
     this.isSilent = false;
     this.#sender.onSilence();
@@ -128,7 +131,11 @@ export class Outbox {
 
   /** Returns when the next request times out. */
   #timeOutAll(now: Instant, heardAt: Instant): Instant {
-    const fault = { reason: "timeout", detail: silenceText(this.#timeoutMs, this.#link) } as const;
+    const fault = {
+      reason: "timeout",
+      detail:
+        distanceText(this.#timeoutMs, this.#link) ?? `no answer within ${Math.round(this.#timeoutMs)} ms`,
+    } as const;
     let nextAt = Infinity;
     for (const open of this.#open.toSorted((a, b) => a.sentAt - b.sentAt)) {
       const { sentAt, timeOut } = open;
@@ -144,10 +151,13 @@ export class Outbox {
   }
 }
 
-function silenceText(timeoutMs: number, { server }: Link): string {
+/** Undefined unless a round trip to the server takes longer than the node timeout. */
+export function distanceText(timeoutMs: number, { server }: Link): string | undefined {
   const tripMs = Math.ceil(server?.connection.health?.roundTripMs ?? 0);
-  const advice = `, since it is too far: a round trip takes ${tripMs} ms. On a quorum, set clockWindowMs to ${tripMs}, and in any mode nodeTimeoutMs to ${2 * tripMs}`;
-  return `no answer within ${Math.round(timeoutMs)} ms${tripMs > timeoutMs && tripMs < Infinity ? advice : ""}`;
+  const advice = `set clockWindowMs to ${tripMs} on a quorum, and nodeTimeoutMs to ${2 * tripMs}`;
+  return tripMs > timeoutMs && tripMs < Infinity
+    ? `it is too far: a round trip takes ${tripMs} ms, so ${advice}`
+    : undefined;
 }
 
 /** Sums of instants are not exact. */
@@ -161,7 +171,7 @@ function add<Asked extends { readonly keys: readonly string[] }, Each extends { 
 ): number {
   const { length } = each.request.keys;
   for (const batch of batches) {
-    const [{ request }] = batch;
+    const { request } = batch[0];
     if (
       request.keys.length === length &&
       (batch.length + 1) * length <= BATCH_KEYS_MAX &&
@@ -169,6 +179,6 @@ function add<Asked extends { readonly keys: readonly string[] }, Each extends { 
     )
       return batch.push(each);
   }
-  batches.push([each]);
+  batches.push(Array.of(each) as Batch<Each>);
   return 1;
 }

@@ -144,7 +144,7 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
   if (mode !== "standalone")
     return `it runs in ${mode} mode, which spreads keys over several servers: give mode: "cluster", or standalone servers`;
   if (Number.parseInt(version, 10) < MAJOR_VERSION_MIN)
-    return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers refuse what the script does`;
+    return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;
   if (!settings.isGuarded && !settings.allowEviction && mayEvictTable(info))
     return `its maxmemory-policy is ${info.get("maxmemory_policy")}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
   return objectionToIds(info, settings, isOnly);

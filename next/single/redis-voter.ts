@@ -26,6 +26,8 @@ export class RedisVoter extends Admission implements Voter {
   readonly #outbox: Outbox;
   /** Releases that have failed, until the server can take them. */
   readonly #owed: Releaser[] = [];
+  /** The same for failed adoptions, whose tokens would be refused meanwhile. */
+  readonly #owedOrders: calls.Order[] = [];
   #mayCallInfo: boolean;
 
   constructor(link: Link, index: number, peers: Peers) {
@@ -70,7 +72,8 @@ export class RedisVoter extends Admission implements Voter {
 
   #sendBallots(ballots: Batch<Ballot>): void {
     const { clock, settings } = this.peers;
-    const [caller, { session }] = [this.#caller(), this.link];
+    const caller = this.#caller();
+    const { session } = this.link;
     const tell = (answers: readonly Answer[] | Fault): void => {
       const at = clock.coarseNow();
       ballots.forEach((ballot, index) =>
@@ -102,7 +105,8 @@ export class RedisVoter extends Admission implements Voter {
   #caller(): calls.Caller {
     const { clock, terms, waiter } = this.peers;
     const { text, head } = this.table;
-    const [now, isOnly] = [clock.coarseNow(), terms.servers === 1];
+    const now = clock.coarseNow();
+    const isOnly = terms.servers === 1;
     return {
       terms,
       waiter,
@@ -140,7 +144,7 @@ export class RedisVoter extends Admission implements Voter {
     caller: calls.Caller,
     { sentAt }: Open,
   ): readonly Answer[] | Fault {
-    const [nowUs, mark, newHead, refusal] = reply;
+    const { 0: nowUs, 1: mark, 2: newHead, 3: refusal } = reply;
     const { table } = this;
     const moment = { nowUs, askedAt: sentAt, answeredAt: this.peers.clock.now() };
     this.noteTime(moment);
@@ -195,6 +199,7 @@ export class RedisVoter extends Admission implements Voter {
 
   protected onFit(): void {
     for (const each of this.#owed.splice(0)) this.give(each);
+    for (const each of this.#owedOrders.splice(0)) void this.order(each);
     this.#outbox.flush();
   }
 
@@ -217,12 +222,11 @@ export class RedisVoter extends Admission implements Voter {
 
   /** Runs the script behind all earlier requests. Resolves to its reply, or to a fault as soon as the server is silent. */
   async run<T>(words: readonly string[], parse: (reply: unknown) => T): Promise<T | Fault> {
-    if (!this.link.isReady)
-      return {
-        reason: "unreachable",
-        detail: `not connected: ${this.standing.detail}`,
-        cause: this.standing.cause,
-      };
+    if (!this.link.isReady) {
+      const { detail, cause } = this.standing;
+      await new Promise<void>((read) => this.peers.clock.whenRead(read));
+      return { reason: "unreachable", detail: `not connected: ${detail}`, cause };
+    }
     this.#outbox.flush();
     const { promise, resolve, reject } = Promise.withResolvers<T | Fault>();
     const open = this.#outbox.begin(resolve);
@@ -233,11 +237,12 @@ export class RedisVoter extends Admission implements Voter {
     return promise.catch((error: unknown) => this.#faultOf(error));
   }
 
-  order(order: calls.Order): Promise<Fault | undefined> {
-    return this.run(
-      calls.order(order, { prefix: this.link.keyPrefix, waiter: this.peers.waiter }),
-      () => undefined,
-    );
+  async order(order: calls.Order): Promise<Fault | undefined> {
+    const words = calls.order(order, { prefix: this.link.keyPrefix, waiter: this.peers.waiter });
+    const fault = await this.run(words, () => undefined);
+    if (order.op === "disown" && fault?.reason === "unreachable" && this.#owedOrders.length < BACKLOG_MAX)
+      this.#owedOrders.push(order);
+    return fault;
   }
 
   read(keys: readonly string[]): Promise<Snapshot | Fault> {

@@ -3,6 +3,7 @@
  * Kernel: one holder depends on this file.
  */
 import type { Instant } from "../clock/clock.ts";
+import type { ServerClock } from "../clock/server-clock.ts";
 import type { Incarnation, Terms } from "../rules.ts";
 import { type Head, parseHead } from "../table/calls.ts";
 import type { Moment } from "./reading.ts";
@@ -10,6 +11,8 @@ import type { Quarantine } from "./standing.ts";
 
 /** A smaller difference may be the delay of a reply. */
 const JUMP_US_MIN = 500_000;
+/** More would be kept for nothing: a table returns through SWAPDB, and so soon. */
+const NAMES_MAX = 8;
 
 export class TableWatch {
   /** As the server has it. */
@@ -21,17 +24,21 @@ export class TableWatch {
   quarantine: Quarantine | undefined;
   /** Whether this client has seen the server grant locks, in any incarnation. */
   hasSeenUse = false;
-  /** The mark has fallen, so an older table has replaced the incarnation's (C12). */
+  /** The mark has fallen, or an earlier incarnation is back, so an older table has replaced a newer one (C12). */
   isRolledBack = false;
   readonly #terms: Terms;
+  readonly #clock: ServerClock;
   readonly #horizonMsOf: (dateUs: number) => number;
   #mark = 0;
+  /** The last incarnations that this client has seen replaced. */
+  #formerNames: readonly string[] = [];
   /** When this client first saw the incarnation, and the latest instant at which it can have begun by this client's clock. */
   #seenAt: Instant = 0;
   #beganBy: Instant = 0;
   #hasServed = false;
 
-  constructor(terms: Terms, horizonMsOf: (dateUs: number) => number) {
+  constructor(terms: Terms, clock: ServerClock, horizonMsOf: (dateUs: number) => number) {
+    this.#clock = clock;
     this.#horizonMsOf = horizonMsOf;
     this.#terms = terms;
   }
@@ -52,19 +59,28 @@ export class TableWatch {
   see(text: string, { nowUs, answeredAt }: Omit<Moment, "askedAt">): void {
     const [before, head] = [this.head, parseHead(text)];
     const isAnother = head?.name !== before?.name;
-    if (isAnother) {
-      [this.#seenAt, this.#mark] = [answeredAt, 0];
-      this.#hasServed = this.isRolledBack = false;
-    }
+    if (isAnother) this.#begin(head, answeredAt);
     [this.text, this.head] = [text, head];
     this.incarnation = this.quarantine = undefined;
     if (head === undefined) return;
     this.hasSeenUse ||= head.isUsed || head.past !== "new";
     const datedAt = answeredAt - (nowUs - head.dateUs) / 1_000;
-    // A later reply doesn't move it, since the server's clock may have jumped ahead.
-    if (isAnother || head.dateUs !== before?.dateUs) this.#beganBy = Math.min(this.#seenAt, datedAt);
+    // A later reply doesn't move it, since the server's clock may have jumped ahead. Nor does a jump that this client has seen (C8).
+    if (isAnother || head.dateUs !== before?.dateUs)
+      this.#beganBy = Math.min(this.#seenAt, datedAt + this.#jumpMs(nowUs, answeredAt));
     const horizonMs = this.#horizonMsOf(head.dateUs);
     this.#judge(head, Math.max(this.#beganBy, datedAt) + horizonMs, answeredAt, horizonMs);
+  }
+
+  #begin(head: Head | undefined, now: Instant): void {
+    [this.#seenAt, this.#mark, this.#hasServed] = [now, 0, false];
+    this.isRolledBack = this.#formerNames.includes(head?.name ?? "");
+    if (this.head !== undefined)
+      this.#formerNames = [this.head.name, ...this.#formerNames].slice(0, NAMES_MAX);
+  }
+
+  #jumpMs(nowUs: number, now: Instant): number {
+    return this.#terms.servers === 1 ? Math.max(0, nowUs - this.#clock.reckonedUs(now)) / 1_000 : 0;
   }
 
   #judge(head: Head, endsAt: Instant, now: Instant, horizonMs: number): void {

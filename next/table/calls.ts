@@ -89,6 +89,41 @@ export interface Request extends Lock {
   readonly place?: Place | undefined;
 }
 
+/**
+ * What lasts for a round trip is no literal, here and elsewhere on a lock's way. With many in flight, V8 would make those in its old space,
+ * where they keep all that they refer to until a full garbage collection.
+ */
+export class NewLock implements Request {
+  readonly kind = "lock";
+  readonly fence = 0;
+  readonly keys: readonly string[];
+  readonly shape: string;
+  readonly holder: string;
+  readonly keeper: string;
+  readonly ttlMs: number;
+  readonly place: Place | undefined;
+
+  constructor(
+    keys: readonly string[],
+    shape: string,
+    holder: string,
+    keeper: string,
+    ttlMs: number,
+    place?: Place,
+  ) {
+    this.keys = keys;
+    this.shape = shape;
+    this.holder = holder;
+    this.keeper = keeper;
+    this.ttlMs = ttlMs;
+    this.place = place;
+  }
+
+  get from(): string {
+    return this.keeper;
+  }
+}
+
 export function canShareCall(one: Request, other: Request): boolean {
   return (
     one.kind === other.kind && one.shape === other.shape && (one.kind !== "lock" || one.ttlMs === other.ttlMs)
@@ -128,7 +163,7 @@ function usualTimes(ttlMs: number, terms: Terms): string {
 
 /** The requests can share a call. */
 export function take(requests: readonly [Request, ...Request[]], caller: Caller): string[] {
-  const [{ kind, ttlMs, shape }] = requests;
+  const { kind, ttlMs, shape } = requests[0];
   const { terms, prefix, deadlineUs = "", reckonedUs = "" } = caller;
   const words = [`${requests.length * shape.length + 1}`, TABLE];
   for (const { keys } of requests) for (const key of keys) words.push(prefix + key);
@@ -144,13 +179,16 @@ export function take(requests: readonly [Request, ...Request[]], caller: Caller)
     `${ttlMs}`,
     `${kind} ${shape} ${quarantineUs(terms)} ${reckonedUs} ${horizon} ${leadUs(terms)} ${Number(terms.hasForeignClients)} ${caller.waiter}`,
   );
-  for (const each of requests) {
-    words.push(each.holder);
-    if (kind !== "lock") words.push(`${each.ttlMs}`, `${each.fence}`, each.keeper, each.from);
-    else if (shape.startsWith("t")) words.push(each.keeper);
-    else if (hasPlaces) words.push(placeText(each.place));
-  }
+  for (const each of requests) addRequest(words, each, hasPlaces);
   return words;
+}
+
+function addRequest(words: string[], request: Request, hasPlaces: boolean): void {
+  words.push(request.holder);
+  if (request.kind !== "lock")
+    words.push(`${request.ttlMs}`, `${request.fence}`, request.keeper, request.from);
+  else if (request.shape.startsWith("t")) words.push(request.keeper);
+  else if (hasPlaces) words.push(placeText(request.place));
 }
 
 /**
@@ -212,7 +250,7 @@ export function answersIn(
   server: number,
   incarnation: Incarnation | undefined,
 ): (Grant | Refusal)[] {
-  const [nowUs, mark, , refusal] = reply;
+  const { 0: nowUs, 1: mark, 3: refusal } = reply;
   if (refusal || incarnation === undefined)
     return Array<Refusal>(requests).fill({ reason: refusal || "changed", nowUs });
   const grant = { server, incarnation, nowUs, mark, born: mark, waiters: 0 };
@@ -244,18 +282,16 @@ export function canShareRelease(one: Release, other: Release): boolean {
 
 /** The reply has the keys of which a waiter has heard. */
 export function give(releases: readonly [Release, ...Release[]], prefix = ""): string[] {
-  const [{ keeper, from, wakes }] = releases;
-  const [words, holders] = [["", TABLE], [] as string[]];
+  const { keeper, from, wakes } = releases[0];
+  const words = ["", TABLE];
   let largest = 0;
-  for (const { keys, holder, fence } of releases) {
+  for (const { keys, fence } of releases) {
     largest = Math.max(largest, fence);
-    for (const key of keys) {
-      words.push(prefix + key);
-      holders.push(holder);
-    }
+    for (const key of keys) words.push(prefix + key);
   }
-  words[0] = `${holders.length + 1}`;
-  words.push("give", `${largest}`, keeper, from, wakes ? "1" : "0", ...holders);
+  words[0] = `${words.length - 1}`;
+  words.push("give", `${largest}`, keeper, from, wakes ? "1" : "0");
+  for (const { keys, holder } of releases) for (let left = keys.length; left > 0; left--) words.push(holder);
   return words;
 }
 

@@ -28,7 +28,19 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
     ));
   const isInUse = IN_USE in token;
   const keeper = isInUse ? from : fleet.unique();
-  if (fence === 0) return takeOver({ ...call, foreign: { holder, keeper } }, home);
+  if (fence === 0) {
+    const ask = () => attempt(fleet, { ...call, foreign: { holder, keeper } });
+    return takenOver(
+      await despitePauses(home, fleet, {
+        ask,
+        isDecided: (each) => isFinal(each, home),
+        signal,
+        withinMs: PATIENCE_MS,
+      }),
+      call,
+      home,
+    );
+  }
   const lock = new HeldLock(fleet, { keys, holder, fence: fence ?? 0, keeper, from }, sharedKeys, stamps);
   const ask = async () => {
     const [enlisted, round] = [
@@ -53,13 +65,20 @@ function isUsable(
   return validUntil - clock.now() > minValidityMs && !hasAborted([signal, closing]);
 }
 
+function isFinal(outcome: HeldLock | Round, { fleet }: Home): boolean {
+  return outcome instanceof HeldLock || outcome.refusals > fleet.voters.length - fleet.quorum;
+}
+
 /** Another library's lock has no entry, so it becomes a new lock with the same value (C11). */
-async function takeOver(call: AcquireCall, { fleet }: Home): Promise<HeldLock> {
-  const outcome = await attempt(fleet, call);
+async function takenOver(outcome: HeldLock | Round, call: AcquireCall, home: Home): Promise<HeldLock> {
+  const { closing, fleet } = home;
+  if (hasAborted([call.signal, closing])) {
+    if (outcome instanceof HeldLock && outcome.keeper !== FIRST_KEEPER) await outcome.disown();
+    throw abortOf(call.signal, home);
+  }
   if (outcome instanceof HeldLock) return outcome;
   const nodes = reportsOf(fleet, outcome);
-  if (outcome.refusals > fleet.voters.length - fleet.quorum)
-    throw new LeaseLostError({ keys: call.keys, fence: 0 }, "gone", nodes);
+  if (isFinal(outcome, home)) throw new LeaseLostError({ keys: call.keys, fence: 0 }, "gone", nodes);
   throw new QuorumUnreachableError("adoption not confirmed", fleet.quorum, nodes);
 }
 

@@ -81,7 +81,8 @@ export class Lines {
 
   /** The key for which a new call would wait. */
   keyOf({ call: { nodeKeys } }: Acquisition): string {
-    return (nodeKeys.length > 1 && nodeKeys.find((key) => this.#lines.has(key))) || (nodeKeys[0] ?? "");
+    if (nodeKeys.length > 1) for (const key of nodeKeys) if (this.#lines.has(key)) return key;
+    return nodeKeys[0] ?? "";
   }
 
   /** When this call may ask. */
@@ -96,7 +97,9 @@ export class Lines {
 
   /** A key that the locker's own holders keep from this call. */
   heldKeyOf(acquisition: Acquisition): string | undefined {
-    return acquisition.call.nodeKeys.find((key) => this.#lines.get(key)?.isHeldAgainst(acquisition));
+    for (const key of acquisition.call.nodeKeys)
+      if (this.#lines.get(key)?.isHeldAgainst(acquisition)) return key;
+    return undefined;
   }
 
   /** The locker's own holders of the call's keys. */
@@ -113,7 +116,8 @@ export class Lines {
     let previous = line.last;
     while (previous !== undefined && previous.serial > acquisition.serial) previous = previous.previous;
     const next = previous === undefined ? line.first : previous.next;
-    [acquisition.previous, acquisition.next] = [previous, next];
+    acquisition.previous = previous;
+    acquisition.next = next;
     if (previous === undefined) line.first = acquisition;
     else previous.next = acquisition;
     if (next === undefined) line.last = acquisition;
@@ -124,14 +128,18 @@ export class Lines {
 
   /** The call has its lock, or has failed. */
   end(acquisition: Acquisition): void {
-    for (const line of acquisition.call.nodeKeys.length > 1 ? this.#linesOf(acquisition) : []) {
+    if (acquisition.call.nodeKeys.length > 1) this.#endKeeping(acquisition);
+    this.#stepOut(acquisition);
+  }
+
+  #endKeeping(acquisition: Acquisition): void {
+    for (const line of this.#linesOf(acquisition)) {
       if (line.keptFor !== acquisition) continue;
       [line.keptFor, line.openAt] = [undefined, -Infinity];
       for (const each of line.deferred?.splice(0) ?? []) each.wake();
       wakeFirst(line);
       this.#tidy(line);
     }
-    this.#stepOut(acquisition);
   }
 
   /** Later calls leave all its keys to a call for a while: when its turn comes, and when it keeps finding another of them taken. */

@@ -49,6 +49,14 @@ const MISFITS_MAX = 3;
 /** The random pause after a split vote doubles up to this many round trips. */
 const SPLIT_TRIPS_MAX = 64;
 
+/** Answers that say nothing of a server as it is now. */
+const OUTDATED: ReadonlySet<string | undefined> = new Set([
+  "not-admitted",
+  "withheld",
+  "unreachable",
+  "late",
+]);
+
 export class Search {
   attempts = 0;
   /** The last one, or the last that showed a holder if the others decide nothing. */
@@ -226,7 +234,7 @@ export class Search {
     return this.#pause(this.#splitDelayMs(round), () => this.#patientSince + patienceMsOf(call), false);
   }
 
-  async #awaitServers({ answers }: Round): Promise<boolean> {
+  async #awaitServers({ answers, diedOn }: Round): Promise<boolean> {
     const { call, home } = this.#acquisition;
     const { clock, fleet, settings } = home;
     this.#outSince = Math.min(this.#outSince, clock.coarseNow());
@@ -237,10 +245,11 @@ export class Search {
       await this.#sleep(contactMs, false, fleet.change);
       return !hasAborted([call.signal, home.closing]);
     }
-    const wasNotAsked = answers.some(
-      (answer) => answer?.reason === "not-admitted" || answer?.reason === "withheld",
-    );
-    return (this.#failures === 1 && fleet.outlook === "votes" && wasNotAsked) || this.#bearOutage();
+    // The servers vote again by now, or the connection's end has yet to show.
+    const isOutdated = answers.some((answer) => OUTDATED.has(answer?.reason));
+    if (!isOutdated || fleet.outlook !== "votes" || this.#failures > MISFITS_MAX) return this.#bearOutage();
+    if (diedOn !== 0) await this.#sleep(retryMs(0), false, fleet.change);
+    return !hasAborted([call.signal, home.closing]);
   }
 
   /** Without a retry strategy, the call sleeps until the servers change. */

@@ -157,8 +157,8 @@ export const WEAKENINGS: readonly Weakening[] = [
   ],
   [
     "C2: an adoption's marks must fit",
-    " && claim?.isAdoption === false",
-    "",
+    "claim?.isAdoption === false &&",
+    "claim !== undefined &&",
     "an adoption that is repeated after a clock was ahead",
   ],
   [
@@ -191,15 +191,15 @@ export const WEAKENINGS: readonly Weakening[] = [
   ["C2: marks fit too", "&& mark <= earliestUs + leadUs(terms)", "", "a third client while a clock is ahead"],
   [
     "C2: so do those of an extension, unless its entry is known",
-    "isKept(vote) && claim?.isAdoption === false",
+    "claim?.isAdoption === false && isKnown(vote, claim)",
     "claim?.isAdoption === false",
     "a short lock and a vote in transit",
   ],
-  ["C3: a young incarnation has no vote", "isOld(vote) &&", "", "a young server that is in use"],
+  ["C3: a young incarnation has no vote", "isOld(vote, terms) &&", "", "a young server that is in use"],
   [
     "C3: nor for a known entry",
-    "isOld(vote) && (claim === undefined || isKept(vote))",
-    "(claim ? isKept(vote) : isOld(vote))",
+    "isOld(vote, terms) && (claim === undefined || isKnown(vote, claim))",
+    "(claim ? isKnown(vote, claim) : isOld(vote, terms))",
     "a short lock and a vote in transit",
   ],
   [

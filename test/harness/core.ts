@@ -1,5 +1,5 @@
 /** For the tests that must tell the two cores apart, since the new one gives something up (spec/next). */
-import { createLocker } from "../../src/index.ts";
+import { FIELDS, TABLE } from "../../next/table/names.ts";
 
 export const IS_NEXT = process.env["HOLDFAST_CORE"] === "next";
 
@@ -8,15 +8,10 @@ export const MORE_RIGHTS = IS_NEXT ? ["+hget", "+hmget", "+hset", "+hdel", "+hle
 
 /** Ends a key's lock on one server, behind its holder's back. Deleting the plain key is enough only for the old core. */
 export async function endLockOn(
-  node: { readonly url: string; cli(command: string, ...args: string[]): Promise<unknown> },
+  node: { cli(command: string, ...args: string[]): Promise<unknown> },
   key: string,
 ): Promise<void> {
-  if (!IS_NEXT) return void (await node.cli("DEL", key));
-  await using locker = createLocker({
-    mode: "single",
-    nodes: [node.url],
-    restartGuard: "trust",
-    allowEviction: true,
-  });
-  await locker.forceRelease(key);
+  const lua =
+    "redis.call('DEL', KEYS[2]) redis.call('HDEL', KEYS[1], KEYS[2]) redis.call('HINCRBY', KEYS[1], ARGV[1], 1)";
+  await (IS_NEXT ? node.cli("EVAL", lua, "2", TABLE, key, FIELDS.mark) : node.cli("DEL", key));
 }

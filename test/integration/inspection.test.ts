@@ -13,7 +13,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { RunningCli, runCli } from "../harness/cli.ts";
 import { initialize, untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn, IS_NEXT } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -36,6 +36,9 @@ async function fleet(size = 3): Promise<{ readonly cluster: Cluster; readonly ho
 async function seen(urls: readonly string[]): Promise<Inspection & { readonly code: number | null }> {
   await using watcher = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, readOnly: true });
   await untilAllContacted(watcher);
+  const isSettled = ({ state, fence }: Inspection) => state !== "held" || fence !== undefined;
+  if (IS_NEXT)
+    await waitFor(() => watcher.inspect(KEY).then(isSettled), { what: "the servers know the fence" });
   const { nodes, remainingMs, ...inspection } = await watcher.inspect(KEY);
   const { code, out } = await runCli(["inspect", KEY, "--json", "--nodes", urls.join(",")], PATIENT_ENV);
   const told = JSON.parse(out) as Inspection;

@@ -34,6 +34,7 @@ async function fleet(mode: "single" | "quorum") {
     connectTimeoutMs: 30_000,
     ttlMs: 120_000,
     maxTtlMs: 300_000,
+    quarantineTtlMs: 300_000,
   });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await initialize(locker);

@@ -56,7 +56,7 @@ test("list survives a closed connection, and says which permission it lacks", as
   await locker.acquire("a");
   await nodes[0]?.cli("CLIENT", "KILL", "TYPE", "normal");
   expect(await locker.list()).toMatchObject([{ key: "a" }]);
-  await nodes[0]?.cli("ACL", "SETUSER", "default", "-scan");
+  await nodes[0]?.cli("ACL", "SETUSER", "default", "-scan", "-hscan");
   await expect(locker.list()).rejects.toThrow(/could not be listed[^]*NOPERM[^]*scan/);
 });
 

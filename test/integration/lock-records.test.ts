@@ -60,7 +60,13 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const cluster = await servers(3, { clockShim: true });
     pass(cluster, HOUR_MS);
     // The test waits for a quarantine. The lock lasts an hour longer than its TTL.
-    const short = { ttlMs: 1_000, nodeTimeoutMs: 900, clockWindowMs: 100, waitMs: 60_000 };
+    const short = {
+      ttlMs: 1_000,
+      quarantineTtlMs: 1_000,
+      nodeTimeoutMs: 900,
+      clockWindowMs: 100,
+      waitMs: 60_000,
+    };
     const { holder } = await (await client(cluster, short)).acquire(KEY);
     pass(cluster, -HOUR_MS);
     const locker = await client(cluster, short);

@@ -11,6 +11,7 @@ import { startCli } from "../harness/cli.ts";
 import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
 import { HANG_MS, runProgram } from "../harness/program.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
+import { endLockOn } from "../harness/core.ts";
 import { failure } from "../harness/failure.ts";
 
 const cleanUp = afterEachTest();
@@ -67,7 +68,6 @@ test("logObserver logs lost leases, node changes and failures, but not routine o
 const PROGRAM = `
 import { spawnSync } from "node:child_process";
 import { createLocker } from "holdfast";
-import { endLockOn } from "../harness/core.ts";
 if (process.env["INNER"] === undefined) {
   const { stdout, stderr } = spawnSync(process.execPath, [process.argv[1] ?? ""], {
     env: { ...process.env, INNER: "1" },

@@ -22,7 +22,13 @@ const TTL_MS = 600_000;
 async function serversOf(mode: (typeof SET_UPS)[number][0], size: number) {
   const servers = await startServers(mode, size);
   cleanUp(() => servers.stop());
-  const options = { mode, nodes: servers.urls, ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS / 2 };
+  const options = {
+    mode,
+    nodes: servers.urls,
+    ttlMs: TTL_MS,
+    quarantineTtlMs: TTL_MS,
+    nodeTimeoutMs: TTL_MS / 2,
+  };
   const open = (restartGuard: "strict" | "first-use"): Locker => {
     const locker = createLocker({ ...options, restartGuard });
     cleanUp(() => locker.close({ withinMs: 0 }));

@@ -17,6 +17,7 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
+import { IS_NEXT } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = fleetsFor(cleanUp);
@@ -139,6 +140,8 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (_, { begin, end })
         ...PATIENT,
         notify: false,
         owner: "latecomer",
+        // It releases again once a horizon has passed.
+        ...(IS_NEXT && { quarantineTtlMs: 10_000, nodeTimeoutMs: 5_000 }),
       });
       cleanUp(() => locker.close({ withinMs: 0 }));
       await locker.ready();

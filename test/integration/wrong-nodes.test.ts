@@ -28,7 +28,7 @@ import { startSentinel } from "../harness/sentinel.ts";
 import { PATIENT } from "../harness/patient.ts";
 
 /** For tests that wait until a quarantine ends. */
-const SHORT = { ttlMs: 1_500, nodeTimeoutMs: 1_000 };
+const SHORT = { ttlMs: 1_500, quarantineTtlMs: 1_500, nodeTimeoutMs: 1_000 };
 /** The guard uses a server that may evict, since it notices evictions. */
 const TRUST = { restartGuard: "trust" } as const;
 

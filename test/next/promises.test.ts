@@ -116,14 +116,47 @@ describe.each([
   });
 });
 
-test("C8: a connected client counts no grant that a jump of its only server's clock has made early", async () => {
-  const site = new Site(1, { mode: "single" });
-  const [alice, bob] = [await site.open("alice"), await site.open("bob")];
-  await site.take(alice);
-  site.servers[0].stepClock(HOUR_MS);
-  void site.ask(bob);
-  await site.watch(12_000);
-  site.expectOneHolderAtATime();
+test.each([
+  [0, HOUR_MS],
+  [60_000, HOUR_MS],
+  [60_000, 10_000],
+])(
+  "C8: a client that has been connected for %i ms counts no grant that a jump of %i ms has made early",
+  async (idleMs, jumpMs) => {
+    const site = new Site(1, { mode: "single" });
+    const [alice, bob] = [await site.open("alice"), await site.open("bob")];
+    await site.simulation.pass(idleMs);
+    await site.take(alice);
+    site.servers[0].stepClock(jumpMs);
+    void site.ask(bob);
+    await site.watch(12_000);
+    site.expectOneHolderAtATime();
+  },
+);
+
+test.each([9_500, HOUR_MS])(
+  "C8: a jump of %i ms ends no quarantine that another client has dated",
+  async (jumpMs) => {
+    const site = new Site(1, { mode: "single" });
+    const [alice, bob, carol] = [await site.open("alice"), await site.open("bob"), await site.open("carol")];
+    await site.take(alice);
+    site.cut("alice", ...site.servers);
+    site.servers[0].flush();
+    await site.simulation.run(carol.locker.attempt("other", { waitMs: 20 }));
+    await site.simulation.pass(100);
+    site.servers[0].stepClock(jumpMs);
+    void site.ask(bob);
+    await site.watch(12_000);
+    site.expectOneHolderAtATime();
+  },
+);
+
+test("T5: a reader is lost after another library has had its key, although a second reader has put the plain key back", async () => {
+  const site = new Site(1, { mode: "single", redlockClients: true });
+  const lease = await site.take(await site.open("alice"), { shared: true });
+  site.servers[0].evict(KEY);
+  await site.take(site.start("bob"), { shared: true });
+  expect(await site.simulation.run(reasonOf(lease.extend()))).toMatchObject({ lossCause: "gone" });
 });
 
 test("a quorum locks although most of its servers are far away", async () => {

@@ -35,7 +35,7 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
 
   beforeEach(async () => {
     refusedAttempts = [];
-    here = await world("a b", { observer: refusalsInto(refusedAttempts) }, nodes);
+    here = await world("a b", { quarantineTtlMs: TTL_MS, observer: refusalsInto(refusedAttempts) }, nodes);
     const [holder, waiter] = [client(here, 0).locker, client(here, 1).locker];
     held = await here.simulation.run(
       Promise.all(KEYS.map((key) => holder.acquire(key, { autoExtend: true }))),

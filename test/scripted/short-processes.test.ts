@@ -35,7 +35,7 @@ const JOBS = {
 } satisfies Record<string, Job>;
 
 function siteOf(nodes: number, options: HostOptions) {
-  return new Site(nodes, { ttlMs: TTL_MS, ...options });
+  return new Site(nodes, { ttlMs: TTL_MS, quarantineTtlMs: TTL_MS, ...options });
 }
 
 async function runOnce(site: Site, { run, livesMs }: Job, options?: HostOptions): Promise<boolean> {

@@ -129,7 +129,7 @@ if operation == 'take' then
     claim.value = claim.is_shared and READERS or holder
     claim.is_created = not takes_over and call('SET', key, claim.value, 'NX', 'PX', request.ttl)
     if claim.is_created then
-      claim.is_broken = own and needs_plain == '1'
+      claim.is_broken = (own or readers_of(key)) and needs_plain == '1'
       return
     end
     local value = redis.pcall('GET', key)
@@ -155,6 +155,11 @@ if operation == 'take' then
     if claim.is_broken then
       raise(mark + 1)
       entry.born = mark
+      for place = 1, readers_of(key) or 0 do
+        local reader = reader_at(key, place)
+        reader.born = mark
+        write_entry(reader)
+      end
     end
     if entry.keeper ~= request.keeper then
       entry.previous, entry.keeper = entry.keeper, request.keeper
@@ -173,7 +178,8 @@ if operation == 'take' then
     end
     write_entry(entry)
     local left = math.ceil((entry.ends - now) / 1000)
-    call('SET', key, claim.value, 'PX', format('%.0f', max(left, readers_of(key) and call('PTTL', key) or 1)))
+    local others_left = (takes_over or readers_of(key)) and call('PTTL', key) or 1
+    call('SET', key, claim.value, 'PX', format('%.0f', max(left, others_left)))
     return entry.born
   end
 
