@@ -62,7 +62,7 @@ export default {
       comment: "These tests judge any core, so they import only its public entries (test/README.md).",
       severity: "error",
       from: { path: SUITE.map((folder) => `^${folder}/`) },
-      to: { path: ["^src/", "^test/(?:unit|internals)/"], pathNot: PUBLIC },
+      to: { path: ["^src/", "^next/", "^test/(?:unit|internals)/"], pathNot: PUBLIC },
     },
     {
       name: "unresolved",

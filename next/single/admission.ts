@@ -171,8 +171,7 @@ export abstract class Admission {
 
   async #admit(info: reading.Info, found: reading.Reading): Promise<void> {
     const { table, link } = this;
-    const isFull = reading.isFull(info) && info.get("maxmemory_policy") === "noeviction";
-    this.refusal = isFull ? { cause: "out-of-memory", detail: "" } : undefined;
+    const mayRefuse = this.#noteRefusal(info, found);
     this.found = found;
     this.noteTime(found);
     this.peers.noteHorizons(found.horizons);
@@ -181,6 +180,7 @@ export abstract class Admission {
     if (table.text !== "" && table.head === undefined) return;
     const next = await this.#nextHead(info);
     this.due = this.peers.settings.readOnly ? next : undefined;
+    if (mayRefuse) this.refusal = await this.#tryScript();
     if (this.peers.settings.readOnly) return;
     if (!found.hasScript) link.call("SCRIPT", "LOAD", calls.SCRIPT.lua).catch(() => {});
     if (next !== undefined) await this.amend(next);
@@ -189,6 +189,26 @@ export abstract class Admission {
     this.shortage = undefined;
     this.#hasWorked = true;
     this.onFit();
+  }
+
+  /** True if an earlier refusal stands: without the script, a reading doesn't show whether the server would run it. */
+  #noteRefusal(info: reading.Info, { hasScript }: reading.Reading): boolean {
+    const isFull = reading.isFull(info) && info.get("maxmemory_policy") === "noeviction";
+    if (!isFull && !hasScript && this.refusal !== undefined) return true;
+    this.refusal = isFull ? { cause: "out-of-memory", detail: "" } : undefined;
+    return false;
+  }
+
+  /** Resolves to the server's refusal, if any. */
+  #tryScript(): Promise<Trouble | undefined> {
+    return new Promise((resolve, reject) =>
+      this.link.run(
+        calls.SCRIPT,
+        calls.read([], ""),
+        () => resolve(undefined),
+        (error) => (error instanceof ConnectionEndedError ? reject(error) : resolve(troubleOf(error))),
+      ),
+    );
   }
 
   /** Undefined if the server's head is right. */

@@ -1,5 +1,4 @@
 /** For the tests that must tell the two cores apart, since the new one gives something up (spec/next). */
-import { FIELDS, TABLE } from "../../next/table/names.ts";
 
 export const IS_NEXT = process.env["HOLDFAST_CORE"] === "next";
 
@@ -11,7 +10,6 @@ export async function endLockOn(
   node: { cli(command: string, ...args: string[]): Promise<unknown> },
   key: string,
 ): Promise<void> {
-  const lua =
-    "redis.call('DEL', KEYS[2]) redis.call('HDEL', KEYS[1], KEYS[2]) redis.call('HINCRBY', KEYS[1], ARGV[1], 1)";
-  await (IS_NEXT ? node.cli("EVAL", lua, "2", TABLE, key, FIELDS.mark) : node.cli("DEL", key));
+  if (IS_NEXT) await node.cli(...(await import("../next/end-lock.ts")).commandThatEnds(key));
+  else await node.cli("DEL", key);
 }

@@ -237,7 +237,9 @@ describe("lock states", () => {
     const lines = (await programs.end()).out.trim().split("\n");
     for (const line of lines) {
       const { state, holder: told, fence } = JSON.parse(line) as Record<string, unknown>;
-      const expected = state === "held" ? [lease.holder, lease.fence] : [null, null];
+      // The new core tells a quorum its fence after the grant.
+      const known = IS_NEXT ? expect.toBeOneOf([null, lease.fence]) : lease.fence;
+      const expected = state === "held" ? [lease.holder, known] : [null, null];
       expect([told, fence]).toEqual(expected);
     }
   });

@@ -5,6 +5,7 @@ import { afterEach, beforeEach } from "vitest";
 const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "it has no failovers or clusters yet": {
     "integration/cluster": /./,
+    "integration/credentials": /probes call/,
     "integration/dialects": /its address moves|in cluster mode/,
     "integration/guard": /switches to another server and back/,
     "integration/kubernetes": /./,
@@ -57,6 +58,9 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "a lone server's jump ahead ends no lock (C8)": {
     "integration/lock-records": /a dead holder's lock expires even if|stays free after a multi-key/,
   },
+  "without a guard, it notices a new eviction policy only at its next reading": {
+    "integration/quiet": /may evict by now, under trust/,
+  },
   "a closed locker resends no release": { "integration/dead-connections": /resent over another locker/ },
   "top and serve read the whole table at each poll": {
     "integration/beside-a-cache": /during the first scan|by client tracking/,
@@ -66,8 +70,10 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
     "integration/serve-page": /finds the last holder/,
   },
   "deleting or evicting a plain key frees nothing": {
+    "integration/doctor-services": /with allowEviction true/,
     "integration/dialects": /G19: a lock that .* evicts|a service that evicts keys requires/,
     "integration/lock-ends": /redlockClients: false, a SET NX|a forward clock jump on a server expires/,
+    "integration/redlock-parity": /holdfast \(rebuilt by redlock\)/,
     "scripted/evictions": /evicted lock|names? the eviction|keeps evicting/,
     "scripted/in-step": /evicted lock/,
     "scripted/lease-orders": /the second reply that names another holder/,

@@ -197,20 +197,19 @@ function checkIdentity(info: Info, settings: Settings): Check | undefined {
 }
 
 function checkEviction(info: Info, { isGuarded, allowEviction }: Settings): Check {
-  const [check, policy = "its INFO hides maxmemory-policy", limit] = [
-    "eviction",
-    info.get("maxmemory_policy"),
-    Number(info.get("maxmemory")),
-  ];
-  if (!mayEvictTable(info))
-    return { check, verdict: "good", detail: limit === 0 ? "no memory limit" : policy };
+  const [check, policy, limit] = ["eviction", info.get("maxmemory_policy"), Number(info.get("maxmemory"))];
+  if (limit === 0) return { check, verdict: "good", detail: "no memory limit" };
+  if (policy !== undefined && !mayEvictTable(info)) return { check, verdict: "good", detail: policy };
   const harm = isGuarded
-    ? "if it evicts its table of locks, new locks pause for a quarantine"
+    ? "an eviction of its table of locks pauses new locks for a quarantine"
     : "the server may evict a held lock, which then gets a second holder";
   return {
     check,
-    verdict: isGuarded || allowEviction ? "warning" : "bad",
-    detail: `${policy} with maxmemory ${mebibytes(limit)}; evicted_keys is ${info.get("evicted_keys")}`,
+    verdict: isGuarded || allowEviction || policy === undefined ? "warning" : "bad",
+    detail:
+      policy === undefined
+        ? "its INFO hides maxmemory-policy"
+        : `${policy} with maxmemory ${mebibytes(limit)}; evicted_keys is ${info.get("evicted_keys")}`,
     advice: `${harm}: CONFIG SET maxmemory-policy noeviction or volatile-lru, and the same in redis.conf or the service's settings`,
   };
 }
