@@ -33,11 +33,14 @@ async function fleet(size = 3): Promise<{ readonly cluster: Cluster; readonly ho
 }
 
 /** Another client's view, through the API and through --json. */
-async function seen(urls: readonly string[]): Promise<Inspection & { readonly code: number | null }> {
+async function seen(
+  urls: readonly string[],
+  hasFence = true,
+): Promise<Inspection & { readonly code: number | null }> {
   await using watcher = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, readOnly: true });
   await untilAllContacted(watcher);
   const isSettled = ({ state, fence }: Inspection) => state !== "held" || fence !== undefined;
-  if (IS_NEXT)
+  if (IS_NEXT && hasFence)
     await waitFor(() => watcher.inspect(KEY).then(isSettled), { what: "the servers know the fence" });
   const { nodes, remainingMs, ...inspection } = await watcher.inspect(KEY);
   const { code, out } = await runCli(["inspect", KEY, "--json", "--nodes", urls.join(",")], PATIENT_ENV);
@@ -108,7 +111,7 @@ describe("the holder's fence", () => {
     const largestFence = await holder.using(KEY, ({ fence }) => fence);
     for (const value of ["1b5a97", "web#a7864fb6-b535-4d10-86fa-a6239376530f", "x#99999999999999999.a"]) {
       for (const node of cluster.nodes) await node.cli("SET", KEY, value, "PX", 60_000);
-      const told = await seen(cluster.urls);
+      const told = await seen(cluster.urls, false);
       expect(told).toMatchObject({ state: "held", holder: value, largestFence, code: 0 });
       expect(told.fence).toBeUndefined();
     }
@@ -161,6 +164,8 @@ describe("lock states", () => {
       const { cluster, holder } = await fleet();
       await holder.acquire(KEY);
       await untilOnAllNodes(cluster, KEY);
+      // The request that brings the servers the fence would put the lock back.
+      if (IS_NEXT) await seen(cluster.urls);
       for (const [index, node] of cluster.nodes.entries())
         if (has[index] !== true) await endLockOn(node, KEY);
       for (const [index, node] of cluster.nodes.entries()) if (lives[index] !== true) await node.kill();

@@ -1,5 +1,5 @@
 /** The default locker options of scenarios, scaled to a TTL of one second. */
-import { withDefaults } from "../../../src/for-lab.ts";
+import { HAS_TABLE, withDefaults } from "../../../src/for-lab.ts";
 import { quarantineMs } from "../../sim/promised.ts";
 import type { LockerPlan, Scenario } from "./scenario.ts";
 
@@ -13,6 +13,11 @@ export function lockerOptionsOf({ locker: plan = {} }: Pick<Scenario, "locker">)
   const restartGuard = plan.restartGuard ?? "strict";
   const { addressMoveMs } = plan;
   return { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard, addressMoveMs };
+}
+
+/** Scenarios count on a quarantine of their `maxTtlMs`. The core with a table must be told that. */
+export function quarantineFor({ maxTtlMs }: PlannedOptions): { readonly quarantineTtlMs?: number } {
+  return HAS_TABLE ? { quarantineTtlMs: maxTtlMs } : {};
 }
 
 /** A program keeps its own settings, so the referee assumes those of the library. */

@@ -16,7 +16,7 @@ import { clearTrap, type TrapSetting } from "../client/trap.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import { type Ability, isAboutNetwork, needsOf } from "../definition/faults.ts";
 import { clientOf, Journal } from "../run/journal.ts";
-import { type PlannedOptions, silentMs } from "../definition/locker-options.ts";
+import { type PlannedOptions, quarantineFor, silentMs } from "../definition/locker-options.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { type Stall, watchOwnStalls, watchStallsOf } from "../machine/stalls.ts";
 import type { Fault, Scenario } from "../definition/scenario.ts";
@@ -306,7 +306,7 @@ export class RealWorld implements World {
   }
 
   async #client(name: string, number: number): Promise<ClientHandle> {
-    const { addressMoveMs, ...options } = this.#options;
+    const { addressMoveMs, ...options } = { ...this.#options, ...quarantineFor(this.#options) };
     const locker = { ...options, ...(addressMoveMs !== undefined && { addressMoveMs }), owner: name };
     const replicaSet = this.replicaSet;
     const access = await this.#openAccess(this.#needs.has("break connections"));

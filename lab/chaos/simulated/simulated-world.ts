@@ -9,7 +9,12 @@ import type { ResourceState } from "../client/resource.ts";
 import type { Worker } from "../client/worker.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { factsOf } from "../definition/faults.ts";
-import { lockerOptionsOf, type PlannedOptions, silentMs } from "../definition/locker-options.ts";
+import {
+  lockerOptionsOf,
+  type PlannedOptions,
+  quarantineFor,
+  silentMs,
+} from "../definition/locker-options.ts";
 import type { Fault, Scenario } from "../definition/scenario.ts";
 import type { Stall } from "../machine/stalls.ts";
 import { clientOf, Journal } from "../run/journal.ts";
@@ -203,7 +208,11 @@ export class SimulatedWorld implements World {
     const name = this.clients[index] ?? "";
     const life = (this.#members[index]?.life ?? 0) + 1;
     const { mode: _, addressMoveMs: _moveMs, ...options } = this.#options;
-    const client = this.#simulation.start(name, { ...options, observer: (event) => work.heard(event) });
+    const client = this.#simulation.start(name, {
+      ...options,
+      ...quarantineFor(this.#options),
+      observer: (event) => work.heard(event),
+    });
     const prng = this.#prng.fork(`${name} ${life}`);
     const work: Participant = participant(
       {
