@@ -9,18 +9,24 @@ import { Latch } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { DAY_MS } from "../options/safety-terms.ts";
 import { type Horizon, mayMiss, quorumOf } from "../rules.ts";
-import { runIdOf } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
 import { enlist } from "../table/calls.ts";
 import type { Fleet, FleetContext } from "./fleet.ts";
 import type { Upkeep } from "./upkeep.ts";
 
+interface ListedNode {
+  readonly name: string;
+  readonly runId?: string | undefined;
+  /** A client that knows the server by another name may have stored its list before the restart. */
+  readonly formerRunId?: string | undefined;
+}
+
 export interface List {
   readonly prefix: string;
   /** Empty without named shards. */
   readonly shard: string;
-  readonly nodes: readonly { readonly name: string; readonly runId?: string | undefined }[];
+  readonly nodes: readonly ListedNode[];
   /** For `ok-to-stop`. The facade's is longer than its horizon. */
   readonly quarantineMs?: number;
 }
@@ -183,7 +189,7 @@ export class Lists {
 
   get own(): List {
     const { voters } = this.#upkeep;
-    const nodes = voters.map(({ name, info }) => ({ name, runId: info && runIdOf(info) }));
+    const nodes = voters.map(({ name, runId, formerRunId }) => ({ name, runId, formerRunId }));
     return {
       prefix: (voters[0]?.link.keyPrefix ?? "") + this.#context.settings.keyPrefix,
       shard: this.#shard,
@@ -266,15 +272,18 @@ export function shareKeys(one: List, other: List): boolean {
 /** A server that one side could not identify counts as shared: clients may know it under different addresses. */
 export function sharedServers(one: List, other: List): number {
   const unmatched = (own: List, theirs: List) =>
-    own.nodes.filter(
-      ({ name, runId }) =>
-        !theirs.nodes.some((node) => node.name === name || (runId !== undefined && node.runId === runId)),
-    );
+    own.nodes.filter((node) => !theirs.nodes.some((each) => isSameServer(node, each)));
   const [ours, theirs] = [unmatched(one, other), unmatched(other, one)];
   const unknown = [...ours, ...theirs].filter(({ runId }) => runId === undefined).length;
   const matched = Math.min(one.nodes.length - ours.length, other.nodes.length - theirs.length);
   // The server that has both entries is on both lists.
   return Math.max(1, matched + Math.min(unknown, ours.length, theirs.length));
+}
+
+function isSameServer(one: ListedNode, other: ListedNode): boolean {
+  const isOthers = (id: string | undefined) =>
+    id !== undefined && (id === other.runId || id === other.formerRunId);
+  return one.name === other.name || isOthers(one.runId) || isOthers(one.formerRunId);
 }
 
 function areRivals(one: List, other: List): boolean {

@@ -67,6 +67,9 @@ export abstract class Admission {
   protected readonly peers: Peers;
   /** The error of its last call, and the lack of replicas at its last vote. */
   protected refusal: Trouble | undefined;
+  /** Of its process, and of the one before that this client has seen. */
+  runId: string | undefined;
+  formerRunId: string | undefined;
   protected shortage: string | undefined;
   /** The session in which it was read last, unless a reply has shown a change since. */
   #examined: number | undefined;
@@ -147,8 +150,7 @@ export abstract class Admission {
 
   async #judge([info, found]: Examination): Promise<Standing | undefined> {
     if (info.status === "rejected") throw info.reason;
-    this.info = info.value;
-    this.link.server?.identify(reading.runIdOf(info.value));
+    this.#identify(info.value);
     const objection = this.#objectionTo(info.value);
     // For a Sentinel or a cluster's server, its mode explains more than the command that it refuses.
     if (found.status === "rejected" && (objection === undefined || found.reason instanceof TroubleError))
@@ -158,6 +160,13 @@ export abstract class Admission {
     return this.table.text !== "" && this.table.head === undefined
       ? excluded(OTHER_VERSION, true)
       : undefined;
+  }
+
+  #identify(info: reading.Info): void {
+    const runId = reading.runIdOf(info);
+    if (runId !== this.runId) [this.runId, this.formerRunId] = [runId, this.runId];
+    this.info = info;
+    this.link.server?.identify(runId);
   }
 
   #objectionTo(info: reading.Info): Standing | undefined {
