@@ -45,7 +45,7 @@ function textFiles(): string[] {
       .map((entry) => join(entry.parentPath, entry.name).slice(root.length)),
   );
   // The new core's rules have numbers of their own.
-  const ofThisCore = inFolders.filter((file) => !file.startsWith(join("spec", "next")));
+  const ofThisCore = inFolders.filter((file) => !/^(?:spec|test)[/\\]next[/\\]/.test(file));
   return [...ofThisCore, ...readdirSync(root).filter((name) => name.endsWith(".md"))];
 }
 
