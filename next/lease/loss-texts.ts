@@ -25,7 +25,7 @@ export function withStalls({ nodes, what }: Explanation, stallsMs: readonly numb
     nodes: nodes.filter((report) => !isBlameless(report)),
     what:
       what === undefined
-        ? `lost: this process ${stall}, and could not extend it. ${advice}; for a process that is frozen or starved, raise the locker's ttlMs`
+        ? `lost: it was not extended in time, since this process ${stall}. ${advice}; for a process that is frozen or starved, raise the locker's ttlMs`
         : `${what}. This process ${stall}. ${advice}`,
   };
 }

@@ -129,11 +129,7 @@ describe("holdfast hold", () => {
     await holds(cli);
     for (const node of cluster.nodes.slice(1)) await node.kill();
     const { code, out, err } = await cli.end();
-    // On a busy machine, the error rightly names a stall. test/scripted has both texts, on virtual time.
-    expect([code, err]).toEqual([
-      74,
-      expect.stringMatching(/lost: .*(not extended in time|stood still).*not connected/s),
-    ]);
+    expect([code, err]).toEqual([74, expect.stringMatching(/not extended in time.*not connected/s)]);
     expect(JSON.parse(out.split("\n")[1] ?? "")).toEqual({ outcome: "lost" });
   });
 

@@ -347,7 +347,7 @@ describe("without maxBlockMs", () => {
     const { alice, take } = await scene();
     const lease = await take({ autoExtend: false });
     await alice.block(14_000);
-    expect(lossOf(lease)?.message).toContain("not extended in time");
+    expect(lossOf(lease)?.message).toMatch(/its validity ends and it was not extended in time/);
   });
 });
 
