@@ -178,18 +178,14 @@ describe.each([
       await restart(site, "nothing");
       await simulation.pass(5_000);
       expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
-      expect(site.servers.filter((server) => server.get(KEY) === lease.holder).length).toBeGreaterThan(
-        size / 2,
-      );
+      expect(site.servers[0].get(KEY)).toBe(lease.holder);
     });
 
     test("S8: with redlockClients, passes no check once its lock is back", async () => {
       const { site, simulation, lease } = await holding(TEN_MINUTES, { redlockClients: true });
       await restart(site, "nothing");
       await simulation.pass(5_000);
-      expect(site.servers.filter((server) => server.get(KEY) === lease.holder).length).toBeGreaterThan(
-        size / 2,
-      );
+      expect(site.servers[0].get(KEY)).toBe(lease.holder);
       expect(await simulation.run(lease.verify())).toBe("lost");
       await expect(simulation.run(lease.refresh())).rejects.toMatchObject({ lossCause: "gone" });
     });

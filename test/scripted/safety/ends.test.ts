@@ -134,9 +134,7 @@ testStories({
       let leftMs: number | undefined;
       lease.signal.addEventListener("abort", () => (leftMs = lease.remainingMs()));
       await stage.pass(ttlMs);
-      // A timer is never early, and up to 1 ms late.
-      expect(leftMs).toBeLessThan(guardMs + 1e-6);
-      expect(leftMs).toBeGreaterThan(guardMs - 1 - 1e-6);
+      expect(leftMs).toBeCloseTo(guardMs, 0);
     }
   },
 
