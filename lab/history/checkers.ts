@@ -193,7 +193,7 @@ function isReclaimed(
 
 /** By a lease's quorum, the number of its nodes. Only a table's leases outlive the loss of an even number. */
 function nodesIn(history: History): (quorum: number) => number {
-  const voters = HAS_TABLE ? new Set(eventsOf(history, "vote").map(({ node }) => node)).size : 0;
+  const voters = HAS_TABLE ? nodesOf(eventsOf(history, "vote")) : 0;
   return (quorum) => (quorum > 1 && voters === 2 * quorum - 2 ? voters : 2 * quorum - 1);
 }
 
@@ -203,14 +203,21 @@ function isGrantedByAll(
   round: { startedAt: number; at: number },
   all: number,
 ): boolean {
-  const reclaims = votes.filter(
-    (vote) =>
-      (HAS_TABLE ? isTopUp(vote) : vote.isReclaim) &&
-      vote.at >= round.startedAt - NOISE_MS &&
-      vote.at <= round.at + NOISE_MS,
+  const topUps = votes.filter(
+    (vote) => isTopUp(vote) && vote.at >= round.startedAt - NOISE_MS && vote.at <= round.at + NOISE_MS,
   );
-  const grants = [...reclaims, ...votes.filter((vote) => isExtensionWithin(vote, round))];
-  return (HAS_TABLE || reclaims.length > 0) && new Set(grants.map(({ node }) => node)).size >= all;
+  const extensions = votes.filter((vote) => isExtensionWithin(vote, round));
+  const reclaims = topUps.filter(({ isReclaim }) => isReclaim);
+  if (!HAS_TABLE) return reclaims.length > 0 && nodesOf([...reclaims, ...extensions]) >= all;
+  // A table also gets back a lock that it has ended. Those nodes may have had a rival, so they must be a minority.
+  const ended = topUps.filter(
+    ({ isReclaim, node, at }) => !isReclaim && votes.some((vote) => vote.node === node && vote.at < at),
+  );
+  return nodesOf([...topUps, ...extensions]) >= all && nodesOf(ended) <= all / 2;
+}
+
+function nodesOf(votes: readonly VoteFact[]): number {
+  return new Set(votes.map(({ node }) => node)).size;
 }
 
 /** An adopted lock is the same lease in another process. A client that reports a fence again has extended its claim. */
@@ -248,7 +255,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
   const leases = new Map(leasesOf(history).map((lease) => [lease.op, lease]));
   const quorums = new Map(eventsOf(history, "acquired").map(({ op, quorum }) => [op, quorum]));
   const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
-  const nodesOf = nodesIn(history);
+  const sizeOf = nodesIn(history);
   return eventsOf(history, "extended").flatMap((event) => {
     const lease = leases.get(event.op);
     if (lease === undefined) return [];
@@ -261,7 +268,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
       if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
     }
     const quorum = quorums.get(event.op) ?? 0;
-    if (counted.size >= quorum || isGrantedByAll(own, event, nodesOf(quorum))) return [];
+    if (counted.size >= quorum || isGrantedByAll(own, event, sizeOf(quorum))) return [];
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
     return [violation("S8", event.at, detail)];
   });
@@ -375,14 +382,15 @@ function continuesLease({ request, isTopUp }: VoteFact): boolean {
 function extendedInQuarantine(history: History, inQuarantine: ReadonlySet<VoteFact>): Violation[] {
   const leases = new Map(eventsOf(history, "acquired").map((lease) => [lease.op, lease]));
   const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
-  const nodesOf = nodesIn(history);
+  const sizeOf = nodesIn(history);
   return eventsOf(history, "extended").flatMap((event) => {
     const { holder = "", quorum = 0 } = leases.get(event.op) ?? {};
     const grants = (votes.get(holder) ?? []).filter((vote) => isExtensionWithin(vote, event));
-    const nodes = (some: VoteFact[]) => new Set(some.map(({ node }) => node)).size;
-    const [all, voters] = [nodes(grants), nodes(grants.filter((vote) => !inQuarantine.has(vote)))];
-    if (all === voters || voters >= quorum || all >= 2 * quorum - 1) return [];
-    if (HAS_TABLE && isGrantedByAll(votes.get(holder) ?? [], event, nodesOf(quorum))) return [];
+    const [all, voters] = [nodesOf(grants), nodesOf(grants.filter((vote) => !inQuarantine.has(vote)))];
+    const isByAll = HAS_TABLE
+      ? isGrantedByAll(votes.get(holder) ?? [], event, sizeOf(quorum))
+      : all >= sizeOf(quorum);
+    if (all === voters || voters >= quorum || isByAll) return [];
     const detail = `${event.op} was extended by ${all} nodes, ${all - voters} of them in quarantine`;
     return [violation("S10", event.at, detail)];
   });

@@ -107,6 +107,9 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
     "scripted/restarts": /all of an even number restart/,
     "scripted/timing-holes": /the assumption of S1: (a second clock that was as far|a node is flushed while)/,
   },
+  "it keeps no tombstone, and releases again after a late request's deadline": {
+    "unit/lab/sim/votes": /S9: a script brings/,
+  },
   "a data loss may forget a revocation (T7)": {
     "scripted/restarts": /restarts from a disk without it/,
   },

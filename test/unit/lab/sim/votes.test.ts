@@ -48,6 +48,8 @@ test("a lease that is extended and then expires breaks nothing, although a rival
 test("S5: the locks end before the lease, since all clocks step ahead", async () => {
   const { simulation, servers, take, broken } = await recorded();
   await take();
+  // A core may send a young lock once more, which would mend it.
+  await simulation.pass(TTL_MS / 4);
   for (const server of servers) server.stepClock(TTL_MS / 2);
   await simulation.pass(2 * TTL_MS);
   expect(broken("S5")).toEqual(["S5"]);
@@ -95,6 +97,28 @@ test.each([
     expect(broken("S8")).toEqual(found);
   },
 );
+
+test("S8: an extension puts the lock back on all servers, which have had a rival and lost no data", async () => {
+  const { simulation, servers, locker, log, take, broken } = await recorded();
+  const { op, lease } = await take();
+  await simulation.pass(2 * TTL_MS);
+  await simulation.run(locker.using("k", async () => {}));
+  await simulation.pass(10);
+  const startedAt = simulation.clock.now();
+  for (const server of servers)
+    server.execute("EVAL", ["redis.call('SET', KEYS[1], ARGV[1])", 1, "k", lease.holder]);
+  log.add({ type: "extended", op, startedAt, startedBy: startedAt, until: startedAt + TTL_MS });
+  expect(broken("S8")).toEqual(["S8"]);
+});
+
+test("S10: an extension needs a server in quarantine for its bare quorum", async () => {
+  const { simulation, recorder, take, broken } = await recorded();
+  const { lease } = await take();
+  simulation.server("n3").kill();
+  recorder.add({ type: "memory-lost", node: "n1", silentUntil: 10 * TTL_MS, mayExtend: true });
+  await simulation.run(lease.extend());
+  expect(broken("S10")).toEqual(["S10"]);
+});
 
 test("S9: a script brings a released lock back", async () => {
   const { simulation, log, take, broken } = await recorded();
