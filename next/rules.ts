@@ -200,6 +200,11 @@ export function quarantineMsOf(ownMs: number, read: readonly Horizon[], dateUs: 
   return Math.max(ownMs, ...read.filter(({ sinceUs }) => sinceUs <= dateUs).map(({ ms }) => ms));
 }
 
+/** Since when a client says that it has relied on its horizon. An unused incarnation may have lost locks of others with its options (C9). */
+export function reliedSinceUs(ownUs: number, { isUsed, dateUs }: Incarnation): number {
+  return isUsed || dateUs === 0 ? ownUs : Math.min(ownUs, dateUs);
+}
+
 /** Whether a quorum of one list of servers can miss a quorum of another, if they have so many servers in common (C10). */
 export function mayMiss(servers: number, others: number, shared: number): boolean {
   const sharedVotes = (length: number) => Math.max(0, quorumOf(length) - (length - shared));

@@ -65,7 +65,7 @@ export class HeldLeases {
   #give(control: LeaseControl): Promise<ReleaseReport> {
     const { lock, terms, clock } = control;
     const { lines, open } = terms.home;
-    if (terms.call.cannotBeTold === true) this.kept.forget(lock);
+    this.kept.forget(lock);
     const next = lines.successorOf(terms);
     const releasing = lock.release(next !== "at once");
     if (next !== "after others") lines.leave(terms);

@@ -29,7 +29,7 @@ export class KeptLocks {
     return this.storing.during(this.#store(lock, until));
   }
 
-  /** For a lost lease whose holder can't be told. Until its end or release, its plain key still keeps other libraries out. */
+  /** For a lost lease. Until its end or release, its plain key still keeps other libraries out. */
   protect(lock: HeldLock): void {
     const timer = this.#context.background.at(lock.endsAt, () => this.forget(lock));
     this.#locks.set(lock, { until: undefined, timer });
@@ -75,6 +75,8 @@ export class KeptLocks {
   }
 
   forget(lock: HeldLock): void {
+    // Hashing a lock would cost every release.
+    if (this.#locks.size === 0) return;
     this.#locks.get(lock)?.timer.cancel();
     this.#locks.delete(lock);
   }

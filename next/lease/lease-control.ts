@@ -211,12 +211,13 @@ export class LeaseControl {
   /** A hung holder would otherwise block the key for the rest of the ttl, and so would a lock that the last round has put back. */
   #freeAfter(cause: DetectedLoss): void {
     const { cannotBeTold, inThread, lockDelayMs } = this.terms.call;
+    const isGone = cause === "gone" && !inThread && lockDelayMs === 0;
     if (cause === "max-hold" || (cause === "expired" && this.#shortUntil === this.endsAt))
       this.#atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
-    // Its holder works on, or has passed it to another process.
-    else if (cannotBeTold === true) this.terms.home.held.kept.protect(this.lock);
-    else if (cause === "gone" && !inThread && lockDelayMs === 0 && !this.lock.isOnYoungServer)
-      this.lock.release();
+    // Its holder works on, has passed it to another process, or needs its plain key while it stops.
+    else if (cannotBeTold === true || (isGone && this.lock.isOnYoungServer))
+      this.terms.home.held.kept.protect(this.lock);
+    else if (isGone) this.lock.release();
   }
 
   /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */

@@ -8,7 +8,7 @@ import type { Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { DAY_MS } from "../options/safety-terms.ts";
-import { type Horizon, mayMiss, quorumOf } from "../rules.ts";
+import { type Horizon, mayMiss, quorumOf, reliedSinceUs } from "../rules.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
 import { enlist } from "../table/calls.ts";
@@ -29,6 +29,8 @@ export interface List {
   readonly nodes: readonly ListedNode[];
   /** For `ok-to-stop`. The facade's is longer than its horizon. */
   readonly quarantineMs?: number;
+  /** Those that all clients of a key should share. */
+  readonly options: string;
 }
 
 export interface Sighting {
@@ -59,6 +61,8 @@ export class Lists {
   readonly #fleet: Fleet;
   readonly #shard: string;
   readonly #context: FleetContext;
+  /** By server: the last other options that the observer has heard of. */
+  readonly #reported: string[] = [];
   #refusedUntil: Instant = -Infinity;
   /** Until when the list has its places, and until when grants count without another check. */
   #acceptedUntil: Instant = -Infinity;
@@ -114,7 +118,8 @@ export class Lists {
   /** A young table has lost what other clients had stored too. */
   #horizonsFor({ table }: RedisVoter): Horizon[] {
     const [now, { horizons, terms }] = [this.#context.clock.coarseNow(), this.#upkeep];
-    const own = { ms: terms.horizonMs, sinceUs: (this.#sinceUs ??= this.#earliestUs(now)) };
+    const sinceUs = (this.#sinceUs ??= this.#earliestUs(now));
+    const own = { ms: terms.horizonMs, sinceUs: table.head ? reliedSinceUs(sinceUs, table.head) : sinceUs };
     const whole = now < this.#whole.until ? [this.#whole] : [];
     return terms.isGuarded ? [own, ...whole, ...(table.isYoung ? horizons : [])] : [];
   }
@@ -152,7 +157,25 @@ export class Lists {
     else this.#lookedUntil = this.#context.clock.coarseNow() + CHECKED_MS;
   }
 
+  /** A client that is only ready holds no place, and may lock soon. */
+  #reportOtherOptions(): void {
+    const { own } = this;
+    for (const { voter, list, leftUs } of this.seen) {
+      const { options: others } = list;
+      const isNews = others !== own.options && others !== this.#reported[voter.index];
+      if (!isNews || leftUs < -1_000 * CHECKED_MS || !shareKeys(own, list)) continue;
+      this.#reported[voter.index] = others;
+      this.#context.events.emit(() => ({
+        type: "mixed-options",
+        node: voter.name,
+        own: own.options,
+        others,
+      }));
+    }
+  }
+
   onCheckUp(isInUse: boolean): void {
+    if (isInUse && !this.#context.settings.readOnly) this.#reportOtherOptions();
     const now = this.#context.clock.coarseNow();
     if (this.refusal !== undefined || (isInUse && now < this.#acceptedUntil) || now < this.#whole.until)
       void this.#check();
@@ -162,6 +185,7 @@ export class Lists {
   /** A server that was away has seen no check, and a new incarnation knows no horizon. */
   onReturn(voters: readonly RedisVoter[]): void {
     if (this.#context.settings.readOnly) return;
+    this.#reportOtherOptions();
     this.#checkedUntil = -Infinity;
     if (this.#context.clock.coarseNow() < this.#acceptedUntil) void this.beforeLock(0);
     else
@@ -189,12 +213,14 @@ export class Lists {
 
   get own(): List {
     const { voters } = this.#upkeep;
+    const { keyPrefix, isGuarded, clockWindowMs, quarantineTtlMs } = this.#context.settings;
     const nodes = voters.map(({ name, runId, formerRunId }) => ({ name, runId, formerRunId }));
     return {
-      prefix: (voters[0]?.link.keyPrefix ?? "") + this.#context.settings.keyPrefix,
+      prefix: (voters[0]?.link.keyPrefix ?? "") + keyPrefix,
       shard: this.#shard,
       nodes,
-      quarantineMs: this.#context.settings.quarantineTtlMs,
+      quarantineMs: quarantineTtlMs,
+      options: `restartGuard=${isGuarded ? "strict" : "trust"} clockWindowMs=${clockWindowMs} quarantineTtlMs=${quarantineTtlMs}`,
     };
   }
 

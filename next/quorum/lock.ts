@@ -5,6 +5,7 @@
 import type { Instant } from "../clock/clock.ts";
 import { isShared, type SharedKeys } from "../lease/lock-keys.ts";
 import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
+import type { Answer } from "../single/voter.ts";
 import {
   FIRST_KEEPER,
   type Grant,
@@ -92,14 +93,18 @@ function undo(fleet: Fleet, round: Round): void {
   };
   const isRefused = round.rivals.length >= fleet.quorum;
   const spared = answers.reduce(
-    (bits, answer, server) => (isByRival(answer) || (isRefused && !answer) ? bits | (1 << server) : bits),
+    (bits, answer, server) => (hasNoLock(answer) || (isRefused && !answer) ? bits | (1 << server) : bits),
     0,
   );
   const first = (sentTo & ~spared) === 0 ? undefined : release(sentTo & ~spared);
   round.onLateAnswer = (server, answer) => {
     if ((spared & (1 << server)) === 0) first?.repeatIfOvertaken(server);
-    else if (!isByRival(answer)) release(1 << server);
+    else if (!hasNoLock(answer)) release(1 << server);
   };
+}
+
+function hasNoLock(answer: Answer | undefined): boolean {
+  return answer?.reason === "late" || answer?.reason === "quarantined" || isByRival(answer);
 }
 
 function disown(

@@ -16,8 +16,8 @@ export interface Claimant {
   onAnswer(round: Round): void;
 }
 
-/** Once a quorum has answered without a winner, the rest get this many round trips. They may hang. */
-const PATIENT_TRIPS = 3;
+/** Once a quorum has answered without a winner, a server that has been quiet for this many round trips may hang. */
+const PATIENT_TRIPS = 4;
 const PATIENT_MS_MIN = 2;
 
 export class Round implements Ballot {
@@ -155,11 +155,11 @@ export class Round implements Ballot {
     );
     if (most >= quorum || Math.max(most, votes.length) + missing.length < quorum) return this.#decide();
     if (rivals.length + votes.length < quorum) return;
-    if (missing.every(({ isSilent }) => isSilent)) return this.#decide();
     const tripMs = Math.max(at - this.t0, ...missing.map(({ roundTripMs }) => roundTripMs));
-    this.#timer ??= deadline(clock, at + Math.max(PATIENT_MS_MIN, PATIENT_TRIPS * tripMs), () =>
-      this.#decide(),
-    );
+    const quietMs = Math.min(...missing.map(({ quietForMs }) => quietForMs));
+    const leftMs = Math.max(PATIENT_MS_MIN, PATIENT_TRIPS * tripMs) - quietMs;
+    if (leftMs <= 0) this.#decide();
+    else this.#timer ??= deadline(clock, at + leftMs, () => this.#decide());
   }
 
   /** A loop of calls that need no reply must let the process read its sockets, or it would never reconnect. */

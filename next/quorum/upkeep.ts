@@ -167,9 +167,24 @@ export class Upkeep implements Peers, Watchable {
 
   /** Call before each attempt. Undefined, or whether its grant may count (C10). */
   beforeLock(ttlMs: number): Promise<boolean> | undefined {
+    const isStale = !this.#isCalled && !this.terms.isGuarded && this.#isQuiet;
     if (!this.#isCalled) this.#use(IN_USE_MS.called);
     this.#isCalled = true;
-    return this.lists.beforeLock(ttlMs);
+    const listed = this.lists.beforeLock(ttlMs);
+    return isStale ? this.#staysFit(listed) : listed;
+  }
+
+  /** Without a guard, only a reading shows that a server has begun to evict. */
+  async #staysFit(listed: Promise<boolean> | undefined): Promise<boolean> {
+    const fleet = this.#fleet;
+    for (const voter of this.voters) void voter.examine();
+    const isRead = () => this.voters.filter(({ isExamining }) => !isExamining).length >= fleet.quorum;
+    await fleet.until(isRead, this.clock.now() + this.settings.nodeTimeoutMs);
+    return (await listed) !== false && fleet.canLock;
+  }
+
+  get #isQuiet(): boolean {
+    return this.clock.coarseNow() > this.#inUseUntil + CHECK_MS.inUse;
   }
 
   /** Somebody reads the states regularly, so they stay current. */
@@ -180,7 +195,7 @@ export class Upkeep implements Peers, Watchable {
 
   /** After a quiet time, resolves once the servers have been read again. */
   wake(): Promise<unknown> | undefined {
-    const wasQuiet = this.clock.coarseNow() > this.#inUseUntil + CHECK_MS.inUse;
+    const wasQuiet = this.#isQuiet;
     this.#use(IN_USE_MS.called);
     return wasQuiet ? this.examineAll() : undefined;
   }

@@ -5,7 +5,7 @@
  */
 import type { Clock } from "../clock/clock.ts";
 import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
-import { ConnectionEndedError, type ConnectionEvents } from "./connection.ts";
+import { ConnectionEndedError, type ConnectionEvents, type Script } from "./connection.ts";
 import { Notices } from "./notices.ts";
 import type { Query } from "./reader.ts";
 import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
@@ -18,7 +18,11 @@ export interface ServerUser extends ConnectionEvents, AddressOwner {
   rejoin(): void;
 }
 
+/** Bounds the memory for closed lockers. Further locks expire by themselves. */
+const OWED_MAX = 4_096;
 const ROLE: Query<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
+
+const ignore = (): void => {};
 
 export class Server {
   readonly connection: DialledConnection;
@@ -31,6 +35,7 @@ export class Server {
   readonly #readings = new Map<string, Promise<unknown>>();
   /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #joining = new Set<ServerUser>();
+  readonly #owed: (readonly [Script, readonly string[]])[] = [];
   readonly #several: SeveralServers;
   #runId: string | undefined;
 
@@ -54,6 +59,8 @@ export class Server {
       },
       up: (greeting) => {
         this.#joining.clear();
+        for (const [script, words] of this.#owed.splice(0))
+          this.connection.run(script, words, ignore, ignore);
         if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up(greeting);
       },
@@ -69,6 +76,11 @@ export class Server {
   async close(): Promise<void> {
     this.#several.close();
     await this.connection.close();
+  }
+
+  /** For a user that has left: runs the script once, in the next session. */
+  runOnReturn(script: Script, words: readonly string[]): void {
+    if (this.#owed.length < OWED_MAX) this.#owed.push([script, words]);
   }
 
   accepts(identity: string): boolean {

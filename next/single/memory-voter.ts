@@ -12,6 +12,7 @@ export class MemoryVoter implements Voter {
   readonly clock: ServerClock = new ServerClock(0);
   readonly standing: Standing = { ...VOTES, detail: "in this thread of this process" };
   readonly isSilent = false;
+  readonly quietForMs = 0;
   readonly roundTripMs = 0;
   isListening = false;
   readonly #memory: Memory;

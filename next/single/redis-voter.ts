@@ -6,6 +6,7 @@ import { nextMicrotask } from "../clock/clock.ts";
 import { ConnectionEndedError } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { withRemedy } from "../redis/remedies.ts";
+import type { Server } from "../redis/server.ts";
 import { isMendedByRedial, troubleOf } from "../redis/trouble.ts";
 import { quorumOf } from "../rules.ts";
 import * as calls from "../table/calls.ts";
@@ -46,6 +47,10 @@ export class RedisVoter extends Admission implements Voter {
 
   get isSilent(): boolean {
     return this.#outbox.isSilent;
+  }
+
+  get quietForMs(): number {
+    return this.link.server?.connection.health?.quietForMs ?? Infinity;
   }
 
   get roundTripMs(): number {
@@ -171,7 +176,7 @@ export class RedisVoter extends Admission implements Voter {
 
   #sendReleases(releasers: Batch<Releaser>): void {
     const { clock } = this.peers;
-    const { keyPrefix } = this.link;
+    const { keyPrefix, server } = this.link;
     const tell = (fault: Fault): void =>
       releasers.forEach((each) => each.hear(this.index, fault, clock.coarseNow()));
     const open = this.#outbox.begin(tell);
@@ -187,14 +192,17 @@ export class RedisVoter extends Admission implements Voter {
       this.#outbox.end(open);
       // Each is repeated at least once, since this client's clock may have jumped.
       this.#owed.push(...releasers.filter(({ until }) => until > clock.coarseNow() || !this.link.isReady));
+      if (this.link.phase === "closed") this.#bequeath(server);
       tell(this.#faultOf(error));
     };
-    this.link.run(
-      calls.SCRIPT,
-      calls.give(releasers.map(({ request }) => request) as Batch<calls.Release>, keyPrefix),
-      answered,
-      failed,
-    );
+    const requests = releasers.map(({ request }) => request) as Batch<calls.Release>;
+    this.link.run(calls.SCRIPT, calls.give(requests, keyPrefix), answered, failed);
+  }
+
+  /** Another locker of this process may still reach the server. */
+  #bequeath(server: Server | undefined): void {
+    for (const { request } of this.#owed.splice(0))
+      server?.runOnReturn(calls.SCRIPT, calls.give([request], this.link.keyPrefix));
   }
 
   protected onFit(): void {
@@ -268,6 +276,7 @@ export class RedisVoter extends Admission implements Voter {
 
   async close(): Promise<void> {
     this.#outbox.flush();
+    this.#bequeath(this.link.server);
     await this.link.close();
     this.#outbox.close();
   }

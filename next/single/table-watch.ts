@@ -84,7 +84,8 @@ export class TableWatch {
   }
 
   #judge(head: Head, endsAt: Instant, now: Instant, horizonMs: number): void {
-    const isOld = !this.#terms.isGuarded || this.#hasServed || head.dateUs === 0 || endsAt <= now;
+    const hasServed = this.#hasServed && head.isUsed;
+    const isOld = !this.#terms.isGuarded || hasServed || head.dateUs === 0 || endsAt <= now;
     // On a quorum, a vote also needs its own time to be past the quarantine, since this reply's may have been wrong.
     this.#hasServed = isOld && this.#terms.servers === 1;
     this.incarnation = { ...head, isOld: isOld && !this.#hasServed ? undefined : isOld };

@@ -30,6 +30,8 @@ export class Line {
   readers: Set<Acquisition> | undefined;
   /** What the servers have last told one of its calls. */
   denial: Denial | undefined;
+  /** How many attempts of its calls have failed since one had the key. */
+  failures = 0;
   /** No call asks before this, since another client has been told to take the key, or since it is kept for a call for several keys. */
   openAt: Instant = -Infinity;
   keptFor: Acquisition | undefined;
@@ -182,6 +184,7 @@ export class Lines {
       if (isShared(sharedKeys, key)) (line.readers ??= new Set()).add(acquisition);
       else line.writer = acquisition;
       line.denial = undefined;
+      line.failures = 0;
     }
     this.end(acquisition);
   }

@@ -99,12 +99,12 @@ export class Search {
   /** Takes an attempt that has lost. Resolves to whether another follows, once it is due. */
   async goesOnAfter(round: Round, place: Place | undefined): Promise<boolean> {
     const { call, home } = this.#acquisition;
-    const { clock, fleet } = home;
+    const { fleet } = home;
     const { why, heldNodeKeys } = this.#note(round);
     if (why === "unreachable") return this.#awaitServers(round);
     this.#outSince = Infinity;
     // A longer time is a pause of this process.
-    this.#tripMs = Math.min(clock.coarseNow() - round.t0, home.settings.nodeTimeoutMs);
+    this.#tripMs = Math.min(Math.max(...round.tookMs.map((ms) => ms ?? 0)), home.settings.nodeTimeoutMs);
     if (isSingleTry(call)) return why !== "held" && this.#awaitVerdict(round);
     this.#follow(heldNodeKeys, place);
     const delayMs = why === "held" ? this.#holderDelayMs(round, place) : this.#splitDelayMs(round);
@@ -124,9 +124,9 @@ export class Search {
     if (this.#listens) home.notices?.end();
   }
 
-  /** No flood of notices and no retry strategy makes a call ask without a pause. */
+  /** No flood of notices and no retry strategy makes the calls for a key ask without a pause. */
   get #paceMs(): number {
-    return this.#failures > PACE.failures ? PACE.ms : 0;
+    return (this.#acquisition.line?.failures ?? this.#failures) > PACE.failures ? PACE.ms : 0;
   }
 
   #note(round: Round): Denial {
@@ -145,7 +145,7 @@ export class Search {
     this.#failures = why === this.#why ? this.#failures + 1 : 1;
     this.#why = why;
     if (why !== "split" || this.denial?.why !== "held" || isSingleTry(call)) this.denial = denial;
-    if (line !== undefined) line.denial = this.denial;
+    if (line !== undefined) [line.denial, line.failures] = [this.denial, line.failures + 1];
     return denial;
   }
 
@@ -175,7 +175,8 @@ export class Search {
     const { lines, notices } = acquisition.home;
     const { key: own, length } = acquisition.line ?? { key: "", length: 0 };
     const key = heldNodeKeys.includes(own) ? own : (heldNodeKeys[0] ?? own);
-    if (key !== own && this.joined === own && length === 1) notices?.leave(own);
+    // A reservation stays while the call gets its next key, or it would win only by luck.
+    if (key !== own && this.joined === own && length === 1 && !this.#claims) notices?.leave(own);
     lines.join(acquisition, key);
     if (place !== undefined) this.joined = key;
     if (this.#listens || notices === undefined) return;

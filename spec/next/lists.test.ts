@@ -50,6 +50,18 @@ describe("C9", () => {
     expect(errorsMs(rules)).toEqual([0]);
   });
 
+  test.each([
+    { isUsed: false, dateUs: DATE_US, ms: 5_000 },
+    { isUsed: true, dateUs: DATE_US, ms: OWN_MS },
+    { isUsed: false, dateUs: 0, ms: OWN_MS },
+  ])(
+    "a later client's horizon counts only before the first lock, and without init: %o",
+    ({ ms, ...state }) => {
+      const sinceUs = rules.reliedSinceUs(DATE_US + 1, { name: "", firstMark: 0, ...state });
+      expect(rules.quarantineMsOf(OWN_MS, [{ ms: 5_000, sinceUs }], state.dateUs)).toBe(ms);
+    },
+  );
+
   test("each needs its clause", async () => {
     const withClause = (text: string) =>
       edited<Rules>("../next/rules.ts", "sinceUs <= dateUs", text).then(errorsMs);

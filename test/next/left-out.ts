@@ -45,7 +45,6 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "it has no reader of what 0.8.0 stored yet": {
     "contract/features": /rejects the invalid token.*"fence":2,"proposal":1/,
   },
-  "it has no event mixed-options yet": { "integration/guard": /emits mixed-options/ },
   "it keeps no idle client's list, and no horizon beyond 10 minutes": {
     "integration/changing-the-mode": /an idle client keeps its list/,
     "integration/init-part-of-fleet": /only one node of a three-node/,
@@ -58,10 +57,6 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "a lone server's jump ahead ends no lock (C8)": {
     "integration/lock-records": /a dead holder's lock expires even if|stays free after a multi-key/,
   },
-  "without a guard, it notices a new eviction policy only at its next reading": {
-    "integration/quiet": /may evict by now, under trust/,
-  },
-  "a closed locker resends no release": { "integration/dead-connections": /resent over another locker/ },
   "top and serve read the whole table at each poll": {
     "integration/beside-a-cache": /during the first scan|by client tracking/,
   },
@@ -76,6 +71,7 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
     "integration/redlock-parity": /holdfast \(rebuilt by redlock\)/,
     "scripted/evictions": /evicted lock|names? the eviction|keeps evicting/,
     "scripted/in-step": /evicted lock/,
+    "scripted/late-extension": /./,
     "scripted/lease-orders": /the second reply that names another holder/,
     "scripted/safety/as-proved": /was deleted/,
     "scripted/server-faults": /key was deleted/,
@@ -91,13 +87,11 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
     "scripted/busy-holder": /ADMIT as late|1500 ms and \{\}|admits the server for it/,
     "scripted/distance":
       /name the far servers|gives up on far|which server is too far|beyond only|named only after/,
-    "scripted/late-extension": /./,
     "scripted/late-extensions": /./,
     "scripted/patience": /a stall has made late/,
   },
   "a quarantine lasts one horizon, the largest that a client has read": {
     "integration/mistakes": /the quarantine that a long ttl costs|that a later client has recorded/,
-    "scripted/guard/init": /in the order: (bob sibling|peer sibling wait bob)/,
     "scripted/recorded-quarantine": /servers (rkk|rkd|rrkkk),/,
     "scripted/safety/as-proved": /1\.01 H \+ 2 W/,
     "scripted/short-processes": /store `forgot`/,
@@ -109,6 +103,10 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   },
   "it keeps no tombstone, and releases again after a late request's deadline": {
     "unit/lab/sim/votes": /S9: a script brings/,
+  },
+  "a waiter repeats its attempt instead of polling, and less often the more calls wait (W4)": {
+    "scripted/many-waiting":
+      /make no attempts while|if all notifications are lost|on 3 nodes, new calls queue/,
   },
   "a data loss may forget a revocation (T7)": {
     "scripted/restarts": /restarts from a disk without it/,

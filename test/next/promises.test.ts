@@ -31,6 +31,20 @@ describe.each([
     expect(bob.locker.nodes().map(({ state }) => state)).toEqual(site.servers.map(() => "admitted"));
   });
 
+  test("W4: 200 waiters get their keys within 1.5 times 700 ms, although every notice is lost", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
+    const held = await simulation.run(Promise.all(keys.map((key) => alice.locker.acquire(key))));
+    const served = Promise.all(keys.map((key) => bob.locker.acquire(key)));
+    await simulation.pass(2_000);
+    for (const server of site.servers)
+      server.noticeWeather = { lossChance: 1, doublingChance: 0, delayMsMax: 0 };
+    await simulation.run(Promise.all(held.map((lease) => lease.release())));
+    const releasedAt = simulation.clock.now();
+    await simulation.run(served);
+    expect(simulation.clock.now() - releasedAt).toBeLessThan(1.5 * 700 + 10);
+  });
+
   test("T1: a server that evicts every key has lost its data, and says why", async () => {
     const { site, simulation, alice, bob } = await start();
     const lease = await site.take(alice);
