@@ -207,8 +207,7 @@ export class Lists {
   }
 
   get #id(): string {
-    const { prefix, shard, nodes } = this.own;
-    return hash("sha1", JSON.stringify([prefix, shard, nodes.map(({ name }) => name).sort()]));
+    return hash("sha1", nameOf(this.own));
   }
 
   get own(): List {
@@ -265,12 +264,10 @@ export class Lists {
   }
 
   #yieldTo(rival: Sighting): void {
-    const { clock, entropy } = this.#context;
-    // Two rivals that have refused each other try again at different times.
-    this.#refusedUntil = Math.max(
-      this.#refusedUntil,
-      clock.coarseNow() + rival.leftUs / 1_000 + entropy.random() * TRIAL_MS,
-    );
+    // Of two rivals that have refused each other, the same one always tries again first.
+    const pauseMs = nameOf(this.own) < nameOf(rival.list) ? 0 : TRIAL_MS;
+    const freeAt = this.#context.clock.coarseNow() + rival.leftUs / 1_000;
+    this.#refusedUntil = Math.max(this.#refusedUntil, freeAt + pauseMs);
     this.#checkedUntil = this.#acceptedUntil = -Infinity;
     this.#refuse(`${describedRival(rival)}. ${LISTS_ADVICE}`);
   }
@@ -281,6 +278,10 @@ export class Lists {
       this.#context.warn("HOLDFAST_NODES", `this client gets no lock while ${refusal}`);
     this.#upkeep.onChange();
   }
+}
+
+function nameOf({ prefix, shard, nodes }: List): string {
+  return JSON.stringify([prefix, shard, nodes.map(({ name }) => name).sort()]);
 }
 
 export function describedRival({ voter, list }: Sighting): string {

@@ -97,14 +97,8 @@ async function giveUp(
   // What is left of a lock that nobody can adopt would only block its key.
   if (!isInUse)
     await within(clock, Infinity, isGone && !isTaken ? lock.release().decided : lock.disown(), [signal]);
-  if (isGone)
-    return new LeaseLostError(
-      { keys, fence: lock.fence },
-      "gone",
-      nodes,
-      undefined,
-      isTaken ? TAKEN : undefined,
-    );
+  const what = isTaken ? TAKEN : (round?.votes.length ?? 0) >= fleet.quorum ? NOT_VOUCHED_FOR : undefined;
+  if (isGone) return new LeaseLostError({ keys, fence: lock.fence }, "gone", nodes, undefined, what);
   return (
     abortOf(signal, home) ??
     new QuorumUnreachableError(
@@ -116,6 +110,8 @@ async function giveUp(
 }
 
 const TAKEN = "lost: another process has adopted its token";
+const NOT_VOUCHED_FOR =
+  "lost: its lock is there, but a restart or a data loss since its token was made may hide another holder";
 
 function abortOf(signal: AbortSignal | undefined, { closing }: Home): unknown {
   if (signal?.aborted === true) return signal.reason;
