@@ -1,4 +1,5 @@
 /** `init` declares the servers of all shards new, unless one of them shows that locks are in use (C13). */
+import type { Clock } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
 import type { FleetNodeState } from "../quorum/fleet.ts";
 import { isSnapshot } from "../quorum/reads.ts";
@@ -8,6 +9,8 @@ import { readStatistics, wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
 import { newHead } from "../table/calls.ts";
+import { FIELDS, TABLE } from "../table/names.ts";
+import type { KeySnapshot } from "../table/snapshot.ts";
 import type { Shard, ShardContext } from "./shard.ts";
 
 export interface InitTerms {
@@ -22,6 +25,10 @@ const TOGETHER_MS = 3_000;
 /** A server that is silent for longer counts as down. */
 const SILENCE_MS = 5_000;
 const PAUSE_MS = 250;
+/** A new table's mark may be this far ahead. */
+const AHEAD_US = 1_000_000;
+/** A server whose clock is far ahead refuses every sweep. */
+const SWEEP_MS_MAX = 30_000;
 
 export async function init(
   shards: readonly Shard[],
@@ -30,8 +37,7 @@ export async function init(
 ): Promise<readonly FleetNodeState[]> {
   const voters = await examined(shards, context, !isForced);
   const young = seenYoung(voters);
-  const signOf = resetsFences && young.length === 0 ? signOfHolder : signOfUse;
-  const sign = isForced ? undefined : await signOf(shards, voters);
+  const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences);
   if (sign === undefined) await declare(shards, young, resetsFences, context);
   else if (context.onInitDeclined !== undefined) context.onInitDeclined(sign);
   else if (young.length > 0 || resetsFences)
@@ -109,8 +115,18 @@ function seenYoung(voters: readonly RedisVoter[]): Seen[] {
   });
 }
 
-/** As a clause. A server's statistics outlive its data, and need no client to notice the loss. */
-export async function signOfUse(
+/** As a clause. */
+export function objectionToInit(
+  shards: readonly Shard[],
+  voters: readonly RedisVoter[],
+  resetsFences: boolean,
+): Promise<string | undefined> {
+  const areOld = seenYoung(voters).length === 0 && voters.every(({ due }) => due === undefined);
+  return resetsFences && areOld ? signOfHolder(voters) : signOfUse(shards, voters);
+}
+
+/** A server's statistics outlive its data, and need no client to notice the loss. */
+async function signOfUse(
   shards: readonly Shard[],
   voters: readonly RedisVoter[],
 ): Promise<string | undefined> {
@@ -122,13 +138,14 @@ export async function signOfUse(
   return signs.find((sign) => sign !== undefined);
 }
 
-/** Old servers have granted locks. Their fences may still be reset while nobody holds one. */
-async function signOfHolder(_: readonly Shard[], voters: readonly RedisVoter[]): Promise<string | undefined> {
+/** Old servers have granted locks. Their fences may still be reset, unless a holder would bring one back that is ahead. */
+async function signOfHolder(voters: readonly RedisVoter[]): Promise<string | undefined> {
   const scans = await Promise.all(voters.map((voter) => voter.scan("")));
-  const at = scans.findIndex(
-    (scan) => scan.reason !== undefined || scan.keys.values().some(({ entries }) => entries.length > 0),
-  );
-  return at < 0 ? undefined : `${printable(voters[at]?.name ?? "")} may have a lock that is held`;
+  const isAhead = ({ entries, nowUs }: KeySnapshot) => entries.some(({ bound }) => bound > nowUs + AHEAD_US);
+  const at = scans.findIndex((scan) => scan.reason !== undefined || scan.keys.values().some(isAhead));
+  return at < 0
+    ? undefined
+    : `${printable(voters[at]?.name ?? "")} may have a held lock whose fence is ahead of its clock`;
 }
 
 async function signOn({ table, due, info = new Map(), link }: RedisVoter): Promise<string | undefined> {
@@ -171,11 +188,12 @@ async function declare(
 /** A mark never falls within an incarnation, so one that is ahead of its clock ends with its own. */
 async function resetFences({ fleet }: Shard): Promise<void> {
   const reset = async (voter: RedisVoter): Promise<void> => {
+    await sweepAll(voter, fleet.clock);
     const found = await voter.read([]);
     if (
       !isSnapshot(found) ||
       found.head === undefined ||
-      found.mark <= found.nowUs + (leadUs(fleet.terms) || 1e6)
+      found.mark <= found.nowUs + (leadUs(fleet.terms) || AHEAD_US)
     )
       return;
     await voter.amend(
@@ -185,4 +203,13 @@ async function resetFences({ fleet }: Shard): Promise<void> {
   };
   await Promise.allSettled(fleet.upkeep?.voters.filter(({ isFit }) => isFit).map(reset) ?? []);
   fleet.upkeep?.onChange();
+}
+
+/** An entry that has ended would raise the new mark when it is removed. The first pass may begin in the middle. */
+async function sweepAll(voter: RedisVoter, clock: Clock): Promise<void> {
+  const deadline = clock.now() + SWEEP_MS_MAX;
+  for (let passes = 0; passes < 2 && clock.now() < deadline;) {
+    await voter.sweep(0);
+    if ((await voter.link.call("HGET", TABLE, FIELDS.cursor)) === null) passes++;
+  }
 }

@@ -56,7 +56,10 @@ export async function initFleet(
 }
 
 /** What `initFleet` would do. Changes nothing. */
-export async function planInit(options: LockerOptions, { force, areAllNodes }: InitTerms): Promise<InitPlan> {
+export async function planInit(
+  options: LockerOptions,
+  { force, resetFences, areAllNodes }: InitTerms,
+): Promise<InitPlan> {
   await using onlooker = new Onlooker(options);
   const [groups, { keyPrefix }] = [await onlooker.read(), onlooker.settings];
   const view = viewOf(await scanAll(groups, keyPrefix), keyPrefix);
@@ -67,10 +70,11 @@ export async function planInit(options: LockerOptions, { force, areAllNodes }: I
     : groups.flatMap(widerLists).filter(({ mayBeStep }) => !(mayBeStep && allVote));
   const [missing, failovers] = [risks.map(({ text }) => text), failoversIn(groups)];
   const hasQuarantine = view.nodes.some(({ state }) => state === "quarantined" || state === "unadmitted");
-  const declined = force || !hasQuarantine ? undefined : await onlooker.signOfUse();
+  const declined =
+    force || !(hasQuarantine || resetFences) ? undefined : await onlooker.objectionToInit(resetFences);
   const seesAll = missing.length + failovers.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
   const effects = view.nodes.map((node) =>
-    declined !== undefined && node.answered ? "change nothing" : describeEffect(node),
+    declined !== undefined && node.answered ? "change nothing" : describeEffect(node, resetFences),
   );
   return {
     view,
@@ -83,17 +87,21 @@ export async function planInit(options: LockerOptions, { force, areAllNodes }: I
 }
 
 function failoversIn(groups: readonly Group[]): string[] {
-  return groups.flatMap(({ members }) => members.flatMap(({ health }) => describeFailover(health) ?? []));
+  return groups
+    .flatMap(({ members }) => members.flatMap(({ health }) => describeFailover(health) ?? []))
+    .map((text) => `${text}, since it has replaced a primary that may have granted locks`);
 }
 
-function describeEffect(node: NodeView): string {
+function describeEffect(node: NodeView, resetsFences: boolean): string {
   const { answered, state, trouble, detail, quarantine } = node;
   if (!answered) return `not reach it: ${trouble ?? detail}`;
   if (quarantine?.cause === "failover") return "endanger the locks of the old primary";
   if (isRefusedAdmission(node)) return `not let it vote: ${detail}`;
   switch (state) {
     case "admitted":
-      return "leave it; it votes already";
+      return resetsFences
+        ? "declare it new if its fences are ahead of its clock"
+        : "leave it; it votes already";
     case "quarantined":
       return "end its quarantine";
     case "unadmitted":

@@ -3,7 +3,7 @@
  * Unless it `admits`, it stores nothing, and so begins no quarantine.
  */
 import { type LockerParts, machine, partsOf } from "../locker/environment.ts";
-import { signOfUse, votersOf } from "../locker/init.ts";
+import { objectionToInit, votersOf } from "../locker/init.ts";
 import type { LockerOptions } from "../options/options.ts";
 import type { Settings } from "../options/settings.ts";
 import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
@@ -68,13 +68,11 @@ export class Onlooker implements AsyncDisposable {
     return this.groups();
   }
 
-  /** What would keep `init` from ending a quarantine, as a clause. */
-  signOfUse(): Promise<string | undefined> {
+  /** What would stop `init`, as a clause. */
+  objectionToInit(resetsFences: boolean): Promise<string | undefined> {
     const { all } = this.#parts.shards;
-    return signOfUse(
-      all,
-      votersOf(all).filter(({ isFit }) => isFit),
-    );
+    const voters = votersOf(all).filter(({ isFit }) => isFit);
+    return objectionToInit(all, voters, resetsFences);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

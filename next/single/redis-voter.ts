@@ -270,8 +270,8 @@ export class RedisVoter extends Admission implements Voter {
   }
 
   /** Resolves to how many entries it has removed. */
-  sweep(): Promise<number | Fault> {
-    return this.run(calls.sweep(this.#caller()), Number);
+  sweep(keptUs?: number): Promise<number | Fault> {
+    return this.run(calls.sweep(this.#caller(), keptUs), Number);
   }
 
   async close(): Promise<void> {

@@ -91,7 +91,7 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
     "scripted/patience": /a stall has made late/,
   },
   "a quarantine lasts one horizon, the largest that a client has read": {
-    "integration/mistakes": /the quarantine that a long ttl costs|that a later client has recorded/,
+    "integration/mistakes": /the quarantine that a long ttl costs/,
     "scripted/recorded-quarantine": /servers (rkk|rkd|rrkkk),/,
     "scripted/safety/as-proved": /1\.01 H \+ 2 W/,
     "scripted/short-processes": /store `forgot`/,
@@ -107,6 +107,10 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "a waiter repeats its attempt instead of polling, and less often the more calls wait (W4)": {
     "scripted/many-waiting":
       /make no attempts while|if all notifications are lost|on 3 nodes, new calls queue/,
+  },
+  "init takes any granted lock for use, and resets no fence beside a held lock (C13)": {
+    "integration/lock-records": /clocks were ahead, even after resetFences/,
+    "integration/mistakes": /stops init until it has expired/,
   },
   "a data loss may forget a revocation (T7)": {
     "scripted/restarts": /restarts from a disk without it/,

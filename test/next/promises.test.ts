@@ -182,3 +182,17 @@ test("a quorum locks although most of its servers are far away", async () => {
     site.simulation.network.distanceMs.set(name, ms);
   expect((await site.take(await site.open("alice"))).isHeld()).toBe(true);
 });
+
+test("C13: locks return after the clocks were ahead, once a crashed holder is released by force and the fences are reset", async () => {
+  const site = new Site(3, { mode: "quorum" });
+  const { simulation } = site;
+  for (const server of site.servers) server.stepClock(HOUR_MS);
+  const alice = await site.open("alice");
+  const { holder } = await site.take(alice);
+  alice.crash();
+  for (const server of site.servers) server.stepClock(-HOUR_MS);
+  const { locker } = site.start("operator");
+  expect(await simulation.run(locker.forceRelease({ key: KEY, holder }))).toBe(true);
+  await simulation.run(locker.init({ resetFences: true, force: true }));
+  expect(await simulation.run(locker.attempt(KEY))).toMatchObject({ outcome: "acquired" });
+});
