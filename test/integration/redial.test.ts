@@ -149,6 +149,9 @@ describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_
     await demote();
     moveName();
     await waitFor(async () => (await waiterChannels(after)).length > 0, { what: "a client waits there" });
+    // The holder may have dialled the demoted server before the name moved. Its calls fail until its next dial.
+    const isThere = async () => (await lease.extend().catch(String)) === undefined;
+    await waitFor(isThere, { what: "the holder has reached the new primary too" });
     await releaseToWaiter(lease, theirs, waiting);
     expect(await acquired(waiting)).toBe(true);
     await waitFor(async () => (await waiterChannels(before)).length === 0, { what: "no client waits here" });
