@@ -34,6 +34,8 @@ export interface TimeSource {
 export interface Paced {
   /** Its rate relative to the monotonic clock; at least 1. */
   readonly pace: number;
+  /** The monotonic clock itself, without pace, steps or suspends. */
+  steadyNow(): number;
   /** Sets the pace, and advances the clock by `lostMs`. */
   follow(pace: number, lostMs: number): void;
 }

@@ -69,6 +69,10 @@ export abstract class ElapsedClock implements Paced {
     return this.#source.monotonicMs() * this.pace + this.#ahead;
   }
 
+  steadyNow(): number {
+    return this.#source.monotonicMs();
+  }
+
   follow(pace: number, lostMs: number): void {
     assert(pace >= 1 && lostMs >= 0, "the elapsed clock would lose time");
     this.#ahead += this.#source.monotonicMs() * (this.pace - pace) + lostMs;

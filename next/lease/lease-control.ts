@@ -81,6 +81,7 @@ export class LeaseControl {
     const { clock } = terms.home;
     this.terms = terms;
     this.lock = lock;
+    if (terms.call.cannotBeTold === true) lock.validKind = "mend";
     this.clock = clock;
     this.acquiredAt = lock.extendedAt;
     this.#shortUntil = this.acquiredAt + (terms.call.shortTtlMs ?? Infinity);
@@ -215,9 +216,9 @@ export class LeaseControl {
     if (cause === "max-hold" || (cause === "expired" && this.#shortUntil === this.endsAt))
       this.#atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
     // Its holder works on, has passed it to another process, or needs its plain key while it stops.
-    else if (cannotBeTold === true || (isGone && this.lock.isOnYoungServer))
+    else if (cannotBeTold === true ? !this.lock.wasReleased : isGone && this.lock.isOnYoungServer)
       this.terms.home.held.kept.protect(this.lock);
-    else if (isGone) this.lock.release();
+    else if (isGone && cannotBeTold !== true) this.lock.release();
   }
 
   /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */

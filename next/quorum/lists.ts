@@ -70,7 +70,7 @@ export class Lists {
   /** Until when a check waits for no server that is slower than a quorum, since `ready` has seen no rival. */
   #lookedUntil: Instant = -Infinity;
   #checking: Promise<boolean> | undefined;
-  /** The longest lock whose holder can't be told of a loss. */
+  /** Of the locks whose holders can't be told of a loss, the one that ends last. */
   #whole = { ms: 0, sinceUs: 0, until: -Infinity };
   /** Since when this client may have relied on its own horizon. */
   #sinceUs: number | undefined;
@@ -105,8 +105,10 @@ export class Lists {
   #noteWhole(lockMs: number, now: Instant): boolean {
     const ms = Math.min(lockMs, DAY_MS);
     const isLonger = ms > this.#horizonMs;
-    if (isLonger) this.#whole = { ms, sinceUs: this.#earliestUs(now), until: now + ms };
-    else if (now < this.#whole.until) this.#whole.until = Math.max(this.#whole.until, now + ms);
+    const sinceUs = isLonger ? this.#earliestUs(now) : this.#whole.sinceUs;
+    // The lock that ends last is at least as long as what is left of any other.
+    if (isLonger || (now < this.#whole.until && now + ms > this.#whole.until))
+      this.#whole = { ms, sinceUs, until: now + ms };
     return isLonger;
   }
 

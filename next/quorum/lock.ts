@@ -139,6 +139,8 @@ export class HeldLock implements Claimant, Lock {
   extendedAt: Instant = -Infinity;
   /** How many other clients waited at the last extension. */
   waiters = 0;
+  /** Of its requests while it is valid. */
+  validKind: "extend" | "mend" = "extend";
   /** The last one. Only its answers count. */
   round: Round | undefined;
   releasing: Releasing | undefined;
@@ -196,6 +198,11 @@ export class HeldLock implements Claimant, Lock {
     return this.round?.votes.some(({ incarnation }) => incarnation.isOld === false) === true;
   }
 
+  /** A quorum has refused it, and not for a loss. */
+  get wasReleased(): boolean {
+    return this.round?.request.kind === "mend" && this.round.refusals >= this.fleet.quorum;
+  }
+
   /** The servers that may have it. */
   get serverNames(): string[] {
     return this.fleet.namesOf(this.#servers);
@@ -212,7 +219,7 @@ export class HeldLock implements Claimant, Lock {
   }
 
   /** Begins a round that extends the lock by `ttlMs`. With 0, it only confirms the lock, and puts it back where that is missing. */
-  renew(ttlMs: number, kind: Kind = this.claim().isValid ? "extend" : "confirm"): Round {
+  renew(ttlMs: number, kind: Kind = this.claim().isValid ? this.validKind : "confirm"): Round {
     this.fleet.upkeep?.lists.beforeExtension(ttlMs);
     this.#stamps = this.stamps;
     this.#diedOn |= this.round?.diedOn ?? 0;
@@ -274,9 +281,9 @@ export class HeldLock implements Claimant, Lock {
     return new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs))));
   }
 
-  /** The lease must have ended. Servers that lack the lock get it for the rest of its TTL, and no vote counts. */
+  /** The lease must have ended. Servers that have lost the lock get it for the rest of its TTL, and no vote counts. */
   putBack(): void {
-    this.#servers |= new Round(this.fleet, this.#request("extend", Math.max(1, this.leftMs))).sentTo;
+    this.#servers |= new Round(this.fleet, this.#request("mend", Math.max(1, this.leftMs))).sentTo;
   }
 
   /** After an adoption that has failed: the token's lock is free for another. */

@@ -1,5 +1,5 @@
 /** What the Redis servers of a fleet need besides locks: check-ups, dates for their incarnations, and sweeps. */
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import type { Clock, Instant, Paced, Timer } from "../clock/clock.ts";
 import { RateWatch } from "../clock/rate-watch.ts";
 import { ConfigError } from "../errors.ts";
 import type { Watchable } from "../events.ts";
@@ -34,7 +34,7 @@ export class Upkeep implements Peers, Watchable {
   readonly voters: readonly RedisVoter[];
   readonly settings: Settings;
   readonly terms: Terms;
-  readonly clock: Clock;
+  readonly clock: Clock & Paced;
   readonly waiter: string;
   readonly lists: Lists;
   /** Set once the servers show that the configuration can never work. */

@@ -4,7 +4,8 @@
  */
 import { hash } from "node:crypto";
 
-import type { Clock, Instant } from "../clock/clock.ts";
+import type { Clock, Instant, Paced } from "../clock/clock.ts";
+import { Reckoning } from "../clock/reckoning.ts";
 import { ServerClock } from "../clock/server-clock.ts";
 import type { Settings } from "../options/settings.ts";
 import { ConnectionEndedError } from "../redis/connection.ts";
@@ -21,7 +22,7 @@ import { TableWatch } from "./table-watch.ts";
 export interface Peers {
   readonly settings: Settings;
   readonly terms: Terms;
-  readonly clock: Clock;
+  readonly clock: Clock & Paced;
   readonly waiter: string;
   unique(): string;
   noteHorizons(read: readonly Horizon[]): void;
@@ -55,7 +56,9 @@ export abstract class Admission {
   readonly name: string;
   readonly index: number;
   readonly link: Link;
-  readonly clock: ServerClock;
+  readonly clock: ServerClock = new ServerClock();
+  /** Only of a lone server. */
+  protected readonly reckoning: Reckoning | undefined;
   readonly table: TableWatch;
   standing: Standing;
   /** Of the last reading, also of an earlier session. */
@@ -84,8 +87,10 @@ export abstract class Admission {
     this.name = link.name;
     this.index = index;
     this.link = link;
-    this.clock = new ServerClock(peers.terms.horizonMs);
-    this.table = new TableWatch(peers.terms, this.clock, (dateUs) => peers.horizonMs(dateUs));
+    const { clock, terms } = peers;
+    this.reckoning =
+      terms.servers === 1 ? new Reckoning(() => clock.steadyNow(), terms.horizonMs) : undefined;
+    this.table = new TableWatch(terms, this.reckoning, (dateUs) => peers.horizonMs(dateUs));
     this.standing = unconnected(link, false, false);
     this.peers = peers;
   }
@@ -282,6 +287,7 @@ export abstract class Admission {
 
   protected noteTime(moment: reading.Moment): void {
     this.#heardAt = moment.answeredAt;
+    this.reckoning?.observe(moment.nowUs, this.peers.clock.coarseNow() - moment.askedAt);
     this.peers.onTime(this, moment);
   }
 

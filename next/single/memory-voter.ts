@@ -9,7 +9,7 @@ import type { Ballot, Releaser, Scan, Voter } from "./voter.ts";
 
 export class MemoryVoter implements Voter {
   readonly name = "memory";
-  readonly clock: ServerClock = new ServerClock(0);
+  readonly clock: ServerClock = new ServerClock();
   readonly standing: Standing = { ...VOTES, detail: "in this thread of this process" };
   readonly isSilent = false;
   readonly quietForMs = 0;

@@ -121,7 +121,7 @@ export class RedisVoter extends Admission implements Voter {
       deadlineUs:
         (isOnly || terms.clockWindowMs === 0 ? this.clock.estimateUs(now) : this.peers.timeUs(now)) +
         terms.horizonMs * 1_000,
-      reckonedUs: isOnly ? this.clock.reckonedUs(now) : undefined,
+      reckonedUs: this.reckoning?.nowUs(),
     };
   }
 

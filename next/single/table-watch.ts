@@ -3,7 +3,7 @@
  * Kernel: one holder depends on this file.
  */
 import type { Instant } from "../clock/clock.ts";
-import type { ServerClock } from "../clock/server-clock.ts";
+import type { Reckoning } from "../clock/reckoning.ts";
 import type { Incarnation, Terms } from "../rules.ts";
 import { type Head, parseHead } from "../table/calls.ts";
 import type { Moment } from "./reading.ts";
@@ -27,7 +27,7 @@ export class TableWatch {
   /** The mark has fallen, or an earlier incarnation is back, so an older table has replaced a newer one (C12). */
   isRolledBack = false;
   readonly #terms: Terms;
-  readonly #clock: ServerClock;
+  readonly #reckoning: Reckoning | undefined;
   readonly #horizonMsOf: (dateUs: number) => number;
   #mark = 0;
   /** The last incarnations that this client has seen replaced. */
@@ -37,8 +37,8 @@ export class TableWatch {
   #beganBy: Instant = 0;
   #hasServed = false;
 
-  constructor(terms: Terms, clock: ServerClock, horizonMsOf: (dateUs: number) => number) {
-    this.#clock = clock;
+  constructor(terms: Terms, reckoning: Reckoning | undefined, horizonMsOf: (dateUs: number) => number) {
+    this.#reckoning = reckoning;
     this.#horizonMsOf = horizonMsOf;
     this.#terms = terms;
   }
@@ -67,7 +67,7 @@ export class TableWatch {
     const datedAt = answeredAt - (nowUs - head.dateUs) / 1_000;
     // A later reply doesn't move it, since the server's clock may have jumped ahead. Nor does a jump that this client has seen (C8).
     if (isAnother || head.dateUs !== before?.dateUs)
-      this.#beganBy = Math.min(this.#seenAt, datedAt + this.#jumpMs(nowUs, answeredAt));
+      this.#beganBy = Math.min(this.#seenAt, datedAt + this.#jumpMs(nowUs));
     const horizonMs = this.#horizonMsOf(head.dateUs);
     this.#judge(head, Math.max(this.#beganBy, datedAt) + horizonMs, answeredAt, horizonMs);
   }
@@ -79,8 +79,8 @@ export class TableWatch {
       this.#formerNames = [this.head.name, ...this.#formerNames].slice(0, NAMES_MAX);
   }
 
-  #jumpMs(nowUs: number, now: Instant): number {
-    return this.#terms.servers === 1 ? Math.max(0, nowUs - this.#clock.reckonedUs(now)) / 1_000 : 0;
+  #jumpMs(nowUs: number): number {
+    return Math.max(0, nowUs - (this.#reckoning?.nowUs() ?? nowUs)) / 1_000;
   }
 
   #judge(head: Head, endsAt: Instant, now: Instant, horizonMs: number): void {

@@ -64,11 +64,12 @@ export interface Lock {
 /**
  * - `lock`: a new lock.
  * - `extend`: for a valid lease. It puts the lock back where it is missing.
+ * - `mend`: the same for a lock that another process may have released. It puts it back only in an unused incarnation.
  * - `confirm`: for a lease in doubt.
  * - `adopt`: for a token.
  * - `keep`: the lease is over, and its lock stays for exactly this TTL.
  */
-export type Kind = "lock" | "extend" | "confirm" | "adopt" | "keep";
+export type Kind = "lock" | "extend" | "mend" | "confirm" | "adopt" | "keep";
 
 /** A client's place in a key's line. */
 export interface Place {

@@ -148,6 +148,31 @@ test.each([
   },
 );
 
+test("C8: a client sees a jump that its own wall clock shares", async () => {
+  const site = new Site(1, { mode: "single" });
+  const [alice, bob] = [await site.open("alice"), await site.open("bob")];
+  await site.take(alice);
+  site.servers[0].stepClock(15_000);
+  bob.process.stepWall(15_000);
+  void site.ask(bob);
+  await site.watch(12_000);
+  site.expectOneHolderAtATime();
+});
+
+test("C9: a long lock of the facade lengthens no quarantine half an hour later, although shorter ones have followed", async () => {
+  const { simulation, servers } = new Site(3, {});
+  const locker = simulation.startHost("alice").createLocker({}, { guardsAsRedlock: true });
+  await simulation.run(locker.init());
+  for (const ttlMs of [200_000, ...Array<number>(100).fill(20_000)]) {
+    await simulation.run(locker.using(KEY, { ttlMs }, () => {}));
+    await simulation.pass(18_000);
+  }
+  for (const server of servers) server.flush();
+  const lostAt = simulation.clock.now();
+  await simulation.run(locker.acquire(KEY, { waitMs: 900_000 }));
+  expect(simulation.clock.now() - lostAt).toBeCloseTo(20_000, -3.5);
+});
+
 test.each([9_500, HOUR_MS])(
   "C8: a jump of %i ms ends no quarantine that another client has dated",
   async (jumpMs) => {

@@ -171,7 +171,13 @@ export class Operations {
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
       const token = { keys, holder, fence: 0, ttlMs, [IN_USE]: true };
-      const adopt = (signal?: AbortSignal) => locker.adopt(token, { ttlMs, signal });
+      const adopt = (signal?: AbortSignal) =>
+        locker.adopt(token, { ttlMs, signal }).catch(async (error: unknown) => {
+          // After a restart, its value can't vouch for a lock, but may still end it.
+          if (step === "release" && error instanceof LeaseLostError && error.fence > 0)
+            await Promise.allSettled(keys.map((key) => locker.forceRelease({ key, holder })));
+          throw error;
+        });
       return locker.leases().find(isSame) ?? this.#offline.during(locker, keys, retriesMsOf(call), adopt);
     };
     return this.#withLocker(call, step, find).then((lease) => (noteValueRead(lease), lease));

@@ -36,7 +36,10 @@ export async function diagnoseFleet(options: LockerOptions, probePrefix: string)
   const lookNew = groups.every(({ members }) =>
     members.every(({ health }) => health.quarantine?.cause === "new"),
   );
-  const settings = { ...onlooker.settings, areUnused: lookNew && (await onlooker.signOfUse()) === undefined };
+  const settings = {
+    ...onlooker.settings,
+    areUnused: lookNew && (await onlooker.objectionToInit(false)) === undefined,
+  };
   return await Promise.all(
     groups.map(async (group) => diagnose(await tryGroup(group, settings.keyPrefix + probePrefix), settings)),
   );

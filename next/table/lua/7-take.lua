@@ -8,7 +8,7 @@ if operation == 'take' then
   local known_head, kind, shape, quarantine, reckoned, horizon, lead, needs_plain, id =
     ARGV[2], match(ARGV[7], '^(%a+) (%a+) (%d+) (%S*) (%d*) (%d+) (%d) (.*)')
   local is_new, takes_over = kind == 'lock', find(shape, 't', 1, true)
-  local may_create = kind ~= 'confirm' and kind ~= 'adopt'
+  local may_create = kind ~= 'confirm' and kind ~= 'adopt' and (kind ~= 'mend' or used == '0')
   local reply = { now, mark, false, false }
   local function finish(word)
     flush()
