@@ -37,6 +37,11 @@ export function afterMicrotasks(run: () => void): void {
   nextMicrotask(() => (areTimersReal ? loaded : process).nextTick(run));
 }
 
+/** The same for work that must not wait for a fake timer. */
+export function afterPromises(run: () => void): void {
+  (areTimersReal ? afterMicrotasks : nextMicrotask)(run);
+}
+
 function alarm(delayMs: number, ring: () => void): Alarm {
   const { setTimeout, clearTimeout } = timers();
   // A DOM's setTimeout returns a number.

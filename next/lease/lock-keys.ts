@@ -2,6 +2,7 @@
  * Which keys a call locks on the nodes, and which of them it shares with other readers.
  * Kernel: one holder depends on this file, by which a lease covers the keys that its caller named.
  */
+import { listOf } from "../support/unordered.ts";
 
 /** Those of a lock's keys that it shares with other readers; undefined if there are none. */
 export type SharedKeys = readonly string[] | undefined;
@@ -23,7 +24,7 @@ export class LockKeys {
     { shared }: { readonly shared?: unknown },
     { keyPrefix }: { readonly keyPrefix: string },
   ) {
-    this.keys = typeof keys === "string" ? Array.of(keys) : [...new Set(keys)];
+    this.keys = typeof keys === "string" ? listOf(keys) : [...new Set(keys)];
     this.nodeKeys = keyPrefix === "" ? this.keys : this.keys.map((key) => keyPrefix + key);
     this.sharedKeys = shared === undefined ? undefined : sharedKeysOf(this, shared);
   }

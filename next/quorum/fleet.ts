@@ -122,7 +122,7 @@ export class Fleet {
 
   /** Never repeats, in any client. */
   unique(): string {
-    return `${this.waiter}.${(this.#serial++).toString(36)}`;
+    return `${this.waiter}.${this.#serial++}`;
   }
 
   /** Aborts when any server's standing changes. */

@@ -115,10 +115,6 @@ export class Upkeep implements Peers, Watchable {
     return Math.round(now * 1_000 + this.#offset.us);
   }
 
-  load(): number {
-    return this.#fleet.gate.load + this.#fleet.releases;
-  }
-
   /** Of two names that lead to one server, only the first has a vote. */
   objectionTo(voter: Admission): string | undefined {
     const first = this.#twinOf(voter);

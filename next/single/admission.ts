@@ -30,8 +30,6 @@ export interface Peers {
   horizonMs(dateUs: number): number;
   /** The servers' estimated time. */
   timeUs(now: Instant): number;
-  /** How many rounds and releases are in flight. */
-  load(): number;
   /** Why this server must not vote beside the others. */
   objectionTo(voter: Admission): string | undefined;
   onTime(voter: Admission, moment: reading.Moment): void;

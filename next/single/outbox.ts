@@ -3,7 +3,7 @@ import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/cl
 import { deadline } from "../clock/running-time.ts";
 import type { Link } from "../redis/link.ts";
 import { outside } from "../support/callbacks.ts";
-import { type Listed, removeFrom } from "../support/unordered.ts";
+import { type Listed, listOf, removeFrom } from "../support/unordered.ts";
 import { canShareCall, canShareRelease } from "../table/calls.ts";
 import type { Ballot, Fault, Releaser } from "./voter.ts";
 
@@ -24,8 +24,6 @@ export interface Open extends Listed {
 interface Sender {
   sendBallots(ballots: Batch<Ballot>): void;
   sendReleases(releasers: Batch<Releaser>): void;
-  /** How many of the locker's requests in flight should share a call. */
-  share(): number;
   onSilence(): void;
 }
 
@@ -56,9 +54,7 @@ export class Outbox {
   }
 
   take(ballot: Ballot): void {
-    if (ballot.request.kind === "lock") this.#plan(add(this.#locks, ballot, canShareCall));
-    else if (add(this.#renewals, ballot, canShareCall) < BATCH_MAX) this.#flushLater();
-    else this.flush();
+    this.#plan(add(ballot.request.kind === "lock" ? this.#locks : this.#renewals, ballot, canShareCall));
   }
 
   give(releaser: Releaser): void {
@@ -98,14 +94,9 @@ export class Outbox {
     this.#watch?.cancel();
   }
 
-  /** An idle server gets a request at once. Otherwise a part of the locks in flight share a call, so that both sides work at the same time. */
+  /** The requests of one microtask turn share a call. A full one leaves at once, so that the server works while the next fills. */
   #plan(length: number): void {
-    if (this.#open.length === 0 || length >= Math.min(BATCH_MAX, Math.max(2, this.#sender.share())))
-      this.flush();
-    else this.#flushLater();
-  }
-
-  #flushLater(): void {
+    if (length >= BATCH_MAX) return this.flush();
     if (!this.#isFlushDue) nextMicrotask(this.flush);
     this.#isFlushDue = true;
   }
@@ -179,6 +170,6 @@ function add<Asked extends { readonly keys: readonly string[] }, Each extends { 
     )
       return batch.push(each);
   }
-  batches.push(Array.of(each) as Batch<Each>);
+  batches.push(listOf(each));
   return 1;
 }

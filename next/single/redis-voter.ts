@@ -8,7 +8,6 @@ import type { Link } from "../redis/link.ts";
 import { withRemedy } from "../redis/remedies.ts";
 import type { Server } from "../redis/server.ts";
 import { isMendedByRedial, troubleOf } from "../redis/trouble.ts";
-import { quorumOf } from "../rules.ts";
 import * as calls from "../table/calls.ts";
 import { type Snapshot, snapshotIn } from "../table/snapshot.ts";
 import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
@@ -38,8 +37,6 @@ export class RedisVoter extends Admission implements Voter {
     const sender = {
       sendBallots: (ballots: Batch<Ballot>) => this.#sendBallots(ballots),
       sendReleases: (releasers: Batch<Releaser>) => this.#sendReleases(releasers),
-      // The more servers, the more of this process's time goes into writes.
-      share: () => (peers.load() * quorumOf(peers.terms.servers)) / 4,
       onSilence: () => this.update(),
     };
     this.#outbox = new Outbox(sender, link, clock, settings.nodeTimeoutMs);
@@ -166,7 +163,7 @@ export class RedisVoter extends Admission implements Voter {
     if (mark > nowUs + AHEAD_US && caller.terms.servers === 1)
       this.peers.onMarkAhead(this, (mark - nowUs) / 1_000);
     if (refusal === "quarantined") void this.examine();
-    return calls.answersIn(reply, ballots.length, this.index, table.incarnation);
+    return calls.answersIn(reply, ballots, this.index, table.incarnation);
   }
 
   #changed(): Fault {

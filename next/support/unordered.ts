@@ -11,3 +11,8 @@ export function removeFrom<Each extends Listed>(list: Each[], each: Each): void 
   if (last !== undefined && last !== each) list[(last.index = each.index)] = last;
   each.index = -1;
 }
+
+/** For an array that lasts for a round trip. V8 would make a literal in its old space, and `Array.of` takes ten times as long. */
+export function listOf<Each>(...items: [Each]): [Each] {
+  return items;
+}

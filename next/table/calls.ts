@@ -247,15 +247,15 @@ type Details = [
 /** One answer for each request. `incarnation` is that of the reply's head. */
 export function answersIn(
   reply: Taken,
-  requests: number,
+  requests: readonly unknown[],
   server: number,
   incarnation: Incarnation | undefined,
 ): (Grant | Refusal)[] {
   const { 0: nowUs, 1: mark, 3: refusal } = reply;
   if (refusal || incarnation === undefined)
-    return Array<Refusal>(requests).fill({ reason: refusal || "changed", nowUs });
+    return requests.map(() => ({ reason: refusal || "changed", nowUs }));
   const grant = { server, incarnation, nowUs, mark, born: mark, waiters: 0 };
-  const answers = Array<Grant | Refusal>(requests).fill(grant);
+  const answers = requests.map((): Grant | Refusal => grant);
   for (let at = 4; at < reply.length; at += 5) {
     const [request, word, holder, first, second] = reply.slice(at, at + 5) as Details;
     if (word === "granted") answers[request] = { ...grant, born: first, waiters: second };

@@ -302,7 +302,7 @@ export class World {
       const lease = of && this.state.leases[of[0]];
       if (lease?.round === undefined || lease.rounds !== of?.[1]) return;
       const taken = reply as calls.Taken;
-      const [answer] = calls.answersIn(taken, 1, server, calls.parseHead(taken[2] ?? OLD_HEAD));
+      const [answer] = calls.answersIn(taken, [lease], server, calls.parseHead(taken[2] ?? OLD_HEAD));
       if (answer !== undefined && answer.reason === undefined) this.#count(lease, lease.round, answer);
     };
   }

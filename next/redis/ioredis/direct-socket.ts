@@ -7,6 +7,7 @@
 import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../../clock/clock.ts";
+import { afterPromises } from "../../clock/machine-clocks.ts";
 import { type Answered, ConnectionEndedError, type Failed } from "../connection.ts";
 
 /** A larger command keeps the server busy while this process makes the next. */
@@ -33,11 +34,13 @@ function joined(args: readonly string[], countsBytes: boolean): string {
 class Command {
   readonly answered: Answered;
   readonly failed: Failed;
+  readonly isLarge: boolean;
   reply: unknown;
   /** The one that was sent after it. */
   next: Command | undefined;
 
-  constructor(answered: Answered, failed: Failed) {
+  constructor(answered: Answered, failed: Failed, isLarge: boolean) {
+    this.isLarge = isLarge;
     this.answered = answered;
     this.failed = failed;
   }
@@ -74,10 +77,10 @@ export class DirectSocket {
   send(args: readonly string[], answered: Answered, failed: Failed): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
     const text = commandText(args);
-    if (this.#unwritten === "" && (this.#unanswered === undefined || text.length > SMALL_BYTES))
+    const command = new Command(answered, failed, text.length > SMALL_BYTES);
+    if (this.#unwritten === "" && (this.#unanswered === undefined || command.isLarge))
       this.#socket.write(text);
     else this.#writeLater(text);
-    const command = new Command(answered, failed);
     if (this.#last !== undefined) this.#last.next = command;
     this.#last = command;
     this.#first ??= command;
@@ -119,7 +122,7 @@ export class DirectSocket {
 
   #deliver(): void {
     for (let command = this.#first; command !== undefined && command !== this.#unanswered;) {
-      const { answered, failed, reply, next } = command;
+      const { answered, failed, reply, next, isLarge } = command;
       command.next = undefined;
       this.#first = next;
       if (next === undefined) this.#last = undefined;
@@ -129,6 +132,8 @@ export class DirectSocket {
         void Promise.reject(error); // A bug in a callback must not look like a broken connection.
       }
       command = this.#first;
+      // Its callers send their next command first, and the server works on that meanwhile.
+      if (isLarge && command !== this.#unanswered) return afterPromises(() => this.#deliver());
     }
   }
 }

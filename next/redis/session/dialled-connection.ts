@@ -164,7 +164,7 @@ export class DialledConnection {
       if (dial !== this.#current || troubleOf(error).cause !== "no-script") failed(error);
       else ask(dial, (session) => session.send(["EVAL", script.lua, ...words])).then(answered, failed);
     };
-    const command = ["EVALSHA", script.sha, ...words];
+    const command = ["EVALSHA", script.sha].concat(words);
     if (dial?.session?.sendDirectly === undefined)
       return void ask(dial, (session) => session.send(command)).then(answered, refused);
     const { health } = dial;
