@@ -64,12 +64,14 @@ export class Round implements Ballot {
     for (let server = 0; server < voters.length; server++) {
       const voter = voters[server] as Voter;
       const { standing } = voter;
-      if (canWin && standing.takes !== "none" && !(isNew && standing.takes === "leases")) {
-        this.sentTo |= 1 << server;
-        voter.take(this);
-      } else this.answers[server] = { reason: "withheld", detail: standing.detail, standing };
+      if (!canWin || standing.takes === "none" || (isNew && standing.takes === "leases"))
+        this.answers[server] = { reason: "withheld", detail: standing.detail, standing };
+      else if (isNew) this.answers[server] = voter.backlog;
+      if (this.answers[server] !== undefined) continue;
+      this.sentTo |= 1 << server;
+      voter.take(this);
     }
-    if (!canWin) this.#decideLater();
+    if (this.sentTo === 0) this.#decideLater();
   }
 
   /** Whether a server that has timed out, or was not waited for, may still answer. */

@@ -12,6 +12,7 @@ export class MemoryVoter implements Voter {
   readonly clock: ServerClock = new ServerClock();
   readonly standing: Standing = { ...VOTES, detail: "in this thread of this process" };
   readonly isSilent = false;
+  readonly backlog = undefined;
   readonly quietForMs = 0;
   readonly roundTripMs = 0;
   isListening = false;

@@ -12,6 +12,9 @@ const BATCH_MAX = 64;
 /** Lua's stack has room for about 8,000, and one lock may have half of that. */
 const BATCH_KEYS_MAX = 2_000;
 
+/** An attempt and its release may be overdue. With fewer, a server that is always slow would get no second attempt. */
+const OVERDUE_MAX = 2;
+
 export type Batch<Each> = [Each, ...Each[]];
 
 /** A request whose reply has yet to come. */
@@ -29,6 +32,9 @@ interface Sender {
 
 export class Outbox {
   isSilent = false;
+  /** How many calls have timed out, and still have no reply. */
+  #overdue = 0;
+  #timeout: Fault | undefined;
   readonly #sender: Sender;
   readonly #link: Link;
   readonly #clock: Clock;
@@ -51,6 +57,11 @@ export class Outbox {
 
   get size(): number {
     return this.#open.length;
+  }
+
+  /** What a new lock gets instead of being sent. Its repeats and releases would let an overloaded server fall ever further behind. */
+  get backlog(): Fault | undefined {
+    return this.#overdue > OVERDUE_MAX ? this.#timeout : undefined;
   }
 
   take(ballot: Ballot): void {
@@ -83,7 +94,9 @@ export class Outbox {
   }
 
   end(open: Open): void {
+    if (open.index < 0) return;
     removeFrom(this.#open, open);
+    if (open.timeOut === undefined) this.#overdue--;
     open.timeOut = undefined;
     if (!this.isSilent) return;
     this.isSilent = false;
@@ -135,6 +148,8 @@ export class Outbox {
       if (endsAt > now + ROUNDING_MS) nextAt = Math.min(nextAt, endsAt);
       else {
         [this.isSilent, open.timeOut] = [true, undefined];
+        this.#overdue++;
+        this.#timeout = fault;
         timeOut(fault);
       }
     }

@@ -46,6 +46,10 @@ export class RedisVoter extends Admission implements Voter {
     return this.#outbox.isSilent;
   }
 
+  get backlog(): Fault | undefined {
+    return this.#outbox.backlog;
+  }
+
   get quietForMs(): number {
     return this.link.server?.connection.health?.quietForMs ?? Infinity;
   }

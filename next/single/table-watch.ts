@@ -35,7 +35,8 @@ export class TableWatch {
   /** When this client first saw the incarnation, and the latest instant at which it can have begun by this client's clock. */
   #seenAt: Instant = 0;
   #beganBy: Instant = 0;
-  #hasServed = false;
+  /** Of a lone server: the quarantine that this client has seen it serve. */
+  #servedMs = 0;
 
   constructor(terms: Terms, reckoning: Reckoning | undefined, horizonMsOf: (dateUs: number) => number) {
     this.#reckoning = reckoning;
@@ -47,12 +48,14 @@ export class TableWatch {
     return this.incarnation?.isOld === false;
   }
 
-  /** The date that a lone server's clock has overtaken by a jump ahead, as that clock counts now. Other clients would wait too little. */
+  /** The date of a lone server that has jumped, as its clock counts now. Other clients would wait too little, or the server for too long. */
   dateAfterJump(nowUs: number, now: Instant): number | undefined {
+    const { head } = this;
+    if (head === undefined || this.#terms.servers > 1) return undefined;
     const dateUs = Math.round(nowUs - (now - this.#beganBy) * 1_000);
-    return this.#terms.servers === 1 && this.isYoung && dateUs > (this.head?.dateUs ?? Infinity) + JUMP_US_MIN
-      ? dateUs
-      : undefined;
+    if (this.isYoung) return dateUs > head.dateUs + JUMP_US_MIN ? dateUs : undefined;
+    const servedUs = nowUs - this.#servedMs * 1_000;
+    return this.#terms.isGuarded && !head.isUsed && servedUs < head.dateUs ? servedUs : undefined;
   }
 
   /** Takes the head from a reply. */
@@ -73,7 +76,7 @@ export class TableWatch {
   }
 
   #begin(head: Head | undefined, now: Instant): void {
-    [this.#seenAt, this.#mark, this.#hasServed] = [now, 0, false];
+    [this.#seenAt, this.#mark, this.#servedMs] = [now, 0, 0];
     this.isRolledBack = this.#formerNames.includes(head?.name ?? "");
     if (this.head !== undefined)
       this.#formerNames = [this.head.name, ...this.#formerNames].slice(0, NAMES_MAX);
@@ -84,11 +87,12 @@ export class TableWatch {
   }
 
   #judge(head: Head, endsAt: Instant, now: Instant, horizonMs: number): void {
-    const hasServed = this.#hasServed && head.isUsed;
+    const hasServed = this.#servedMs >= (head.isUsed ? 1 : horizonMs);
     const isOld = !this.#terms.isGuarded || hasServed || head.dateUs === 0 || endsAt <= now;
     // On a quorum, a vote also needs its own time to be past the quarantine, since this reply's may have been wrong.
-    this.#hasServed = isOld && this.#terms.servers === 1;
-    this.incarnation = { ...head, isOld: isOld && !this.#hasServed ? undefined : isOld };
+    const isLone = this.#terms.servers === 1;
+    if (isOld && isLone) this.#servedMs = horizonMs;
+    this.incarnation = { ...head, isOld: isOld && !isLone ? undefined : isOld };
     const longerMs = horizonMs > this.#terms.horizonMs ? horizonMs : undefined;
     if (!isOld && endsAt < Infinity) this.quarantine = { past: head.past, endsAt, longerMs };
   }

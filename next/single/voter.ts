@@ -42,6 +42,8 @@ export interface Voter {
   readonly standing: Standing;
   /** It owes a reply for longer than the node timeout. */
   readonly isSilent: boolean;
+  /** Set while it owes too many such replies to get a new lock. */
+  readonly backlog: Fault | undefined;
   /** While it owes a reply: the time since its last one, or since it began to owe. */
   readonly quietForMs: number;
   /** The shortest recent round trip. */

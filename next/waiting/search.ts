@@ -175,8 +175,9 @@ export class Search {
     const { lines, notices } = acquisition.home;
     const { key: own, length } = acquisition.line ?? { key: "", length: 0 };
     const key = heldNodeKeys.includes(own) ? own : (heldNodeKeys[0] ?? own);
-    // A reservation stays while the call gets its next key, or it would win only by luck.
-    if (key !== own && this.joined === own && length === 1 && !this.#claims) notices?.leave(own);
+    // A call that keeps finding another key taken keeps its reservation, or it would win only by luck.
+    const keeps = this.#claims && acquisition.moves > 0;
+    if (key !== own && this.joined === own && length === 1 && !keeps) notices?.leave(own);
     lines.join(acquisition, key);
     if (place !== undefined) this.joined = key;
     if (this.#listens || notices === undefined) return;

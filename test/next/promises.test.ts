@@ -175,6 +175,14 @@ test("C8: a client sees a jump that its own wall clock shares", async () => {
   site.expectOneHolderAtATime();
 });
 
+test("C3: a lone server that has served its quarantine locks at once, although its clock is set back before the first lock", async () => {
+  const { simulation, servers } = new Site(1, { mode: "single" });
+  const { locker } = simulation.start("alice", { mode: "single" });
+  await simulation.run(locker.ready());
+  servers[0].stepClock(-HOUR_MS);
+  expect(await simulation.run(locker.attempt(KEY, { waitMs: 100 }))).toMatchObject({ outcome: "acquired" });
+});
+
 test("C9: a long lock of the facade lengthens no quarantine half an hour later, although shorter ones have followed", async () => {
   const { simulation, servers } = new Site(3, {});
   const locker = simulation.startHost("alice").createLocker({}, { guardsAsRedlock: true });

@@ -111,7 +111,7 @@ if operation == 'take' then
     local key, holder = claim.key, request.holder
     local other, own = clear(key, holder, claim.is_shared, may_create and request.fence or 0)
     if other then
-      local left = max(other.ends - now, other.relied - reckoned)
+      local left = other.ends >= now and other.ends - now or other.relied - reckoned
       return other.fence > 0 and 'held' or 'voted',
         other.place > 0 and READERS or other.holder,
         math.ceil(left / 1000)
