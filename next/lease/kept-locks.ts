@@ -31,8 +31,10 @@ export class KeptLocks {
 
   /** For a lost lease. Until its end or release, its plain key still keeps other libraries out. */
   protect(lock: HeldLock): void {
+    if (!lock.fleet.terms.isGuarded) return;
     const timer = this.#context.background.at(lock.endsAt, () => this.forget(lock));
     this.#locks.set(lock, { until: undefined, timer });
+    if (lock.round?.isGone === true) lock.putBack();
   }
 
   restoreAll(): void {

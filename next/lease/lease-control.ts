@@ -81,7 +81,7 @@ export class LeaseControl {
     const { clock } = terms.home;
     this.terms = terms;
     this.lock = lock;
-    if (terms.call.cannotBeTold === true) lock.validKind = "mend";
+    if (terms.call.cannotBeTold === true) lock.validKind = lock.fleet.terms.isGuarded ? "mend" : "confirm";
     this.clock = clock;
     this.acquiredAt = lock.extendedAt;
     this.#shortUntil = this.acquiredAt + (terms.call.shortTtlMs ?? Infinity);

@@ -140,7 +140,7 @@ export class HeldLock implements Claimant, Lock {
   /** How many other clients waited at the last extension. */
   waiters = 0;
   /** Of its requests while it is valid. */
-  validKind: "extend" | "mend" = "extend";
+  validKind: Kind = "extend";
   /** The last one. Only its answers count. */
   round: Round | undefined;
   releasing: Releasing | undefined;

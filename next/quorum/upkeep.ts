@@ -52,6 +52,7 @@ export class Upkeep implements Peers, Watchable {
   #isCalled = false;
   #inUseUntil: Instant;
   #checkAt: Instant = Infinity;
+  #writeAt: Instant = -Infinity;
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -247,9 +248,12 @@ export class Upkeep implements Peers, Watchable {
     this.#isCalled = false;
     this.#checkAt = Infinity;
     this.#use(isLocking ? IN_USE_MS.called : 0);
-    this.lists.onCheckUp(now < this.#inUseUntil);
+    // A troubled server is read more often than anything needs to be written.
+    const writes = now >= this.#writeAt;
+    if (writes) this.#writeAt = now + CHECK_MS.inUse - CHECK_MS.troubled;
+    if (writes || this.lists.refusal !== undefined) this.lists.onCheckUp(now < this.#inUseUntil);
     for (const voter of this.voters)
-      if (voter.link.isReady && !voter.isExamining) void this.#check(voter, isLocking);
+      if (voter.link.isReady && !voter.isExamining) void this.#check(voter, writes && isLocking);
   }
 
   async #check(voter: RedisVoter, sweeps: boolean): Promise<void> {

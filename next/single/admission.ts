@@ -167,6 +167,7 @@ export abstract class Admission {
 
   #identify(info: reading.Info): void {
     const runId = reading.runIdOf(info);
+    if (runId !== this.runId) this.table.noteProcess();
     if (runId !== this.runId) [this.runId, this.formerRunId] = [runId, this.runId];
     this.info = info;
     this.link.server?.identify(runId);

@@ -34,6 +34,8 @@ export class MemoryVoter implements Voter {
     });
   }
 
+  flush(): void {}
+
   give(releaser: Releaser): void {
     nextMicrotask(() =>
       releaser.hear(0, this.#memory.give(releaser.request) ? "told" : undefined, this.#own.coarseNow()),

@@ -76,6 +76,10 @@ export class RedisVoter extends Admission implements Voter {
     this.#outbox.give(releaser);
   }
 
+  flush(): void {
+    this.#outbox.flush();
+  }
+
   #sendBallots(ballots: Batch<Ballot>): void {
     const { clock, settings } = this.peers;
     const caller = this.#caller();

@@ -51,6 +51,8 @@ export interface Voter {
   readonly isListening: boolean;
   take(ballot: Ballot): void;
   give(releaser: Releaser): void;
+  /** Sends now what would leave in the next microtask. */
+  flush(): void;
   order(order: Order): Promise<Fault | undefined>;
   read(keys: readonly string[]): Promise<Snapshot | Fault>;
   /** The keys that begin with `prefix`, and have an entry. */
