@@ -39,8 +39,8 @@ export async function init(
   const young = seenYoung(voters);
   const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences);
   if (sign === undefined) await declare(shards, young, resetsFences, context);
-  else if (context.onInitDeclined !== undefined) context.onInitDeclined(sign);
-  else if (young.length > 0 || resetsFences)
+  else context.onInitDeclined?.(sign);
+  if (sign !== undefined && (young.length > 0 || resetsFences))
     context.warn(
       "HOLDFAST_INIT",
       `init has ended no quarantine${resetsFences ? " and reset no fence" : ""}, since locks may be in use: ${sign}. ` +

@@ -21,7 +21,7 @@ const EXCLUDED_MS = 8_000;
 export interface ShardContext extends AcquirerContext {
   /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients. */
   readonly areServersNew?: () => boolean;
-  /** For `holdfast init`, which says that itself. `sign` is a clause. */
+  /** For `holdfast init`. `sign` is a clause. */
   readonly onInitDeclined?: (sign: string) => void;
 }
 

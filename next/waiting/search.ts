@@ -244,6 +244,7 @@ export class Search {
     // A new connection or a check that is under way gets its time, whatever the call's bounds.
     const contactMs = this.#outSince + contactMsOf(settings) - clock.coarseNow();
     if (fleet.outlook === "recovering" && contactMs > 0) {
+      this.#failures = 0;
       await this.#sleep(contactMs, false, fleet.change);
       return !hasAborted([call.signal, home.closing]);
     }
