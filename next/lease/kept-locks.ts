@@ -34,13 +34,27 @@ export class KeptLocks {
     if (!lock.fleet.terms.isGuarded) return;
     const timer = this.#context.background.at(lock.endsAt, () => this.forget(lock));
     this.#locks.set(lock, { until: undefined, timer });
-    if (lock.round?.isGone === true) lock.putBack();
+    if (lock.round?.isGone === true) lock.remind("mend");
+    void this.#forgetOnceReleased(lock);
+  }
+
+  /** Another process may release it by its value, and a later restart must not bring it back. */
+  async #forgetOnceReleased(lock: HeldLock): Promise<void> {
+    const { background, closing } = this.#context;
+    const { quorum, terms } = lock.fleet;
+    for (;;) {
+      await sleep(background, terms.horizonMs / 3, [closing]);
+      if (closing.aborted || !this.#locks.has(lock) || lock.leftMs <= 0) return;
+      const round = lock.remind("confirm");
+      await round.complete();
+      if (round.refusals >= quorum) this.forget(lock);
+    }
   }
 
   restoreAll(): void {
     for (const [lock, { until }] of this.#locks)
       if (until !== undefined) void this.#ask(lock, until);
-      else lock.putBack();
+      else lock.remind("mend");
   }
 
   close(): void {

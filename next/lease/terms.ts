@@ -63,5 +63,5 @@ export interface ReleaseOptions {
   readonly done?: boolean | undefined;
 }
 
-/** Marks the token of a lease that goes on, as in another thread. Its adoption leaves the lock to that lease too. */
+/** Marks the token of a lease that goes on, as in another thread. Its adoption leaves the lock to that lease too, unless the mark is "release". */
 export const IN_USE: unique symbol = Symbol("holdfast.in-use");

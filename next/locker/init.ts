@@ -7,10 +7,10 @@ import { REDIAL_MS_MAX } from "../redis/session/dialled-connection.ts";
 import { leadUs } from "../rules.ts";
 import { readStatistics, wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
+import type { Scan } from "../single/voter.ts";
 import { printable } from "../support/text.ts";
 import { newHead } from "../table/calls.ts";
 import { FIELDS, TABLE } from "../table/names.ts";
-import type { KeySnapshot } from "../table/snapshot.ts";
 import type { Shard, ShardContext } from "./shard.ts";
 
 export interface InitTerms {
@@ -138,14 +138,15 @@ async function signOfUse(
   return signs.find((sign) => sign !== undefined);
 }
 
-/** Old servers have granted locks. Their fences may still be reset, unless a holder would bring one back that is ahead. */
+/** Old servers have granted locks. Their fences may still be reset, unless that would meet a held lock. */
 async function signOfHolder(voters: readonly RedisVoter[]): Promise<string | undefined> {
   const scans = await Promise.all(voters.map((voter) => voter.scan("")));
-  const isAhead = ({ entries, nowUs }: KeySnapshot) => entries.some(({ bound }) => bound > nowUs + AHEAD_US);
-  const at = scans.findIndex((scan) => scan.reason !== undefined || scan.keys.values().some(isAhead));
-  return at < 0
-    ? undefined
-    : `${printable(voters[at]?.name ?? "")} may have a held lock whose fence is ahead of its clock`;
+  const mayHinder = ({ mark, keys }: Scan) =>
+    keys
+      .values()
+      .some(({ entries, nowUs }) => entries.some(({ bound }) => Math.max(mark, bound) > nowUs + AHEAD_US));
+  const at = scans.findIndex((scan) => scan.reason !== undefined || mayHinder(scan));
+  return at < 0 ? undefined : `${printable(voters[at]?.name ?? "")} may have a lock that is held`;
 }
 
 async function signOn({ table, due, info = new Map(), link }: RedisVoter): Promise<string | undefined> {

@@ -281,9 +281,11 @@ export class HeldLock implements Claimant, Lock {
     return new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs))));
   }
 
-  /** The lease must have ended. Servers that have lost the lock get it for the rest of its TTL, and no vote counts. */
-  putBack(): void {
-    this.#servers |= new Round(this.fleet, this.#request("mend", Math.max(1, this.leftMs))).sentTo;
+  /** The lease must have ended, so no vote counts. With `mend`, servers that have lost the lock get it for the rest of its TTL. */
+  remind(kind: "mend" | "confirm"): Round {
+    const round = new Round(this.fleet, this.#request(kind, Math.max(1, this.leftMs)));
+    this.#servers |= round.sentTo;
+    return round;
   }
 
   /** After an adoption that has failed: the token's lock is free for another. */

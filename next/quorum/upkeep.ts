@@ -118,7 +118,7 @@ export class Upkeep implements Peers, Watchable {
 
   /** Of two names that lead to one server, only the first has a vote. */
   objectionTo(voter: Admission): string | undefined {
-    const first = this.#twinOf(voter);
+    const first = this.twinOf(voter);
     return first === undefined ? this.lists.refusal : sameAs(first);
   }
 
@@ -260,7 +260,7 @@ export class Upkeep implements Peers, Watchable {
     await voter.examine();
     if (!voter.isFit) return;
     // One of their names may lead elsewhere by now.
-    const first = this.#twinOf(voter);
+    const first = this.twinOf(voter);
     for (const { link } of first === undefined ? [] : [first, voter]) link.redial();
     const now = this.clock.coarseNow();
     const skewMs = (voter.clock.estimateUs(now) - this.#fleet.timeUs(now)) / 1_000;
@@ -275,7 +275,7 @@ export class Upkeep implements Peers, Watchable {
   /** Asks every server for its time, now that the incarnation has been seen (C7). Each further reply can only lower the date. */
   async #date(voter: RedisVoter): Promise<void> {
     const { name = "" } = voter.table.head ?? {};
-    const clocks = this.voters.filter((each) => each.isFit && this.#twinOf(each) === undefined);
+    const clocks = this.voters.filter((each) => each.isFit && this.twinOf(each) === undefined);
     if (voter.isDating || !voter.isFit || this.settings.readOnly || clocks.length < this.#fleet.quorum)
       return;
     voter.isDating = true;
@@ -292,7 +292,7 @@ export class Upkeep implements Peers, Watchable {
     this.onChange();
   }
 
-  #twinOf(voter: Admission): RedisVoter | undefined {
+  twinOf(voter: Admission): RedisVoter | undefined {
     const { databases = [] } = this.#context;
     const identityOf = ({ info, index }: Admission) =>
       info && runIdOf(info) && `${runIdOf(info)} ${databases[index]}`;
@@ -304,7 +304,7 @@ export class Upkeep implements Peers, Watchable {
   /** Under different host names or after a reconnect, a stale DNS record may explain it, so the other servers go on. */
   #noteTwins(): void {
     for (const voter of this.voters) {
-      const first = voter.isFit ? this.#twinOf(voter) : undefined;
+      const first = voter.isFit ? this.twinOf(voter) : undefined;
       if (first?.isFit !== true) continue;
       const detail = `${voter.name}: ${sameAs(first)}`;
       const isFromTheStart = voter.link.session === 1 && first.link.session === 1;

@@ -30,6 +30,8 @@ export interface Peers {
   horizonMs(dateUs: number): number;
   /** The servers' estimated time. */
   timeUs(now: Instant): number;
+  /** An earlier voter that has the same server. */
+  twinOf(voter: Admission): Admission | undefined;
   /** Why this server must not vote beside the others. */
   objectionTo(voter: Admission): string | undefined;
   onTime(voter: Admission, moment: reading.Moment): void;
@@ -159,6 +161,8 @@ export abstract class Admission {
     if (found.status === "rejected" && (objection === undefined || found.reason instanceof TroubleError))
       throw found.reason;
     if (found.status === "rejected" || objection !== undefined) return objection;
+    // Its table is another voter's. Seeing it would make the return to its own server look like a rollback.
+    if (this.peers.twinOf(this) !== undefined) return undefined;
     await this.#admit(info.value, found.value);
     return this.table.text !== "" && this.table.head === undefined
       ? excluded(OTHER_VERSION, true)
@@ -167,7 +171,6 @@ export abstract class Admission {
 
   #identify(info: reading.Info): void {
     const runId = reading.runIdOf(info);
-    if (runId !== this.runId) this.table.noteProcess();
     if (runId !== this.runId) [this.runId, this.formerRunId] = [runId, this.runId];
     this.info = info;
     this.link.server?.identify(runId);

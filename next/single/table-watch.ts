@@ -75,11 +75,6 @@ export class TableWatch {
     this.#judge(head, Math.max(this.#beganBy, datedAt) + horizonMs, answeredAt, horizonMs);
   }
 
-  /** Call when another process answers. A quorum outvotes an address that has led elsewhere for a while. */
-  noteProcess(): void {
-    if (this.#terms.servers > 1) this.#formerNames = [];
-  }
-
   #begin(head: Head | undefined, now: Instant): void {
     [this.#seenAt, this.#mark, this.#servedMs] = [now, 0, 0];
     this.isRolledBack = this.#formerNames.includes(head?.name ?? "");

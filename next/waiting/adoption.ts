@@ -54,6 +54,8 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
     fence === undefined ? undefined : await persist(ask, ({ win, isGone }) => win !== undefined || isGone);
   const isWon = round?.win !== undefined && fleet.canRenew;
   if (isWon && isUsable(lock, call, home)) return lock;
+  // After a restart, a value can't vouch for its lock. It may still end it, unless that has another keeper.
+  if (isInUse && token[IN_USE] === "release" && round?.isGone === true) await lock.release().decided;
   throw await giveUp(call, lock, round, { isInUse, isWon }, home);
 }
 

@@ -170,14 +170,8 @@ export class Operations {
   #adopt({ value: holder }: Lock, ttlMs: number, call: Call, step: Failure["step"]): Promise<Lease> {
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
-      const token = { keys, holder, fence: 0, ttlMs, [IN_USE]: true };
-      const adopt = (signal?: AbortSignal) =>
-        locker.adopt(token, { ttlMs, signal }).catch(async (error: unknown) => {
-          // After a restart, its value can't vouch for a lock, but may still end it.
-          if (step === "release" && error instanceof LeaseLostError && error.fence > 0)
-            await Promise.allSettled(keys.map((key) => locker.forceRelease({ key, holder })));
-          throw error;
-        });
+      const token = { keys, holder, fence: 0, ttlMs, [IN_USE]: step };
+      const adopt = (signal?: AbortSignal) => locker.adopt(token, { ttlMs, signal });
       return locker.leases().find(isSame) ?? this.#offline.during(locker, keys, retriesMsOf(call), adopt);
     };
     return this.#withLocker(call, step, find).then((lease) => (noteValueRead(lease), lease));
