@@ -4,12 +4,14 @@ import { flagsOf, usage, wholeNumber } from "../../benchmarks/usage.ts";
 import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
 import { filesIn } from "../../scripts/sources.mjs";
 import { Prng } from "../../lab/sim/prng.ts";
+import { IS_NEXT } from "../harness/core.ts";
 import { SEED } from "../harness/seed.ts";
 import { share } from "../harness/share.ts";
 import { EQUIVALENT } from "./equivalent.ts";
 import { type Site, sitesIn, slips, weakenings } from "./sites.ts";
 import { described, type Failure, Suite } from "./suite.ts";
 import { exceedsLimit, TestProcess } from "./test-process.ts";
+import { UNSAFE_NEXT } from "./unsafe-next.ts";
 import { UNSAFE } from "./unsafe.ts";
 
 const HELP = `npm run mutants -- [OPTIONS]
@@ -27,7 +29,7 @@ const HELP = `npm run mutants -- [OPTIONS]
 
 const QUESTIONS = { kernel, unsafe, outside };
 const flags = flagsOf(HELP, {
-  ask: { type: "string", multiple: true, default: Object.keys(QUESTIONS) },
+  ask: { type: "string", multiple: true, default: IS_NEXT ? ["unsafe"] : Object.keys(QUESTIONS) },
   only: { type: "string", multiple: true, default: [""] },
   tests: { type: "string", multiple: true, default: [""] },
   recount: { type: "boolean", default: false },
@@ -56,6 +58,7 @@ let judged = 0;
 
 for (const name of flags.ask)
   if (!Object.hasOwn(QUESTIONS, name)) usage(`--ask must be kernel, unsafe or outside, got ${name}`);
+if (IS_NEXT && flags.ask.join() !== "unsafe") usage("with HOLDFAST_CORE=next, --ask must be unsafe");
 for (const [name, ask] of Object.entries(QUESTIONS)) if (flags.ask.includes(name)) await ask();
 for (const runner of runners) runner.close();
 if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${flags.only.join(", ")}`);
@@ -106,11 +109,14 @@ async function guard(
 }
 
 async function unsafe(): Promise<void> {
-  const guarding = kernelSources
+  const [sources, list] = IS_NEXT
+    ? [[".ts", ".lua"].flatMap((ending) => filesIn("next", ending, ".")), UNSAFE_NEXT]
+    : [kernelSources, UNSAFE];
+  const guarding = sources
     .flatMap((file) => sitesIn(file, weakenings, slips))
-    .filter(({ owner }) => Object.hasOwn(UNSAFE, owner));
+    .filter(({ owner }) => Object.hasOwn(list, owner));
   const sitesOf = (owner: string) => guarding.filter((site) => site.owner === owner);
-  const kinds = Object.entries(UNSAFE).filter(([owner]) => isWholeRun || sitesOf(owner).some(isChosen));
+  const kinds = Object.entries(list).filter(([owner]) => isWholeRun || sitesOf(owner).some(isChosen));
   let shown = 0;
   // A switch in the Lua is a command, which would slow down the scripts for every other kind too.
   for (const isLua of [false, true]) {

@@ -1,0 +1,49 @@
+import type { UNSAFE } from "./unsafe.ts";
+
+/** The same as unsafe.ts, for the core in next/. The list is model-labelled, and spec/next names what it lacks. */
+export const UNSAFE_NEXT: typeof UNSAFE = {
+  // The table
+  "1-call.lua": ["a promotion counts as no data loss", "promotion"],
+  "2-usual.lua": [
+    "a release deletes another holder's lock",
+    "an expired lease is released under its successor",
+  ],
+  "3-fields.lua:raise": ["the mark stays behind", "a reader releases after the clock went back"],
+  "4-entries.lua:drop": ["the first reader that leaves frees the key", "readers and writers take turns"],
+  "6-give.lua": ["a release leaves its fence out of the mark", "a reader releases after the clock went back"],
+  "7-take.lua:new_entry": ["a lock ends before its ttl", "readers and writers take turns"],
+  "7-take.lua:has_expired": ["a held lock is removed", "readers and writers take turns"],
+  "7-take.lua:clear": ["a reader joins a writer", "readers and writers take turns"],
+  "7-take.lua:examine": ["a server grants a held lock", "readers and writers take turns"],
+
+  // Counting
+  quorumOf: ["a minority is a quorum", "an extension reaches one node of three"],
+  fenceOf: ["a fence ignores the marks", "a writer releases after the clock went back"],
+  count: ["an extension needs no quorum", "on one server, a paused holder returns after a rival"],
+  isKnown: ["a lock from an old disk counts", "on one server, a paused holder returns after a rival"],
+  outlivesLosses: [
+    "a lease in doubt outlives a loss",
+    "on one server, a paused holder returns after a rival",
+  ],
+  "HeldLock.claim": [
+    "a lease in doubt passes for valid",
+    "on one server, a paused holder returns after a rival",
+  ],
+  rendezvous: ["clients disagree on the shard of a key", "shards, severalKeys, none"],
+
+  // The quarantine
+  dateOf: ["a quarantine begins by a wrong clock", "a node restarts with a clock that is behind"],
+  reliedSinceUs: ["a longer horizon is ignored in a quarantine", "in the order: bob sibling"],
+  mayMiss: ["rival lists both lock", "lists"],
+
+  // Validity
+  lastingMs: ["the validity has no margin", "the holder's clock is slewed"],
+  validityMs: ["a validity outlasts the quarantine", "the server is flushed after an extension"],
+  "LeaseControl.remainingMs": [
+    "a lease outlasts its validity",
+    "an expired lease is released under its successor",
+  ],
+  "RateWatch.#decide": ["a slow clock goes unnoticed", "15 percent slow, in single mode"],
+  "ElapsedClock.now": ["the client's clock misses a suspend", "the wall clock hides most of two suspends"],
+  "ElapsedClock.#bootJump": ["the wall clock hides a suspend", "the wall clock hides most of two suspends"],
+};
