@@ -20,7 +20,7 @@ const SILENCE_FRACTION = 1 / 8;
 const GRID_FRACTION = 1 / 200;
 const GRID_MS_MAX = 50;
 const REFRESH_INTERVAL_MS_MIN = 1_000;
-/** A call gives up after so many rounds in which every server has answered. */
+/** A call gives up after so many rounds in which every server has answered, or has been read anew since. */
 const REFUSALS_MAX = 3;
 
 export class Renewal {
@@ -175,7 +175,8 @@ export class Renewal {
       const { outlook } = lock.fleet;
       if (
         round.answers.every((answer) => answer !== undefined && "nowUs" in answer) ||
-        (outlook === "quarantined" && !round.isPending)
+        (outlook === "quarantined" && !round.isPending) ||
+        (outlook === "votes" && round.answers.some((answer) => answer?.reason === "not-admitted"))
       )
         return ++refusals >= REFUSALS_MAX;
       return (

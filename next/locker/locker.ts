@@ -190,7 +190,7 @@ export class Locker implements AsyncDisposable {
     if (outer !== undefined) return workUnder(outer, call.nodeKeys, body, "nested");
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return this.#reject(lease, call);
-    return await workUnder(ownLease(lease, call), call.nodeKeys, body, endingOf(options, settings));
+    return workUnder(ownLease(lease, call), call.nodeKeys, body, endingOf(options, settings));
   }
 
   /**

@@ -54,9 +54,7 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
     fence === undefined ? undefined : await persist(ask, ({ win, isGone }) => win !== undefined || isGone);
   const isWon = round?.win !== undefined && fleet.canRenew;
   if (isWon && isUsable(lock, call, home)) return lock;
-  // After a restart, a value can't vouch for its lock. It may still end it, unless that has another keeper.
-  if (isInUse && token[IN_USE] === "release" && round?.isGone === true) await lock.release().decided;
-  throw await giveUp(call, lock, round, { isInUse, isWon }, home);
+  throw await giveUp(call, lock, round, { token, isWon }, home);
 }
 
 function isUsable(
@@ -89,17 +87,15 @@ async function giveUp(
   { keys, signal }: AcquireCall,
   lock: HeldLock,
   round: Round | undefined,
-  { isInUse, isWon }: Record<"isInUse" | "isWon", boolean>,
+  { token, isWon }: { readonly token: LeaseToken; readonly isWon: boolean },
   home: Home,
 ): Promise<unknown> {
   const { clock, fleet } = home;
   const nodes = round ? reportsOf(fleet, round, lock.claim()) : reportsOfStates(fleet.state());
   const isGone = round?.isGone === true && !isWon;
   const isTaken = isGone && round.answers.some((answer) => answer?.reason === "kept");
-  // What is left of a lock that nobody can adopt would only block its key.
-  if (!isInUse)
-    await within(clock, Infinity, isGone && !isTaken ? lock.release().decided : lock.disown(), [signal]);
-  const what = isTaken ? TAKEN : (round?.votes.length ?? 0) >= fleet.quorum ? NOT_VOUCHED_FOR : undefined;
+  await within(clock, Infinity, leave(lock, token, isGone && !isTaken), [signal]);
+  const what = isTaken ? TAKEN : withoutProof(round, fleet.quorum);
   if (isGone) return new LeaseLostError({ keys, fence: lock.fence }, "gone", nodes, undefined, what);
   return (
     abortOf(signal, home) ??
@@ -109,6 +105,17 @@ async function giveUp(
       nodes,
     )
   );
+}
+
+/** What is left of a lock that nobody can adopt would only block its key. The servers keep one that has another keeper. */
+async function leave(lock: HeldLock, token: LeaseToken, isLost: boolean): Promise<void> {
+  const isInUse = IN_USE in token;
+  if (isLost && (!isInUse || token[IN_USE] === "release")) await lock.release().decided;
+  else if (!isInUse) await lock.disown();
+}
+
+function withoutProof(round: Round | undefined, quorum: number): string | undefined {
+  return round !== undefined && round.votes.length >= quorum ? NOT_VOUCHED_FOR : undefined;
 }
 
 const TAKEN = "lost: another process has adopted its token";

@@ -175,14 +175,18 @@ export class Search {
     const { lines, notices } = acquisition.home;
     const { key: own, length } = acquisition.line ?? { key: "", length: 0 };
     const key = heldNodeKeys.includes(own) ? own : (heldNodeKeys[0] ?? own);
-    // A call that keeps finding another key taken keeps its reservation, or it would win only by luck.
-    const keeps = this.#claims && acquisition.moves > 0;
-    if (key !== own && this.joined === own && length === 1 && !keeps) notices?.leave(own);
+    if (key !== own && this.joined === own && length === 1) this.#leave(own);
     lines.join(acquisition, key);
     if (place !== undefined) this.joined = key;
     if (this.#listens || notices === undefined) return;
     this.#listens = true;
     notices.begin();
+  }
+
+  /** A call that keeps finding another key taken keeps its reservation, or it would win only by luck. */
+  #leave(key: string): void {
+    const { home, moves } = this.#acquisition;
+    if (!this.#claims || moves === 0) home.notices?.leave(key);
   }
 
   /** Undefined if the retry strategy gives up. */
