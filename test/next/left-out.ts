@@ -113,9 +113,6 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
     "integration/lock-records": /clocks were ahead, even after resetFences/,
     "integration/mistakes": /stops init until it has expired/,
   },
-  "its signal comes up to 1 ms later, since its timer is set twice": {
-    "scripted/safety/ends": /its signal comes one guard before/,
-  },
   "a data loss may forget a revocation (T7)": {
     "scripted/restarts": /restarts from a disk without it/,
   },

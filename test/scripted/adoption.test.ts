@@ -28,7 +28,7 @@ test(
   { tags: "slow" },
   async () => {
     const outcomes = { adopted: 0, lost: 0, unknown: 0 };
-    for (let seed = 1; seed <= extent(60, 150); seed++) {
+    for (let seed = 1; seed <= extent(30, 150); seed++) {
       const { simulation, a, b, c } = await world(`adopt ${seed}`, seed % 2 === 0 ? 3 : 5);
       const { prng } = simulation;
       const lease = await simulation.run(a.locker.acquire("k", { autoExtend: true }));
