@@ -66,6 +66,11 @@ export class Link implements Reader, ServerUser {
     return shared === "down" ? "down" : "reconnecting";
   }
 
+  /** Infinity without a session. */
+  get quietForMs(): number {
+    return this.server?.connection.health?.quietForMs ?? Infinity;
+  }
+
   get isListening(): boolean {
     return this.#channel?.isListening === true;
   }

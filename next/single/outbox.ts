@@ -124,10 +124,7 @@ export class Outbox {
     const wasPaused = now - dueAt > this.#timeoutMs / 4 && !this.#hasExcusedPause;
     const wasSilent = this.isSilent;
     this.#hasExcusedPause = wasPaused;
-    const nextAt = this.#timeOutAll(
-      now,
-      wasPaused ? now : now - (this.#link.server?.connection.health?.quietForMs ?? Infinity),
-    );
+    const nextAt = this.#timeOutAll(now, wasPaused ? now : now - this.#link.quietForMs);
     this.#watch =
       this.#open.length > 0 ? this.#watchUntil(Math.min(nextAt, now + this.#timeoutMs)) : undefined;
     if (this.isSilent && !wasSilent) this.#sender.onSilence();

@@ -51,7 +51,7 @@ export class RedisVoter extends Admission implements Voter {
   }
 
   get quietForMs(): number {
-    return this.link.server?.connection.health?.quietForMs ?? Infinity;
+    return this.link.quietForMs;
   }
 
   get roundTripMs(): number {

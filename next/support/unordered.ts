@@ -12,7 +12,7 @@ export function removeFrom<Each extends Listed>(list: Each[], each: Each): void 
   each.index = -1;
 }
 
-/** For an array that lasts for a round trip. V8 would make a literal in its old space, and `Array.of` takes ten times as long. */
+/** For an array that lasts for a round trip. V8 would make a literal in its old space, and `Array.of` is slow. */
 export function listOf<Each>(...items: [Each]): [Each] {
   return items;
 }

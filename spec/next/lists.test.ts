@@ -7,6 +7,7 @@ import { FIELDS, TABLE } from "../../next/table/names.ts";
 import { LUA } from "../../next/table/script.ts";
 import { horizonsIn } from "../../next/table/snapshot.ts";
 import { edited } from "../exhaustive/weakened.ts";
+import { sequencesOf } from "./sequences.ts";
 import { EMPTY, Servers } from "./servers.ts";
 import type { Rules } from "./world.ts";
 
@@ -16,11 +17,6 @@ const START_US = 1.8e15;
 function* subsetsOf<T>([first, ...rest]: readonly T[]): Generator<T[]> {
   if (first === undefined) return yield [];
   for (const subset of subsetsOf(rest)) yield* [subset, [first, ...subset]];
-}
-
-function* sequencesOf<T>(choices: readonly T[], length: number): Generator<T[]> {
-  if (length === 0) return yield [];
-  for (const rest of sequencesOf(choices, length - 1)) for (const each of choices) yield [each, ...rest];
 }
 
 describe("C9", () => {

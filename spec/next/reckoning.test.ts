@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { Reckoning } from "../../next/clock/reckoning.ts";
+import { sequencesOf } from "./sequences.ts";
 
 const HORIZON_MS = 1_000;
 /** The size of a step, and the ageing of a bound. */
@@ -11,11 +12,6 @@ const EVENTS = [
   ...[0, 190, 600].map((replyMs) => ({ replyMs })),
   { pauseMs: 900 },
 ] as { jumpMs?: number; replyMs?: number; pauseMs?: number }[];
-
-function* sequencesOf<T>(choices: readonly T[], length: number): Generator<T[]> {
-  if (length === 0) return yield [];
-  for (const rest of sequencesOf(choices, length - 1)) for (const each of choices) yield [each, ...rest];
-}
 
 test("the reckoned time has no jump of the last horizon, and catches up one horizon after a prompt reply", () => {
   let [earliestMs, latestMs] = [0, 0];
