@@ -7,6 +7,7 @@ import { nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../table/names.ts";
 import { hostIn, severalAddressesOf } from "./address/name-lookups.ts";
 import { atAddress } from "./address/other-address.ts";
+import { plainUrlIn } from "./address/redis-url.ts";
 import {
   type Answered,
   ConnectionEndedError,
@@ -27,6 +28,7 @@ import type { Channel } from "./notices.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";
 import { otherTrouble, type Trouble } from "./trouble.ts";
+import { UrlDialler } from "./url-dialler.ts";
 
 export class Link implements Reader, ServerUser {
   readonly name: string;
@@ -88,7 +90,10 @@ export class Link implements Reader, ServerUser {
   }
 
   #diallerOf(input: NodeInput): Dialler {
-    return isAdapter(input) ? input : new IoredisDialler(input, this.#servers.clock(this.times.unref));
+    if (isAdapter(input)) return input;
+    const clock = this.#servers.clock(this.times.unref);
+    const url = typeof input === "string" ? plainUrlIn(input) : undefined;
+    return url === undefined ? new IoredisDialler(input, clock) : new UrlDialler(url, clock);
   }
 
   greet(greeting: Reader): void {

@@ -11,7 +11,7 @@ import { ConfigError } from "../../errors.ts";
 import type { ClientAdapter, Dialler, DialTerms, SentinelAccess, Session } from "../../redis/connection.ts";
 import { addressOf } from "../../redis/ioredis/client-options.ts";
 import { madeFrom } from "../../redis/identity.ts";
-import { type Login, sendLogin } from "../../redis/ioredis/login.ts";
+import { type Login, sendLogin } from "../../redis/session/login.ts";
 import { Credentials } from "../../redis/session/credentials.ts";
 import { resolvable } from "../../redis/address/name-lookups.ts";
 import { firstNameIn, naming } from "../../redis/address/server-name.ts";

@@ -37,6 +37,29 @@ export function escapedUrl(text: string): string {
   return `${hasTls ? "rediss" : "redis"}://${credentials}${address}${others.length > 0 ? "?" : ""}${others.join("&")}`;
 }
 
+export interface PlainUrl {
+  readonly host: string;
+  readonly port: number;
+  readonly isTls: boolean;
+  readonly db: number;
+  readonly username: string;
+  readonly password: string;
+}
+
+/** Undefined for a URL with options, which are those of ioredis, and for a Unix socket or Sentinels. */
+export function plainUrlIn(text: string): PlainUrl | undefined {
+  const url = partsOf(text) && new URL(escapedUrl(text));
+  if (url?.search !== "") return undefined;
+  return {
+    host: url.hostname.replace(/^\[(.*)\]$/, "$1"),
+    port: Number(url.port || 6379),
+    isTls: url.protocol === "rediss:",
+    db: Number(url.pathname.slice(1)),
+    username: decodeURIComponent(url.username),
+    password: decodeURIComponent(url.password),
+  };
+}
+
 /** In a query, a blank may be written as +, and URLSearchParams writes it so. */
 function escapedOption(option: string): string {
   return option.replace(/(?<=^(?:sentinelP|p)assword=).*/s, (value) => escaped(value.replaceAll("+", " ")));

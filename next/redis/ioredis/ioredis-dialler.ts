@@ -9,7 +9,6 @@ import type { Redis, RedisOptions } from "ioredis";
 
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
-import { afterMicrotasks } from "../../clock/machine-clocks.ts";
 import { afterRunning } from "../../clock/running-time.ts";
 import { ConfigError } from "../../errors.ts";
 import { addressOf, keptAlive, profile, reportEndpoint } from "./client-options.ts";
@@ -27,13 +26,13 @@ import {
   type RedisNodeOptions,
   type SentinelAccess,
   type Session,
-  SESSION_DONE,
 } from "../connection.ts";
 import { Credentials } from "../session/credentials.ts";
 import { TroubleError, troubleOf } from "../trouble.ts";
-import { DirectSocket } from "./direct-socket.ts";
+import { DirectSocket } from "../session/direct-socket.ts";
+import { destroy as destroySocket, prepare } from "../session/sockets.ts";
 import { ioredis } from "./ioredis.ts";
-import { type Login, sendLogin } from "./login.ts";
+import { type Login, sendLogin } from "../session/login.ts";
 import { resolvableHost } from "../address/name-lookups.ts";
 import { escapedUrl } from "../address/redis-url.ts";
 import { type Route, sentinelAccess } from "./sentinel-options.ts";
@@ -81,7 +80,7 @@ export class IoredisDialler implements Dialler {
   }
 
   async #connect(credentials: NodeCredentials, terms: DialTerms, route: Route): Promise<Session> {
-    const { signal, connectTimeoutMs, unref } = terms;
+    const { signal, connectTimeoutMs } = terms;
     signal.throwIfAborted();
     const given = { ...optionsOf(this.#input), ...credentials };
     const routed = route(given);
@@ -98,7 +97,7 @@ export class IoredisDialler implements Dialler {
     } as OurOptions);
     reportEndpoint(redis.options, terms);
     const login = terms.beginsWithQueries === true ? takeLogin(redis) : {};
-    const destroy = (): void => destroySocket(redis, signal.reason);
+    const destroy = (): void => disconnect(redis, signal.reason);
     signal.addEventListener("abort", destroy, { once: true });
     const session = new IoredisSession(redis, terms);
     const timeout = afterRunning(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
@@ -109,10 +108,7 @@ export class IoredisDialler implements Dialler {
     });
     await redis.connect().finally(() => timeout.cancel());
     const socket = socketOf(redis);
-    if (unref === true) socket?.unref();
-    // One write for the first commands. A server that refuses the connection hangs up, and a second write would fail before its reason is read.
-    socket?.cork();
-    afterMicrotasks(() => socket?.uncork());
+    if (socket !== undefined) prepare(socket, terms);
     session.logIn(login);
     return session;
   }
@@ -156,14 +152,13 @@ class IoredisSession implements Session {
     if (this.#direct !== undefined) return this.#direct;
     const socket = socketOf(this.#redis);
     const isFree = this.#hasHadReply && this.#openCommands + this.#channels.size === 0;
-    if (isFree && socket instanceof Socket) this.#direct = new DirectSocket(socket);
+    if (isFree && socket instanceof Socket) this.#direct = takeOver(socket);
     return this.#direct;
   }
 
   async #write([command = "", ...args]: readonly string[]): Promise<unknown> {
     const direct = this.#directSocket();
-    if (direct !== undefined)
-      return new Promise((resolve, reject) => direct.send([command, ...args], resolve, reject));
+    if (direct !== undefined) return direct.ask([command, ...args]);
     this.#openCommands++;
     try {
       return await this.#redis.call(command, ...args);
@@ -212,17 +207,21 @@ function takeLogin({ options }: Redis): Login {
   return { username, password, db, name: connectionName };
 }
 
-/** Resets a failed socket before `disconnect`: after a plain close, the kernel would deliver unsent requests when a partition heals. */
-function destroySocket(redis: Redis, cause: unknown): void {
-  const stream = socketOf(redis);
-  try {
-    // Resetting a socket that is shutting down leaks it, and the process never exits.
-    if (cause === SESSION_DONE || stream?.writableEnded === true) stream?.destroy();
-    else stream?.resetAndDestroy();
-  } catch {
-    stream?.destroy(); // A TLS socket cannot be reset.
-  }
+function disconnect(redis: Redis, cause: unknown): void {
+  const socket = socketOf(redis);
+  if (socket !== undefined) destroySocket(socket, cause);
   redis.disconnect();
+}
+
+/** From now on, the client only reports the socket's errors. It must have no open command. */
+function takeOver(socket: Socket): DirectSocket {
+  const clients = socket.listeners("data");
+  const direct = new DirectSocket(socket);
+  for (const listener of clients) socket.removeListener("data", listener as () => void);
+  // The stream's buffer and its tick after each reply cost a seldom lock 6% of its CPU.
+  const push = socket.push.bind(socket);
+  socket.push = (piece: unknown) => (piece instanceof Buffer ? (direct.read(piece), true) : push(piece));
+  return direct;
 }
 
 function socketOf(redis: Redis): Socket | undefined {

@@ -1,6 +1,6 @@
 /**
- * Sends commands on the socket of a logged-in ioredis client, bypassing its queue. This saves 11 µs a command, a sixth of an
- * acquire and release (`npm run bench:profile`). The client still reports the socket's errors.
+ * Sends commands on a socket, and parses their replies. Through ioredis's queue, each would cost 11 µs more, a sixth of an acquire and
+ * release (`npm run bench:profile`).
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
  * reconnect.
  */
@@ -58,19 +58,17 @@ export class DirectSocket {
   #hasRead = false;
   #unwritten = "";
 
-  /** The client must have no open command. */
   constructor(socket: Socket) {
     this.#socket = socket;
-    const clients = socket.listeners("data");
-    socket.on("data", (piece: Buffer) => this.#read(piece));
-    for (const listener of clients) socket.removeListener("data", listener as () => void);
-    // The stream's buffer and its tick after each reply cost a seldom lock 6% of its CPU.
-    const push = socket.push.bind(socket);
-    socket.push = (piece: unknown) => (piece instanceof Buffer ? (this.#read(piece), true) : push(piece));
+    socket.on("data", (piece: Buffer) => this.read(piece));
     socket.once("close", () => {
       while (this.#unanswered !== undefined) this.#onReply(new ConnectionEndedError());
       this.#deliver();
     });
+  }
+
+  ask(args: readonly string[]): Promise<unknown> {
+    return new Promise((resolve, reject) => this.send(args, resolve, reject));
   }
 
   /** A write costs more than a small command. So while the server is busy, the small commands of one turn share it. */
@@ -96,8 +94,8 @@ export class DirectSocket {
     this.#unwritten += text;
   }
 
-  /** Delivers no reply before its whole piece is read: a surplus one must answer no new command. */
-  #read(piece: Buffer): void {
+  /** Delivers no reply before its whole piece is read: a surplus one must answer no new command. Keeps no part of `piece`. */
+  read(piece: Buffer): void {
     try {
       // ioredis may report its last reply before the final line feed has arrived.
       this.#reader.read(!this.#hasRead && piece[0] === LINE_FEED ? piece.subarray(1) : piece);
@@ -167,9 +165,8 @@ class ReplyReader {
   read(piece: Buffer): void {
     this.#missing -= piece.length;
     if (this.#pieces.length > 0 || this.#data.length > 0) {
-      this.#pieces.push(piece);
-      if (this.#missing > 0) return;
-      this.#data = Buffer.concat([this.#data, ...this.#pieces]);
+      if (this.#missing > 0) return void this.#pieces.push(Buffer.from(piece));
+      this.#data = Buffer.concat([this.#data, ...this.#pieces, piece]);
       this.#pieces = [];
     } else this.#data = piece;
     this.#missing = 0;
@@ -178,7 +175,7 @@ class ReplyReader {
       const from = this.#at;
       const reply = this.#next();
       if (reply === INCOMPLETE) {
-        this.#data = this.#data.subarray(from);
+        this.#data = Buffer.from(this.#data.subarray(from));
         return;
       }
       this.#heard(reply);
