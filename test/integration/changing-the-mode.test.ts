@@ -56,7 +56,8 @@ async function doctorOnLists(nodes: readonly string[]): Promise<object[]> {
 test("the documented migration from single to quorum and back keeps one holder and increasing fences, without warnings (S1, S2)", async () => {
   const { urls } = await startServers(3);
   const [a, ab, abc] = [urls.slice(0, 1), urls.slice(0, 2), urls];
-  let old = client(a);
+  const short = { quarantineTtlMs: TTL_MS };
+  let old = client(a, short);
   const warnings = warningsOfLists();
   await old.using("invoice", { waitMs: Infinity }, () => {});
   expect(await runCli(["init", "--yes", "--nodes", urls.slice(1).join(",")])).toMatchObject({
@@ -65,7 +66,7 @@ test("the documented migration from single to quorum and back keeps one holder a
   });
 
   for (const nodes of [ab, abc, ab, a]) {
-    const next = client(nodes);
+    const next = client(nodes, short);
     const lockers = [old, next];
     const contest = startContest(lockers, ["invoice"]);
     // Each configuration in turn keeps a lock that the other wants.

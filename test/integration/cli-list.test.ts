@@ -174,8 +174,10 @@ describe("holdfast list", () => {
   test("list names nodes that disagree, and shows a lock on a minority as not held", async () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web");
-    await Promise.all([locker.acquire("two"), locker.acquire("one")]);
+    const leases = await Promise.all([locker.acquire("two"), locker.acquire("one")]);
     await untilOnAllNodes(cluster, "one", "two");
+    // A live holder would put its lock back.
+    await Promise.all(leases.map((lease) => lease.detach()));
     const [first, second, third] = cluster.nodes;
     await endLockOn(third!, "two");
     await endLockOn(first!, "one");

@@ -38,7 +38,7 @@ test(
         const fate = prng.next();
         if (fate < 0.15) server.kill();
         else if (fate < 0.3) server.flush();
-        else if (fate < 0.4) server.pause();
+        else if (fate < 0.5) server.pause();
         if (fate < 0.1) server.start("nothing");
       }
       await simulation.pass(prng.between(0, 1.2 * TTL_MS));
