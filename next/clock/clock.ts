@@ -6,6 +6,9 @@
 /** Fractional ms on a client's elapsed clock. Only differences are meaningful. */
 export type Instant = number;
 
+/** Sums of instants are not exact, and an alarm is rounded up to a whole ms. */
+export const ROUNDING_MS = 0.01;
+
 export interface Timer {
   /** Idempotent; a cancelled timer never runs. */
   cancel(): void;

@@ -3,7 +3,7 @@ import type { Instant } from "./clock.ts";
 import type { Offset } from "./rate-watch.ts";
 
 /** How fast a bound loses precision: 200 ppm, twice the error that NTP allows. */
-const AGEING_US_PER_MS = 0.2;
+export const AGEING_US_PER_MS = 0.2;
 
 export class ServerClock {
   /** Bounds on the server's time minus the client's, in µs. They narrow until a reply contradicts them. */
@@ -15,12 +15,14 @@ export class ServerClock {
     return this.high < Infinity;
   }
 
-  observe({ low, high, at }: Offset): void {
+  /** Returns whether the reply agrees with the earlier ones. */
+  observe({ low, high, at }: Offset): boolean {
     const aged = (at - this.#at) * AGEING_US_PER_MS;
     const isContradicted = low > this.high + aged || high < this.low - aged;
     this.low = isContradicted ? low : Math.max(low, this.low - aged);
     this.high = isContradicted ? high : Math.min(high, this.high + aged);
     this.#at = at;
+    return !isContradicted;
   }
 
   estimateUs(now: Instant): number {

@@ -68,8 +68,6 @@ export class HeldLeases {
     this.kept.forget(lock);
     const next = lines.successorOf(terms);
     const releasing = lock.release(next !== "at once");
-    // An exit handler has no next microtask.
-    if (this.#held.length === 0 && next === "none") for (const voter of lock.fleet.voters) voter.flush();
     if (next !== "after others") lines.leave(terms);
     if (terms.onReleaseWritten !== undefined) this.#afterWrite(control, terms.onReleaseWritten);
     open.begin();

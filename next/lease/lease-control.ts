@@ -4,7 +4,7 @@
  * been told.
  * Kernel: one holder depends on this file, which decides `isHeld()`.
  */
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { type Clock, type Instant, ROUNDING_MS, type Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { guardMs } from "../clock/validity.ts";
@@ -299,7 +299,11 @@ export class LeaseControl {
     const lapsesAt =
       validUntil < endsAt && !this.#isUnheard ? validUntil - guardMs(fleet.terms.horizonMs) : Infinity;
     if (lapsesAt < abortsAt) return this.clock.at(lapsesAt, () => this.#onUnconfirmed(validUntil), unref);
-    return this.clock.at(abortsAt, () => (this.endsAt > endsAt ? this.#watch() : this.#expire()), unref);
+    return this.clock.at(
+      this.#isUnheard ? abortsAt : abortsAt - ROUNDING_MS,
+      () => (this.endsAt > endsAt ? this.#watch() : this.#expire()),
+      unref,
+    );
   }
 
   /** Tells the holder at once if a confirmation has failed. Otherwise the process may have stood still, and gets the time for one. */

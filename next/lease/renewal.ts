@@ -54,7 +54,7 @@ export class Renewal {
   /** Call at the end of the lease's youth. On a quorum, the servers learn the fence only from a later request. */
   start(): void {
     const { fleet, round } = this.#control.lock;
-    this.#isRestoreDue ||= fleet.quorum > 1 && round?.request.kind === "lock";
+    this.#isRestoreDue ||= fleet.quorum > 1 && round?.kind === "lock";
     this.#schedule();
   }
 

@@ -231,7 +231,7 @@ export function checkKey(key: unknown, prefixes: readonly string[]): asserts key
   if (!key.isWellFormed()) throw new OptionRangeError("key", "be well-formed Unicode", key);
   for (const prefix of prefixes) {
     const nodeKey = prefix + key;
-    if (Buffer.byteLength(nodeKey) > KEY_BYTES_MAX)
+    if (3 * nodeKey.length > KEY_BYTES_MAX && Buffer.byteLength(nodeKey) > KEY_BYTES_MAX)
       throw new OptionRangeError("key", `be at most ${KEY_BYTES_MAX} bytes, prefix included`, key);
     if (!isReserved(nodeKey)) continue;
     const name = nodeKey === key ? "" : `, which is ${shownName(nodeKey)} on the nodes`;

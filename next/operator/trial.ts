@@ -2,7 +2,9 @@
 import { attempt, HeldLock } from "../quorum/lock.ts";
 import { describedRival } from "../quorum/lists.ts";
 import type { Fleet } from "../quorum/fleet.ts";
-import { reportsOf } from "../quorum/reports.ts";
+import { clockDetail, reportsOf } from "../quorum/reports.ts";
+import { fits } from "../rules.ts";
+import type { ServerClock } from "../clock/server-clock.ts";
 import { distanceText } from "../single/outbox.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Answer, Fault, Receipt } from "../single/voter.ts";
@@ -26,10 +28,9 @@ export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = 
     const key = keyPrefix + fleet.unique();
     if (health.votes !== true && health.quarantine === undefined) return health;
     if (sparesReaders && (await hasReadOnlyUser(voter, key))) return { ...health, isUntested: true };
-    // Without a guard, the first lock would end the quarantine of the clients that have one.
-    const mayLock =
-      health.state === "admitted" && (fleet.terms.isGuarded || voter.table.head?.isUsed === true);
-    return mayLock ? lockOn(voter, key, fleet, health) : writeOn(voter, key, health);
+    return mayLock({ voter, health }, fleet)
+      ? lockOn(voter, key, fleet, health)
+      : writeOn(voter, key, health);
   };
   const members = await Promise.all(
     group.members.map(async (member) => ({ ...member, health: await tryOne(member) })),
@@ -37,11 +38,26 @@ export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = 
   return { ...group, members: besideRival(await tryTogether(members, keyPrefix, fleet), fleet) };
 }
 
+/** Without a guard, a test lock would pass a quarantine that other clients wait for. */
+function mayLock({ voter, health }: Member, { terms }: Fleet): boolean {
+  return (
+    health.state === "admitted" &&
+    !health.isUntested &&
+    (terms.isGuarded || voter.table.head?.isUsed === true)
+  );
+}
+
 async function writeOn(voter: RedisVoter, key: string, health: NodeHealth): Promise<NodeHealth> {
   const fault = await lastWord<Fault | undefined>(
     (hear) => void voter.order({ op: "note", key, text: "", ttlMs: 1 }).then((found) => hear(0, found)),
   );
-  return fault === undefined ? health : refused(health, fault);
+  const refusal =
+    fault ??
+    (await within(
+      TIMEOUT_MS,
+      voter.awaitReplicas().catch(() => undefined),
+    ));
+  return refusal === undefined ? health : refused(health, refusal);
 }
 
 async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: NodeHealth): Promise<NodeHealth> {
@@ -54,11 +70,9 @@ async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: Node
   };
   const request: Request = { ...lock, kind: "lock", shape: "p", ttlMs: 2 * TIMEOUT_MS };
   const askedAt = fleet.clock.now();
-  const answer = await lastWord<Answer>((hear) => voter.take({ request, hear }));
+  const answer = await lastWord<Answer>((hear) => voter.take({ ...request, hear }));
   const tookMs = fleet.clock.now() - askedAt;
-  const releasing = lastWord<Receipt>((hear) =>
-    voter.give({ request: { ...lock, wakes: false }, until: 0, hear }),
-  );
+  const releasing = lastWord<Receipt>((hear) => voter.give({ ...lock, wakes: false, until: 0, hear }));
   if (answer.reason !== undefined)
     return refused(
       health,
@@ -95,9 +109,9 @@ async function tryTogether(
   fleet: Fleet,
   tries = 2,
 ): Promise<readonly Member[]> {
-  const isProven = ({ health, voter }: Member) =>
-    health.state === "admitted" && !health.isUntested && voter.table.head?.isUsed === true;
-  if (members.length === 1 || members.filter(isProven).length < fleet.quorum) return members;
+  const isProven = (member: Member) => mayLock(member, fleet);
+  if (members.length === 1) return members;
+  if (members.filter(isProven).length < fleet.quorum) return withClocks(members, fleet);
   const ttlMs = ttlThatLastsMs(TIMEOUT_MS, fleet.terms);
   const wish = {
     nodeKeys: [keyPrefix + fleet.unique()],
@@ -106,6 +120,7 @@ async function tryTogether(
     note: undefined,
     ttlMs,
     minValidityMs: 0,
+    isProbe: true,
   };
   const outcome = await attempt(fleet, wish);
   if (outcome instanceof HeldLock) return outcome.release().decided.then(() => members);
@@ -120,6 +135,27 @@ async function tryTogether(
       cause: reason === "fence-ahead" ? reason : cause,
     };
     return { ...member, health: refused(member.health, fault) };
+  });
+}
+
+/** Without test locks, the readings of the clocks must do. */
+function withClocks(members: readonly Member[], fleet: Fleet): readonly Member[] {
+  const { quorum, terms } = fleet;
+  const clocks = members.filter(({ health }) => health.votes === true).map(({ voter }) => voter.clock);
+  const fitWith = (first: ServerClock) =>
+    clocks.filter(
+      ({ low, high }) => high >= first.low && fits(Math.max(low, first.high), -Infinity, first.high, terms),
+    );
+  if (clocks.length < quorum || clocks.some((first) => fitWith(first).length >= quorum)) return members;
+  return members.map(({ voter, health }) => {
+    const aheadMs = (voter.clock.estimateUs(0) - fleet.timeUs(0)) / 1_000;
+    const isWrong = health.votes === true && Math.abs(aheadMs) > terms.clockWindowMs / 2;
+    return {
+      voter,
+      health: isWrong
+        ? refused(health, { reason: "error", detail: clockDetail(aheadMs, terms.clockWindowMs) })
+        : health,
+    };
   });
 }
 

@@ -60,6 +60,8 @@ const LAGGARDS_MS = 50;
 
 export class Fleet {
   readonly voters: readonly Voter[];
+  /** One gap for each voter, which rounds copy. */
+  readonly unanswered: readonly undefined[];
   readonly terms: Terms;
   readonly quorum: number;
   readonly clock: Clock;
@@ -117,6 +119,7 @@ export class Fleet {
     this.#context = context;
     this.upkeep = settings.mode === "memory" ? undefined : new Upkeep(this, shard, context);
     this.voters = this.upkeep?.voters ?? [new MemoryVoter(context.memory(), this.waiter, clock)];
+    this.unanswered = this.voters.map(() => undefined);
     this.upkeep?.open();
   }
 
@@ -266,7 +269,7 @@ export class Fleet {
     ask: (voter: Voter) => Promise<T>,
     areEnough?: (answers: readonly (T | undefined)[]) => boolean,
   ): Promise<(T | undefined)[]> {
-    const answers = Array<T | undefined>(this.voters.length).fill(undefined);
+    const answers: (T | undefined)[] = [...this.unanswered];
     const enough = Promise.withResolvers<void>();
     const asked = this.voters.map(async (voter, server) => {
       answers[server] = await ask(voter);

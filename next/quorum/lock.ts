@@ -6,15 +6,7 @@ import type { Instant } from "../clock/clock.ts";
 import { isShared, type SharedKeys } from "../lease/lock-keys.ts";
 import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
 import type { Answer } from "../single/voter.ts";
-import {
-  FIRST_KEEPER,
-  type Grant,
-  type Kind,
-  type Lock,
-  NewLock,
-  type Place,
-  type Request,
-} from "../table/calls.ts";
+import { FIRST_KEEPER, type Grant, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
 import type { Fleet } from "./fleet.ts";
 import { Releasing } from "./release.ts";
@@ -31,6 +23,8 @@ export interface Wish {
   readonly minValidityMs: number;
   /** Another library's lock, which it takes over (C11). */
   readonly foreign?: Pick<Lock, "holder" | "keeper">;
+  /** A command's test lock on one key. */
+  readonly isProbe?: boolean;
 }
 
 /** The result of `lease.release`. */
@@ -59,11 +53,19 @@ function ask(fleet: Fleet, wish: Wish, place: Place | undefined): Promise<HeldLo
   const { nodeKeys: keys, sharedKeys, ttlMs, foreign } = wish;
   const enlisted = fleet.upkeep?.beforeLock(ttlMs);
   const holder = foreign?.holder ?? holderOf(wish.owner, fleet.unique(), wish.note);
-  const shape = foreign ? "t".repeat(keys.length) : shapeOf(keys, sharedKeys);
-  const round = new Round(
-    fleet,
-    new NewLock(keys, shape, holder, foreign?.keeper ?? FIRST_KEEPER, ttlMs, place),
-  );
+  const shape = foreign ? "t".repeat(keys.length) : wish.isProbe ? "p" : shapeOf(keys, sharedKeys);
+  const keeper = foreign?.keeper ?? FIRST_KEEPER;
+  const round = new Round(fleet, {
+    kind: "lock",
+    keys,
+    shape,
+    holder,
+    ttlMs,
+    fence: 0,
+    keeper,
+    from: keeper,
+    place,
+  });
   return round.decided.then(() => {
     fleet.gate.leave();
     return (
@@ -74,19 +76,18 @@ function ask(fleet: Fleet, wish: Wish, place: Place | undefined): Promise<HeldLo
 }
 
 function outcomeOf(fleet: Fleet, wish: Wish, round: Round, mayLock: boolean): HeldLock | Round {
-  const { win, request } = round;
-  if (mayLock && win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
-    return new HeldLock(fleet, request, wish.sharedKeys, round);
+  if (mayLock && round.win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
+    return new HeldLock(fleet, round, wish.sharedKeys, round);
   if (wish.foreign === undefined) undo(fleet, round);
-  else if (request.keeper !== FIRST_KEEPER) void fleet.undoing.during(disown(fleet, request));
+  else if (round.keeper !== FIRST_KEEPER) void fleet.undoing.during(disown(fleet, round));
   return round;
 }
 
 /** Where a quorum has refused, the other servers will too, so only their answers call for a release. */
 function undo(fleet: Fleet, round: Round): void {
-  const { request, answers, t0, sentTo } = round;
+  const { ttlMs, answers, t0, sentTo } = round;
   const release = (servers: number): Releasing => {
-    const releasing = new Releasing(fleet, request, true, servers, t0 + 2 * request.ttlMs);
+    const releasing = new Releasing(fleet, round, true, servers, t0 + 2 * ttlMs);
     releasing.repeatOn(servers & round.diedOn);
     void fleet.undoing.during(releasing.decided);
     return releasing;
@@ -115,6 +116,7 @@ function disown(
 }
 
 function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
+  if (sharedKeys === undefined) return "x".repeat(keys.length);
   let shape = "";
   for (const key of keys) shape += isShared(sharedKeys, key) ? "s" : "x";
   return shape;
@@ -173,7 +175,7 @@ export class HeldLock implements Claimant, Lock {
     this.#servers = origin instanceof Round ? origin.sentTo : 2 ** fleet.voters.length - 1;
     if (!(origin instanceof Round)) return;
     this.round = origin;
-    this.#extendsMs = origin.request.ttlMs;
+    this.#extendsMs = origin.ttlMs;
     this.#count(origin);
   }
 
@@ -200,7 +202,7 @@ export class HeldLock implements Claimant, Lock {
 
   /** A quorum has refused it, and not for a loss. */
   get wasReleased(): boolean {
-    return this.round?.request.kind === "mend" && this.round.refusals >= this.fleet.quorum;
+    return this.round?.kind === "mend" && this.round.refusals >= this.fleet.quorum;
   }
 
   /** The servers that may have it. */
@@ -268,7 +270,7 @@ export class HeldLock implements Claimant, Lock {
 
   /** The lease must have ended. `wakes`: whether waiters hear of it. */
   release(wakes = true): Releasing {
-    const until = Math.max(this.#askedUntil, (this.round?.t0 ?? 0) + (this.round?.request.ttlMs ?? 0));
+    const until = Math.max(this.#askedUntil, (this.round?.t0 ?? 0) + (this.round?.ttlMs ?? 0));
     this.releasing ??= new Releasing(this.fleet, this, wakes, this.#servers, until);
     this.releasing.repeatOn(this.#diedOn | (this.round?.diedOn ?? 0));
     if (this.round?.isPending === true)

@@ -1,10 +1,10 @@
 /** The release of one lock, on every server that may have it. */
 import type { Instant } from "../clock/clock.ts";
 import type { Receipt, Releaser } from "../single/voter.ts";
-import type { Lock, Release } from "../table/calls.ts";
+import type { Lock } from "../table/calls.ts";
 import type { Fleet } from "./fleet.ts";
 
-export class Releasing implements Releaser, Release {
+export class Releasing implements Releaser {
   readonly keys: readonly string[];
   readonly holder: string;
   readonly fence: number;
@@ -37,10 +37,6 @@ export class Releasing implements Releaser, Release {
     this.#unconfirmed = this.#unanswered = servers;
     this.#send(servers);
     if (servers === 0) this.#resolve?.();
-  }
-
-  get request(): Release {
-    return this;
   }
 
   get isConfirmed(): boolean {

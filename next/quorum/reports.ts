@@ -98,7 +98,7 @@ function areClose(votes: readonly Grant[], windowMs: number): boolean {
 function refusalOf(
   refusal: Refusal,
   fleet: Fleet,
-  { request: { keys }, t0, tookMs, answers }: Round,
+  { keys, t0, tookMs, answers }: Round,
 ): Omit<Said, "verdict"> {
   const { reason, nowUs, key = 0, holder = OTHER_TYPE, remainingMs = 0 } = refusal;
   const named = keys.length > 1 ? `${printableJson(keys[key])} ` : "";
@@ -162,7 +162,7 @@ export function reportsOfReads(fleet: Fleet, replies: Replies): NodeReport[] {
 }
 
 /** A late request looks like a clock that is ahead. */
-function clockDetail(aheadMs: number, clockWindowMs: number, tookMs = 0): string {
+export function clockDetail(aheadMs: number, clockWindowMs: number, tookMs = 0): string {
   const [by, see] = [`${Math.abs(Math.round(aheadMs))} ms`, `(see clockWindowMs, ${clockWindowMs} ms)`];
   if (aheadMs < 0) return `its clock is ${by} behind the other nodes' ${see}`;
   return aheadMs <= tookMs + clockWindowMs / 2

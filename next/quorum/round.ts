@@ -6,7 +6,7 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/running-time.ts";
 import { type Claim, count, isKnown, mayHaveHadRival, validityMs, type Vote, type Win } from "../rules.ts";
 import type { Answer, Ballot, Voter } from "../single/voter.ts";
-import type { Grant, Refusal, Request } from "../table/calls.ts";
+import type { Grant, Kind, Place, Refusal, Request } from "../table/calls.ts";
 import type { Fleet } from "./fleet.ts";
 
 /** The lock of a lease, for which a round is an extension or an adoption. */
@@ -20,8 +20,20 @@ export interface Claimant {
 const PATIENT_TRIPS = 4;
 const PATIENT_MS_MIN = 2;
 
+/**
+ * What lasts for a round trip is no literal, here and elsewhere on a lock's way. With many in flight, V8 would make those in its old space,
+ * where they keep all that they refer to until a full garbage collection. So a round copies its request.
+ */
 export class Round implements Ballot {
-  readonly request: Request;
+  readonly kind: Kind;
+  readonly keys: readonly string[];
+  readonly shape: string;
+  readonly holder: string;
+  readonly ttlMs: number;
+  readonly fence: number;
+  readonly keeper: string;
+  readonly from: string;
+  readonly place: Place | undefined;
   /** Read before anything is sent. */
   readonly t0: Instant;
   /** Until when it makes a lease valid, if it wins (C1). */
@@ -51,12 +63,17 @@ export class Round implements Ballot {
   constructor(fleet: Fleet, request: Request, claimant?: Claimant) {
     const { voters, clock, terms } = fleet;
     const isNew = request.kind === "lock";
-    this.request = request;
+    this.kind = request.kind;
+    this.keys = request.keys;
+    this.shape = request.shape;
+    this.holder = request.holder;
+    this.ttlMs = request.ttlMs;
+    this.fence = request.fence;
+    this.keeper = request.keeper;
+    this.from = request.from;
+    this.place = request.place;
     this.t0 = clock.now();
-    this.validUntil = this.t0 + validityMs(request.ttlMs, terms);
-    this.answers = voters.map(nothing);
-    this.tookMs = voters.map(nothing);
-    this.decided = new Promise((resolve) => (this.#resolve = resolve));
+    this.answers = fleet.unanswered.slice();
     this.#fleet = fleet;
     this.#claimant = claimant;
     // Votes that can make no quorum would only be in the way of others.
@@ -71,6 +88,9 @@ export class Round implements Ballot {
       this.sentTo |= 1 << server;
       voter.take(this);
     }
+    this.validUntil = this.t0 + validityMs(this.ttlMs, terms);
+    this.tookMs = fleet.unanswered.slice();
+    this.decided = new Promise((resolve) => (this.#resolve = resolve));
     if (this.sentTo === 0) this.#decideLater();
   }
 
@@ -128,11 +148,8 @@ export class Round implements Ballot {
 
   #decideIfClear(at: Instant): void {
     if (this.win !== undefined || this.isGone || !this.answers.includes(undefined)) this.#decide();
-    else if (this.request.kind === "keep" && this.#grants >= this.#fleet.quorum) this.#decide();
-    else if (
-      this.request.kind === "lock" &&
-      (this.#grants >= this.#fleet.quorum || this.answers.some(isAgainst))
-    )
+    else if (this.kind === "keep" && this.#grants >= this.#fleet.quorum) this.#decide();
+    else if (this.kind === "lock" && (this.#grants >= this.#fleet.quorum || this.answers.some(isAgainst)))
       this.#giveUpIfLost(at);
   }
 
@@ -176,7 +193,6 @@ export class Round implements Ballot {
   }
 }
 
-const nothing = (): undefined => undefined;
 const isGrant = (answer: Answer | undefined): answer is Grant =>
   answer !== undefined && answer.reason === undefined;
 const isAgainst = (answer: Answer | undefined): boolean => answer?.reason !== undefined;

@@ -26,8 +26,6 @@ const SILENCE_MS_MIN = 1_000;
 const LAST_DIAL_MS = 2_000;
 /** Keeps CLIENT LIST readable. */
 const CLIENT_NAME_LENGTH_MAX = 100;
-/** For how long an estimate of the servers' time is reused. */
-const OFFSET_MS = 10;
 const INDEPENDENT = "a quorum needs independent servers";
 
 export class Upkeep implements Peers, Watchable {
@@ -47,8 +45,8 @@ export class Upkeep implements Peers, Watchable {
   #lives: readonly string[] = [];
   /** By their length: those that any server has shown, and until when this client remembers them. */
   readonly #horizons = new Map<number, Horizon & { readonly until: Instant }>();
-  /** Of the servers' time from this client's. Every call needs it. */
-  #offset = { us: 0, until: -Infinity };
+  /** Of the servers' time from this client's. Every call needs it, and it changes only when a time is noted. */
+  #offsetUs: number | undefined;
   #isCalled = false;
   #inUseUntil: Instant;
   #checkAt: Instant = Infinity;
@@ -111,9 +109,7 @@ export class Upkeep implements Peers, Watchable {
   }
 
   timeUs(now: Instant): number {
-    if (now >= this.#offset.until)
-      this.#offset = { us: this.#fleet.timeUs(now) - now * 1_000, until: now + OFFSET_MS };
-    return Math.round(now * 1_000 + this.#offset.us);
+    return Math.round(now * 1_000 + (this.#offsetUs ??= this.#fleet.timeUs(now) - now * 1_000));
   }
 
   /** Of two names that lead to one server, only the first has a vote. */
@@ -125,6 +121,7 @@ export class Upkeep implements Peers, Watchable {
   onTime({ clock, index, table }: Admission, { nowUs, askedAt, answeredAt }: Moment): void {
     const offset = { low: nowUs - answeredAt * 1_000, high: nowUs - askedAt * 1_000, at: answeredAt };
     clock.observe(offset);
+    this.#offsetUs = undefined;
     // A jump could pass for a rate, and speed up the clock by which this client waits out a quarantine.
     if (!table.isYoung) this.#rate.observe(index, offset);
   }

@@ -74,6 +74,8 @@ export abstract class Admission {
   runId: string | undefined;
   formerRunId: string | undefined;
   protected shortage: string | undefined;
+  /** When its time was last noted. */
+  protected heardAt: Instant = -Infinity;
   /** The session in which it was read last, unless a reply has shown a change since. */
   #examined: number | undefined;
   #examining: Promise<void> | undefined;
@@ -81,16 +83,14 @@ export abstract class Admission {
   /** What the last reading has found against it. */
   #objection: Standing | undefined;
   #hasWorked = false;
-  #heardAt: Instant = -Infinity;
 
   constructor(link: Link, index: number, peers: Peers) {
     this.name = link.name;
     this.index = index;
     this.link = link;
     const { clock, terms } = peers;
-    this.reckoning =
-      terms.servers === 1 ? new Reckoning(() => clock.steadyNow(), terms.horizonMs) : undefined;
-    this.table = new TableWatch(terms, this.reckoning, (dateUs) => peers.horizonMs(dateUs));
+    this.reckoning = terms.servers === 1 ? new Reckoning(terms) : undefined;
+    this.table = new TableWatch(terms, this.reckoning, clock, (dateUs) => peers.horizonMs(dateUs));
     this.standing = unconnected(link, false, false);
     this.peers = peers;
   }
@@ -192,7 +192,7 @@ export abstract class Admission {
     this.noteTime(found);
     this.peers.noteHorizons(found.horizons);
     // A vote may have shown a later head of this incarnation, but the next one would correct that.
-    table.see(found.head, found);
+    table.see(found.head, found.nowUs);
     if (table.text !== "" && table.head === undefined) return;
     const next = await this.#nextHead(info);
     this.due = this.peers.settings.readOnly ? next : undefined;
@@ -200,7 +200,7 @@ export abstract class Admission {
     if (this.peers.settings.readOnly) return;
     if (!found.hasScript) link.call("SCRIPT", "LOAD", calls.SCRIPT.lua).catch(() => {});
     if (next !== undefined) await this.amend(next);
-    const dateUs = table.dateAfterJump(found.nowUs, found.answeredAt);
+    const dateUs = table.movedDateUs;
     if (dateUs !== undefined && table.head !== undefined) await this.amend({ ...table.head, dateUs });
     this.shortage = undefined;
     this.#hasWorked = true;
@@ -246,13 +246,12 @@ export abstract class Admission {
 
   /** Replaces the head that was read last, unless another client has been faster. */
   async amend(head: calls.Head, resetsMark = false): Promise<void> {
-    const { clock } = this.peers;
     const reply = await new Promise((answered, failed) =>
       this.link.run(calls.SCRIPT, calls.amend(this.table.text, head, resetsMark), answered, failed),
     );
     const [nowUs, text] = Array.isArray(reply) ? (reply as unknown[]) : [];
     if (typeof nowUs !== "number") throw oddReply(reply);
-    this.table.see(typeof text === "string" ? text : "", { nowUs, answeredAt: clock.now() });
+    this.table.see(typeof text === "string" ? text : "", nowUs);
   }
 
   /** Dates the incarnation `name`, or lowers its date (C7). */
@@ -288,14 +287,15 @@ export abstract class Admission {
   }
 
   protected noteTime(moment: reading.Moment): void {
-    this.#heardAt = moment.answeredAt;
-    this.reckoning?.observe(moment.nowUs, this.peers.clock.coarseNow() - moment.askedAt);
+    const { clock } = this.peers;
+    this.heardAt = moment.answeredAt;
+    this.reckoning?.observe(moment.nowUs, clock.coarseNow() - moment.askedAt, clock.steadyNow());
     this.peers.onTime(this, moment);
   }
 
   #standing(): Standing {
     const { link } = this;
-    const wasIdle = this.peers.clock.coarseNow() - this.#heardAt > IDLE_MS;
+    const wasIdle = this.peers.clock.coarseNow() - this.heardAt > IDLE_MS;
     if (!link.isReady) return unconnected(link, this.#hasWorked, wasIdle);
     // It stands until the next reading, since a server with an objection is dialled again and again.
     if (this.#objection !== undefined) return this.#objection;
@@ -303,11 +303,10 @@ export abstract class Admission {
       return recovering("not examined yet", this.#hasWorked ? undefined : "connecting");
     const objection = this.peers.objectionTo(this);
     if (objection !== undefined) return excluded(objection);
-    return (
-      this.#youth() ??
-      this.#ofCalls() ??
-      (this.shortage === undefined ? VOTES : { ...excluded(this.shortage), takes: "leases" })
-    );
+    const [youth, refusal] = [this.#youth(), this.#ofCalls()];
+    // A refusal outlasts a quarantine, so it explains more.
+    if (refusal !== undefined) return { ...refusal, takes: youth?.takes ?? "all" };
+    return youth ?? (this.shortage === undefined ? VOTES : { ...excluded(this.shortage), takes: "leases" });
   }
 
   /** After a failover, the next session reaches the new primary. */

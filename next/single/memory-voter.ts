@@ -29,17 +29,13 @@ export class MemoryVoter implements Voter {
 
   take(ballot: Ballot): void {
     nextMicrotask(() => {
-      const answer = this.#memory.take(ballot.request, this.#waiter);
+      const answer = this.#memory.take(ballot, this.#waiter);
       ballot.hear(0, answer, this.#noteTime(answer.nowUs));
     });
   }
 
-  flush(): void {}
-
   give(releaser: Releaser): void {
-    nextMicrotask(() =>
-      releaser.hear(0, this.#memory.give(releaser.request) ? "told" : undefined, this.#own.coarseNow()),
-    );
+    nextMicrotask(() => releaser.hear(0, this.#memory.give(releaser) ? "told" : undefined));
   }
 
   async order(order: Order): Promise<undefined> {

@@ -1,5 +1,5 @@
 /** One locker's requests to one server: which share a call, when they are sent, and when their server counts as silent. */
-import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
+import { type Clock, type Instant, nextMicrotask, ROUNDING_MS, type Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/running-time.ts";
 import type { Link } from "../redis/link.ts";
 import { outside } from "../support/callbacks.ts";
@@ -27,7 +27,8 @@ export interface Open extends Listed {
 interface Sender {
   sendBallots(ballots: Batch<Ballot>): void;
   sendReleases(releasers: Batch<Releaser>): void;
-  onSilence(): void;
+  /** Called when `isSilent` changes. */
+  update(): void;
 }
 
 export class Outbox {
@@ -64,12 +65,17 @@ export class Outbox {
     return this.#overdue > OVERDUE_MAX ? this.#timeout : undefined;
   }
 
+  /** An idle server gets a new lock at once. Renewals are due together, and nobody waits for them. */
   take(ballot: Ballot): void {
-    this.#plan(add(ballot.request.kind === "lock" ? this.#locks : this.#renewals, ballot, canShareCall));
+    if (ballot.kind !== "lock") this.#plan(add(this.#renewals, ballot, canShareCall));
+    else if (this.#open.length === 0 && !this.#isFlushDue) this.#sender.sendBallots(listOf(ballot));
+    else this.#plan(add(this.#locks, ballot, canShareCall));
   }
 
+  /** It gets a release at once too, since an exit handler has no next microtask. */
   give(releaser: Releaser): void {
-    this.#plan(add(this.#releases, releaser, canShareRelease));
+    if (this.#open.length === 0 && !this.#isFlushDue) this.#sender.sendReleases(listOf(releaser));
+    else this.#plan(add(this.#releases, releaser, canShareRelease));
   }
 
   readonly flush = (): void => {
@@ -100,7 +106,7 @@ export class Outbox {
     open.timeOut = undefined;
     if (!this.isSilent) return;
     this.isSilent = false;
-    this.#sender.onSilence();
+    this.#sender.update();
   }
 
   close(): void {
@@ -127,7 +133,7 @@ export class Outbox {
     const nextAt = this.#timeOutAll(now, wasPaused ? now : now - this.#link.quietForMs);
     this.#watch =
       this.#open.length > 0 ? this.#watchUntil(Math.min(nextAt, now + this.#timeoutMs)) : undefined;
-    if (this.isSilent && !wasSilent) this.#sender.onSilence();
+    if (this.isSilent && !wasSilent) this.#sender.update();
   }
 
   /** Returns when the next request times out. */
@@ -163,25 +169,20 @@ export function distanceText(timeoutMs: number, { server }: Link): string | unde
     : undefined;
 }
 
-/** Sums of instants are not exact. */
-const ROUNDING_MS = 0.01;
-
 /** Returns the length of the batch that has got the request. */
-function add<Asked extends { readonly keys: readonly string[] }, Each extends { readonly request: Asked }>(
+function add<Each extends { readonly keys: readonly string[] }>(
   batches: Batch<Each>[],
   each: Each,
-  canShare: (one: Asked, other: Asked) => boolean,
+  canShare: (one: Each, other: Each) => boolean,
 ): number {
-  const { length } = each.request.keys;
-  for (const batch of batches) {
-    const { request } = batch[0];
+  const { length } = each.keys;
+  for (const batch of batches)
     if (
-      request.keys.length === length &&
+      batch[0].keys.length === length &&
       (batch.length + 1) * length <= BATCH_KEYS_MAX &&
-      canShare(request, each.request)
+      canShare(batch[0], each)
     )
       return batch.push(each);
-  }
   batches.push(listOf(each));
   return 1;
 }

@@ -2,7 +2,7 @@
  * One Redis server, made safe: it votes only in an incarnation that this client has read, and whose process is still there.
  * Kernel: one holder and rising fences depend on this file.
  */
-import { nextMicrotask } from "../clock/clock.ts";
+import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import { ConnectionEndedError } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { withRemedy } from "../redis/remedies.ts";
@@ -11,7 +11,7 @@ import { isMendedByRedial, troubleOf } from "../redis/trouble.ts";
 import * as calls from "../table/calls.ts";
 import { type Snapshot, snapshotIn } from "../table/snapshot.ts";
 import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
-import { type Batch, type Open, Outbox } from "./outbox.ts";
+import { type Batch, Outbox } from "./outbox.ts";
 import * as reading from "./reading.ts";
 import { scanTable } from "./scan.ts";
 import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
@@ -20,6 +20,8 @@ import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
 const BACKLOG_MAX = 4_096;
 /** A new table's mark may be 1 s ahead. */
 const AHEAD_US = 60_000_000;
+/** Far below the baselines of rates, and what a clock may gain meanwhile is below the slack of a reckoning. */
+const NOTE_MS = 100;
 const NOT_NOW: Fault = { reason: "not-admitted", detail: "not examined yet" };
 
 export class RedisVoter extends Admission implements Voter {
@@ -28,18 +30,15 @@ export class RedisVoter extends Admission implements Voter {
   readonly #owed: Releaser[] = [];
   /** The same for failed adoptions, whose tokens would be refused meanwhile. */
   readonly #owedOrders: calls.Order[] = [];
+  readonly #self: string;
   #mayCallInfo: boolean;
 
   constructor(link: Link, index: number, peers: Peers) {
     super(link, index, peers);
     const { settings, clock } = peers;
     this.#mayCallInfo = settings.infoInScripts;
-    const sender = {
-      sendBallots: (ballots: Batch<Ballot>) => this.#sendBallots(ballots),
-      sendReleases: (releasers: Batch<Releaser>) => this.#sendReleases(releasers),
-      onSilence: () => this.update(),
-    };
-    this.#outbox = new Outbox(sender, link, clock, settings.nodeTimeoutMs);
+    this.#self = calls.selfOf(peers.terms, peers.waiter);
+    this.#outbox = new Outbox(this, link, clock, settings.nodeTimeoutMs);
   }
 
   get isSilent(): boolean {
@@ -76,96 +75,93 @@ export class RedisVoter extends Admission implements Voter {
     this.#outbox.give(releaser);
   }
 
-  flush(): void {
-    this.#outbox.flush();
-  }
-
-  #sendBallots(ballots: Batch<Ballot>): void {
+  /** For the outbox. */
+  sendBallots(ballots: Batch<Ballot>): void {
     const { clock, settings } = this.peers;
-    const caller = this.#caller();
-    const { session } = this.link;
-    const tell = (answers: readonly Answer[] | Fault): void => {
-      const at = clock.coarseNow();
-      ballots.forEach((ballot, index) =>
-        ballot.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at),
-      );
+    const tell = (answers: readonly Answer[] | Fault, at = clock.coarseNow()): void => {
+      for (let index = 0; index < ballots.length; index++)
+        ballots[index]?.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at);
     };
     // The session may have changed since the round asked for the standing.
     if (!this.isFit || this.#outbox.size > BACKLOG_MAX) return nextMicrotask(() => tell(NOT_NOW));
     const open = this.#outbox.begin(tell);
-    const failed = (error: unknown): void => {
-      this.#outbox.end(open);
-      tell(this.#faultOf(error));
-    };
+    const caller = this.#caller(open.sentAt);
+    const fail = (fault: Fault): void => (this.#outbox.end(open), tell(fault));
+    const failed = (error: unknown): void => fail(this.#faultOf(error));
     const count = (reply: unknown): void => {
       if (!calls.isTaken(reply)) return failed(oddReply(reply));
+      const at = clock.coarseNow();
       this.#outbox.end(open);
-      tell(this.#answersIn(reply, ballots, caller, open));
+      this.#noteReply(reply[0], open.sentAt, at);
+      tell(this.#answersIn(reply, ballots, caller), at);
     };
-    const isWhole = caller.checksProcess && settings.waitReplicas === 0;
-    const confirm = (reply: unknown) =>
-      void this.#confirm(caller, session).then(
-        (fault) => (fault ? (this.#outbox.end(open), tell(fault)) : count(reply)),
-        failed,
-      );
-    const requests = ballots.map(({ request }) => request) as Batch<calls.Request>;
-    this.link.run(calls.SCRIPT, calls.take(requests, caller), isWhole ? count : confirm, failed);
+    const { session } = this.link;
+    const answered =
+      caller.checksProcess && settings.waitReplicas === 0
+        ? count
+        : (reply: unknown) =>
+            void this.#confirm(caller, session).then((fault) => (fault ? fail(fault) : count(reply)), failed);
+    this.link.run(calls.SCRIPT, calls.take(ballots, caller), answered, failed);
   }
 
-  #caller(): calls.Caller {
-    const { clock, terms, waiter } = this.peers;
+  #caller(now: Instant): calls.Caller {
+    const { clock, terms } = this.peers;
     const { text, head } = this.table;
-    const now = clock.coarseNow();
-    const isOnly = terms.servers === 1;
+    const isOwn = terms.servers === 1 || terms.clockWindowMs === 0;
     return {
       terms,
-      waiter,
+      self: this.#self,
       prefix: this.link.keyPrefix,
       head: text,
       checksProcess: this.#mayCallInfo && head?.process.startsWith("master_replid") === true,
-      deadlineUs:
-        (isOnly || terms.clockWindowMs === 0 ? this.clock.estimateUs(now) : this.peers.timeUs(now)) +
-        terms.horizonMs * 1_000,
-      reckonedUs: this.reckoning?.nowUs(),
+      deadlineUs: (isOwn ? this.clock.estimateUs(now) : this.peers.timeUs(now)) + terms.horizonMs * 1_000,
+      reckoned: this.reckoning?.at(clock.steadyNow()),
     };
+  }
+
+  /** A time that agrees with a recent one teaches nothing. */
+  #noteReply(nowUs: number, askedAt: Instant, at: Instant): void {
+    const { low, high } = this.clock;
+    const agrees = askedAt * 1_000 + low <= nowUs && nowUs <= at * 1_000 + high;
+    if (!agrees || at - this.heardAt > NOTE_MS)
+      this.noteTime({ nowUs, askedAt, answeredAt: this.peers.clock.now() });
   }
 
   /** What the script could not check, on the same connection after its reply: the replicas, and the process. */
   async #confirm({ checksProcess, head }: calls.Caller, session: number): Promise<Fault | undefined> {
-    const { isGuarded, waitReplicas, nodeTimeoutMs } = this.peers.settings;
-    const wait = { name: "WAIT", ask: () => this.link.call("WAIT", waitReplicas, Math.ceil(nodeTimeoutMs)) };
-    const [replicas, info] = await Promise.all([
-      waitReplicas > 0 ? this.link.read(wait) : 0,
-      checksProcess || !isGuarded ? undefined : reading.readInfo(this.link),
+    const [shortage, info] = await Promise.all([
+      this.awaitReplicas(),
+      checksProcess || !this.peers.terms.isGuarded ? undefined : reading.readInfo(this.link),
     ]);
     if (this.link.session !== session) throw new ConnectionEndedError();
     if (info !== undefined && reading.processOf(info) !== calls.parseHead(head)?.process)
       return this.#changed();
-    const shortage = `a replica is missing or lags: ${Number(replicas)} of ${waitReplicas} replicas acknowledge writes; restore it, or lower waitReplicas`;
     const before = this.shortage;
-    this.shortage = Number(replicas) >= waitReplicas ? undefined : shortage;
+    this.shortage = shortage?.detail;
     if (this.shortage !== before) this.update();
-    return this.shortage === undefined ? undefined : { reason: "replicas", detail: shortage };
+    return shortage;
   }
 
-  #answersIn(
-    reply: calls.Taken,
-    ballots: Batch<Ballot>,
-    caller: calls.Caller,
-    { sentAt }: Open,
-  ): readonly Answer[] | Fault {
+  /** Undefined once enough replicas have this connection's writes. */
+  async awaitReplicas(): Promise<Fault | undefined> {
+    const { waitReplicas, nodeTimeoutMs } = this.peers.settings;
+    const wait = { name: "WAIT", ask: () => this.link.call("WAIT", waitReplicas, Math.ceil(nodeTimeoutMs)) };
+    const replicas = waitReplicas > 0 ? Number(await this.link.read(wait)) : 0;
+    const detail = `a replica is missing or lags: ${replicas} of ${waitReplicas} replicas acknowledge writes; restore it, or lower waitReplicas`;
+    return replicas >= waitReplicas ? undefined : { reason: "replicas", detail };
+  }
+
+  #answersIn(reply: calls.Taken, ballots: Batch<Ballot>, caller: calls.Caller): readonly Answer[] | Fault {
     const { 0: nowUs, 1: mark, 2: newHead, 3: refusal } = reply;
     const { table } = this;
-    const moment = { nowUs, askedAt: sentAt, answeredAt: this.peers.clock.now() };
-    this.noteTime(moment);
     const text = newHead ?? caller.head;
     if (refusal === "changed" || (text !== table.text && !isSame(calls.parseHead(text), table.head)))
       return this.#changed();
     table.seeMark(mark);
     if (table.isRolledBack) return this.#changed();
-    if (text !== table.text || (this.refusal !== undefined && ballots[0].request.kind === "lock")) {
+    if (text !== table.text || (this.refusal !== undefined && ballots[0].kind === "lock")) {
       this.refusal = undefined;
-      table.see(text, moment);
+      table.see(text, nowUs);
       this.update();
     }
     if (mark > nowUs + AHEAD_US && caller.terms.servers === 1)
@@ -179,19 +175,19 @@ export class RedisVoter extends Admission implements Voter {
     return { reason: "not-admitted", detail: HAS_CHANGED };
   }
 
-  #sendReleases(releasers: Batch<Releaser>): void {
+  /** For the outbox. */
+  sendReleases(releasers: Batch<Releaser>): void {
     const { clock } = this.peers;
     const { keyPrefix, server } = this.link;
-    const tell = (fault: Fault): void =>
-      releasers.forEach((each) => each.hear(this.index, fault, clock.coarseNow()));
+    const tell = (fault: Fault): void => releasers.forEach((each) => each.hear(this.index, fault));
     const open = this.#outbox.begin(tell);
     const answered = (reply: unknown): void => {
       if (!Array.isArray(reply)) return failed(oddReply(reply));
       this.#outbox.end(open);
-      const at = clock.coarseNow();
-      const isTold = ({ request }: Releaser) =>
-        reply.length > 0 && request.keys.some((key) => reply.includes(keyPrefix + key));
-      for (const each of releasers) each.hear(this.index, isTold(each) ? "told" : undefined, at);
+      for (const each of releasers) {
+        const isTold = reply.length > 0 && each.keys.some((key) => reply.includes(keyPrefix + key));
+        each.hear(this.index, isTold ? "told" : undefined);
+      }
     };
     const failed = (error: unknown): void => {
       this.#outbox.end(open);
@@ -200,14 +196,13 @@ export class RedisVoter extends Admission implements Voter {
       if (this.link.phase === "closed") this.#bequeath(server);
       tell(this.#faultOf(error));
     };
-    const requests = releasers.map(({ request }) => request) as Batch<calls.Release>;
-    this.link.run(calls.SCRIPT, calls.give(requests, keyPrefix), answered, failed);
+    this.link.run(calls.SCRIPT, calls.give(releasers, keyPrefix), answered, failed);
   }
 
   /** Another locker of this process may still reach the server. */
   #bequeath(server: Server | undefined): void {
-    for (const { request } of this.#owed.splice(0))
-      server?.runOnReturn(calls.SCRIPT, calls.give([request], this.link.keyPrefix));
+    for (const each of this.#owed.splice(0))
+      server?.runOnReturn(calls.SCRIPT, calls.give([each], this.link.keyPrefix));
   }
 
   protected onFit(): void {
@@ -276,7 +271,7 @@ export class RedisVoter extends Admission implements Voter {
 
   /** Resolves to how many entries it has removed. */
   sweep(keptUs?: number): Promise<number | Fault> {
-    return this.run(calls.sweep(this.#caller(), keptUs), Number);
+    return this.run(calls.sweep(this.#caller(this.peers.clock.coarseNow()), keptUs), Number);
   }
 
   async close(): Promise<void> {

@@ -18,18 +18,16 @@ export interface Fault {
 
 export type Answer = Grant | Refusal | Fault;
 
-/** Whoever has sent a request. After a `timeout`, it hears the real answer too. */
-interface Asker<Asked, Answered> {
-  readonly request: Asked;
-  hear(server: number, answer: Answered, at: Instant): void;
+/** Whoever asks for a vote. After a `timeout`, it hears the real answer too, as a releaser does. */
+export interface Ballot extends Request {
+  hear(server: number, answer: Answer, at: Instant): void;
 }
-
-export type Ballot = Asker<Request, Answer>;
 
 /** Undefined confirms the release, and `told` adds that a waiter has heard of it. */
 export type Receipt = Fault | "told" | undefined;
 
-export interface Releaser extends Asker<Release, Receipt> {
+export interface Releaser extends Release {
+  hear(server: number, receipt: Receipt): void;
   /** When the lock has expired anyway. Until then, a release that has failed is repeated. */
   readonly until: Instant;
 }
@@ -51,8 +49,6 @@ export interface Voter {
   readonly isListening: boolean;
   take(ballot: Ballot): void;
   give(releaser: Releaser): void;
-  /** Sends now what would leave in the next microtask. */
-  flush(): void;
   order(order: Order): Promise<Fault | undefined>;
   read(keys: readonly string[]): Promise<Snapshot | Fault>;
   /** The keys that begin with `prefix`, and have an entry. */

@@ -1,6 +1,7 @@
 /** The arguments and replies of the script in lua/. Each call is the words of an EVAL after the script. */
 import { hash } from "node:crypto";
 
+import type { Reckoned } from "../clock/reckoning.ts";
 import { type Horizon, type Incarnation, leadUs, quarantineUs, type Terms, type Vote } from "../rules.ts";
 import { TABLE } from "./names.ts";
 import { LUA } from "./script.ts";
@@ -90,41 +91,6 @@ export interface Request extends Lock {
   readonly place?: Place | undefined;
 }
 
-/**
- * What lasts for a round trip is no literal, here and elsewhere on a lock's way. With many in flight, V8 would make those in its old space,
- * where they keep all that they refer to until a full garbage collection.
- */
-export class NewLock implements Request {
-  readonly kind = "lock";
-  readonly fence = 0;
-  readonly keys: readonly string[];
-  readonly shape: string;
-  readonly holder: string;
-  readonly keeper: string;
-  readonly ttlMs: number;
-  readonly place: Place | undefined;
-
-  constructor(
-    keys: readonly string[],
-    shape: string,
-    holder: string,
-    keeper: string,
-    ttlMs: number,
-    place?: Place,
-  ) {
-    this.keys = keys;
-    this.shape = shape;
-    this.holder = holder;
-    this.keeper = keeper;
-    this.ttlMs = ttlMs;
-    this.place = place;
-  }
-
-  get from(): string {
-    return this.keeper;
-  }
-}
-
 export function canShareCall(one: Request, other: Request): boolean {
   return (
     one.kind === other.kind && one.shape === other.shape && (one.kind !== "lock" || one.ttlMs === other.ttlMs)
@@ -136,8 +102,8 @@ export interface Caller {
   readonly terms: Terms;
   /** Of the user's client, before every key. */
   readonly prefix: string;
-  /** Its name in lines. */
-  readonly waiter: string;
+  /** From `selfOf`. */
+  readonly self: string;
   /** As it has last read it; empty if it hasn't. */
   readonly head: string;
   /** False if the server refuses `INFO` in scripts, so that the client checks the process. */
@@ -145,7 +111,13 @@ export interface Caller {
   /** A server whose clock is past this refuses the call. */
   readonly deadlineUs?: number | undefined;
   /** The time of a lone server, unless its clock has jumped (C8). */
-  readonly reckonedUs?: number | undefined;
+  readonly reckoned?: Reckoned | undefined;
+}
+
+/** What every `take` says of its client. `waiter` is its name in lines. */
+export function selfOf(terms: Terms, waiter: string): string {
+  const horizon = terms.isGuarded ? terms.horizonMs : "";
+  return [quarantineUs(terms), horizon, leadUs(terms), Number(terms.hasForeignClients), waiter].join(" ");
 }
 
 function call(prefix: string, keys: readonly string[], ...args: readonly (string | number)[]): string[] {
@@ -165,31 +137,29 @@ function usualTimes(ttlMs: number, terms: Terms): string {
 /** The requests can share a call. */
 export function take(requests: readonly [Request, ...Request[]], caller: Caller): string[] {
   const { kind, ttlMs, shape } = requests[0];
-  const { terms, prefix, deadlineUs = "", reckonedUs = "" } = caller;
+  const { terms, prefix, deadlineUs = "", reckoned } = caller;
   const words = [`${requests.length * shape.length + 1}`, TABLE];
-  for (const { keys } of requests) for (const key of keys) words.push(prefix + key);
-  const hasPlaces = requests.some(({ place }) => place !== undefined);
-  const isUsual = kind === "lock" && shape === "x" && !hasPlaces;
-  const horizon = terms.isGuarded ? terms.horizonMs : "";
+  let hasPlaces = false;
+  for (const { keys, place } of requests) {
+    for (const key of keys) words.push(prefix + key);
+    hasPlaces ||= place !== undefined;
+  }
   words.push(
     "take",
     caller.head,
     caller.checksProcess ? "1" : "0",
     `${deadlineUs}`,
-    isUsual ? usualTimes(ttlMs, terms) : "",
+    kind === "lock" && shape === "x" && !hasPlaces ? usualTimes(ttlMs, terms) : "",
     `${ttlMs}`,
-    `${kind} ${shape} ${quarantineUs(terms)} ${reckonedUs} ${horizon} ${leadUs(terms)} ${Number(terms.hasForeignClients)} ${caller.waiter}`,
+    `${kind} ${shape} ${reckoned ? `${reckoned.nowUs},${reckoned.slackUs},${reckoned.doubtUs}` : ""} ${caller.self}`,
   );
-  for (const each of requests) addRequest(words, each, hasPlaces);
+  for (const each of requests) {
+    words.push(each.holder);
+    if (kind !== "lock") words.push(`${each.ttlMs}`, `${each.fence}`, each.keeper, each.from);
+    else if (shape[0] === "t") words.push(each.keeper);
+    else if (hasPlaces) words.push(placeText(each.place));
+  }
   return words;
-}
-
-function addRequest(words: string[], request: Request, hasPlaces: boolean): void {
-  words.push(request.holder);
-  if (request.kind !== "lock")
-    words.push(`${request.ttlMs}`, `${request.fence}`, request.keeper, request.from);
-  else if (request.shape.startsWith("t")) words.push(request.keeper);
-  else if (hasPlaces) words.push(placeText(request.place));
 }
 
 /**
@@ -312,7 +282,10 @@ export type Order =
   /** Stores a text under a plain key. */
   | { readonly op: "note"; readonly key: string; readonly text: string; readonly ttlMs: number };
 
-export function order(given: Order, { prefix, waiter }: Pick<Caller, "prefix" | "waiter">): string[] {
+export function order(
+  given: Order,
+  { prefix, waiter }: { readonly prefix: string; readonly waiter: string },
+): string[] {
   switch (given.op) {
     case "disown":
       return call(prefix, given.keys, given.op, given.holder, given.keeper);
@@ -331,10 +304,11 @@ export function read(keys: readonly string[], prefix: string): string[] {
 }
 
 export function sweep(
-  { deadlineUs, reckonedUs }: Pick<Caller, "deadlineUs" | "reckonedUs">,
+  { deadlineUs, reckoned }: Pick<Caller, "deadlineUs" | "reckoned">,
   keptUs: number = KEPT_US,
 ): string[] {
-  return call("", [], "sweep", deadlineUs ?? "", reckonedUs ?? "", keptUs, CROWD, SWEEP_STEP);
+  const reckonedUs = reckoned ? reckoned.nowUs - reckoned.doubtUs : "";
+  return call("", [], "sweep", deadlineUs ?? "", reckonedUs, keptUs, CROWD, SWEEP_STEP);
 }
 
 /** The head of a new incarnation. `unique` never repeats, and has no `|`. */

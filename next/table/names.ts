@@ -27,15 +27,14 @@ export function noticeChannel(waiter: string): string {
   return `holdfast:wake:${waiter}`;
 }
 
-/** Clients of 0.8.0, which may share the database, keep their data under the other reserved names. */
-const OLD_NAMES = /^holdfast:(?:node|waiting)(?:$|:\{)/;
-const OLD_SUFFIX = /:(?:fence|line|shared-by)$/;
+/** `OWN_PREFIX`, and the names under which clients of 0.8.0, which may share the database, keep their data. */
+const RESERVED = /^holdfast:(?:key:|(?:node|waiting)(?:$|:\{))|:(?:fence|line|shared-by)$/;
 
 /** `isReserved` in words, for error messages. */
 export const LOCK_NAME_RULE: string = `not be holdfast:node nor end in :fence, :line or :shared-by, nor be holdfast:waiting or begin with ${OWN_PREFIX}, which hold this library's own data`;
 
 export function isReserved(nodeKey: string): boolean {
-  return OLD_SUFFIX.test(nodeKey) || nodeKey.startsWith(OWN_PREFIX) || OLD_NAMES.test(nodeKey);
+  return RESERVED.test(nodeKey);
 }
 
 /** The reserved names that can really collide. Those with a suffix always have braces. */

@@ -139,12 +139,14 @@ export class Acquirer {
   async acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const { lines, open } = this.home;
     const acquisition = new Acquisition(call, this.home, this.#serial++);
-    if (!isSingleTry(call)) lines.join(acquisition, lines.keyOf(acquisition));
+    let isAlone = isSingleTry(call) || lines.arrive(acquisition);
     open.begin();
     try {
       for (;;) {
-        const failure = this.#mustWait(acquisition) ? await this.#awaitTurn(acquisition) : undefined;
+        const failure =
+          !isAlone && this.#mustWait(acquisition) ? await this.#awaitTurn(acquisition) : undefined;
         if (failure !== undefined) return failure;
+        isAlone = false;
         const place = acquisition.place();
         const outcome = await this.#attempt(acquisition, place);
         const next =

@@ -81,10 +81,14 @@ export class Lines {
     return this.#lines.size;
   }
 
-  /** The key for which a new call would wait. */
-  keyOf({ call: { nodeKeys } }: Acquisition): string {
-    if (nodeKeys.length > 1) for (const key of nodeKeys) if (this.#lines.has(key)) return key;
-    return nodeKeys[0] ?? "";
+  /** A new call stands in the line of its first key that is held or wanted. Returns true if there is none. */
+  arrive(acquisition: Acquisition): boolean {
+    const { nodeKeys } = acquisition.call;
+    for (const key of nodeKeys) if (this.#lines.has(key)) return (this.join(acquisition, key), false);
+    const line = (acquisition.line = this.#lineOf(nodeKeys[0] ?? ""));
+    line.first = line.last = acquisition;
+    line.length = 1;
+    return true;
   }
 
   /** When this call may ask. */

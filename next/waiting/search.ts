@@ -4,7 +4,7 @@ import { hasAborted } from "../clock/latch.ts";
 import { pausedMs } from "../clock/running-time.ts";
 import { type NodeReport, OptionRangeError } from "../errors.ts";
 import { isSingleTry } from "../locker/call.ts";
-import { reportsOf } from "../quorum/reports.ts";
+import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
 import { syncResult } from "../support/callbacks.ts";
 import type { Place } from "../table/calls.ts";
@@ -133,13 +133,15 @@ export class Search {
     const { call, home, line } = this.#acquisition;
     const { fleet } = home;
     const why = this.#whyOf(round);
-    const heldNodeKeys = [...new Set(round.rivals.map(({ key = 0 }) => round.request.keys[key] ?? ""))];
+    const heldNodeKeys = [...new Set(round.rivals.map(({ key = 0 }) => round.keys[key] ?? ""))];
+    // The grants don't say why they were given back, as beside a rival list.
+    const states = round.win && !fleet.canLock ? reportsOfStates(fleet.state()) : undefined;
     const denial = {
       why,
       round,
       heldNodeKeys,
       isLasting: fleet.needsOperator,
-      reports: () => reportsOf(fleet, round),
+      reports: () => states ?? reportsOf(fleet, round),
     };
     this.attempts++;
     this.#failures = why === this.#why ? this.#failures + 1 : 1;

@@ -190,7 +190,7 @@ export class World {
       keeper: "-",
       from: "-",
     } as const;
-    const caller = { ...this.caller(), terms: { ...this.setting.terms, isGuarded: false } };
+    const caller = this.caller({ ...this.setting.terms, isGuarded: false });
     for (const server of servers) this.run(server, calls.take([request], caller));
   }
 
@@ -308,10 +308,18 @@ export class World {
   }
 
   /** Without a deadline, since only adoptions may rest on one. */
-  caller(): calls.Caller {
-    const { terms, reckons } = this.setting;
-    const reckonedUs = reckons === true ? EPOCH_US + this.state.now * 1_000 : undefined;
-    return { terms, prefix: "", waiter: "w", head: OLD_HEAD, checksProcess: true, reckonedUs };
+  caller(terms: Terms = this.setting.terms): calls.Caller {
+    const { reckons } = this.setting;
+    const reckoned =
+      reckons === true ? { nowUs: EPOCH_US + this.state.now * 1_000, slackUs: 0, doubtUs: 0 } : undefined;
+    return {
+      terms,
+      prefix: "",
+      self: calls.selfOf(terms, "w"),
+      head: OLD_HEAD,
+      checksProcess: true,
+      reckoned,
+    };
   }
 
   #take(lease: Lease, kind: calls.Kind, ttlMs: number): string[] {

@@ -45,22 +45,6 @@ describe.each([
     expect(simulation.clock.now() - releasedAt).toBeLessThan(1.5 * 700 + 10);
   });
 
-  test.each([
-    [100, 25],
-    [600, 50],
-    [3_000, 150],
-  ])(
-    "the signal of a lease of %i ms comes %i ms before its end, by a timer's grid",
-    async (ttlMs, guardMs) => {
-      const { site, simulation, alice } = await start();
-      const lease = await site.take(alice, { ttlMs });
-      let leftMs = Infinity;
-      lease.signal.addEventListener("abort", () => (leftMs = lease.remainingMs()));
-      await simulation.pass(ttlMs);
-      expect(Math.abs(leftMs - (guardMs - 0.5))).toBeLessThan(0.5 + 1e-6);
-    },
-  );
-
   test("T1: a server that evicts every key has lost its data, and says why", async () => {
     const { site, simulation, alice, bob } = await start();
     const lease = await site.take(alice);

@@ -5,8 +5,8 @@
          another, why the whole call was refused, and for each other request its position, a word and three details.
 ]]
 if operation == 'take' then
-  local known_head, kind, shape, quarantine, reckoned, horizon, lead, needs_plain, id =
-    ARGV[2], match(ARGV[7], '^(%a+) (%a+) (%d+) (%S*) (%d*) (%d+) (%d) (.*)')
+  local known_head, kind, shape, reckoning, quarantine, horizon, lead, needs_plain, id =
+    ARGV[2], match(ARGV[7], '^(%a+) (%a+) (%S*) (%d+) (%d*) (%d+) (%d) (.*)')
   local is_new, takes_over = kind == 'lock', find(shape, 't', 1, true)
   local may_create = kind ~= 'confirm' and kind ~= 'adopt' and (kind ~= 'mend' or used == '0')
   local reply = { now, mark, false, false }
@@ -32,7 +32,9 @@ if operation == 'take' then
     end
     raise(math.min(now, match(head, '@(%d+)%+') or now) + (lead == '0' and 1e6 or lead))
   end
-  reckoned = tonumber(reckoned) or now
+  -- C8. A time that the client doesn't expect shows a fault, so its own clock is in doubt too.
+  local expected, slack, doubt = match(reckoning, '(.+),(.+),(.+)')
+  local reckoned = expected and expected - (math.abs(now - expected) > slack + 0 and doubt or 0) or now
 
   -- T3. On a quorum, the lock's next request brings the fence. Until then, only a bound on it is known.
   local function new_entry(ttl, keeper, fence)
