@@ -14,9 +14,19 @@ export const CORE = relative(root, resolve(root, process.env["HOLDFAST_CORE"] ||
   .split(sep)
   .join("/");
 
+/** The insides that both cores have. Their unit tests judge either. */
+const COMMON = [
+  "clock/elapsed-clock",
+  "clock/machine-clocks",
+  "clock/machine-time",
+  "clock/other-clock",
+  "clock/system-clock",
+  "locker/rendezvous",
+];
+
 /** By the path of an entry in src/, that of the same entry in the chosen core. */
 const REPLACED = new Map(
-  [...Object.values(ENTRIES), ...TOOL_ENTRIES]
+  [...Object.values(ENTRIES), ...TOOL_ENTRIES, ...COMMON]
     .filter((entry) => !entry.startsWith("../"))
     .map((entry) => [join(root, "src", `${entry}.ts`), join(root, CORE, `${entry}.ts`)]),
 );

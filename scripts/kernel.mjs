@@ -6,21 +6,25 @@ import { join } from "node:path";
 
 import { filesIn } from "./sources.mjs";
 
-/** @param {string} root the repository */
-export const kernelFiles = (root = ".") => filesMarked("Kernel", root);
+/**
+ * @param {string} root the repository
+ * @param {string} core its folder
+ */
+export const kernelFiles = (root = ".", core = "src") => filesMarked("Kernel", root, core);
 
 /** @param {string} root */
-export const trustedFiles = (root = ".") => filesMarked("Trusted", root);
+export const trustedFiles = (root = ".") => filesMarked("Trusted", root, "src");
 
 /**
  * @param {string} mark
  * @param {string} root
- * @returns {string[]} paths inside `src/`
+ * @param {string} core
+ * @returns {string[]} paths inside `core`
  */
-function filesMarked(mark, root) {
+function filesMarked(mark, root, core) {
   const line = new RegExp(`^ [* ] ?${mark}: `, "m");
   return [".ts", ".lua"]
-    .flatMap((ending) => filesIn("src", ending, root))
-    .filter((file) => line.test(readFileSync(join(root, file), "utf8")))
-    .map((file) => file.slice("src/".length));
+    .flatMap((ending) => filesIn(core, ending, root))
+    .filter((file) => file.includes("/table/lua/") || line.test(readFileSync(join(root, file), "utf8")))
+    .map((file) => file.slice(core.length + 1));
 }

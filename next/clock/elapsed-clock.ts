@@ -11,8 +11,11 @@ import type { TimeSource, Instant, Paced } from "./clock.ts";
 const WALL_NOISE_MS = 2;
 /** /proc/uptime counts in steps of 10 ms; the noise of the wall clock comes on top. */
 const BOOT_NOISE_MS = 12;
-/** The boot clock costs a system call, and its jump counts only beside a step of the wall clock. Readings in between unmask a fake one. */
-const BOOT_EVERY_MS = 1_000;
+/**
+ * The boot clock costs a system call, so it is read only at this interval and when the wall clock steps.
+ * A suspend goes unnoticed for that time only if a step of the wall clock cancels it exactly.
+ */
+const BOOT_EVERY_MS = 10;
 const READING_TRIES = 3;
 
 export abstract class ElapsedClock implements Paced {

@@ -18,7 +18,7 @@ export class HeldLeases {
   readonly #held: Acquisition[] = [];
   #isClosed = false;
 
-  constructor(context: Pick<Home, "background" | "clock" | "closing">) {
+  constructor(context: Pick<Home, "background" | "clock">) {
     this.kept = new KeptLocks(context);
   }
 

@@ -10,7 +10,7 @@ import type { Round } from "../quorum/round.ts";
 import type { Home } from "../waiting/acquirer.ts";
 import { retryMs } from "../waiting/patience.ts";
 
-type Context = Pick<Home, "background" | "clock" | "closing">;
+type Context = Pick<Home, "background" | "clock">;
 
 export class KeptLocks {
   /** Locks whose end too few servers know. A closing locker waits for them. */
@@ -31,30 +31,15 @@ export class KeptLocks {
 
   /** For a lost lease. Until its end or release, its plain key still keeps other libraries out. */
   protect(lock: HeldLock): void {
-    if (!lock.fleet.terms.isGuarded) return;
     const timer = this.#context.background.at(lock.endsAt, () => this.forget(lock));
     this.#locks.set(lock, { until: undefined, timer });
-    if (lock.round?.isGone === true) lock.remind("mend");
-    void this.#forgetOnceReleased(lock);
-  }
-
-  /** Another process may release it by its value, and a later restart must not bring it back. */
-  async #forgetOnceReleased(lock: HeldLock): Promise<void> {
-    const { background, closing } = this.#context;
-    const { quorum, terms } = lock.fleet;
-    for (;;) {
-      await sleep(background, terms.horizonMs / 3, [closing]);
-      if (closing.aborted || !this.#locks.has(lock) || lock.leftMs <= 0) return;
-      const round = lock.remind("confirm");
-      await round.complete();
-      if (round.refusals >= quorum) this.forget(lock);
-    }
+    lock.mend();
   }
 
   restoreAll(): void {
     for (const [lock, { until }] of this.#locks)
       if (until !== undefined) void this.#ask(lock, until);
-      else lock.remind("mend");
+      else lock.mend();
   }
 
   close(): void {

@@ -8,17 +8,17 @@ import { type Clock, type Instant, ROUNDING_MS, type Timer } from "../clock/cloc
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { guardMs } from "../clock/validity.ts";
-import { LeaseLostError, type NodeReport } from "../errors.ts";
+import { LeaseLostError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";
 import { verify } from "../quorum/reads.ts";
-import { reportsOf } from "../quorum/reports.ts";
 import type { Acquisition } from "../waiting/acquirer.ts";
 import { despitePauses } from "../waiting/patience.ts";
 import { Handle } from "./handle.ts";
+import { emitLost, emitReleased } from "./lease-events.ts";
 import { Lease } from "./lease.ts";
 import type { LockKeys } from "./lock-keys.ts";
-import { type Explanation, unconfirmedFor, withStalls } from "./loss-texts.ts";
-import { BEAT_FRACTION, Renewal } from "./renewal.ts";
+import { type Explanation, explanationOf } from "./loss-texts.ts";
+import { Renewal } from "./renewal.ts";
 import type { DetectedLoss, LeaseToken, Work } from "./terms.ts";
 
 /** For `holdfast chaos`: the hidden property of an `acquired` event that leads to its lease. */
@@ -195,7 +195,6 @@ export class LeaseControl {
     if (!this.isOpen) return;
     const { nodes, what } = this.explain(cause);
     const reason = new LeaseLostError(this.lease, cause, nodes, undefined, what);
-    const { keys, fence } = this.lease;
     this.#loss = {
       cause,
       reason,
@@ -204,7 +203,7 @@ export class LeaseControl {
     this.#timer.cancel();
     this.#renewal?.stop();
     this.#freeAfter(cause);
-    this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
+    emitLost(this, cause);
     this.#abort?.abort(reason);
     this.#leave();
   }
@@ -215,24 +214,13 @@ export class LeaseControl {
     const isGone = cause === "gone" && !inThread && lockDelayMs === 0;
     if (cause === "max-hold" || (cause === "expired" && this.#shortUntil === this.endsAt))
       this.#atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
-    // Its holder works on, has passed it to another process, or needs its plain key while it stops.
-    else if (cannotBeTold === true ? !this.lock.wasReleased : isGone && this.lock.isOnYoungServer)
-      this.terms.home.held.kept.protect(this.lock);
-    else if (isGone && cannotBeTold !== true) this.lock.release();
+    else if (isGone && this.lock.isLostWithData) this.terms.home.held.kept.protect(this.lock);
+    // The holder of a facade's lock may have passed it to a process that can still vouch for it.
+    else if (isGone && (cannotBeTold !== true || this.lock.isRefused)) this.lock.release();
   }
 
-  /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */
   explain(cause: DetectedLoss): Explanation {
-    const { fleet, round, validUntil, confirmedAt, ttlMs } = this.lock;
-    const { horizonMs } = fleet.terms;
-    const nodes = round?.win === undefined ? reportsOf(fleet, round, this.lock.claim()) : [];
-    if (cause !== "expired") return { nodes };
-    const isUnconfirmed = validUntil < this.endsAt && this.clock.now() < this.endsAt;
-    const renews = isUnconfirmed || this.terms.call.autoExtend;
-    const stallsMs = renews ? this.terms.home.clock.stallsAfter(confirmedAt) : [];
-    const what = isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined;
-    const isStalled = stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs);
-    return isStalled ? withStalls({ nodes, what }, stallsMs) : { nodes, what };
+    return explanationOf(this, cause);
   }
 
   #expire(): void {
@@ -365,13 +353,6 @@ export class LeaseControl {
     terms.home.lines.share(terms);
   }
 
-  /** The votes on the acquire or the last extension, once all nodes have voted or are silent. */
-  async allReports(): Promise<NodeReport[]> {
-    const { fleet, round } = this.lock;
-    await round?.complete();
-    return reportsOf(fleet, round);
-  }
-
   // The holder
 
   /** The lease for a caller that must release it. */
@@ -390,13 +371,6 @@ export class LeaseControl {
 
   warnIfDropped(): void {
     this.#handle?.warnIfDropped(this.asked.keys, this.terms.home);
-  }
-
-  noteWaiters(): void {
-    const { keys, fence, waiters } = this.lease;
-    if (waiters > 0 && !this.isWanted)
-      this.terms.home.events.emit(() => ({ type: "wanted", keys, fence, waiters }));
-    this.isWanted = waiters > 0;
   }
 
   // The end
@@ -426,7 +400,7 @@ export class LeaseControl {
     this.#end();
     this.isReleased = true;
     this.#report = Promise.resolve({ outcome: "detached", uncertain: [] });
-    this.#emitReleased("detached", this.clock.coarseNow(), this.validUntil);
+    emitReleased(this, "detached", this.clock.coarseNow(), this.validUntil);
     this.#stopNestedBodies();
     this.#leave();
     return tokenOf(lock, terms.call.asked, this.renewal.ttlMs);
@@ -483,24 +457,8 @@ export class LeaseControl {
     });
     this.#onRelease?.(given);
     if (terms.home.events.isHeard)
-      void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
+      void given.then(({ outcome }) => emitReleased(this, outcome, beganAt, validUntil));
     return given;
-  }
-
-  #emitReleased(outcome: ReleaseReport["outcome"], beganAt: Instant, validUntil: Instant): void {
-    const { keys, fence } = this.lease;
-    const heldMs = beganAt - this.acquiredAt;
-    const durationMs = this.clock.coarseNow() - beganAt;
-    const remainingMs = Math.max(0, validUntil - beganAt);
-    this.terms.home.events.emit(() => ({
-      type: "released",
-      keys,
-      fence,
-      outcome,
-      heldMs,
-      durationMs,
-      remainingMs,
-    }));
   }
 }
 

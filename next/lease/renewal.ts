@@ -11,6 +11,7 @@ import { outside } from "../support/callbacks.ts";
 import { quoted } from "../support/text.ts";
 import { PATIENCE_MS, retryMs } from "../waiting/patience.ts";
 import type { LeaseControl } from "./lease-control.ts";
+import { noteWaiters } from "./lease-events.ts";
 
 /** The part of the ttl after which a lease is extended. */
 export const BEAT_FRACTION: number = 1 / 3;
@@ -174,6 +175,7 @@ export class Renewal {
     const givesUp = (round: Round): boolean => {
       const { outlook } = lock.fleet;
       if (
+        round.isMisfit ||
         round.answers.every((answer) => answer !== undefined && "nowUs" in answer) ||
         (outlook === "quarantined" && !round.isPending) ||
         (outlook === "votes" && round.answers.some((answer) => answer?.reason === "not-admitted"))
@@ -211,11 +213,13 @@ export class Renewal {
   }
 
   /** After a round that has not won. */
-  #delayMs({ isPending }: Round, repeats: number): number {
+  #delayMs({ isPending, isMisfit }: Round, repeats: number): number {
     const { clock, lock, grantedUntil, endsAt } = this.#control;
     const leftMs = (lock.validUntil > clock.now() ? grantedUntil : endsAt) - clock.now();
     const patientMs = Math.max(retryMs(0), SILENCE_FRACTION * Math.min(leftMs, lock.fleet.terms.horizonMs));
-    return isPending || !lock.fleet.canRenew ? patientMs : Math.min(patientMs, retryMs(repeats));
+    return (isPending && !isMisfit) || !lock.fleet.canRenew
+      ? patientMs
+      : Math.min(patientMs, retryMs(repeats));
   }
 
   /** Resolves to a decided round that began after this call, and shares it with other callers. Undefined if the lease has ended. */
@@ -269,7 +273,7 @@ export class Renewal {
       durationMs,
       remainingMs: control.remainingMs(),
     }));
-    control.noteWaiters();
+    noteWaiters(control);
   }
 
   #emitFailure(outcome: "lost" | "unknown"): void {

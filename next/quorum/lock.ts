@@ -10,7 +10,7 @@ import { FIRST_KEEPER, type Grant, type Kind, type Lock, type Place, type Reques
 import { holderOf } from "../table/holder.ts";
 import type { Fleet } from "./fleet.ts";
 import { Releasing } from "./release.ts";
-import { type Claimant, isByRival, Round } from "./round.ts";
+import { type Claimant, endsLease, isByRival, Round } from "./round.ts";
 
 /** The lock that a call wants. */
 export interface Wish {
@@ -116,7 +116,6 @@ function disown(
 }
 
 function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
-  if (sharedKeys === undefined) return "x".repeat(keys.length);
   let shape = "";
   for (const key of keys) shape += isShared(sharedKeys, key) ? "s" : "x";
   return shape;
@@ -195,14 +194,18 @@ export class HeldLock implements Claimant, Lock {
     return Math.ceil(this.#askedUntil - this.fleet.clock.now());
   }
 
-  /** There, only its plain key keeps other libraries out while its holder stops. */
-  get isOnYoungServer(): boolean {
-    return this.round?.votes.some(({ incarnation }) => incarnation.isOld === false) === true;
+  /** Young servers may explain its loss. There, only its plain key keeps other libraries out while its holder stops. */
+  get isLostWithData(): boolean {
+    const { quorum, voters } = this.fleet;
+    const isYoung = voters.map(({ standing }) => standing.takes === "leases");
+    const refusals =
+      this.round?.answers.filter((answer, server) => endsLease(answer) && !isYoung[server]) ?? [];
+    return isYoung.includes(true) && refusals.length <= voters.length - quorum;
   }
 
-  /** A quorum has refused it, and not for a loss. */
-  get wasReleased(): boolean {
-    return this.round?.kind === "mend" && this.round.refusals >= this.fleet.quorum;
+  /** A quorum has said that it lacks the lock. */
+  get isRefused(): boolean {
+    return (this.round?.refusals ?? 0) >= this.fleet.quorum;
   }
 
   /** The servers that may have it. */
@@ -283,11 +286,9 @@ export class HeldLock implements Claimant, Lock {
     return new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs))));
   }
 
-  /** The lease must have ended, so no vote counts. With `mend`, servers that have lost the lock get it for the rest of its TTL. */
-  remind(kind: "mend" | "confirm"): Round {
-    const round = new Round(this.fleet, this.#request(kind, Math.max(1, this.leftMs)));
-    this.#servers |= round.sentTo;
-    return round;
+  /** The lease must have ended, so no vote counts. Servers that have lost the lock get it for the rest of its TTL. */
+  mend(): void {
+    this.#servers |= new Round(this.fleet, this.#request("mend", Math.max(1, this.leftMs))).sentTo;
   }
 
   /** After an adoption that has failed: the token's lock is free for another. */

@@ -4,7 +4,16 @@
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/running-time.ts";
-import { type Claim, count, isKnown, mayHaveHadRival, validityMs, type Vote, type Win } from "../rules.ts";
+import {
+  type Claim,
+  count,
+  fits,
+  isKnown,
+  mayHaveHadRival,
+  validityMs,
+  type Vote,
+  type Win,
+} from "../rules.ts";
 import type { Answer, Ballot, Voter } from "../single/voter.ts";
 import type { Grant, Kind, Place, Refusal, Request } from "../table/calls.ts";
 import type { Fleet } from "./fleet.ts";
@@ -109,6 +118,13 @@ export class Round implements Ballot {
     return win?.votes ?? [];
   }
 
+  /** A quorum has granted it, but at times too far apart, as after a late request (C2). */
+  get isMisfit(): boolean {
+    const { quorum, terms } = this.#fleet;
+    const times = this.votes.map(({ nowUs }) => nowUs);
+    return times.length >= quorum && !fits(Math.max(...times), 0, Math.min(...times), terms);
+  }
+
   /** The refusals that name another client. */
   get rivals(): Refusal[] {
     return this.answers.filter(isByRival);
@@ -116,7 +132,7 @@ export class Round implements Ballot {
 
   /** How many servers can't have the lock any more. */
   get refusals(): number {
-    return this.answers.filter((answer) => ENDS_LEASE.has(answer?.reason)).length;
+    return this.answers.filter(endsLease).length;
   }
 
   /** Resolves once every server has answered or is silent. */
@@ -157,7 +173,7 @@ export class Round implements Ballot {
   #isGone(claim: Claim): boolean {
     const { quorum, terms } = this.#fleet;
     const lacks = (answer: Answer | undefined): boolean => {
-      if (answer === undefined || answer.reason !== undefined) return ENDS_LEASE.has(answer?.reason);
+      if (answer === undefined || answer.reason !== undefined) return endsLease(answer);
       return claim.isValid ? mayHaveHadRival(answer, claim, terms) : !isKnown(answer, claim);
     };
     return this.answers.filter(lacks).length >= (claim.isValid ? quorum : terms.servers - quorum + 1);
@@ -200,6 +216,10 @@ const mayFollow = (answer: Answer | undefined): boolean =>
   answer === undefined || answer.reason === "timeout";
 
 const ENDS_LEASE: ReadonlySet<Answer["reason"]> = new Set(["held", "foreign", "missing", "kept", "revoked"]);
+
+export function endsLease(answer: Answer | undefined): boolean {
+  return ENDS_LEASE.has(answer?.reason);
+}
 
 export function isByRival(answer: Answer | undefined): answer is Refusal {
   return answer?.reason === "held" || answer?.reason === "foreign" || answer?.reason === "reserved";

@@ -129,8 +129,11 @@ export function isFull(info: Info): boolean {
   return Number(info.get("maxmemory")) > 0 && usedBytes > Number(info.get("maxmemory"));
 }
 
+/** A service that hides its policy may, once it has evicted anything. */
 export function mayEvictTable(info: Info): boolean {
-  return Number(info.get("maxmemory")) > 0 && info.get("maxmemory_policy")?.startsWith("allkeys") === true;
+  const policy = info.get("maxmemory_policy");
+  if (policy === undefined) return Number(info.get("evicted_keys")) > 0;
+  return Number(info.get("maxmemory")) > 0 && policy.startsWith("allkeys");
 }
 
 /** Why a server can never vote. */
@@ -146,7 +149,7 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
   if (Number.parseInt(version, 10) < MAJOR_VERSION_MIN)
     return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;
   if (!settings.isGuarded && !settings.allowEviction && mayEvictTable(info))
-    return `its maxmemory-policy is ${info.get("maxmemory_policy")}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
+    return `its maxmemory-policy is ${info.get("maxmemory_policy") ?? "hidden"}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
   return objectionToIds(info, settings, isOnly);
 }
 

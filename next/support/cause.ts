@@ -1,7 +1,4 @@
-/**
- * Why a connection or a request failed. redis/trouble.ts gives each error its cause as it enters; no other code reads an error's text.
- * Kernel: one holder depends on this file only in that faults carry this type. No grant depends on a cause.
- */
+/** Why a connection or a request failed. redis/trouble.ts gives each error its cause as it enters; no other code reads an error's text. */
 export type Cause =
   // The network.
   | "nothing-listens"

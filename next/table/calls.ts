@@ -1,4 +1,7 @@
-/** The arguments and replies of the script in lua/. Each call is the words of an EVAL after the script. */
+/**
+ * The arguments and replies of the script in lua/. Each call is the words of an EVAL after the script.
+ * Kernel: one holder and rising fences depend on this file.
+ */
 import { hash } from "node:crypto";
 
 import type { Reckoned } from "../clock/reckoning.ts";

@@ -8,6 +8,7 @@ import { unrefed } from "../clock/unref.ts";
 import { LockerClosedError, QueueFullError } from "../errors.ts";
 import { HeldLeases } from "../lease/held-leases.ts";
 import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
+import { noteWaiters } from "../lease/lease-events.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import { type AcquireCall, isSingleTry } from "../locker/call.ts";
@@ -240,7 +241,7 @@ export class Acquirer {
       acquisition.hasTurn && acquisition.search === undefined ? lines.heldKeyOf(acquisition) : undefined;
     if (heldKey !== undefined) lines.join(acquisition, heldKey);
     for (const { control } of events.isHeard ? lines.holdersOf(acquisition) : [])
-      if (control?.isWanted === false) control.noteWaiters();
+      if (control?.isWanted === false) noteWaiters(control);
     return heldKey === undefined ? lines.opensFor(acquisition) : Infinity;
   }
 

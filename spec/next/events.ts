@@ -58,6 +58,11 @@ export const EVENTS = {
       : [];
   },
   extend: ofLeases("extends", thinksItHolds, (world, lease) => world.extend(lease)),
+  mend: ofLeases(
+    "mends its lock",
+    (lease) => thinksItHolds(lease) || (lease.state === "ended" && lease.fence > 0),
+    (world, lease) => world.mend(lease),
+  ),
   downgrade: ofLeases(
     "downgrades",
     (lease) => isHeld(lease) && !lease.isShared,

@@ -450,6 +450,16 @@ export const THEMES = {
       { restart: 1, meet: 1, pause: 1, extend: 1 },
     ],
   }),
+  "a facade's lock and old disks": alone({
+    wishes: [LONG, WRITER],
+    pausesMs: [H - 3, H + 1],
+    stages: [
+      { acquire: 1, save: 1 },
+      { flush: 1, restart: 1, meet: 1, mend: 1, release: 1 },
+      { pause: 1, acquire: 1, mend: 1 },
+      { restart: 1, meet: 1, mend: 1 },
+    ],
+  }),
   "one server and a late reclaim": alone({
     wishes: [WRITER, WRITER, WRITER],
     pausesMs: [H / 2 + 1],

@@ -7,6 +7,7 @@ import { HORIZON_MS as H, type Message, type Setting, termsOf, WINDOW_MS as W, W
 const WEIGHTS: Readonly<Partial<Record<EventKind, number>>> = {
   acquire: 8,
   extend: 8,
+  mend: 2,
   release: 4,
   downgrade: 1,
   keep: 1,

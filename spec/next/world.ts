@@ -221,6 +221,12 @@ export class World {
     return this.#ask(lease, this.isValid(lease) ? "extend" : "confirm", ttlMs);
   }
 
+  /** The extension of a facade's lock. A lease that has ended sends it too, and counts no vote. */
+  mend(lease: Lease): Message[] {
+    if (lease.state === "ended") return this.#toAll(this.#take(lease, "mend", HORIZON_MS / 2));
+    return this.#ask(lease, this.isValid(lease) ? "mend" : "confirm", Math.min(lease.ttlMs, HORIZON_MS));
+  }
+
   downgrade(lease: Lease): Message[] {
     lease.isShared = true;
     return this.extend(lease);

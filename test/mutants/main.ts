@@ -7,6 +7,7 @@ import { Prng } from "../../lab/sim/prng.ts";
 import { IS_NEXT } from "../harness/core.ts";
 import { SEED } from "../harness/seed.ts";
 import { share } from "../harness/share.ts";
+import { EQUIVALENT_NEXT } from "./equivalent-next.ts";
 import { EQUIVALENT } from "./equivalent.ts";
 import { type Site, sitesIn, slips, weakenings } from "./sites.ts";
 import { described, type Failure, Suite } from "./suite.ts";
@@ -29,7 +30,7 @@ const HELP = `npm run mutants -- [OPTIONS]
 
 const QUESTIONS = { kernel, unsafe, outside };
 const flags = flagsOf(HELP, {
-  ask: { type: "string", multiple: true, default: IS_NEXT ? ["unsafe"] : Object.keys(QUESTIONS) },
+  ask: { type: "string", multiple: true, default: IS_NEXT ? ["kernel", "unsafe"] : Object.keys(QUESTIONS) },
   only: { type: "string", multiple: true, default: [""] },
   tests: { type: "string", multiple: true, default: [""] },
   recount: { type: "boolean", default: false },
@@ -49,16 +50,33 @@ const ENDLESS_TESTS_MAX = 2;
 /** The folder whose virtual clock the simulator runs on. */
 const NOT_THE_LOCK = /^src\/clock\//;
 /** The queue's Lua: a slip there changes who gets a key next, or when. */
-const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake)\.lua$/;
+const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake|5-lines)\.lua$/;
 
 const isWholeRun = flags.only.includes("");
-const kernelSources = kernelFiles().map((file) => `src/${file}`);
+/** On the new core, a survivor that had to pass every script would take minutes. These are about leases and the guard. */
+const NEXT_SCRIPTS =
+  /^test\/scripted\/(?:safety|guard|modes|grace|renewal|signal-checks|closing-lease|restarts|quarantined|first-use|full-server)/;
+const core = IS_NEXT
+  ? {
+      folder: "next",
+      tests: ["test/next", "test/unit/clock", "test/unit/locker", "test/scripted"],
+      luaTests: ["test/next/table"],
+      explained: EQUIVALENT_NEXT,
+    }
+  : {
+      folder: "src",
+      tests: ["test/unit", "test/scripted"],
+      luaTests: ["test/unit/node/lua"],
+      explained: EQUIVALENT,
+    };
+const kernelSources = kernelFiles(".", core.folder).map((file) => `${core.folder}/${file}`);
 const runners = Array.from({ length: wholeNumber("jobs", flags.jobs) }, () => new TestProcess());
 let judged = 0;
 
 for (const name of flags.ask)
   if (!Object.hasOwn(QUESTIONS, name)) usage(`--ask must be kernel, unsafe or outside, got ${name}`);
-if (IS_NEXT && flags.ask.join() !== "unsafe") usage("with HOLDFAST_CORE=next, --ask must be unsafe");
+if (IS_NEXT && flags.ask.includes("outside"))
+  usage("with HOLDFAST_CORE=next, --ask must be kernel or unsafe");
 for (const [name, ask] of Object.entries(QUESTIONS)) if (flags.ask.includes(name)) await ask();
 for (const runner of runners) runner.close();
 if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${flags.only.join(", ")}`);
@@ -69,11 +87,11 @@ async function kernel(): Promise<void> {
   const inTypeScript = sources.filter((file) => file.endsWith(".ts"));
   const inLua = sources.filter((file) => file.endsWith(".lua"));
   const owners = [
-    ...(await guard("TypeScript", inTypeScript, ["test/unit", "test/scripted"])),
+    ...(await guard("TypeScript", inTypeScript, core.tests)),
     // A switch in the Lua would add steps to every simulation, and a mutant that changes nothing would have to pass them all.
-    ...(await guard("Lua", inLua, ["test/unit/node/lua"])),
+    ...(await guard("Lua", inLua, core.luaTests)),
   ];
-  for (const owner of isWholeRun ? Object.keys(EQUIVALENT) : [])
+  for (const owner of isWholeRun ? Object.keys(core.explained) : [])
     if (!owners.includes(owner)) fail(`test/mutants/equivalent.ts explains ${owner}, which has no mutants`);
 }
 
@@ -86,12 +104,15 @@ async function guard(
   const allSites = sources.flatMap((file) => sitesIn(file, slips));
   const sites = allSites.filter(isChosen);
   if (sites.length === 0) return [];
-  const suite = new Suite(testFiles(...folders), allSites, { stepsMax: QUICK_STEPS });
+  const files = testFiles(...folders).filter(
+    (file) => !IS_NEXT || !file.startsWith("test/scripted") || NEXT_SCRIPTS.test(file),
+  );
+  const suite = new Suite(files, allSites, { stepsMax: QUICK_STEPS });
   const owners = [...new Set(sites.map(({ owner }) => owner))];
   let survived = 0;
   await share(owners, runners, async (owner, runner) => {
     const own = sites.filter((site) => site.owner === owner);
-    const explained = (EQUIVALENT[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
+    const explained = (core.explained[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
     const survivors = await suite.survivorsOf(own, flags.recount ? 0 : explained, runner);
     survived += survivors.length;
     const verdict = `${owner}: ${survivors.length} survived of ${own.length}`;

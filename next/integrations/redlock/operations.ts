@@ -8,6 +8,7 @@ import { IN_USE } from "../../lease/terms.ts";
 import { despitePauses } from "../../waiting/patience.ts";
 import { isObject } from "../../options/checks.ts";
 import type { ReleaseReport } from "../../quorum/lock.ts";
+import { reportsOf } from "../../quorum/reports.ts";
 import { emitTo } from "./callbacks.ts";
 import { type Client, isMock } from "./clients.ts";
 import { cancelEnd, endAfter, noteValueRead } from "./early-ends.ts";
@@ -266,9 +267,10 @@ export class Operations {
   #lockOf(lease: Lease, duration: number, call: Call, failed: readonly ExecutionStats[] = []): Lock {
     const { resources, version, driftFactor } = call;
     const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#voters, votes));
-    const last = controlOf(lease)
-      .allReports()
-      .then((reports) => statsBy(votesIn(reports, resources.length)));
+    const { fleet, round } = controlOf(lease).lock;
+    const last = Promise.resolve(round?.complete()).then(() =>
+      statsBy(votesIn(reportsOf(fleet, round), resources.length)),
+    );
     const drift = Math.round(driftFactor * duration) + TIMER_RESOLUTION_MS;
     const expiration = Math.floor(wallMs() + Math.min(controlOf(lease).lastsMs(), duration - drift));
     const attempts = [...failed.map(async (stats) => stats), last];

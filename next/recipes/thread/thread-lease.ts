@@ -7,6 +7,7 @@ import type { Acquisition } from "../../waiting/acquirer.ts";
 import { type Instant, nextMicrotask } from "../../clock/clock.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
 import { LeaseControl } from "../../lease/lease-control.ts";
+import { noteWaiters } from "../../lease/lease-events.ts";
 import type { Explanation } from "../../lease/loss-texts.ts";
 import type { DetectedLoss, LeaseToken, Work } from "../../lease/terms.ts";
 import type { HeldLock, ReleaseReport } from "../../quorum/lock.ts";
@@ -37,7 +38,7 @@ export class ThreadLease extends LeaseControl {
       Object.assign(this.lock, { endsAt, validUntil, confirmedAt, ttlMs, waiters });
     }
     nextMicrotask(() => {
-      if (this.loss() === undefined && this.isOpen) this.noteWaiters();
+      if (this.loss() === undefined && this.isOpen) noteWaiters(this);
     });
   }
 

@@ -5,6 +5,9 @@ local fields, changed = {}, {}
 for at = 2, #KEYS do
   fields[KEYS[at]] = stored[at + 2]
 end
+for at = 2, granted + 1 do
+  fields[KEYS[at]] = nil
+end
 
 local function get(field)
   if fields[field] == nil then

@@ -8,8 +8,7 @@ local FIRST, REVOKED = '-', '!'
 
 -- The count of a key's readers, or nil if it has none.
 local function readers_of(key)
-  local text = get(key)
-  return text and not find(text, '\n', 1, true) and tonumber(text) or nil
+  return tonumber(get(key))
 end
 
 local function reader_field(key, holder)

@@ -7,7 +7,7 @@
 if operation == 'take' then
   local known_head, kind, shape, reckoning, quarantine, horizon, lead, needs_plain, id =
     ARGV[2], match(ARGV[7], '^(%a+) (%a+) (%S*) (%d+) (%d*) (%d+) (%d) (.*)')
-  local is_new, takes_over = kind == 'lock', find(shape, 't', 1, true)
+  local is_new, takes_over = kind == 'lock', find(shape, 't')
   local may_create = kind ~= 'confirm' and kind ~= 'adopt' and (kind ~= 'mend' or used == '0')
   local reply = { now, mark, false, false }
   local function finish(word)

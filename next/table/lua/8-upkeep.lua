@@ -23,7 +23,7 @@ end
 
 -- Joins a key's line, or leaves it and lets the next waiter in (W1, W2).
 function operations.queue()
-  local id, mode, place = unpack(ARGV, 2, 4)
+  local id, mode, place = unpack(ARGV, 2)
   allow_growth()
   queue(KEYS[2], id, mode, place)
   if place == '' then
@@ -67,7 +67,6 @@ end
 
 -- A release without the fence (T7).
 function operations.revoke()
-  allow_growth()
   for at = 2, #KEYS do
     delete_plain(KEYS[at], ARGV[2])
   end
@@ -111,10 +110,10 @@ end
 
 -- Replaces the head, if it is the one that the client has read (T1). Replies with the time and the head.
 function operations.amend()
-  local known_head, next_head, resets_mark = unpack(ARGV, 2, 4)
+  local known_head, next_head, resets_mark = unpack(ARGV, 2)
   if (head or '') == known_head then
     -- A name that ends in `@` is new, and gets its time and its first mark. So a request that runs twice gives two names.
-    if find(next_head, '@|', 1, true) then
+    if find(next_head, '@|') then
       mark = resets_mark == '1' and 0 or mark
       raise(mark + 1)
       next_head = string.gsub(next_head, '@|', format('@%.0f+%.0f|', now, mark), 1)

@@ -1,0 +1,90 @@
+/** A fleet whose voters only collect what they are asked, so that a test gives each answer. */
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
+import { OpenCalls } from "../../../next/clock/open-calls.ts";
+import type { Fleet } from "../../../next/quorum/fleet.ts";
+import { Gate } from "../../../next/quorum/gate.ts";
+import { quorumOf } from "../../../next/rules.ts";
+import { type Standing, VOTES } from "../../../next/single/standing.ts";
+import type { Answer, Ballot, Fault, Releaser } from "../../../next/single/voter.ts";
+import type { Grant, Order } from "../../../next/table/calls.ts";
+import { at, QUORUM } from "../table/server.ts";
+
+export const OLD = { name: "old", firstMark: 1, dateUs: 0, isUsed: true };
+export const YOUNG = { name: "young", firstMark: 1, dateUs: Infinity, isUsed: false, isOld: false };
+export const QUARANTINED: Standing = {
+  kind: "quarantined",
+  state: "quarantined",
+  takes: "leases",
+  detail: "",
+};
+
+/** `g` grants, `b` has put the entry back, `y` has done so on a young server, and `l` grants 500 ms late. Capitals name a holder. */
+const ANSWERS: Record<string, Partial<Grant> | Pick<Answer, "reason">> = {
+  g: {},
+  b: { born: at(0) },
+  y: { born: at(0), incarnation: YOUNG },
+  l: { nowUs: at(500) },
+  m: { reason: "missing" },
+  k: { reason: "kept" },
+  v: { reason: "revoked" },
+  f: { reason: "foreign" },
+  r: { reason: "reserved" },
+  q: { reason: "quarantined" },
+  d: { reason: "late" },
+  t: { reason: "timeout" },
+  u: { reason: "unreachable" },
+};
+
+export function fleetOf(servers = 3, terms = {}) {
+  const clock = new VirtualClock(1_000);
+  const voters = Array.from({ length: servers }, (_, index) => ({
+    name: `n${index}`,
+    standing: VOTES,
+    backlog: undefined as Fault | undefined,
+    quietForMs: 0,
+    roundTripMs: 0,
+    ballots: [] as Ballot[],
+    releases: [] as Releaser[],
+    orders: [] as Order[],
+    take(ballot: Ballot) {
+      this.ballots.push(ballot);
+    },
+    give(releaser: Releaser) {
+      this.releases.push(releaser);
+    },
+    async order(order: Order) {
+      this.orders.push(order);
+    },
+  }));
+  const deadlines: (() => void)[] = [];
+  let serial = 0;
+  const parts = {
+    voters,
+    clock,
+    terms: { ...QUORUM, servers, ...terms },
+    quorum: quorumOf(servers),
+    unanswered: voters.map(() => undefined),
+    canLock: true,
+    canRenew: true,
+    gate: new Gate(),
+    undoing: new OpenCalls(),
+    upkeep: undefined as object | undefined,
+    unique: () => `me.${serial++}`,
+    afterDeadline: (run: () => void) => deadlines.push(run),
+    namesOf: (bits: number) => voters.filter((_, server) => bits & (1 << server)).map(({ name }) => name),
+  };
+  /** One letter for each server, or a dot for none. They answer their last ballot, or the one at `which`. */
+  const answer = (letters: string, rest: Partial<Grant> = {}, which = -1) => {
+    for (const [server, letter] of [...letters].entries()) {
+      const grant = { server, incarnation: OLD, nowUs: at(0), mark: 5, born: 5, waiters: 0 };
+      const given = {
+        ...grant,
+        ...(ANSWERS[letter] ?? { reason: "held", holder: letter }),
+        ...rest,
+      } as Answer;
+      if (letter !== ".") voters[server]?.ballots.at(which)?.hear(server, given, clock.now());
+    }
+  };
+  const released = () => voters.map(({ releases }) => releases.length).join("");
+  return { fleet: parts as unknown as Fleet, parts, voters, clock, deadlines, answer, released };
+}
