@@ -20,7 +20,9 @@ const COMMON = [
   "clock/machine-clocks",
   "clock/machine-time",
   "clock/other-clock",
+  "clock/rate-watch",
   "clock/system-clock",
+  "clock/unref",
   "locker/rendezvous",
 ];
 

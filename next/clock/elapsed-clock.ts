@@ -46,7 +46,8 @@ export abstract class ElapsedClock implements Paced {
   now(): Instant {
     let monotonicMs = this.#source.monotonicMs();
     let wallMs = this.#source.wallMs();
-    if (this.#hasMoved(wallMs - monotonicMs)) ({ monotonicMs, wallMs } = this.#readTogether());
+    if (this.#hasMoved(wallMs - monotonicMs))
+      ({ monotonicMs, wallMs } = this.#readTogether(READING_TRIES - 1));
     const wallOffset = wallMs - monotonicMs;
     const hasWallMoved = this.#hasMoved(wallOffset);
     if (hasWallMoved || monotonicMs - this.#bootReadAt >= BOOT_EVERY_MS) {
@@ -84,8 +85,8 @@ export abstract class ElapsedClock implements Paced {
   protected abstract arm(): void;
 
   /** A pause between the two readings would look like a jump, so an interrupted reading is repeated. */
-  #readTogether(): { monotonicMs: number; wallMs: number } {
-    for (let tries = READING_TRIES; ; tries--) {
+  #readTogether(tries = READING_TRIES): { monotonicMs: number; wallMs: number } {
+    for (; ; tries--) {
       const monotonicMs = this.#source.monotonicMs();
       const wallMs = this.#source.wallMs();
       if (tries === 1 || this.#source.monotonicMs() - monotonicMs < 1) return { monotonicMs, wallMs };

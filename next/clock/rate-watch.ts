@@ -30,12 +30,6 @@ interface Gain {
   readonly baselineMs: number;
 }
 
-/** The client's clock was advanced by `lostMs`, which it lost over `baselineMs`. */
-export interface ClockAdvance {
-  readonly lostMs: number;
-  readonly baselineMs: number;
-}
-
 /**
  * Speeds up the client's clock if it runs slower than the nodes'. On Linux, NTP slews every clock that Node can read, by up to 9 %,
  * so only the times in replies reveal it. One measurement can't tell a rate from a jump (C8), so a quorum of nodes must prove it, or a lone
@@ -61,46 +55,45 @@ export class RateWatch {
     this.#ignoredUntil = Array.from({ length: nodes }, () => -Infinity);
   }
 
-  observe(index: number, end: Offset): ClockAdvance | undefined {
-    return end.at < (this.#ignoredUntil[index] ?? Infinity) ? undefined : this.#measure(index, end);
+  observe(index: number, end: Offset): void {
+    if (end.at >= (this.#ignoredUntil[index] ?? Infinity)) this.#measure(index, end);
   }
 
-  #measure(index: number, end: Offset): ClockAdvance | undefined {
+  #measure(index: number, end: Offset): void {
     const { pace } = this.#clock;
     const last = this.#baselineStarts[index];
     const begin = last?.pace === pace ? last : undefined;
     const endsAt = begin === undefined ? end.at : begin.at + baselineForMs(begin, end);
     const isLongEnough = end.at >= endsAt;
     this.#ignoredUntil[index] = isLongEnough ? end.at + BASELINE_MS_MIN : endsAt;
-    if (!isLongEnough) return undefined;
+    if (!isLongEnough) return;
     this.#baselineStarts[index] = { ...end, pace };
     const gain = begin && gainBetween(begin, end);
     this.#gains[index] = this.#gains.length === 1 ? [gain, this.#gains[index]?.[0]] : [gain];
-    return this.#decide(end.at);
+    this.#decide(end.at);
   }
 
-  #decide(now: Instant): ClockAdvance | undefined {
+  #decide(now: Instant): void {
     const recent = this.#gains
       .flat()
       .filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
     const faster = recent.toSorted((a, b) => b.low - a.low)[this.#proofs - 1];
-    if (faster === undefined) return undefined;
+    if (faster === undefined) return;
     if (faster.low > RATE_NOISE) return this.#follow(faster.low, faster.baselineMs);
     const gain = recent.toSorted((a, b) => a.high - b.high)[this.#proofs - 1]?.high ?? 0;
-    return this.#clock.pace > 1 && gain < -RATE_NOISE / 2 ? this.#follow(gain, 0) : undefined;
+    if (gain < -RATE_NOISE / 2) this.#follow(gain, 0);
   }
 
-  #follow(gain: number, baselineMs: number): ClockAdvance | undefined {
+  #follow(gain: number, baselineMs: number): void {
     const before = this.#clock.pace;
     const proven = before * (1 + gain);
     // `driftFactor` covers a pace this close to 1.
     const pace = proven < 1 + RATE_NOISE / 2 ? 1 : Math.min(proven, PACE_MAX);
-    if (pace === before) return undefined;
+    if (pace === before) return;
     const lostMs = Math.max(0, (pace / before - 1) * baselineMs);
     this.#clock.follow(pace, lostMs);
     this.#gains.fill([]);
     this.#changed(pace);
-    return lostMs > 0 ? { lostMs, baselineMs } : undefined;
   }
 }
 

@@ -36,7 +36,7 @@ function unconfirmedFor(ageMs: number, horizonMs: number): string {
 }
 
 /** Adds the stalls to an explanation. A server that seemed silent or late to a stalled process may have been neither. */
-export function withStalls({ nodes, what }: Explanation, stallsMs: readonly number[]): Explanation {
+function withStalls({ nodes, what }: Explanation, stallsMs: readonly number[]): Explanation {
   const times = stallsMs.length > 1 ? ` ${stallsMs.length} times, once` : "";
   const stall = `stood still${times} for at least ${Math.floor(Math.max(...stallsMs))} ms`;
   const advice = "For synchronous work, set the call's maxBlockMs";

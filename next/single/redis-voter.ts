@@ -107,14 +107,15 @@ export class RedisVoter extends Admission implements Voter {
   #caller(now: Instant): calls.Caller {
     const { clock, terms } = this.peers;
     const { text, head } = this.table;
-    const isOwn = terms.servers === 1 || terms.clockWindowMs === 0;
     return {
       terms,
       self: this.#self,
       prefix: this.link.keyPrefix,
       head: text,
       checksProcess: this.#mayCallInfo && head?.process.startsWith("master_replid") === true,
-      deadlineUs: (isOwn ? this.clock.estimateUs(now) : this.peers.timeUs(now)) + terms.horizonMs * 1_000,
+      deadlineUs:
+        (terms.clockWindowMs === 0 ? this.clock.estimateUs(now) : this.peers.timeUs(now)) +
+        terms.horizonMs * 1_000,
       reckoned: this.reckoning?.at(clock.steadyNow()),
     };
   }

@@ -72,12 +72,12 @@ export class TableWatch {
     if (isAnother || head.dateUs !== before?.dateUs)
       this.#beganBy = Math.min(this.#seenAt, at - ageMs + this.#jumpMs(nowUs, at));
     this.#judge(head, Math.min(at - this.#beganBy, ageMs));
-    if (this.#terms.servers === 1 && this.#terms.isGuarded && !head.isUsed)
-      this.movedDateUs = this.#moved(head.dateUs, nowUs, at);
+    this.movedDateUs = this.#moved(head, nowUs, at);
   }
 
   /** Once the quarantine is served, the date only has to let it end. */
-  #moved(dateUs: number, nowUs: number, at: number): number | undefined {
+  #moved({ dateUs, isUsed }: Head, nowUs: number, at: number): number | undefined {
+    if (this.#terms.servers > 1 || !this.#terms.isGuarded || isUsed) return undefined;
     const movedUs = Math.round(nowUs - 1_000 * (this.isYoung ? at - this.#beganBy : this.#servedMs));
     return (this.isYoung ? movedUs > dateUs + JUMP_US_MIN : movedUs < dateUs) ? movedUs : undefined;
   }

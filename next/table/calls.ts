@@ -140,7 +140,7 @@ function usualTimes(ttlMs: number, terms: Terms): string {
 /** The requests can share a call. */
 export function take(requests: readonly [Request, ...Request[]], caller: Caller): string[] {
   const { kind, ttlMs, shape } = requests[0];
-  const { terms, prefix, deadlineUs = "", reckoned } = caller;
+  const { terms, prefix, deadlineUs = "" } = caller;
   const words = [`${requests.length * shape.length + 1}`, TABLE];
   let hasPlaces = false;
   for (const { keys, place } of requests) {
@@ -154,15 +154,22 @@ export function take(requests: readonly [Request, ...Request[]], caller: Caller)
     `${deadlineUs}`,
     kind === "lock" && shape === "x" && !hasPlaces ? usualTimes(ttlMs, terms) : "",
     `${ttlMs}`,
-    `${kind} ${shape} ${reckoned ? `${reckoned.nowUs},${reckoned.slackUs},${reckoned.doubtUs}` : ""} ${caller.self}`,
+    `${kind} ${shape} ${reckoningText(caller)} ${caller.self}`,
   );
-  for (const each of requests) {
-    words.push(each.holder);
-    if (kind !== "lock") words.push(`${each.ttlMs}`, `${each.fence}`, each.keeper, each.from);
-    else if (shape[0] === "t") words.push(each.keeper);
-    else if (hasPlaces) words.push(placeText(each.place));
-  }
+  for (const each of requests) addRequest(words, each, hasPlaces);
   return words;
+}
+
+function reckoningText({ reckoned }: Caller): string {
+  return reckoned === undefined ? "" : `${reckoned.nowUs},${reckoned.slackUs},${reckoned.doubtUs}`;
+}
+
+function addRequest(words: string[], request: Request, hasPlaces: boolean): void {
+  words.push(request.holder);
+  if (request.kind !== "lock")
+    words.push(`${request.ttlMs}`, `${request.fence}`, request.keeper, request.from);
+  else if (request.shape.startsWith("t")) words.push(request.keeper);
+  else if (hasPlaces) words.push(placeText(request.place));
 }
 
 /**

@@ -19,6 +19,7 @@ const FOREIGN = "foreign";
 /** With as many digits as a real time. */
 const EPOCH_US = 1.8e15;
 
+const ORDERER = { prefix: "", waiter: "w" };
 /** The clients know this one, so that its calls take the usual path. */
 const OLD_HEAD = `1|1|${idOf(0)}|old|1|new|`;
 
@@ -237,9 +238,7 @@ export class World {
     const isAdopting = lease.state === "asking" && lease.keeper !== calls.FIRST_KEEPER;
     this.#end(lease, "ended");
     return this.#toAll(
-      isAdopting
-        ? calls.order({ ...lease, op: "disown" }, this.caller())
-        : calls.give([{ ...lease, wakes: true }]),
+      isAdopting ? calls.order({ ...lease, op: "disown" }, ORDERER) : calls.give([{ ...lease, wakes: true }]),
     );
   }
 
@@ -251,7 +250,7 @@ export class World {
 
   force(lease: Lease): void {
     lease.state = "forced";
-    for (const server of this.all) this.run(server, calls.order({ ...lease, op: "revoke" }, this.caller()));
+    for (const server of this.all) this.run(server, calls.order({ ...lease, op: "revoke" }, ORDERER));
   }
 
   detach(lease: Lease): void {

@@ -1,4 +1,116 @@
 import type { EQUIVALENT } from "./equivalent.ts";
 
+const UNDEFINED = "The function returns undefined anyway";
+const SET_FIRST = "It is set before it is read";
+const FROM_START = "Lua reads a text from position 0 as from position 1";
+const EARLY = "Every time and every fence is later than the first second of 1970";
+const NARROWED = "Only for the compiler: the value is always there";
+const SPEED = "It only saves time";
+
 /** The same as equivalent.ts, for the core in next/. The list is model-labelled. */
-export const EQUIVALENT_NEXT: typeof EQUIVALENT = {};
+export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
+  // Clocks
+  ROUNDING_MS: [[1, "A timer then rings up to 1 ms later, which test/scripted/safety/ends notices"]],
+  "ElapsedClock.#hasWallMovedSinceBoot": [[1, "The first reading of the wall clock sets it"]],
+  "ElapsedClock.now": [[1, "A jump is 0, or larger than the noise of 2 ms"]],
+  "ElapsedClock.#readTogether": [[1, "It then reads the clocks as often as it may"]],
+  "ElapsedClock.#bootJump": [[1, "A jump of up to 12 ms has returned before"]],
+  "ElapsedClock.#readBootOffset": [[1, UNDEFINED]],
+  "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
+  openUptime: [[1, UNDEFINED]],
+  "RateWatch.#decide": [
+    [2, NARROWED],
+    [2, "A pace that falls has lost no time, over any baseline"],
+  ],
+  "Reckoning.#proved": [[2, "Nothing is proved before the first reply, at whatever time"]],
+  "Reckoning.observe": [
+    [1, "It drops a floor that a later one would hide, or keeps one that is reached after its time"],
+  ],
+
+  // Rules and rounds
+  count: [[1, UNDEFINED]],
+  fittingOf: [[2, EARLY]],
+  "Round.isMisfit": [[2, EARLY]],
+  isAgainst: [[1, "Without a refusal or a quorum, `#giveUpIfLost` gives nothing up"]],
+  undo: [[1, "A release on no server sends nothing"]],
+  "HeldLock.constructor": [[2, "The bits of all servers are still set"]],
+  "HeldLock.#extendsMs": [[2, SET_FIRST]],
+  "HeldLock.#hasCounted": [[1, SET_FIRST]],
+  "HeldLock.isRefused": [[1, "A lease is lost only by a round"]],
+  rendezvous: [[3, "Only whether a comparison is negative counts"]],
+
+  // Leases
+  "LeaseControl.#checkSignal": [[1, UNDEFINED]],
+  "LeaseControl.#watch": [[2, "A renewal that is started again only sets its timer again"]],
+  "LeaseControl.#onUnconfirmed": [
+    [1, "In the last ms of the validity, the signal comes as it would just after it"],
+  ],
+
+  // Voters
+  "Admission.constructor": [[2, "A link that is about to connect has the same standing with any history"]],
+  "Admission.#noteRefusal": [[1, "Undefined is false too"]],
+  "RedisVoter.sendBallots": [[1, "Without replicas and INFO, `#confirm` finds nothing but an ended session"]],
+  "RedisVoter.awaitReplicas": [[2, "Any number of replicas is at least none"]],
+  "RedisVoter.onFit": [[1, "They then leave in the next microtask"]],
+  "TableWatch.#mark": [[2, SET_FIRST]],
+  "TableWatch.#seenAt": [[2, SET_FIRST]],
+  "TableWatch.#beganBy": [[2, SET_FIRST]],
+  "TableWatch.#servedMs": [[2, SET_FIRST]],
+  "TableWatch.#judge": [[1, "Every horizon is longer than 10 ms"]],
+  readTable: [[1, "1,000 doesn't say that the script is there either"]],
+  objectionTo: [[1, "A radix of 0 means 10"]],
+
+  // Memory
+  "Memory.order": [
+    [1, "A watcher's name doesn't listen, so it holds up no reader"],
+    [2, "Only a return follows"],
+  ],
+  "Memory.#firstLiving": [[1, UNDEFINED]],
+  "Memory.#leave": [[3, "It only frees memory, or says that an empty line has heard"]],
+  "Memory.#grant": [[4, "The next lines raise the one time and set the other"]],
+  reservationIn: [[2, "Without a reservation, it has no owner either"]],
+
+  // Calls
+  hasHashTag: [[1, "The opening brace is no closing one"]],
+  CROWD: [[1, "It only bounds memory. A test fills no table with 10,000 fields"]],
+  parseHead: [[1, "A number may begin with a plus"]],
+  newHead: [[2, "The server sets the first mark"]],
+  give: [[1, EARLY]],
+  answersIn: [[1, "It takes five words of the slice"]],
+
+  // The script
+  "1-call.lua": [[1, FROM_START]],
+  "2-usual.lua": [
+    [1, "The loop begins at 2"],
+    [1, FROM_START],
+  ],
+  "3-fields.lua:in_parts": [
+    [1, "Words are then written twice. The simulated Lua has a larger stack than Redis's"],
+  ],
+  "4-entries.lua:distance_from": [[1, "The time 0 is then stored as a distance"]],
+  "4-entries.lua:read_entry": [[1, "Lua converts the text wherever it is used"]],
+  "4-entries.lua:remove": [[1, "1 µs changes no whole ms"]],
+  "6-give.lua": [[1, "No plain key has the value true"]],
+  "7-take.lua": [
+    [2, "`finish` sets both"],
+    [4, "Without a date, the quarantine doesn't end, and every quarantine is longer than 1 ms"],
+    [2, "For a lease, the loop ends at once or removes what `examine` would"],
+    [3, "A new lock's birth isn't sent, and every other is at least 1"],
+  ],
+  "7-take.lua:new_entry": [[3, EARLY]],
+  "7-take.lua:examine": [
+    [2, "It then also removes a vote without a fence from a table that has granted none"],
+  ],
+  "7-take.lua:grant": [[1, "What is left is at least 0 ms, and is 0 only for a TTL that no client sends"]],
+  "7-take.lua:clear": [[2, SPEED]],
+  "8-upkeep.lua": [
+    [1, "The next line sets it"],
+    [1, "It writes the entry as it is"],
+    [1, "The table has no string's value"],
+    [2, EARLY],
+    [2, "One more field, or 1 µs"],
+    [2, FROM_START],
+    [1, "A head has one name"],
+    [2, "No caller reads the reply of an order"],
+  ],
+};

@@ -53,13 +53,10 @@ const NOT_THE_LOCK = /^src\/clock\//;
 const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake|5-lines)\.lua$/;
 
 const isWholeRun = flags.only.includes("");
-/** On the new core, a survivor that had to pass every script would take minutes. These are about leases and the guard. */
-const NEXT_SCRIPTS =
-  /^test\/scripted\/(?:safety|guard|modes|grace|renewal|signal-checks|closing-lease|restarts|quarantined|first-use|full-server)/;
 const core = IS_NEXT
   ? {
       folder: "next",
-      tests: ["test/next", "test/unit/clock", "test/unit/locker", "test/scripted"],
+      tests: ["test/next/kernel", "test/next/table", "test/unit/clock", "test/unit/locker/rendezvous"],
       luaTests: ["test/next/table"],
       explained: EQUIVALENT_NEXT,
     }
@@ -104,10 +101,7 @@ async function guard(
   const allSites = sources.flatMap((file) => sitesIn(file, slips));
   const sites = allSites.filter(isChosen);
   if (sites.length === 0) return [];
-  const files = testFiles(...folders).filter(
-    (file) => !IS_NEXT || !file.startsWith("test/scripted") || NEXT_SCRIPTS.test(file),
-  );
-  const suite = new Suite(files, allSites, { stepsMax: QUICK_STEPS });
+  const suite = new Suite(testFiles(...folders), allSites, { stepsMax: QUICK_STEPS });
   const owners = [...new Set(sites.map(({ owner }) => owner))];
   let survived = 0;
   await share(owners, runners, async (owner, runner) => {
@@ -145,7 +139,11 @@ async function unsafe(): Promise<void> {
     const own = kinds.filter(([owner]) => isInLanguage(owner));
     const switches = guarding.filter(({ owner }) => isInLanguage(owner));
     const titles = own.map(([, [, script]]) => script);
-    const suite = new Suite(testFiles("test/scripted"), switches, { stepsMax: LONG_STEPS, titles });
+    const suite = new Suite(
+      testFiles("test/scripted", ...(IS_NEXT ? ["test/next/promises"] : [])),
+      switches,
+      { stepsMax: LONG_STEPS, titles },
+    );
     await share(own, runners, async ([owner, [kind, script]], runner) => {
       const sites = sitesOf(owner);
       for (const site of sites) {
@@ -200,8 +198,8 @@ function isChosen({ file, owner }: Site): boolean {
 }
 
 function testFiles(...folders: readonly string[]): string[] {
-  const files = folders
-    .flatMap((folder) => filesIn(folder, ".test.ts", "."))
+  const files = filesIn("test", ".test.ts", ".")
+    .filter((file) => folders.some((folder) => file.startsWith(folder)))
     .filter((file) => flags.tests.some((text) => file.includes(text)));
   if (files.length === 0)
     usage(`no test in ${folders.join(" or ")} matches --tests ${flags.tests.join(", ")}`);

@@ -1,6 +1,6 @@
 import type { UNSAFE } from "./unsafe.ts";
 
-/** The same as unsafe.ts, for the core in next/. The list is model-labelled, and spec/next names what it lacks. */
+/** The same as unsafe.ts, for the core in next/. The list is model-labelled. */
 export const UNSAFE_NEXT: typeof UNSAFE = {
   // The table
   "1-call.lua": ["a promotion counts as no data loss", "promotion"],
@@ -10,13 +10,21 @@ export const UNSAFE_NEXT: typeof UNSAFE = {
   ],
   "3-fields.lua:raise": ["the mark stays behind", "a reader releases after the clock went back"],
   "4-entries.lua:drop": ["the first reader that leaves frees the key", "readers and writers take turns"],
+  "4-entries.lua:remove": [
+    "an expired lock leaves its fence out of the mark",
+    "an expired lock raises a mark that is ahead",
+  ],
   "6-give.lua": ["a release leaves its fence out of the mark", "a reader releases after the clock went back"],
   "7-take.lua:new_entry": ["a lock ends before its ttl", "readers and writers take turns"],
   "7-take.lua:has_expired": ["a held lock is removed", "readers and writers take turns"],
   "7-take.lua:clear": ["a reader joins a writer", "readers and writers take turns"],
   "7-take.lua:examine": ["a server grants a held lock", "readers and writers take turns"],
+  "7-take.lua:grant": ["an extension moves no end", "an extension keeps a rival out"],
+  "7-take.lua:is_keeper": ["a token is adopted twice", "two adoptions of one token"],
 
   // Counting
+  fits: ["a clock that is ahead has a vote", "a server whose clock has ended a lock early"],
+  mayHaveHadRival: ["a lease goes on after another holder", "a forced release and another holder"],
   quorumOf: ["a minority is a quorum", "an extension reaches one node of three"],
   fenceOf: ["a fence ignores the marks", "a writer releases after the clock went back"],
   count: ["an extension needs no quorum", "on one server, a paused holder returns after a rival"],

@@ -58,6 +58,9 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "a lone server's jump ahead ends no lock (C8)": {
     "integration/lock-records": /a dead holder's lock expires even if|stays free after a multi-key/,
   },
+  "one measurement of a lone server proves no rate (C8)": {
+    "unit/clock/rate-watch": /catches up on lost time, however little|until the baseline is long enough/,
+  },
   "top and serve read the whole table at each poll": {
     "integration/beside-a-cache": /during the first scan|by client tracking/,
   },

@@ -71,6 +71,58 @@ describe.each([
     site.expectOneHolderAtATime();
   });
 
+  test("T1: a restart from a disk without the lock gives no second holder", async () => {
+    const { site, simulation, alice, bob } = await start();
+    await simulation.run(bob.locker.using("other", () => {}));
+    for (const server of site.servers) server.takeSnapshot();
+    await site.take(alice);
+    site.cut("alice", ...site.servers);
+    for (const server of site.servers) {
+      server.kill();
+      server.start("old-snapshot");
+    }
+    void site.ask(bob);
+    await site.watch(12_000);
+    site.expectOneHolderAtATime();
+  });
+
+  test("T3: an extension keeps a rival out", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const lease = await site.take(alice, { ttlMs: 1_000 });
+    await simulation.run(lease.extend(3_000));
+    void site.ask(bob);
+    await site.watch(4_000);
+    site.expectOneHolderAtATime();
+  });
+
+  test("C6: a valid lease ends after a forced release and another holder", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const lease = await site.take(alice);
+    await simulation.pass(500);
+    await simulation.run(bob.locker.forceRelease(KEY));
+    await simulation.run(bob.locker.using(KEY, () => {}));
+    await simulation.pass(10);
+    await simulation.run(lease.extend().catch(() => {}));
+    expect(lease.isHeld(), "S8: it goes on").toBe(false);
+  });
+
+  test("C12: an extension that meets a new replication ID is repeated, also with a node timeout", async () => {
+    const { site, simulation, alice } = await start({ nodeTimeoutMs: 100 });
+    const lease = await site.take(alice);
+    await simulation.pass(500);
+    for (const server of site.servers) server.renewReplicationId();
+    await simulation.run(lease.extend());
+    expect(lease.remainingMs()).toBeGreaterThan(9_000);
+  });
+
+  test("T6: two adoptions of one token give one holder", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const token = await simulation.run((await site.take(alice)).detach());
+    const adopted = await simulation.run(bob.locker.adopt(token));
+    const second = await simulation.run(alice.locker.adopt(token).catch(() => undefined));
+    expect([adopted.isHeld(), second?.isHeld()], "S1: two holders").toEqual([true, undefined]);
+  });
+
   test("T6: a second adoption is refused while the first can be valid, and the error says so", async () => {
     const { site, simulation, alice, bob } = await start();
     const token = await simulation.run((await site.take(alice)).detach());
@@ -147,6 +199,54 @@ test.each([
     site.expectOneHolderAtATime();
   },
 );
+
+test("C2: a server whose clock has ended a lock early has no vote", async () => {
+  const site = new Site(3, {});
+  const [alice, bob] = [await site.open("alice"), await site.open("bob")];
+  site.cut("alice", site.servers[2]);
+  await site.take(alice, { ttlMs: 3_000 });
+  site.servers[1].stepClock(4_000);
+  void site.ask(bob);
+  await site.watch(5_000);
+  site.expectOneHolderAtATime();
+});
+
+test("T4: an expired lock raises a mark that is ahead", async () => {
+  const site = new Site(1, { mode: "single" });
+  const alice = await site.open("alice");
+  await site.simulation.run(alice.locker.using(KEY, () => {}));
+  site.servers[0].stepClock(-HOUR_MS);
+  const { fence } = await site.take(alice, { ttlMs: 1_000 });
+  expect((await site.take(site.start("bob"))).fence, "S2: a repeated fence").toBeGreaterThan(fence);
+});
+
+test.each([1.02, 1.08])(
+  "C8: a quiet client whose clock runs at %f counts no grant that a jump has made early",
+  async (clockRate) => {
+    const site = new Site(1, { mode: "single" });
+    const [alice, bob] = [await site.open("alice"), await site.open("bob", { clockRate })];
+    await site.simulation.pass(250_000);
+    await site.take(alice);
+    site.servers[0].stepClock(HOUR_MS);
+    void site.ask(bob);
+    await site.watch(22_000);
+    site.expectOneHolderAtATime();
+  },
+);
+
+test("C8: a jump that a client's wall clock shares ends no quarantine", async () => {
+  const site = new Site(1, { mode: "single" });
+  const [alice, bob] = [await site.open("alice"), await site.open("bob")];
+  await site.take(alice);
+  site.cut("alice", ...site.servers);
+  site.servers[0].flush();
+  void site.ask(bob);
+  await site.simulation.pass(100);
+  site.servers[0].stepClock(15_000);
+  bob.process.stepWall(15_000);
+  await site.watch(12_000);
+  site.expectOneHolderAtATime();
+});
 
 test("C8: a client sees a jump that its own wall clock shares", async () => {
   const site = new Site(1, { mode: "single" });

@@ -72,7 +72,7 @@ function operations.revoke()
   end
   edit_entries(ARGV[2], function(entry)
     entry.keeper, entry.ends, entry.relied = REVOKED, math.min(entry.ends, now), 0
-    if entry.place == 0 or readers_of(entry.key) == 1 then
+    if readers_of(entry.key) == 1 then
       delete_plain(entry.key, READERS)
     end
     wake(entry.key, true)

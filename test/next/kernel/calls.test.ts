@@ -66,6 +66,10 @@ test.each([
   expect([isReserved(name), mayHoldOwnData(name)]).toEqual(verdicts);
 });
 
+test("a tag may begin with a brace", () => {
+  expect(slotKey("{{}a", 1)).toBe("{{}a:permit:1");
+});
+
 test("different keys have different schedules and slots, which lead back to them", () => {
   const keys = ["a", "{a}", "{a}b", "b{a}", "{}a", "a}", "{a", "}{a}", "x{}}"];
   expect(keys.map(scheduleKey).map((name) => name.replaceAll("holdfast:key:", "~"))).toEqual(

@@ -68,6 +68,7 @@ describe("an attempt", () => {
     ["dqt", "001"],
     ["gfr", "100"],
     ["AAt", "001"],
+    ["AAAt.", "00010"],
   ])("that has lost with %s is released on %s", async (letters, releases) => {
     const { released, fleet, voters } = await tried(letters);
     expect([released(), fleet.undoing.count]).toEqual([releases, Number(releases !== "000")]);
@@ -86,6 +87,7 @@ describe("an attempt", () => {
 
   test("is released again where its request may run after the release", async () => {
     const { answer, released, voters, deadlines } = await tried("utA");
+    answer(".g.");
     voters[1]?.releases[0]?.hear(1, undefined);
     answer(".g.");
     expect(released()).toBe("120");
@@ -248,13 +250,28 @@ describe("a held lock", () => {
     ]);
     expect(lock.serverNames).toHaveLength(3);
     lock.share();
-    lock.keep(5);
+    lock.renew(0);
     void lock.disown();
-    expect([lock.release().uncertain, lock.release().until, deadlines]).toEqual([["n0", "n1", "n2"], 0, []]);
+    expect([lock.release().uncertain, lock.release().until, deadlines]).toEqual([
+      ["n0", "n1", "n2"],
+      1_001,
+      [],
+    ]);
     expect(voters[2]).toMatchObject({
       ballots: [{ shape: "s", keeper: "new", from: "old" }],
       orders: [{ op: "disown", keeper: "new" }],
     });
+  });
+
+  test("from a token that has asked nothing is released once", () => {
+    const { fleet, deadlines } = fleetOf();
+    const lock = new HeldLock(
+      fleet,
+      { keys: ["k"], holder: "h", fence: 9, keeper: "-", from: "-" },
+      undefined,
+      [],
+    );
+    expect([lock.release().until, deadlines]).toEqual([0, []]);
   });
 
   test.each([

@@ -84,6 +84,7 @@ test.each([
   ["glt", "lost"],
   ["gt.", "open"],
   ["tt.", "lost"],
+  ["ttt..", "lost"],
   ["A..", "open"],
   ["AA.", "lost"],
   ["At.", "open"],

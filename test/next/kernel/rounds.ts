@@ -9,8 +9,8 @@ import type { Answer, Ballot, Fault, Releaser } from "../../../next/single/voter
 import type { Grant, Order } from "../../../next/table/calls.ts";
 import { at, QUORUM } from "../table/server.ts";
 
-export const OLD = { name: "old", firstMark: 1, dateUs: 0, isUsed: true };
-export const YOUNG = { name: "young", firstMark: 1, dateUs: Infinity, isUsed: false, isOld: false };
+const OLD = { name: "old", firstMark: 1, dateUs: 0, isUsed: true };
+const YOUNG = { name: "young", firstMark: 1, dateUs: Infinity, isUsed: false, isOld: false };
 export const QUARANTINED: Standing = {
   kind: "quarantined",
   state: "quarantined",
@@ -75,7 +75,7 @@ export function fleetOf(servers = 3, terms = {}) {
   };
   /** One letter for each server, or a dot for none. They answer their last ballot, or the one at `which`. */
   const answer = (letters: string, rest: Partial<Grant> = {}, which = -1) => {
-    for (const [server, letter] of [...letters].entries()) {
+    for (const [server, letter] of letters.split("").entries()) {
       const grant = { server, incarnation: OLD, nowUs: at(0), mark: 5, born: 5, waiters: 0 };
       const given = {
         ...grant,

@@ -5,8 +5,8 @@ import { Reckoning } from "../../../next/clock/reckoning.ts";
 import { TableWatch } from "../../../next/single/table-watch.ts";
 import { at, LONE, QUORUM } from "../table/server.ts";
 
-const headOf = ({ name = "one", isUsed = false, dateUs = at(0) as number | "", past = "new" } = {}) =>
-  `1|${Number(isUsed)}|process|${name}|${dateUs}|${past}|`;
+const headOf = ({ name = "one", isUsed = false, dateUs = at(0), past = "new" } = {}) =>
+  `1|${Number(isUsed)}|process|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|`;
 
 function watching(terms = LONE, horizon = { ms: terms.horizonMs }) {
   let now = 0;
@@ -29,7 +29,7 @@ function watching(terms = LONE, horizon = { ms: terms.horizonMs }) {
 
 test("an incarnation is young for a horizon after its date, and for ever without one", () => {
   const { see } = watching();
-  expect(see(0, headOf({ dateUs: "" }))).toMatchObject({
+  expect(see(0, headOf({ dateUs: Infinity }))).toMatchObject({
     isYoung: true,
     quarantine: undefined,
     movedDateUs: undefined,
@@ -150,5 +150,5 @@ test("C12: so does one of the last eight incarnations", () => {
     for (const each of "abcdefghij") see(0, headOf({ name: each }));
     return see(0, headOf({ name })).isRolledBack;
   };
-  expect([..."abiz"].map(returns)).toEqual([false, true, true, false]);
+  expect("abiz".split("").map(returns)).toEqual([false, true, true, false]);
 });

@@ -35,7 +35,7 @@ describe.each([
     const server = new Server();
     server.run("SET", "b", "theirs", "PX", "70");
     const answers = server.takeAll(
-      [..."abc"].map((key) => ({ key, holder: key.toUpperCase() })),
+      "abc".split("").map((key) => ({ key, holder: key.toUpperCase() })),
       { head },
     );
     expect(answers).toMatchObject([
@@ -354,11 +354,11 @@ describe("readers", () => {
   test.each(["abc", "bca", "cab"])("leave in the order %s, and the last one frees the key", (order) => {
     const server = new Server();
     for (const holder of "abc") server.take(reader(holder));
-    const left = [...order].map(
-      (holder) => (server.give({ holder }), [readersOf(server), server.plain()[0]]),
-    );
+    const left = order
+      .split("")
+      .map((holder) => (server.give({ holder }), [readersOf(server), server.plain()[0]]));
     expect(left).toEqual([
-      [[...order.slice(1)].sort().join(""), READERS],
+      [order.slice(1).split("").sort().join(""), READERS],
       [order[2], READERS],
       ["", null],
     ]);
