@@ -197,10 +197,7 @@ async function resetFences({ fleet }: Shard): Promise<void> {
       found.mark <= found.nowUs + (leadUs(fleet.terms) || AHEAD_US)
     )
       return;
-    await voter.amend(
-      { ...newHead(fleet.unique(), found.head.process, "new", found.head.lineage), dateUs: 0 },
-      true,
-    );
+    await voter.amend({ ...newHead(fleet.unique(), { ...found.head, past: "new" }), dateUs: 0 }, true);
   };
   await Promise.allSettled(fleet.upkeep?.voters.filter(({ isFit }) => isFit).map(reset) ?? []);
   fleet.upkeep?.onChange();

@@ -34,8 +34,15 @@ export function reportsOf(fleet: Fleet, round: Round | undefined, claim?: Claim)
 function saidIn(answer: Answer, server: number, fleet: Fleet, round: Round, claim: Claim | undefined): Said {
   if (answer.reason === undefined)
     return round.win ? GRANTED : (whyUncounted(answer, fleet, round, claim) ?? GRANTED);
+  if (answer.reason === "missing" && hasLostData(fleet, server, claim))
+    return refused("missing", "no longer held here: it has restarted or lost its data");
   if ("nowUs" in answer) return { verdict: "refused", ...refusalOf(answer, fleet, round) };
   return faultOf(answer, fleet.voters[server]?.name ?? "", fleet.clock.coarseNow());
+}
+
+function hasLostData({ upkeep }: Fleet, server: number, claim: Claim | undefined): boolean {
+  const head = upkeep?.voters[server]?.table.head;
+  return head !== undefined && claim !== undefined && head.dateUs > claim.fence;
 }
 
 function faultOf({ reason, detail, cause, standing }: Fault, node: string, now: number): Said {

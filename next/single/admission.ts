@@ -209,7 +209,9 @@ export abstract class Admission {
 
   /** True if an earlier refusal stands: without the script, a reading doesn't show whether the server would run it. */
   #noteRefusal(info: reading.Info, { hasScript }: reading.Reading): boolean {
-    const isFull = reading.isFull(info) && info.get("maxmemory_policy") === "noeviction";
+    // A cache may be above its limit for a moment, so there only a refusal shows that nothing is left to evict.
+    const isStuck = info.get("maxmemory_policy") === "noeviction" || this.refusal?.cause === "out-of-memory";
+    const isFull = reading.isFull(info) && isStuck;
     if (!isFull && !hasScript && this.refusal !== undefined) return true;
     this.refusal = isFull ? { cause: "out-of-memory", detail: "" } : undefined;
     return false;
@@ -230,18 +232,30 @@ export abstract class Admission {
   /** Undefined if the server's head is right. */
   async #nextHead(info: reading.Info): Promise<calls.Head | undefined> {
     const { table } = this;
-    const process = reading.processOf(info);
-    if (table.head?.process === process && !table.isRolledBack) return undefined;
+    if (this.continuesIn(table.head, info) && !table.isRolledBack) return undefined;
     const lineage = digestOf(reading.lineageOf(info, await reading.readStatistics(this.link)));
-    const { head } = table;
-    if (head?.lineage === lineage && lineage !== "" && !table.isRolledBack && !reading.wasPromoted(info))
+    const [{ head }, process] = [table, reading.processOf(info)];
+    const isSame = lineage !== "" && head?.lineage === lineage && !reading.wasPromoted(info);
+    if (isSame && this.continuesIn({ ...head, process }, info) && !table.isRolledBack)
       return { ...head, process };
-    return calls.newHead(
-      digestOf(this.peers.unique()),
-      process,
-      table.hasSeenUse ? lossOf(info, head) : "new",
-      lineage,
-    );
+    const facts = { process, past: this.#pastOf(info), lineage, evicted: reading.evictedOf(info) };
+    return calls.newHead(digestOf(this.peers.unique()), facts);
+  }
+
+  /** T1, C14 */
+  protected continuesIn(head: calls.Head | undefined, info: reading.Info): boolean {
+    const fears = reading.fearsEvictions(this.peers.settings);
+    return head?.process === reading.processOf(info) && (!fears || head.evicted === reading.evictedOf(info));
+  }
+
+  #pastOf(info: reading.Info): calls.Past {
+    const { hasSeenUse, head, isRolledBack } = this.table;
+    if (head?.process === reading.processOf(info) && !isRolledBack) return "eviction";
+    if (!hasSeenUse) return "new";
+    if (head !== undefined) return reading.wasPromoted(info) ? "failover" : "data-loss";
+    return reading.mayEvictLocks(info, this.peers.settings) && Number(reading.evictedOf(info)) > 0
+      ? "eviction"
+      : "data-loss";
   }
 
   /** Replaces the head that was read last, unless another client has been faster. */
@@ -336,12 +350,6 @@ function digestOf(text: string): string {
 
 function readAll(server: Reader, clock: Clock): Promise<Examination> {
   return Promise.allSettled([reading.readInfo(server), reading.readTable(server, clock)]);
-}
-
-/** `head`: the one that the server still has, if any. */
-function lossOf(info: reading.Info, head: calls.Head | undefined): calls.Past {
-  if (head !== undefined) return reading.wasPromoted(info) ? "failover" : "data-loss";
-  return reading.mayEvictTable(info) && Number(info.get("evicted_keys")) > 0 ? "eviction" : "data-loss";
 }
 
 export function oddReply(reply: unknown): TroubleError {

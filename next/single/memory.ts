@@ -20,6 +20,7 @@ const INCARNATION = {
   process: "",
   past: "new",
   lineage: "",
+  evicted: "",
 } as const;
 
 type Held = { -readonly [Name in keyof Entry]: Entry[Name] };

@@ -129,11 +129,24 @@ export function isFull(info: Info): boolean {
   return Number(info.get("maxmemory")) > 0 && usedBytes > Number(info.get("maxmemory"));
 }
 
-/** A service that hides its policy may, once it has evicted anything. */
-export function mayEvictTable(info: Info): boolean {
+export function evictedOf(info: Info): string {
+  return info.get("evicted_keys") ?? "";
+}
+
+/** Whether it may evict its table, or with `hasForeignClients` a plain key. A service that hides its policy may, once it has evicted anything. */
+export function mayEvictLocks(
+  info: Info,
+  { hasForeignClients }: Pick<Settings, "hasForeignClients">,
+): boolean {
   const policy = info.get("maxmemory_policy");
-  if (policy === undefined) return Number(info.get("evicted_keys")) > 0;
-  return Number(info.get("maxmemory")) > 0 && policy.startsWith("allkeys");
+  if (policy === undefined) return Number(evictedOf(info)) > 0;
+  const isExposed = hasForeignClients ? policy !== "noeviction" : policy.startsWith("allkeys");
+  return Number(info.get("maxmemory")) > 0 && isExposed;
+}
+
+/** Whether this client takes every eviction for a data loss, since another library's lock is only a plain key (C14). */
+export function fearsEvictions({ isGuarded, hasForeignClients, allowEviction }: Settings): boolean {
+  return isGuarded && hasForeignClients && !allowEviction;
 }
 
 /** Why a server can never vote. */
@@ -148,7 +161,7 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
     return `it runs in ${mode} mode, which spreads keys over several servers: give mode: "cluster", or standalone servers`;
   if (Number.parseInt(version, 10) < MAJOR_VERSION_MIN)
     return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;
-  if (!settings.isGuarded && !settings.allowEviction && mayEvictTable(info))
+  if (!settings.isGuarded && !settings.allowEviction && mayEvictLocks(info, settings))
     return `its maxmemory-policy is ${info.get("maxmemory_policy") ?? "hidden"}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
   return objectionToIds(info, settings, isOnly);
 }

@@ -14,6 +14,7 @@ import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
 import { type Batch, Outbox } from "./outbox.ts";
 import * as reading from "./reading.ts";
 import { scanTable } from "./scan.ts";
+import { FULL } from "./standing.ts";
 import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
 
 /** A server with more unanswered calls gets no further locks, since it can't keep up with the others. */
@@ -96,11 +97,15 @@ export class RedisVoter extends Admission implements Voter {
       tell(this.#answersIn(reply, ballots, caller), at);
     };
     const { session } = this.link;
+    const asksInfo = this.#asksInfo(caller, ballots[0].kind);
     const answered =
-      caller.checksProcess && settings.waitReplicas === 0
+      !asksInfo && settings.waitReplicas === 0
         ? count
         : (reply: unknown) =>
-            void this.#confirm(caller, session).then((fault) => (fault ? fail(fault) : count(reply)), failed);
+            void this.#confirm(caller.head, session, asksInfo).then(
+              (fault) => (fault ? fail(fault) : count(reply)),
+              failed,
+            );
     this.link.run(calls.SCRIPT, calls.take(ballots, caller), answered, failed);
   }
 
@@ -128,15 +133,25 @@ export class RedisVoter extends Admission implements Voter {
       this.noteTime({ nowUs, askedAt, answeredAt: this.peers.clock.now() });
   }
 
-  /** What the script could not check, on the same connection after its reply: the replicas, and the process. */
-  async #confirm({ checksProcess, head }: calls.Caller, session: number): Promise<Fault | undefined> {
+  /** Whether the client must check the process itself, or that no other library's lock was evicted before a new one (C14). */
+  #asksInfo({ checksProcess }: calls.Caller, kind: calls.Kind): boolean {
+    const { info, peers } = this;
+    if (!checksProcess) return peers.terms.isGuarded;
+    return (
+      kind === "lock" &&
+      reading.fearsEvictions(peers.settings) &&
+      reading.mayEvictLocks(info as reading.Info, peers.settings)
+    );
+  }
+
+  /** What the script could not check, on the same connection after its reply. */
+  async #confirm(head: string, session: number, asksInfo: boolean): Promise<Fault | undefined> {
     const [shortage, info] = await Promise.all([
       this.awaitReplicas(),
-      checksProcess || !this.peers.terms.isGuarded ? undefined : reading.readInfo(this.link),
+      asksInfo ? reading.readInfo(this.link) : undefined,
     ]);
     if (this.link.session !== session) throw new ConnectionEndedError();
-    if (info !== undefined && reading.processOf(info) !== calls.parseHead(head)?.process)
-      return this.#changed();
+    if (info !== undefined && !this.continuesIn(calls.parseHead(head), info)) return this.#changed();
     const before = this.shortage;
     this.shortage = shortage?.detail;
     if (this.shortage !== before) this.update();
@@ -224,7 +239,7 @@ export class RedisVoter extends Admission implements Voter {
     const isNews = this.refusal?.cause !== cause;
     this.refusal = trouble;
     if (isNews) this.update();
-    return { reason: "error", cause, detail: withRemedy(trouble) };
+    return { reason: "error", cause, detail: cause === "out-of-memory" ? FULL : withRemedy(trouble) };
   }
 
   // Other calls

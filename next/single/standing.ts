@@ -70,6 +70,9 @@ export function excluded(detail: string, needsOperator = false): Standing {
   return { kind: "out", state: "excluded", takes: "none", detail, needsOperator };
 }
 
+export const FULL =
+  "its memory is full (OOM command not allowed), so it grants no new lock: raise maxmemory, or move other data away";
+
 /** For a server that replies with errors. Credentials that have worked once may be in rotation, so the next connection decides. */
 export function refusing(
   trouble: Trouble,
@@ -78,11 +81,9 @@ export function refusing(
   takes: Standing["takes"],
 ): Standing {
   const { cause } = trouble;
-  const full =
-    "its memory is full (OOM command not allowed), so it grants no new lock: raise maxmemory, or move other data away";
   return {
     ...excluded(
-      cause === "out-of-memory" ? full : `${what}: ${withRemedy(trouble)}`,
+      cause === "out-of-memory" ? FULL : `${what}: ${withRemedy(trouble)}`,
       !hasWorked && hasRemedy(cause),
     ),
     cause,
@@ -129,7 +130,7 @@ export function explained(node: string, { past, longerMs }: Quarantine): string 
     "data-loss": "",
     failover: `, since a failover has made ${printable(node)} the primary`,
     eviction:
-      ", since it has evicted its locks (give it more memory, or a maxmemory-policy that begins with volatile)",
+      ", since it has evicted keys that may have been locks (give it more memory, or the maxmemory-policy noeviction; without redlockClients, one that begins with volatile will do)",
   }[past];
   return longerMs === undefined
     ? since

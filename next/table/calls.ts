@@ -32,12 +32,14 @@ export interface Head extends Incarnation {
   readonly past: Past;
   /** While this stays the same, the incarnation may continue with another `process` (C12). Empty if the server hides it. */
   readonly lineage: string;
+  /** The server's `evicted_keys` at its beginning (C14). */
+  readonly evicted: string;
 }
 
 /** Undefined for a missing table, and for another version's. */
 export function parseHead(text: unknown): Head | undefined {
-  const [, used, process = "", name, date, past, lineage = ""] =
-    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)/.exec(String(text)) ?? [];
+  const [, used, process = "", name, date, past, lineage = "", evicted = ""] =
+    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)\|?(\d*)/.exec(String(text)) ?? [];
   if (name === undefined) return undefined;
   const firstMark = Number(/\+(\d+)$/.exec(name)?.[1] ?? 0);
   return {
@@ -48,11 +50,12 @@ export function parseHead(text: unknown): Head | undefined {
     process,
     past: past as Past,
     lineage,
+    evicted,
   };
 }
 
-function headText({ name, dateUs, isUsed, process, past, lineage }: Head): string {
-  return `1|${Number(isUsed)}|${process}|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|${lineage}`;
+function headText({ name, dateUs, isUsed, process, past, lineage, evicted }: Head): string {
+  return `1|${Number(isUsed)}|${process}|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|${lineage}|${evicted}`;
 }
 
 export interface Lock {
@@ -322,8 +325,8 @@ export function sweep(
 }
 
 /** The head of a new incarnation. `unique` never repeats, and has no `|`. */
-export function newHead(unique: string, process: string, past: Past, lineage = ""): Head {
-  return { name: `${unique}@`, firstMark: 0, dateUs: Infinity, isUsed: false, process, past, lineage };
+export function newHead(unique: string, facts: Pick<Head, "process" | "past" | "lineage" | "evicted">): Head {
+  return { ...facts, name: `${unique}@`, firstMark: 0, dateUs: Infinity, isUsed: false };
 }
 
 /** Replaces the head that the client has read. The reply has the time, and the head as it is now. */

@@ -7,9 +7,11 @@ import { attempt, HeldLock } from "../quorum/lock.ts";
 import { fenceOf } from "../quorum/reads.ts";
 import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
-import { FIRST_KEEPER } from "../table/calls.ts";
+import { FIRST_KEEPER, type Kind } from "../table/calls.ts";
 import type { Home } from "./acquirer.ts";
 import { despitePauses, PATIENCE_MS } from "./patience.ts";
+
+const TRIES = 3;
 
 /** Rejects like `Locker.adopt`, and then leaves the lock to its token. */
 export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): Promise<HeldLock> {
@@ -42,19 +44,22 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
     );
   }
   const lock = new HeldLock(fleet, { keys, holder, fence: fence ?? 0, keeper, from }, sharedKeys, stamps);
-  const ask = async () => {
-    const [enlisted, round] = [
-      fleet.upkeep?.beforeLock(ttlMs),
-      lock.renew(ttlMs, isInUse ? "confirm" : "adopt"),
-    ];
-    await Promise.all([enlisted, round.decided]);
-    return round;
-  };
+  const ask = () => askFor(lock, ttlMs, isInUse ? "confirm" : "adopt");
   const round =
     fence === undefined ? undefined : await persist(ask, ({ win, isGone }) => win !== undefined || isGone);
   const isWon = round?.win !== undefined && fleet.canRenew;
   if (isWon && isUsable(lock, call, home)) return lock;
   throw await giveUp(call, lock, round, { token, isWon }, home);
+}
+
+/** A refusal as late has corrected the client's estimate of the time, and votes at times too far apart may fit the next time. */
+async function askFor(lock: HeldLock, ttlMs: number, kind: Kind, tries = TRIES): Promise<Round> {
+  const [enlisted, round] = [lock.fleet.upkeep?.beforeLock(ttlMs), lock.renew(ttlMs, kind)];
+  await Promise.all([enlisted, round.decided]);
+  const wasLate = round.isMisfit || round.answers.some((answer) => answer?.reason === "late");
+  return round.win === undefined && !round.isGone && wasLate && tries > 1
+    ? askFor(lock, ttlMs, kind, tries - 1)
+    : round;
 }
 
 function isUsable(

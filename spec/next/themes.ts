@@ -226,6 +226,16 @@ export const THEMES = {
     },
     ALL,
   ),
+  "a late adoption": alone({
+    wishes: [LONG],
+    pausesMs: [H + 1],
+    stages: [
+      { acquire: 1, detach: 1 },
+      { adopt: 1, delay: 1, retry: 1 },
+      { pause: 2, adopt: 1 },
+      { extend: 1 },
+    ],
+  }),
   "an adoption after a downgrade": alone({
     wishes: [LONG, { ...READER, ...LONG }],
     pausesMs: [H + 1],

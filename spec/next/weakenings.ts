@@ -151,10 +151,11 @@ export const WEAKENINGS: readonly Weakening[] = [
   ],
   [
     "T6: replacing a keeper that has lapsed raises the mark",
-    "raise(own.relied)",
-    "",
+    "max(mark + 1, own.relied)",
+    "mark + 1",
     "an adoption that is repeated after a clock was ahead",
   ],
+  ["T6: and makes the entry new to every earlier keeper", "own.taken = mark", "", "a late adoption"],
   [
     "C2: an adoption's marks must fit",
     "claim?.isAdoption === false &&",

@@ -152,7 +152,13 @@ export class World {
     const id = idOf(this.server(server).process);
     let text = (this.run(server, ["HGET", TABLE, FIELDS.head]) as string | null) ?? "";
     if (calls.parseHead(text)?.process !== id) {
-      const reply = this.run(server, calls.amend(text, calls.newHead(String(this.state.names++), id, "new")));
+      const reply = this.run(
+        server,
+        calls.amend(
+          text,
+          calls.newHead(String(this.state.names++), { process: id, past: "new", lineage: "", evicted: "" }),
+        ),
+      );
       [, text] = reply as [number, string];
     }
     const head = calls.parseHead(text) as calls.Head;
@@ -312,7 +318,7 @@ export class World {
     };
   }
 
-  /** Without a deadline, since only adoptions may rest on one. */
+  /** Without a deadline, since no promise may rest on one. */
   caller(terms: Terms = this.setting.terms): calls.Caller {
     const { reckons } = this.setting;
     const reckoned =
@@ -330,8 +336,7 @@ export class World {
   #take(lease: Lease, kind: calls.Kind, ttlMs: number): string[] {
     const letter = kind === "lock" && lease.holder === FOREIGN ? "t" : "x";
     const shape = (lease.isShared ? "s" : letter).repeat(lease.keys.length);
-    const deadlineUs = kind === "adopt" ? EPOCH_US + (this.state.now + HORIZON_MS) * 1_000 : undefined;
-    return calls.take([{ ...lease, kind, ttlMs, shape }], { ...this.caller(), deadlineUs });
+    return calls.take([{ ...lease, kind, ttlMs, shape }], this.caller());
   }
 
   #toAll(words: readonly string[]): Message[] {

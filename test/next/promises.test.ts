@@ -115,6 +115,54 @@ describe.each([
     expect(lease.remainingMs()).toBeGreaterThan(9_000);
   });
 
+  test("T6: a late request gives no entry back to an adopter that has had a successor", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const token = await simulation.run((await site.take(bob, { ttlMs: 60_000 })).detach());
+    // Its deadline then lets the request run.
+    alice.process.stepWall(5_000);
+    const paths = site.servers.map(({ name }) => simulation.network.path("alice", name));
+    const began = simulation.clock.now();
+    for (const path of paths) path.delayMs = 14_000;
+    const adopting = alice.locker.adopt(token);
+    await simulation.pass(1);
+    for (const path of paths) path.delayMs = 0;
+    const first = await simulation.run(adopting);
+    alice.process.stop(began + 15_000 - simulation.clock.now());
+    await simulation.pass(10_100);
+    await simulation.run(bob.locker.adopt(token, { ttlMs: 1_000 }));
+    await site.until(began + 16_000);
+    expect(first.isHeld(), "S8: it goes on").toBe(false);
+  });
+
+  test("an adoption that a jump of the servers has made late is repeated", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const token = await simulation.run((await site.take(alice, { ttlMs: 60_000 })).detach());
+    await simulation.pass(500);
+    for (const server of site.servers) server.stepClock(15_000);
+    expect((await simulation.run(bob.locker.adopt(token))).isHeld()).toBe(true);
+  });
+
+  test("an adoption after a data loss names that", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const token = await simulation.run((await site.take(alice)).detach());
+    for (const server of site.servers) server.flush();
+    await expect(simulation.run(bob.locker.adopt(token))).rejects.toThrow("restarted or lost its data");
+  });
+
+  test("C14: with redlockClients, another library's lock that was evicted gets no second holder", async () => {
+    const { site, simulation, bob } = await start({ redlockClients: true });
+    for (const server of site.servers)
+      Object.assign(server, { mayEvict: true, evictionPolicy: "volatile-random" });
+    await simulation.pass(6_000);
+    for (const server of site.servers) {
+      server.setIfAbsent(KEY, "theirs", 9_000);
+      server.evict();
+    }
+    const evictedAt = simulation.clock.now();
+    await site.take(bob);
+    expect(simulation.clock.now() - evictedAt, "S1: two holders").toBeGreaterThan(9_000);
+  });
+
   test("T6: two adoptions of one token give one holder", async () => {
     const { site, simulation, alice, bob } = await start();
     const token = await simulation.run((await site.take(alice)).detach());

@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
 import { escapedUrl, plainUrlIn } from "../../next/redis/address/redis-url.ts";
+import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 
@@ -36,6 +37,13 @@ test.each(["redis://host?db=2", "/run/redis.sock", "unix:///run/redis.sock", "re
     expect(plainUrlIn(url)).toBeUndefined();
   },
 );
+
+test("a wrong password is named, although the choice of the database fails after it", async () => {
+  const [node] = (await startFleet(1)).nodes;
+  await node!.cli("ACL", "SETUSER", "default", ">right");
+  await using locker = createLocker({ mode: "single", nodes: [`redis://:wrong@127.0.0.1:${node!.port}/3`] });
+  await expect(locker.ready()).rejects.toThrow("WRONGPASS");
+});
 
 test("an exit handler's release is written at once, although the locker holds another lease", async () => {
   const [node] = (await startFleet(1)).nodes;

@@ -6,7 +6,8 @@ import {
   hiddenIds,
   type Info,
   lackingIds,
-  mayEvictTable,
+  fearsEvictions,
+  mayEvictLocks,
   objectionToIds,
   objectionToRole,
   type Reading,
@@ -196,13 +197,22 @@ function checkIdentity(info: Info, settings: Settings): Check | undefined {
   };
 }
 
-function checkEviction(info: Info, { isGuarded, allowEviction }: Settings): Check {
-  const [check, policy, limit] = ["eviction", info.get("maxmemory_policy"), Number(info.get("maxmemory"))];
-  if (limit === 0) return { check, verdict: "good", detail: "no memory limit" };
-  if (policy !== undefined && !mayEvictTable(info)) return { check, verdict: "good", detail: policy };
-  const harm = isGuarded
+function harmOfEviction(settings: Settings): string {
+  if (fearsEvictions(settings))
+    return "any eviction pauses new locks for a quarantine, and may give another library a held key";
+  return settings.isGuarded && !settings.hasForeignClients
     ? "an eviction of its table of locks pauses new locks for a quarantine"
     : "the server may evict a held lock, which then gets a second holder";
+}
+
+function checkEviction(info: Info, settings: Settings): Check {
+  const { isGuarded, allowEviction, hasForeignClients } = settings;
+  const [check, policy, limit] = ["eviction", info.get("maxmemory_policy"), Number(info.get("maxmemory"))];
+  if (limit === 0) return { check, verdict: "good", detail: "no memory limit" };
+  if (policy !== undefined && !mayEvictLocks(info, settings))
+    return { check, verdict: "good", detail: policy };
+  const harm = harmOfEviction(settings);
+  const policies = hasForeignClients ? "noeviction" : "noeviction or volatile-lru";
   return {
     check,
     verdict: isGuarded || allowEviction || policy === undefined ? "warning" : "bad",
@@ -210,7 +220,7 @@ function checkEviction(info: Info, { isGuarded, allowEviction }: Settings): Chec
       policy === undefined
         ? "its INFO hides maxmemory-policy"
         : `${policy} with maxmemory ${mebibytes(limit)}; evicted_keys is ${info.get("evicted_keys")}`,
-    advice: `${harm}: CONFIG SET maxmemory-policy noeviction or volatile-lru, and the same in redis.conf or the service's settings`,
+    advice: `${harm}: CONFIG SET maxmemory-policy ${policies}, and the same in redis.conf or the service's settings`,
   };
 }
 

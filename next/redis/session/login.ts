@@ -22,7 +22,11 @@ type Send = Session["send"];
  */
 export function sendLogin(send: Send, login: Login, ended: (reason: unknown) => void): Send {
   let isLoggedIn = false;
-  const loggedIn = Promise.all(repliesTo(login, send)).then(() => (isLoggedIn = true));
+  // The first error explains the later ones.
+  const loggedIn = Promise.allSettled(repliesTo(login, send)).then((replies) => {
+    for (const reply of replies) if (reply.status === "rejected") throw reply.reason;
+    isLoggedIn = true;
+  });
   loggedIn.catch((error: unknown) => {
     // A connection that ended reports its end itself, with a better reason.
     if (!(error instanceof ConnectionEndedError)) ended(error);

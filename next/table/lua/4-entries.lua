@@ -34,8 +34,8 @@ local function distance_from(first, us)
 end
 
 local function read_entry(key, field)
-  local holder, keeper, place, previous, born, first, ends, relied, bound, fence =
-    match(get(field) or '', '^([^\n]*)\n(%S+) (%d+) (%S+) (%d+) (%d+) (%S+) (%S+) (%S+) (%S+)')
+  local holder, keeper, place, previous, born, first, ends, relied, bound, fence, taken =
+    match(get(field) or '', '^([^\n]*)\n(%S+) (%d+) (%S+) (%d+) (%d+) (%S+) (%S+) (%S+) (%S+) ?(%d*)')
   first = tonumber(first)
   return holder
     and {
@@ -51,6 +51,7 @@ local function read_entry(key, field)
       relied = time_after(first, relied),
       bound = time_after(first, bound),
       fence = time_after(first, fence),
+      taken = tonumber(taken),
     }
 end
 
@@ -65,6 +66,7 @@ local function tail_of(e)
   for at, us in ipairs({ e.ends, e.relied, e.bound, e.fence }) do
     words[at + 1] = distance_from(e.first, us)
   end
+  words[#words + 1] = e.taken and format('%.0f', e.taken)
   return table.concat(words, ' ')
 end
 

@@ -89,7 +89,8 @@ if operation == 'take' then
     end
     local has_lapsed = kind == 'adopt' and own.keeper ~= REVOKED and own.relied < math.min(now, reckoned)
     if has_lapsed then
-      raise(own.relied)
+      raise(max(mark + 1, own.relied))
+      own.taken = mark
     end
     return has_lapsed
   end
@@ -144,7 +145,7 @@ if operation == 'take' then
   -- All new exclusive locks of a call have the same.
   local usual_tail
 
-  -- Returns the entry's `born`.
+  -- Returns the entry's `born`. For a lease, it is also new if it was taken from another keeper (T6).
   local function grant(claim, request)
     local key, entry = claim.key, claim.own
     if is_new and not claim.is_shared and not takes_over then
@@ -182,7 +183,7 @@ if operation == 'take' then
     local left = math.ceil((entry.ends - now) / 1000)
     local others_left = (takes_over or readers_of(key)) and call('PTTL', key) or 1
     call('SET', key, claim.value, 'PX', format('%.0f', max(left, others_left)))
-    return entry.born
+    return kind ~= 'adopt' and entry.taken and max(entry.born, entry.taken) or entry.born
   end
 
   -- Keeps the line of a granted key. Returns how many other clients wait in it.

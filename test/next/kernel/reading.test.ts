@@ -112,7 +112,7 @@ test.each([
   [{ evicted_keys: "1" }, true],
   [{ evicted_keys: "0" }, false],
 ])("%j may evict the table: %s", (fields, mayEvict) => {
-  expect(reading.mayEvictTable(infoOf(fields))).toBe(mayEvict);
+  expect(reading.mayEvictLocks(infoOf(fields), { hasForeignClients: false })).toBe(mayEvict);
 });
 
 describe("objections", () => {
@@ -130,6 +130,13 @@ describe("objections", () => {
     [1, EVICTS, TRUST, "policy is allkeys-lru"],
     [1, EVICTS, { ...TRUST, allowEviction: true }, undefined],
     [1, {}, TRUST, undefined],
+    [
+      1,
+      { ...EVICTS, maxmemory_policy: "volatile-lru" },
+      { ...TRUST, redlockClients: true },
+      "is volatile-lru",
+    ],
+    [1, { ...EVICTS, maxmemory_policy: "noeviction" }, { ...TRUST, redlockClients: true }, undefined],
     [1, NO_RUN, {}, undefined],
     [
       1,

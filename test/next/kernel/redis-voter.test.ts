@@ -417,6 +417,32 @@ describe("T1, C12: an incarnation", () => {
     expect(site.head?.past).toBe(past);
   });
 
+  test.each([
+    [{ redlockClients: true }, "volatile-lru", ["take", "INFO"], "eviction"],
+    [{ redlockClients: true }, "noeviction", ["take"], "eviction"],
+    [{ redlockClients: true, allowEviction: true }, "volatile-lru", ["take"], "new"],
+    [{}, "allkeys-lru", ["take"], "new"],
+  ])(
+    "C14: with %j under %s, a new lock needs %j, and after an eviction the past is %s",
+    async (options, maxmemory_policy, steps, past) => {
+      const site = new Site("", options);
+      Object.assign(site.info, { maxmemory: "9", maxmemory_policy, evicted_keys: "3" });
+      await site.examine();
+      await site.voter.amend({ ...site.head!, dateUs: 0 });
+      expect([await site.take(), site.log]).toMatchObject([[{ waiters: 0 }], steps]);
+      site.info["evicted_keys"] = "4";
+      expect([await site.take({ kind: "extend", fence: 1 }), site.log]).toMatchObject([
+        [{ waiters: 0 }],
+        ["take"],
+      ]);
+      expect((await site.take({ keys: ["other"] }))[0]?.reason).toBe(
+        steps.length > 1 ? "not-admitted" : undefined,
+      );
+      await site.examine();
+      expect(site.head).toMatchObject({ past, evicted: past === "new" ? "3" : "4" });
+    },
+  );
+
   test("keeps the mark of the last one", async () => {
     const site = await Site.up();
     site.info["master_replid"] = SECOND;
@@ -593,6 +619,15 @@ describe("a vote", () => {
     site.hasScript = 1;
     await site.examine();
     expect(site.voter.standing.cause).toBeUndefined();
+  });
+
+  test("a cache that has refused a lock for its memory stays out while it is full", async () => {
+    const site = await Site.up();
+    Object.assign(site.info, { maxmemory: "1", used_memory: "2", maxmemory_policy: "volatile-lru" });
+    site.instead.set("take", new Error("OOM command not allowed"));
+    expect(await site.take()).toMatchObject([{ detail: expect.stringContaining("raise maxmemory") }]);
+    await site.examine();
+    expect(site.state).toBe("out excluded all");
   });
 
   test("is checked by the client if the server refuses INFO in scripts", async () => {

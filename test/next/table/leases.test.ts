@@ -199,6 +199,14 @@ describe("T6", () => {
     expect(server.take(adoption("two")).mark).toBe(at(10_000));
   });
 
+  test("an entry that was taken from a lapsed keeper is new to every request but an adoption", () => {
+    const server = held({ ttlMs: 60_000 });
+    server.take(adoption("one"));
+    server.to(11_000).take({ ...EXTEND, key: "other", fence: at(20_000) });
+    expect(server.take(adoption("two"))).toMatchObject({ born: 5, mark: at(20_000) + 1 });
+    expect(server.take({ ...EXTEND, keeper: "two" }).born).toBe(at(20_000) + 1);
+  });
+
   test("a failed adoption restores the previous keeper, also after a repeat", () => {
     const server = held();
     for (const each of [adoption("one"), adoption("two", "one"), adoption("two", "one")]) server.take(each);

@@ -11,7 +11,12 @@ const PLACE = { sinceUs: at(-5), staysMs: 2_000, claimMs: 0, owner: "web" };
 describe("T1: a head", () => {
   const amend = (server: Server, known: string, head: calls.Head, resetsMark?: boolean) =>
     server.run(...calls.amend(known, head, resetsMark));
-  const fresh = calls.newHead("id", "process", "data-loss", "lineage");
+  const fresh = calls.newHead("id", {
+    process: "process",
+    past: "data-loss",
+    lineage: "lineage",
+    evicted: "7",
+  });
 
   test("is written only over the one that the client has read", () => {
     const server = new Server();
@@ -20,7 +25,7 @@ describe("T1: a head", () => {
 
   test("that is new gets the time and a raised mark, also on a full server", () => {
     const server = Object.assign(new Server(), { isFull: true });
-    expect(amend(server, USED, fresh)).toEqual([at(0), `1|0|process|id@${at(0)}+6||data-loss|lineage`]);
+    expect(amend(server, USED, fresh)).toEqual([at(0), `1|0|process|id@${at(0)}+6||data-loss|lineage|7`]);
     expect([calls.parseHead(server.head), server.mark]).toEqual([
       { ...fresh, name: `id@${at(0)}+6`, firstMark: 6 },
       6,
