@@ -55,10 +55,14 @@ export async function initIfUnused(shards: readonly Shard[], context: ShardConte
   const began = clock.now();
   await Promise.all(shards.map(({ fleet }) => fleet.opened()));
   if (closing.aborted || shards.every(({ fleet }) => fleet.outlook === "votes")) return;
-  const isNew = ({ table: { head }, clock: its }: RedisVoter) =>
-    head?.past === "new" && (head.dateUs === 0 || head.dateUs > its.estimateUs(began - TOGETHER_MS));
+  // A date is by the clocks of a quorum.
+  const isNew = (voter: RedisVoter, { fleet }: Shard) => {
+    const { past, dateUs = 0 } = voter.table.head ?? {};
+    return past === "new" && (dateUs === 0 || dateUs > fleet.timeUs(began - TOGETHER_MS));
+  };
   const areNew = (voters: readonly RedisVoter[]) =>
-    voters.length === votersOf(shards).length && voters.every(isNew);
+    voters.length === votersOf(shards).length &&
+    shards.every((shard) => votersOf([shard]).every((voter) => isNew(voter, shard)));
   if (!areNew(await examined(shards, context, false))) return;
   const voters = await examined(shards, context, true);
   const young = seenYoung(voters);

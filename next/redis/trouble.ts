@@ -94,7 +94,7 @@ const LIBRARY_ERRORS: Patterns = [
   [/^(connect timed out|Connection timeout)/, "connect-timeout"],
   // OpenSSL's verdicts are a few plain words, such as "unable to verify the first certificate".
   [/^(([a-z-]+ |CA |EE ){0,6}certificate\b|Hostname\/IP does not match)/, "certificate"],
-  [/^(Unknown RESP type|Protocol error, got)/, "not-redis"],
+  [/^(Unknown RESP type|Protocol error, got|the server does not speak RESP)/, "not-redis"],
 ];
 
 function causeOfLibrary(text: string): Cause | undefined {

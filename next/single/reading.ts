@@ -133,13 +133,13 @@ export function evictedOf(info: Info): string {
   return info.get("evicted_keys") ?? "";
 }
 
-/** Whether it may evict its table, or with `hasForeignClients` a plain key. A service that hides its policy may, once it has evicted anything. */
+/** Whether it may evict its table, or with `hasForeignClients` a plain key. A service that hides its policy may. */
 export function mayEvictLocks(
   info: Info,
   { hasForeignClients }: Pick<Settings, "hasForeignClients">,
 ): boolean {
   const policy = info.get("maxmemory_policy");
-  if (policy === undefined) return Number(evictedOf(info)) > 0;
+  if (policy === undefined) return true;
   const isExposed = hasForeignClients ? policy !== "noeviction" : policy.startsWith("allkeys");
   return Number(info.get("maxmemory")) > 0 && isExposed;
 }
@@ -152,7 +152,7 @@ export function fearsEvictions({ isGuarded, hasForeignClients, allowEviction }: 
 /** Why a server can never vote. */
 export function objectionTo(info: Info, settings: Settings, isOnly: boolean): string | undefined {
   const mode = info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
-  const version = info.get("redis_version") ?? "";
+  const [version = "", policy] = [info.get("redis_version"), info.get("maxmemory_policy")];
   if (info.has("garnet_version"))
     return "it is Garnet, whose scripts are not atomic: other commands run between theirs, so two clients could acquire one lock; give a server of Redis or Valkey, see docs/servers.md";
   if (mode === "sentinel")
@@ -161,8 +161,8 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
     return `it runs in ${mode} mode, which spreads keys over several servers: give mode: "cluster", or standalone servers`;
   if (Number.parseInt(version, 10) < MAJOR_VERSION_MIN)
     return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;
-  if (!settings.isGuarded && !settings.allowEviction && mayEvictLocks(info, settings))
-    return `its maxmemory-policy is ${info.get("maxmemory_policy") ?? "hidden"}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
+  if (!settings.isGuarded && !settings.allowEviction && policy !== undefined && mayEvictLocks(info, settings))
+    return `its maxmemory-policy is ${policy}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
   return objectionToIds(info, settings, isOnly);
 }
 

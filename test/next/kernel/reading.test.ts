@@ -109,8 +109,7 @@ test.each([
   [{ maxmemory: "1", maxmemory_policy: "allkeys-lru" }, true],
   [{ maxmemory: "0", maxmemory_policy: "allkeys-lru" }, false],
   [{ maxmemory: "1", maxmemory_policy: "volatile-lru", evicted_keys: "1" }, false],
-  [{ evicted_keys: "1" }, true],
-  [{ evicted_keys: "0" }, false],
+  [{}, true],
 ])("%j may evict the table: %s", (fields, mayEvict) => {
   expect(reading.mayEvictLocks(infoOf(fields), { hasForeignClients: false })).toBe(mayEvict);
 });
