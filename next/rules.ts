@@ -56,7 +56,7 @@ export interface Claim {
   readonly fence: number;
   readonly stamps: Stamps;
   readonly isValid: boolean;
-  /** It has yet to win its first round, and may have replaced a keeper too early (T6). */
+  /** Its round is an adoption, which may have replaced a keeper too early (T6). */
   readonly isAdoption: boolean;
   /** Without a guard: a server that restarts with the lease's first entry has had no other. */
   readonly trustsDisks?: boolean;

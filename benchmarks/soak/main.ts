@@ -73,7 +73,13 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
 async function startClients(count: number, urls: string[]): Promise<Locker[]> {
   const lockers: Locker[] = [];
   for (let index = 0; index < count; index++) {
-    const locker = createLocker({ mode: "quorum", nodes: urls, ttlMs: TTL_MS, owner: `client-${index}` });
+    const locker = createLocker({
+      mode: "quorum",
+      nodes: urls,
+      ttlMs: TTL_MS,
+      quarantineTtlMs: TTL_MS,
+      owner: `client-${index}`,
+    });
     if (index === 0) await locker.init();
     await locker.ready();
     lockers.push(locker);

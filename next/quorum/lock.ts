@@ -218,7 +218,7 @@ export class HeldLock implements Claimant, Lock {
       fence: this.fence,
       stamps: this.#stamps,
       isValid: this.fleet.clock.now() < this.validUntil,
-      isAdoption: this.validUntil === -Infinity,
+      isAdoption: this.round?.kind === "adopt",
       trustsDisks: !this.fleet.terms.isGuarded,
     };
   }

@@ -23,6 +23,8 @@ const BACKLOG_MAX = 4_096;
 const AHEAD_US = 60_000_000;
 /** Far below the baselines of rates, and what a clock may gain meanwhile is below the slack of a reckoning. */
 const NOTE_MS = 100;
+/** For how long a reading vouches that the server evicts nothing. A locker in use reads it every 5 s. */
+const POLICY_MS = 6_000;
 const NOT_NOW: Fault = { reason: "not-admitted", detail: "not examined yet" };
 
 export class RedisVoter extends Admission implements Voter {
@@ -135,13 +137,11 @@ export class RedisVoter extends Admission implements Voter {
 
   /** Whether the client must check the process itself, or that no other library's lock was evicted before a new one (C14). */
   #asksInfo({ checksProcess }: calls.Caller, kind: calls.Kind): boolean {
-    const { info, peers } = this;
-    if (!checksProcess) return peers.terms.isGuarded;
-    return (
-      kind === "lock" &&
-      reading.fearsEvictions(peers.settings) &&
-      reading.mayEvictLocks(info as reading.Info, peers.settings)
-    );
+    const { clock, settings, terms } = this.peers;
+    if (!checksProcess) return terms.isGuarded;
+    if (kind !== "lock" || !reading.fearsEvictions(settings)) return false;
+    const isOutdated = clock.coarseNow() - Number(this.found?.answeredAt) > POLICY_MS;
+    return isOutdated || reading.mayEvictLocks(this.info as reading.Info, settings);
   }
 
   /** What the script could not check, on the same connection after its reply. */

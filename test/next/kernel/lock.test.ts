@@ -242,7 +242,7 @@ describe("a held lock", () => {
       stamps,
     );
     expect([lock.claim(), lock.stamps, lock.ttlMs, lock.waiters, lock.isRefused]).toEqual([
-      { fence: 9, stamps, isValid: false, isAdoption: true, trustsDisks: true },
+      { fence: 9, stamps, isValid: false, isAdoption: false, trustsDisks: true },
       stamps,
       0,
       0,
@@ -261,6 +261,13 @@ describe("a held lock", () => {
       ballots: [{ shape: "s", keeper: "new", from: "old" }],
       orders: [{ op: "disown", keeper: "new" }],
     });
+  });
+
+  test("C2: every round of an adoption is one, also after an earlier one has won late", async () => {
+    const { lock, answer } = await held();
+    lock.renew(1_000, "adopt");
+    answer("ggg", { mark: at(5_000) });
+    expect([lock.claim().isAdoption, lock.round?.win]).toEqual([true, undefined]);
   });
 
   test("from a token that has asked nothing is released once", () => {

@@ -443,6 +443,19 @@ describe("T1, C12: an incarnation", () => {
     },
   );
 
+  test.each([
+    [6_000, ["take"]],
+    [6_001, ["take", "INFO"]],
+  ])("C14: %i ms after a reading without a limit, a new lock needs %j", async (ms, steps) => {
+    const site = new Site("", { redlockClients: true });
+    site.info["maxmemory_policy"] = "noeviction";
+    await site.examine();
+    await site.voter.amend({ ...site.head!, dateUs: 0 });
+    await site.clock.advance(ms);
+    await site.take();
+    expect(site.log.filter((step) => step !== "time")).toEqual(steps);
+  });
+
   test("keeps the mark of the last one", async () => {
     const site = await Site.up();
     site.info["master_replid"] = SECOND;
