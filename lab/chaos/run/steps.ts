@@ -336,12 +336,11 @@ export class Steps implements Course {
   }
 }
 
-/** Only the run shows whether a program's code trusts its servers. */
-function withGuardsOf(used: UsedSettings | undefined, scenario: Scenario): Scenario {
+/** Only the run shows whether a program's code trusts its servers. The built-in load has the scenario's options. */
+export function withGuardsOf(used: UsedSettings | undefined, scenario: Scenario): Scenario {
   const { breaks, ...expect } = scenario.expect;
-  return breaks === TRUSTED_SERVERS && used?.restartGuards.includes("trust") !== true
-    ? { ...scenario, expect }
-    : scenario;
+  const guards: readonly unknown[] = used?.restartGuards ?? [scenario.locker?.restartGuard];
+  return breaks === TRUSTED_SERVERS && !guards.includes("trust") ? { ...scenario, expect } : scenario;
 }
 
 /** The properties whose assumptions the scenario respects. The locks of another library are only guessed from its commands. */
