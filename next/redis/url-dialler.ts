@@ -38,7 +38,7 @@ export class UrlDialler implements Dialler {
     signal.throwIfAborted();
     const socket = this.#connect(terms, {
       buffer,
-      callback: (length) => (direct.read(buffer.subarray(0, length)), true),
+      callback: (length) => (direct.read(buffer, length), true),
     });
     const direct = new DirectSocket(socket);
     socket.on("error", ended).on("close", () => ended("the connection was closed"));

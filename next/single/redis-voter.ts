@@ -14,7 +14,7 @@ import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
 import { type Batch, Outbox } from "./outbox.ts";
 import * as reading from "./reading.ts";
 import { scanTable } from "./scan.ts";
-import { FULL } from "./standing.ts";
+import { FULL_REMEDY } from "./standing.ts";
 import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
 
 /** A server with more unanswered calls gets no further locks, since it can't keep up with the others. */
@@ -239,7 +239,11 @@ export class RedisVoter extends Admission implements Voter {
     const isNews = this.refusal?.cause !== cause;
     this.refusal = trouble;
     if (isNews) this.update();
-    return { reason: "error", cause, detail: cause === "out-of-memory" ? FULL : withRemedy(trouble) };
+    return {
+      reason: "error",
+      cause,
+      detail: cause === "out-of-memory" ? `${trouble.detail}; ${FULL_REMEDY}` : withRemedy(trouble),
+    };
   }
 
   // Other calls

@@ -70,8 +70,8 @@ export function excluded(detail: string, needsOperator = false): Standing {
   return { kind: "out", state: "excluded", takes: "none", detail, needsOperator };
 }
 
-export const FULL =
-  "its memory is full (OOM command not allowed), so it grants no new lock: raise maxmemory, or move other data away";
+export const FULL_REMEDY = "raise maxmemory, or move other data away";
+const FULL = `its memory is full (OOM command not allowed), so it grants no new lock: ${FULL_REMEDY}`;
 
 /** For a server that replies with errors. Credentials that have worked once may be in rotation, so the next connection decides. */
 export function refusing(

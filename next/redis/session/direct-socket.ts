@@ -95,10 +95,10 @@ export class DirectSocket {
   }
 
   /** Delivers no reply before its whole piece is read: a surplus one must answer no new command. Keeps no part of `piece`. */
-  read(piece: Buffer): void {
+  read(piece: Buffer, length: number = piece.length): void {
     try {
       // ioredis may report its last reply before the final line feed has arrived.
-      this.#reader.read(!this.#hasRead && piece[0] === LINE_FEED ? piece.subarray(1) : piece);
+      this.#reader.read(piece, !this.#hasRead && piece[0] === LINE_FEED ? 1 : 0, length);
       this.#hasRead = true;
     } catch (error) {
       this.#socket.destroy(error as Error);
@@ -153,8 +153,9 @@ class ReplyReader {
   readonly #heard: (reply: unknown) => void;
   #data: Buffer = EMPTY;
   #at = 0;
-  /** Buffered until `#missing` bytes have arrived, so that a long reply is parsed once. */
-  #pieces: Buffer[] = [];
+  #end = 0;
+  /** Of an incomplete reply. They are buffered until `#missing` bytes have arrived, so that a long one is parsed once. */
+  readonly #pieces: Buffer[] = [];
   #missing = 0;
 
   /** `heard` gets each reply: a text, a number, null, an array of these, or a `ReplyError`. */
@@ -162,21 +163,25 @@ class ReplyReader {
     this.#heard = heard;
   }
 
-  read(piece: Buffer): void {
-    this.#missing -= piece.length;
-    if (this.#pieces.length > 0 || this.#data.length > 0) {
-      if (this.#missing > 0) return void this.#pieces.push(Buffer.from(piece));
-      this.#data = Buffer.concat([this.#data, ...this.#pieces, piece]);
-      this.#pieces = [];
-    } else this.#data = piece;
+  read(piece: Buffer, from: number, end: number): void {
+    this.#missing -= end - from;
+    if (this.#pieces.length === 0) return this.#parse(piece, from, end);
+    this.#pieces.push(Buffer.from(piece.subarray(from, end)));
+    if (this.#missing > 0) return;
+    const whole = Buffer.concat(this.#pieces.splice(0));
+    this.#parse(whole, 0, whole.length);
+  }
+
+  #parse(data: Buffer, from: number, end: number): void {
+    this.#data = data;
+    this.#end = end;
     this.#missing = 0;
-    this.#at = 0;
-    while (this.#at < this.#data.length) {
-      const from = this.#at;
+    for (this.#at = from; this.#at < end;) {
+      const start = this.#at;
       const reply = this.#next();
       if (reply === INCOMPLETE) {
-        this.#data = Buffer.from(this.#data.subarray(from));
-        return;
+        this.#pieces.push(Buffer.from(data.subarray(start, end)));
+        break;
       }
       this.#heard(reply);
     }
@@ -186,8 +191,8 @@ class ReplyReader {
   #next(): unknown {
     const kind = this.#data[this.#at];
     let end = this.#at;
-    while (end < this.#data.length && this.#data[end] !== CARRIAGE_RETURN) end++;
-    if (end + 1 >= this.#data.length) return INCOMPLETE;
+    while (end < this.#end && this.#data[end] !== CARRIAGE_RETURN) end++;
+    if (end + 1 >= this.#end) return INCOMPLETE;
     const from = this.#at + 1;
     this.#at = end + 2;
     switch (kind) {
@@ -218,8 +223,8 @@ class ReplyReader {
     if (length < 0) return null;
     const from = this.#at;
     const end = from + length;
-    if (end + 2 > this.#data.length) {
-      this.#missing = Math.max(this.#missing, end + 2 - this.#data.length);
+    if (end + 2 > this.#end) {
+      this.#missing = Math.max(this.#missing, end + 2 - this.#end);
       return INCOMPLETE;
     }
     this.#at = end + 2;
