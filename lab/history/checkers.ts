@@ -264,7 +264,10 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
     const [counted, toppedUp] = [new Set<string>(), new Set<string>()];
     // A node that got the lock back by a top-up did not hold it all along. Its earlier grant stands, however late the reply.
     for (const vote of own) {
-      if (isTopUp(vote) && vote.at > since) toppedUp.add(vote.node);
+      // A table's mark shows whether a later holder came before an acquire that arrives late, so that one may count.
+      const isLateAcquire =
+        HAS_TABLE && isFirstGrant(vote) && own.find(({ node }) => node === vote.node) === vote;
+      if (isTopUp(vote) && vote.at > since && !isLateAcquire) toppedUp.add(vote.node);
       if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
     }
     const quorum = quorums.get(event.op) ?? 0;

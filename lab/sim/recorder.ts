@@ -119,7 +119,10 @@ export class LockerRecorder {
     this.#held.set(op, held);
     this.#holders.set(op, lease.holder);
     recorder.leases.set(lease.holder, held);
-    recorder.votes.acquired({ holder: lease.holder, keys, shared, remainingMs }, this.#beganAt.get(op) ?? 0);
+    recorder.votes.acquired(
+      { holder: lease.holder, fence: lease.fence, keys, shared, remainingMs },
+      this.#beganAt.get(op) ?? 0,
+    );
     this.add({
       type: "acquired",
       op,

@@ -14,12 +14,12 @@ export interface PlacedVote {
 }
 
 /** A lease as the servers know it. */
-export interface Lock extends Pick<Lease, "holder" | "keys" | "shared"> {
+export interface Lock extends Pick<Lease, "holder" | "keys" | "shared" | "fence"> {
   /** Its first validity. */
   readonly remainingMs: number;
 }
 
-interface Watched extends Pick<Lease, "holder" | "keys"> {
+interface Watched extends Pick<Lease, "holder" | "keys" | "fence"> {
   /** The keys whose value is `holder`: those that it doesn't share. */
   plain: readonly string[];
   isReleased: boolean;
@@ -60,12 +60,13 @@ export class Votes {
   }
 
   /** Looks for the grants of a new lease since its call began. An adopted one has had them. */
-  acquired({ holder, keys, shared, remainingMs }: Lock, since: number): void {
+  acquired({ holder, keys, fence, shared, remainingMs }: Lock, since: number): void {
     const plain = keys.filter((key) => !shared.includes(key));
     if (this.#locks.has(holder)) return;
     const lock: Watched = {
       holder,
       keys,
+      fence,
       plain,
       isReleased: false,
       lastsUntilUs: new Map(),
@@ -113,7 +114,7 @@ export class Votes {
       if (writes.length > 0)
         this.#writings.push({ server, writes, at, serverUs: server.nowUs(), index: this.#index() });
       for (const { lock, isNamed, had } of before) {
-        if (isNamed && "value" in reply) this.#continued(server, lock, had);
+        if (isNamed && "value" in reply) this.#continued(server, lock, had, text);
         // S7: the command has ended a lock that it doesn't name, and that can't have expired.
         if (!isNamed && had && writes.length > 0 && !has(server, lock, false))
           this.#add({ ...voteOf(server, lock, "release", true, false), holder: `a request of ${client}` });
@@ -122,11 +123,14 @@ export class Votes {
     };
   }
 
-  #continued(server: SimServer, lock: Watched, had: boolean): void {
+  #continued(server: SimServer, lock: Watched, had: boolean, command: string): void {
     if (!has(server, lock, true)) return;
+    // Where the servers make the fence, only the acquire lacks it.
+    const isLateAcquire = !lock.losses.has(server) && !command.includes(`${lock.fence}`);
     const isReclaim = (lock.losses.get(server) ?? server.losses) !== server.losses;
     lock.losses.set(server, server.losses);
     if (had) this.#add(voteOf(server, lock, "extend", true, true));
+    else if (isLateAcquire) this.#add(voteOf(server, lock, "acquire", false, true));
     else
       this.#add({
         ...voteOf(server, lock, "acquire", false, true),

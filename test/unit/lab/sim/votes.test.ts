@@ -7,6 +7,7 @@ import { Simulation } from "../../../../lab/sim/index.ts";
 import { optionsOfClient } from "../../../../lab/sim/plan.ts";
 import { LockerRecorder, Recorder } from "../../../../lab/sim/recorder.ts";
 import { planOf } from "../../../../lab/sim/swarm.ts";
+import { HAS_TABLE } from "../../../../src/for-lab.ts";
 
 const TTL_MS = 2_000;
 
@@ -109,6 +110,23 @@ test("S8: an extension puts the lock back on all servers, which have had a rival
     server.execute("EVAL", ["redis.call('SET', KEYS[1], ARGV[1])", 1, "k", lease.holder]);
   log.add({ type: "extended", op, startedAt, startedBy: startedAt, until: startedAt + TTL_MS });
   expect(broken("S8")).toEqual(["S8"]);
+});
+
+test.each([
+  ["its late acquire", false],
+  ["a request that knows the fence", true],
+])("S8: an extension counts a server that first got the lock from %s", async (_, isPutBack) => {
+  const { simulation, log, take, broken } = await recorded();
+  const [first, third] = [simulation.server("n1"), simulation.server("n3")];
+  third.execute("SET", ["k", "another"]);
+  const { op, lease } = await take();
+  const startedAt = simulation.clock.now();
+  await simulation.pass(1);
+  const set = ["redis.call('SET', KEYS[1], ARGV[1])", 1, "k", lease.holder];
+  third.execute("EVAL", isPutBack ? [...set, lease.fence] : set);
+  for (const server of [first, third]) server.execute("EVAL", [...set, lease.fence]);
+  log.add({ type: "extended", op, startedAt, startedBy: startedAt, until: startedAt + TTL_MS });
+  expect(broken("S8")).toEqual(isPutBack || !HAS_TABLE ? ["S8"] : []);
 });
 
 test("S10: an extension needs a server in quarantine for its bare quorum", async () => {
