@@ -47,7 +47,9 @@ export class Lease implements AsyncDisposable {
   constructor(control: LeaseControl) {
     this.#control = control;
     // For `const { release } = lease`. `bind` is slow for a method whose name was redefined.
-    this.release = (...given) => Lease.prototype.release.apply(this, given);
+    // V8 would make a function that is assigned directly in its old space, where it keeps the whole lock until a full garbage collection.
+    const release: Lease["release"] = (...given) => Lease.prototype.release.apply(this, given);
+    this.release = release;
   }
 
   /** The key, or the first of several. */
