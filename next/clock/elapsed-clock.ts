@@ -12,10 +12,10 @@ const WALL_NOISE_MS = 2;
 /** /proc/uptime counts in steps of 10 ms; the noise of the wall clock comes on top. */
 const BOOT_NOISE_MS = 12;
 /**
- * The boot clock costs a system call, so it is read only at this interval and when the wall clock steps.
- * A suspend goes unnoticed for that time only if a step of the wall clock cancels it exactly.
+ * The boot clock costs a system call. A suspend also moves the wall clock, so it is read then, and otherwise only at this interval, to
+ * find out in time that it is fake.
  */
-const BOOT_EVERY_MS = 10;
+const BOOT_EVERY_MS = 250;
 const READING_TRIES = 3;
 
 export abstract class ElapsedClock implements Paced {

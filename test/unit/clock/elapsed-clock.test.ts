@@ -27,7 +27,7 @@ function machine(hasBoot = true) {
   );
   /** How far the clock is ahead after a reading of all clocks. */
   const ahead = () => {
-    time.ms += 10;
+    time.ms += 250;
     clock.now();
     return clock.coarseNow() - time.ms;
   };

@@ -113,13 +113,13 @@ test("a suspend between the readings of two clocks counts once", () => {
   const { clocks, clock, jumps, dropped } = setUp();
   clocks.pass(10);
   const before = clock.now();
-  clocks.pass(10);
+  clocks.pass(250);
   clocks.lie = (boot) => {
     clocks.lie = undefined;
     clocks.suspend(60_000);
     return (boot ?? 0) + 60_000;
   };
-  expect(clock.now() - before).toBe(60_010 + BOOT_NOISE);
+  expect(clock.now() - before).toBe(60_250 + BOOT_NOISE);
   expect([jumps, dropped]).toEqual([[60_000 + BOOT_NOISE], []]);
 });
 
@@ -289,19 +289,19 @@ test("doesn't re-arm a timer that is only slightly late", () => {
   expect(clocks.alarms).toHaveLength(1);
 });
 
-test("reads the boot clock once per 10 ms, and all clocks in the process still see a suspend", () => {
+test("reads the boot clock once for many calls, and all clocks in the process still see a suspend", () => {
   const { clocks, clock } = setUp();
   const others = Array.from({ length: 100 }, () => setUp(clocks).clock);
   const all = [clock, ...others];
   const before = all.map((each) => each.now());
   const readings = clocks.bootReadings;
-  clocks.pass(10);
+  clocks.pass(250);
   for (let i = 0; i < 100; i++) clock.now();
   expect(clocks.bootReadings).toBe(readings + 1);
   clocks.pass(5);
   clocks.suspend(1_000);
   expect(all.map((each, index) => each.now() - (before[index] ?? 0))).toEqual(
-    all.map(() => 1_015 + BOOT_NOISE),
+    all.map(() => 1_255 + BOOT_NOISE),
   );
 });
 
