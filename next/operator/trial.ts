@@ -5,7 +5,7 @@ import type { Fleet } from "../quorum/fleet.ts";
 import { clockDetail, reportsOf } from "../quorum/reports.ts";
 import { fits } from "../rules.ts";
 import type { ServerClock } from "../clock/server-clock.ts";
-import { distanceText } from "../single/outbox.ts";
+import { distanceText } from "../single/silence.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Answer, Fault, Receipt } from "../single/voter.ts";
 import { troubleOf } from "../redis/trouble.ts";
@@ -70,9 +70,11 @@ async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: Node
   };
   const request: Request = { ...lock, kind: "lock", shape: "p", ttlMs: 2 * TIMEOUT_MS };
   const askedAt = fleet.clock.now();
-  const answer = await lastWord<Answer>((hear) => voter.take({ ...request, hear }));
+  const answer = await lastWord<Answer>((hear) => fleet.outbox.take({ ...request, hear }, 1 << voter.index));
   const tookMs = fleet.clock.now() - askedAt;
-  const releasing = lastWord<Receipt>((hear) => voter.give({ ...lock, wakes: false, until: 0, hear }));
+  const releasing = lastWord<Receipt>((hear) =>
+    fleet.outbox.give({ ...lock, wakes: false, until: 0, hear }, 1 << voter.index),
+  );
   if (answer.reason !== undefined)
     return refused(
       health,

@@ -13,6 +13,7 @@ import { type FleetNodeState, type Standing, stateOf } from "../single/standing.
 import type { Voter } from "../single/voter.ts";
 import { outageMsOf } from "../waiting/patience.ts";
 import { Gate } from "./gate.ts";
+import { Outbox } from "./outbox.ts";
 import { Upkeep } from "./upkeep.ts";
 
 export type { FleetNodeState };
@@ -67,6 +68,7 @@ export class Fleet {
   readonly clock: Clock;
   /** This client's name in lines. */
   readonly waiter: string;
+  readonly outbox: Outbox;
   readonly gate: Gate = new Gate();
   /** The releases of failed attempts, which `close` waits for. */
   readonly undoing: OpenCalls = new OpenCalls();
@@ -119,6 +121,7 @@ export class Fleet {
     this.#context = context;
     this.upkeep = settings.mode === "memory" ? undefined : new Upkeep(this, shard, context);
     this.voters = this.upkeep?.voters ?? [new MemoryVoter(context.memory(), this.waiter, clock)];
+    this.outbox = new Outbox(this.voters, clock);
     this.unanswered = this.voters.map(() => undefined);
     this.upkeep?.open();
   }
@@ -183,7 +186,10 @@ export class Fleet {
   }
 
   namesOf(servers: number): string[] {
-    return this.voters.filter((_, server) => servers & (1 << server)).map(({ name }) => name);
+    const names = [];
+    for (let server = 0; servers >> server > 0; server++)
+      if (servers & (1 << server)) names.push((this.voters[server] as Voter).name);
+    return names;
   }
 
   state(): readonly FleetNodeState[] {

@@ -72,8 +72,6 @@ export class Releasing implements Releaser {
   }
 
   #send(servers: number): void {
-    const { voters } = this.#fleet;
-    for (let server = 0; server < voters.length; server++)
-      if (servers & (1 << server)) voters[server]?.give(this);
+    if (servers !== 0) this.#fleet.outbox.give(this, servers);
   }
 }

@@ -65,6 +65,8 @@ export class Round implements Ballot {
   readonly #fleet: Fleet;
   readonly #claimant: Claimant | undefined;
   #grants = 0;
+  /** How many of the servers that it was sent to have not even timed out. */
+  #missing = 0;
   #resolve: (() => void) | undefined;
   #complete: PromiseWithResolvers<void> | undefined;
   #timer: Timer | undefined;
@@ -95,8 +97,9 @@ export class Round implements Ballot {
       else if (isNew) this.answers[server] = voter.backlog;
       if (this.answers[server] !== undefined) continue;
       this.sentTo |= 1 << server;
-      voter.take(this);
+      this.#missing++;
     }
+    if (this.sentTo !== 0) fleet.outbox.take(this, this.sentTo);
     this.validUntil = this.t0 + validityMs(this.ttlMs, terms);
     this.tookMs = fleet.unanswered.slice();
     this.decided = new Promise((resolve) => (this.#resolve = resolve));
@@ -105,7 +108,12 @@ export class Round implements Ballot {
 
   /** Whether a server that has timed out, or was not waited for, may still answer. */
   get isPending(): boolean {
-    return this.#grants < this.answers.length && this.answers.some(mayFollow);
+    return this.#missing > 0 || (this.#isOpposed && this.answers.some(hasTimedOut));
+  }
+
+  /** Whether any answer is no grant. */
+  get #isOpposed(): boolean {
+    return this.#grants + this.#missing < this.answers.length;
   }
 
   get votes(): readonly Grant[] {
@@ -137,19 +145,18 @@ export class Round implements Ballot {
 
   /** Resolves once every server has answered or is silent. */
   complete(): Promise<void> {
-    return this.answers.includes(undefined)
-      ? (this.#complete ??= Promise.withResolvers()).promise
-      : Promise.resolve();
+    return this.#missing > 0 ? (this.#complete ??= Promise.withResolvers()).promise : Promise.resolve();
   }
 
   hear(server: number, answer: Answer, at: Instant): void {
+    if (this.answers[server] === undefined) this.#missing--;
     this.answers[server] = answer;
     this.tookMs[server] = answer.reason === "timeout" ? undefined : at - this.t0;
     if (answer.reason === "unreachable") this.diedOn |= 1 << server;
     this.#count(answer);
     this.#claimant?.onAnswer(this);
     this.onLateAnswer?.(server, answer);
-    if (!this.answers.includes(undefined)) this.#complete?.resolve();
+    if (this.#missing === 0) this.#complete?.resolve();
     if (!this.isDecided) this.#decideIfClear(at);
   }
 
@@ -163,9 +170,9 @@ export class Round implements Ballot {
   }
 
   #decideIfClear(at: Instant): void {
-    if (this.win !== undefined || this.isGone || !this.answers.includes(undefined)) this.#decide();
+    if (this.win !== undefined || this.isGone || this.#missing === 0) this.#decide();
     else if (this.kind === "keep" && this.#grants >= this.#fleet.quorum) this.#decide();
-    else if (this.kind === "lock" && (this.#grants >= this.#fleet.quorum || this.answers.some(isAgainst)))
+    else if (this.kind === "lock" && (this.#grants >= this.#fleet.quorum || this.#isOpposed))
       this.#giveUpIfLost(at);
   }
 
@@ -211,9 +218,7 @@ export class Round implements Ballot {
 
 const isGrant = (answer: Answer | undefined): answer is Grant =>
   answer !== undefined && answer.reason === undefined;
-const isAgainst = (answer: Answer | undefined): boolean => answer?.reason !== undefined;
-const mayFollow = (answer: Answer | undefined): boolean =>
-  answer === undefined || answer.reason === "timeout";
+const hasTimedOut = (answer: Answer | undefined): boolean => answer?.reason === "timeout";
 
 const ENDS_LEASE: ReadonlySet<Answer["reason"]> = new Set(["held", "foreign", "missing", "kept", "revoked"]);
 

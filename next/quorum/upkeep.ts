@@ -15,6 +15,7 @@ import { outside } from "../support/callbacks.ts";
 import { HORIZON_LASTS_MS, SWEEP_STEP } from "../table/calls.ts";
 import type { Fleet, FleetContext } from "./fleet.ts";
 import { Lists } from "./lists.ts";
+import type { Outbox } from "./outbox.ts";
 
 /** Between two check-ups: while a server has no vote, while the locker is in use, and while it is quiet. The last keeps a NAT's entry. */
 const CHECK_MS = { troubled: 500, inUse: 5_000, quiet: 285_000 } as const;
@@ -86,6 +87,10 @@ export class Upkeep implements Peers, Watchable {
   }
 
   // For the voters
+
+  get outbox(): Outbox {
+    return this.#fleet.outbox;
+  }
 
   unique(): string {
     return this.#fleet.unique();

@@ -6,6 +6,7 @@
 import type { RedisOptions } from "ioredis";
 
 import type { Clock } from "../clock/clock.ts";
+import type { Words } from "../table/words.ts";
 import type { Reader } from "./reader.ts";
 import { otherTrouble, type Trouble, TroubleError } from "./trouble.ts";
 
@@ -148,7 +149,7 @@ export interface SentinelAccess {
 
 export interface Session extends ClientSession {
   /** `send` without a promise: see direct-socket.ts. */
-  sendDirectly?(args: readonly string[], answered: Answered, failed: Failed): void;
+  sendDirectly?(command: readonly Words[], answered: Answered, failed: Failed): void;
   unsubscribe?(channel: string): Promise<unknown>;
 }
 
@@ -200,7 +201,8 @@ export const SESSION_DONE: Error = new Error("the session is not needed any more
 
 export interface Script {
   readonly lua: string;
-  readonly sha: string;
+  /** The command that runs it. */
+  readonly evalsha: Words;
 }
 
 /** The `lastError` of a connection before its first session. */

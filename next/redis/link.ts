@@ -5,6 +5,7 @@
 import { ConfigError } from "../errors.ts";
 import { nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../table/names.ts";
+import type { Words } from "../table/words.ts";
 import { hostIn, severalAddressesOf } from "./address/name-lookups.ts";
 import { atAddress } from "./address/other-address.ts";
 import { plainUrlIn } from "./address/redis-url.ts";
@@ -127,10 +128,10 @@ export class Link implements Reader, ServerUser {
     this.server?.connection.redial();
   }
 
-  /** Calls exactly one of `answered` and `failed`, never synchronously. */
-  run(script: Script, words: readonly string[], answered: Answered, failed: Failed): void {
+  /** Calls exactly one of `answered` and `failed`, never synchronously. `more` follows `words`. */
+  run(script: Script, words: Words, answered: Answered, failed: Failed, more?: Words): void {
     if (this.server === undefined) nextMicrotask(() => failed(new ConnectionEndedError()));
-    else this.server.connection.run(script, words, answered, failed);
+    else this.server.connection.run(script, words, answered, failed, more);
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {

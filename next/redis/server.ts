@@ -3,6 +3,7 @@
  * waits, and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
  * Trusted: the kernel relies on this file to give no older reading than was asked for.
  */
+import type { Words } from "../table/words.ts";
 import type { Clock } from "../clock/clock.ts";
 import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
 import { ConnectionEndedError, type ConnectionEvents, type Script } from "./connection.ts";
@@ -35,7 +36,7 @@ export class Server {
   readonly #readings = new Map<string, Promise<unknown>>();
   /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #joining = new Set<ServerUser>();
-  readonly #owed: (readonly [Script, readonly string[]])[] = [];
+  readonly #owed: (readonly [Script, Words])[] = [];
   readonly #several: SeveralServers;
   #runId: string | undefined;
 
@@ -79,7 +80,7 @@ export class Server {
   }
 
   /** For a user that has left: runs the script once, in the next session. */
-  runOnReturn(script: Script, words: readonly string[]): void {
+  runOnReturn(script: Script, words: Words): void {
     if (this.#owed.length < OWED_MAX) this.#owed.push([script, words]);
   }
 

@@ -17,6 +17,7 @@ import * as calls from "../table/calls.ts";
 import * as reading from "./reading.ts";
 import { excluded, recovering, refusing, type Standing, unconnected, VOTES } from "./standing.ts";
 import { TableWatch } from "./table-watch.ts";
+import type { Releaser } from "./voter.ts";
 
 /** What a voter needs of the servers that it votes with. */
 export interface Peers {
@@ -24,6 +25,7 @@ export interface Peers {
   readonly terms: Terms;
   readonly clock: Clock & Paced;
   readonly waiter: string;
+  readonly outbox: { give(releaser: Releaser, servers: number): void; flush(): void };
   unique(): string;
   noteHorizons(read: readonly Horizon[]): void;
   /** The length of the quarantine of an incarnation with this date (C9). */

@@ -5,13 +5,14 @@ import type { Order } from "../table/calls.ts";
 import type { Snapshot } from "../table/snapshot.ts";
 import type { Memory } from "./memory.ts";
 import { type Standing, VOTES } from "./standing.ts";
-import type { Ballot, Releaser, Scan, Voter } from "./voter.ts";
+import type { Ballot, Batch, Releaser, Scan, Voter } from "./voter.ts";
 
 export class MemoryVoter implements Voter {
   readonly name = "memory";
   readonly clock: ServerClock = new ServerClock();
   readonly standing: Standing = { ...VOTES, detail: "in this thread of this process" };
   readonly isSilent = false;
+  readonly isIdle = true;
   readonly backlog = undefined;
   readonly quietForMs = 0;
   readonly roundTripMs = 0;
@@ -27,15 +28,19 @@ export class MemoryVoter implements Voter {
     this.#noteTime(memory.read([]).nowUs);
   }
 
-  take(ballot: Ballot): void {
+  take({ requests }: Batch<Ballot>): void {
     nextMicrotask(() => {
-      const answer = this.#memory.take(ballot, this.#waiter);
-      ballot.hear(0, answer, this.#noteTime(answer.nowUs));
+      for (const ballot of requests) {
+        const answer = this.#memory.take(ballot, this.#waiter);
+        ballot.hear(0, answer, this.#noteTime(answer.nowUs));
+      }
     });
   }
 
-  give(releaser: Releaser): void {
-    nextMicrotask(() => releaser.hear(0, this.#memory.give(releaser) ? "told" : undefined));
+  give({ requests }: Batch<Releaser>): void {
+    nextMicrotask(() => {
+      for (const releaser of requests) releaser.hear(0, this.#memory.give(releaser) ? "told" : undefined);
+    });
   }
 
   async order(order: Order): Promise<undefined> {

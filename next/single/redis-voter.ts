@@ -10,12 +10,13 @@ import type { Server } from "../redis/server.ts";
 import { isMendedByRedial, troubleOf } from "../redis/trouble.ts";
 import * as calls from "../table/calls.ts";
 import { type Snapshot, snapshotIn } from "../table/snapshot.ts";
+import type { Words } from "../table/words.ts";
 import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
-import { type Batch, Outbox } from "./outbox.ts";
 import * as reading from "./reading.ts";
 import { scanTable } from "./scan.ts";
+import { Silence } from "./silence.ts";
 import { FULL_REMEDY } from "./standing.ts";
-import type { Answer, Ballot, Fault, Releaser, Scan, Voter } from "./voter.ts";
+import type { Answer, Ballot, Batch, Fault, Releaser, Scan, Voter } from "./voter.ts";
 
 /** A server with more unanswered calls gets no further locks, since it can't keep up with the others. */
 const BACKLOG_MAX = 4_096;
@@ -28,12 +29,13 @@ const POLICY_MS = 6_000;
 const NOT_NOW: Fault = { reason: "not-admitted", detail: "not examined yet" };
 
 export class RedisVoter extends Admission implements Voter {
-  readonly #outbox: Outbox;
+  readonly #silence: Silence;
   /** Releases that have failed, until the server can take them. */
   readonly #owed: Releaser[] = [];
   /** The same for failed adoptions, whose tokens would be refused meanwhile. */
   readonly #owedOrders: calls.Order[] = [];
   readonly #self: string;
+  #known: calls.Known | undefined;
   #mayCallInfo: boolean;
 
   constructor(link: Link, index: number, peers: Peers) {
@@ -41,15 +43,19 @@ export class RedisVoter extends Admission implements Voter {
     const { settings, clock } = peers;
     this.#mayCallInfo = settings.infoInScripts;
     this.#self = calls.selfOf(peers.terms, peers.waiter);
-    this.#outbox = new Outbox(this, link, clock, settings.nodeTimeoutMs);
+    this.#silence = new Silence(link, clock, settings.nodeTimeoutMs, () => this.update());
   }
 
   get isSilent(): boolean {
-    return this.#outbox.isSilent;
+    return this.#silence.isSilent;
+  }
+
+  get isIdle(): boolean {
+    return this.#silence.size === 0;
   }
 
   get backlog(): Fault | undefined {
-    return this.#outbox.backlog;
+    return this.#silence.backlog;
   }
 
   get quietForMs(): number {
@@ -70,61 +76,70 @@ export class RedisVoter extends Admission implements Voter {
 
   // Votes and releases
 
-  take(ballot: Ballot): void {
-    this.#outbox.take(ballot);
-  }
-
-  give(releaser: Releaser): void {
-    this.#outbox.give(releaser);
-  }
-
-  /** For the outbox. */
-  sendBallots(ballots: Batch<Ballot>): void {
-    const { clock, settings } = this.peers;
-    const tell = (answers: readonly Answer[] | Fault, at = clock.coarseNow()): void => {
-      for (let index = 0; index < ballots.length; index++)
-        ballots[index]?.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at);
-    };
+  take(batch: Batch<Ballot>): void {
     // The session may have changed since the round asked for the standing.
-    if (!this.isFit || this.#outbox.size > BACKLOG_MAX) return nextMicrotask(() => tell(NOT_NOW));
-    const open = this.#outbox.begin(tell);
-    const caller = this.#caller(open.sentAt);
-    const fail = (fault: Fault): void => (this.#outbox.end(open), tell(fault));
+    if (!this.isFit || this.#silence.size > BACKLOG_MAX)
+      return nextMicrotask(() => this.#tell(batch, NOT_NOW));
+    const { clock, settings } = this.peers;
+    const { requests, sentAt } = batch;
+    const known = this.#known?.head === this.table.text ? this.#known : this.#learn();
+    const open = this.#silence.begin(sentAt, (fault) => this.#tell(batch, fault));
+    const fail = (fault: Fault): void => (this.#silence.end(open), this.#tell(batch, fault));
     const failed = (error: unknown): void => fail(this.#faultOf(error));
     const count = (reply: unknown): void => {
       if (!calls.isTaken(reply)) return failed(oddReply(reply));
       const at = clock.coarseNow();
-      this.#outbox.end(open);
-      this.#noteReply(reply[0], open.sentAt, at);
-      tell(this.#answersIn(reply, ballots, caller), at);
+      this.#silence.end(open);
+      this.#noteReply(reply[0], sentAt, at);
+      this.#tell(batch, this.#answersIn(reply, requests, known), at);
     };
     const { session } = this.link;
-    const asksInfo = this.#asksInfo(caller, ballots[0].kind);
+    const asksInfo = this.#asksInfo(known, requests[0].kind);
     const answered =
       !asksInfo && settings.waitReplicas === 0
         ? count
         : (reply: unknown) =>
-            void this.#confirm(caller.head, session, asksInfo).then(
+            void this.#confirm(known.head, session, asksInfo).then(
               (fault) => (fault ? fail(fault) : count(reply)),
               failed,
             );
-    this.link.run(calls.SCRIPT, calls.take(ballots, caller), answered, failed);
+    this.link.run(calls.SCRIPT, this.#wordsOf(batch), answered, failed, known);
   }
 
-  #caller(now: Instant): calls.Caller {
-    const { clock, terms } = this.peers;
+  #wordsOf(batch: Batch<Ballot>): Words {
+    const prefix = this.link.keyPrefix;
+    const deadlineUs = this.#deadlineUs(batch.sentAt);
+    if (batch.words !== undefined && batch.prefix === prefix && batch.deadlineUs === deadlineUs)
+      return batch.words;
+    batch.prefix = prefix;
+    batch.deadlineUs = deadlineUs;
+    return (batch.words = calls.take(batch.requests, this.#caller(deadlineUs)));
+  }
+
+  #tell(
+    { requests }: Batch<Ballot>,
+    answers: readonly Answer[] | Fault,
+    at = this.peers.clock.coarseNow(),
+  ): void {
+    for (let index = 0; index < requests.length; index++)
+      requests[index]?.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at);
+  }
+
+  #learn(): calls.Known {
     const { text, head } = this.table;
-    return {
-      terms,
-      self: this.#self,
-      prefix: this.link.keyPrefix,
-      head: text,
-      checksProcess: this.#mayCallInfo && head?.process.startsWith("master_replid") === true,
-      deadlineUs:
-        (terms.clockWindowMs === 0 ? this.clock.estimateUs(now) : this.peers.timeUs(now)) +
-        terms.horizonMs * 1_000,
-      reckoned: this.reckoning?.at(clock.steadyNow()),
-    };
+    const isChecked = this.#mayCallInfo && head?.process.startsWith("master_replid") === true;
+    return (this.#known = new calls.Known(text, isChecked ? head.process : ""));
+  }
+
+  #caller(deadlineUs: number): calls.Caller {
+    const { clock, terms } = this.peers;
+    const reckoned = this.reckoning?.at(clock.steadyNow());
+    return { terms, self: this.#self, prefix: this.link.keyPrefix, deadlineUs, reckoned };
+  }
+
+  #deadlineUs(now: Instant): number {
+    const { clockWindowMs, horizonMs } = this.peers.terms;
+    return (clockWindowMs === 0 ? this.clock.estimateUs(now) : this.peers.timeUs(now)) + horizonMs * 1_000;
   }
 
   /** A time that agrees with a recent one teaches nothing. */
@@ -136,9 +151,9 @@ export class RedisVoter extends Admission implements Voter {
   }
 
   /** Whether the client must check the process itself, or that no other library's lock was evicted before a new one (C14). */
-  #asksInfo({ checksProcess }: calls.Caller, kind: calls.Kind): boolean {
+  #asksInfo({ process }: calls.Known, kind: calls.Kind): boolean {
     const { clock, settings, terms } = this.peers;
-    if (!checksProcess) return terms.isGuarded;
+    if (process === "") return terms.isGuarded;
     if (kind !== "lock" || !reading.fearsEvictions(settings)) return false;
     const isOutdated = clock.coarseNow() - Number(this.found?.answeredAt) > POLICY_MS;
     return isOutdated || reading.mayEvictLocks(this.info as reading.Info, settings);
@@ -167,10 +182,14 @@ export class RedisVoter extends Admission implements Voter {
     return replicas >= waitReplicas ? undefined : { reason: "replicas", detail };
   }
 
-  #answersIn(reply: calls.Taken, ballots: Batch<Ballot>, caller: calls.Caller): readonly Answer[] | Fault {
+  #answersIn(
+    reply: calls.Taken,
+    ballots: Batch<Ballot>["requests"],
+    known: calls.Known,
+  ): readonly Answer[] | Fault {
     const { 0: nowUs, 1: mark, 2: newHead, 3: refusal } = reply;
     const { table } = this;
-    const text = newHead ?? caller.head;
+    const text = newHead ?? known.head;
     if (refusal === "changed" || (text !== table.text && !isSame(calls.parseHead(text), table.head)))
       return this.#changed();
     table.seeMark(mark);
@@ -180,7 +199,7 @@ export class RedisVoter extends Admission implements Voter {
       table.see(text, nowUs);
       this.update();
     }
-    if (mark > nowUs + AHEAD_US && caller.terms.servers === 1)
+    if (mark > nowUs + AHEAD_US && this.peers.terms.servers === 1)
       this.peers.onMarkAhead(this, (mark - nowUs) / 1_000);
     if (refusal === "quarantined") void this.examine();
     return calls.answersIn(reply, ballots, this.index, table.incarnation);
@@ -191,28 +210,31 @@ export class RedisVoter extends Admission implements Voter {
     return { reason: "not-admitted", detail: HAS_CHANGED };
   }
 
-  /** For the outbox. */
-  sendReleases(releasers: Batch<Releaser>): void {
+  give(batch: Batch<Releaser>): void {
+    const { requests: releasers, sentAt } = batch;
     const { clock } = this.peers;
     const { keyPrefix, server } = this.link;
     const tell = (fault: Fault): void => releasers.forEach((each) => each.hear(this.index, fault));
-    const open = this.#outbox.begin(tell);
+    const open = this.#silence.begin(sentAt, tell);
     const answered = (reply: unknown): void => {
-      if (!Array.isArray(reply)) return failed(oddReply(reply));
-      this.#outbox.end(open);
-      for (const each of releasers) {
-        const isTold = reply.length > 0 && each.keys.some((key) => reply.includes(keyPrefix + key));
-        each.hear(this.index, isTold ? "told" : undefined);
+      if (reply !== 0 && !Array.isArray(reply)) return failed(oddReply(reply));
+      this.#silence.end(open);
+      for (let index = 0; index < releasers.length; index++) {
+        const each = releasers[index] as Releaser;
+        each.hear(this.index, reply !== 0 && isTold(each, reply, keyPrefix) ? "told" : undefined);
       }
     };
     const failed = (error: unknown): void => {
-      this.#outbox.end(open);
+      this.#silence.end(open);
       // Each is repeated at least once, since this client's clock may have jumped.
       this.#owed.push(...releasers.filter(({ until }) => until > clock.coarseNow() || !this.link.isReady));
       if (this.link.phase === "closed") this.#bequeath(server);
       tell(this.#faultOf(error));
     };
-    this.link.run(calls.SCRIPT, calls.give(releasers, keyPrefix), answered, failed);
+    if (batch.words === undefined || batch.prefix !== keyPrefix)
+      batch.words = calls.give(releasers, keyPrefix);
+    batch.prefix = keyPrefix;
+    this.link.run(calls.SCRIPT, batch.words, answered, failed);
   }
 
   /** Another locker of this process may still reach the server. */
@@ -222,9 +244,9 @@ export class RedisVoter extends Admission implements Voter {
   }
 
   protected onFit(): void {
-    for (const each of this.#owed.splice(0)) this.give(each);
+    for (const each of this.#owed.splice(0)) this.peers.outbox.give(each, 1 << this.index);
     for (const each of this.#owedOrders.splice(0)) void this.order(each);
-    this.#outbox.flush();
+    this.peers.outbox.flush();
   }
 
   #faultOf(error: unknown): Fault {
@@ -232,7 +254,7 @@ export class RedisVoter extends Admission implements Voter {
     const { cause } = trouble;
     if (error instanceof ConnectionEndedError) return { reason: "unreachable", ...trouble };
     if (cause === "no-info-in-scripts" && this.#mayCallInfo) {
-      this.#mayCallInfo = false;
+      [this.#mayCallInfo, this.#known] = [false, undefined];
       return NOT_NOW;
     }
     if (isMendedByRedial(cause)) this.link.redial();
@@ -249,17 +271,17 @@ export class RedisVoter extends Admission implements Voter {
   // Other calls
 
   /** Runs the script behind all earlier requests. Resolves to its reply, or to a fault as soon as the server is silent. */
-  async run<T>(words: readonly string[], parse: (reply: unknown) => T): Promise<T | Fault> {
+  async run<T>(words: Words, parse: (reply: unknown) => T): Promise<T | Fault> {
     if (!this.link.isReady) {
       const { detail, cause } = this.standing;
       await new Promise<void>((read) => this.peers.clock.whenRead(read));
       return { reason: "unreachable", detail: `not connected: ${detail}`, cause };
     }
-    this.#outbox.flush();
+    this.peers.outbox.flush();
     const { promise, resolve, reject } = Promise.withResolvers<T | Fault>();
-    const open = this.#outbox.begin(resolve);
+    const open = this.#silence.begin(this.peers.clock.coarseNow(), resolve);
     new Promise((answered, failed) => this.link.run(calls.SCRIPT, words, answered, failed))
-      .finally(() => this.#outbox.end(open))
+      .finally(() => this.#silence.end(open))
       .then(parse)
       .then(resolve, reject);
     return promise.catch((error: unknown) => this.#faultOf(error));
@@ -291,15 +313,20 @@ export class RedisVoter extends Admission implements Voter {
 
   /** Resolves to how many entries it has removed. */
   sweep(keptUs?: number): Promise<number | Fault> {
-    return this.run(calls.sweep(this.#caller(this.peers.clock.coarseNow()), keptUs), Number);
+    const caller = this.#caller(this.#deadlineUs(this.peers.clock.coarseNow()));
+    return this.run(calls.sweep(caller, keptUs), Number);
   }
 
   async close(): Promise<void> {
-    this.#outbox.flush();
+    this.peers.outbox.flush();
     this.#bequeath(this.link.server);
     await this.link.close();
-    this.#outbox.close();
+    this.#silence.close();
   }
+}
+
+function isTold({ keys }: Releaser, told: readonly unknown[], prefix: string): boolean {
+  return keys.some((key) => told.includes(prefix + key));
 }
 
 /** Apart from its date and its use. */

@@ -1,21 +1,13 @@
-/** One locker's requests to one server: which share a call, when they are sent, and when their server counts as silent. */
-import { type Clock, type Instant, nextMicrotask, ROUNDING_MS, type Timer } from "../clock/clock.ts";
+/** One locker's unanswered calls to one server, and when that counts as silent. */
+import { type Clock, type Instant, ROUNDING_MS, type Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/running-time.ts";
 import type { Link } from "../redis/link.ts";
 import { outside } from "../support/callbacks.ts";
-import { type Listed, listOf, removeFrom } from "../support/unordered.ts";
-import { canShareCall, canShareRelease } from "../table/calls.ts";
-import type { Ballot, Fault, Releaser } from "./voter.ts";
-
-/** A call blocks its server for a few µs for each lock. A larger one would delay other clients. */
-const BATCH_MAX = 64;
-/** Lua's stack has room for about 8,000, and one lock may have half of that. */
-const BATCH_KEYS_MAX = 2_000;
+import { type Listed, removeFrom } from "../support/unordered.ts";
+import type { Fault } from "./voter.ts";
 
 /** An attempt and its release may be overdue. With fewer, a server that is always slow would get no second attempt. */
 const OVERDUE_MAX = 2;
-
-export type Batch<Each> = [Each, ...Each[]];
 
 /** A request whose reply has yet to come. */
 export interface Open extends Listed {
@@ -24,33 +16,22 @@ export interface Open extends Listed {
   timeOut: ((fault: Fault) => void) | undefined;
 }
 
-interface Sender {
-  sendBallots(ballots: Batch<Ballot>): void;
-  sendReleases(releasers: Batch<Releaser>): void;
-  /** Called when `isSilent` changes. */
-  update(): void;
-}
-
-export class Outbox {
+export class Silence {
   isSilent = false;
   /** How many calls have timed out, and still have no reply. */
   #overdue = 0;
   #timeout: Fault | undefined;
-  readonly #sender: Sender;
+  readonly #onChange: () => void;
   readonly #link: Link;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** In the order of sending, so that no extension follows its lock's release, and a key's next lock does. */
-  #renewals: Batch<Ballot>[] = [];
-  #releases: Batch<Releaser>[] = [];
-  #locks: Batch<Ballot>[] = [];
-  #isFlushDue = false;
   readonly #open: Open[] = [];
   #watch: Timer | undefined;
   #hasExcusedPause = false;
 
-  constructor(sender: Sender, link: Link, clock: Clock, timeoutMs: number) {
-    this.#sender = sender;
+  /** `onChange` is called when `isSilent` changes. */
+  constructor(link: Link, clock: Clock, timeoutMs: number, onChange: () => void) {
+    this.#onChange = onChange;
     this.#link = link;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -65,35 +46,9 @@ export class Outbox {
     return this.#overdue > OVERDUE_MAX ? this.#timeout : undefined;
   }
 
-  /** An idle server gets a new lock at once. Renewals are due together, and nobody waits for them. */
-  take(ballot: Ballot): void {
-    if (ballot.kind !== "lock") this.#plan(add(this.#renewals, ballot, canShareCall));
-    else if (this.#open.length === 0 && !this.#isFlushDue) this.#sender.sendBallots(listOf(ballot));
-    else this.#plan(add(this.#locks, ballot, canShareCall));
-  }
-
-  /** It gets a release at once too, since an exit handler has no next microtask. */
-  give(releaser: Releaser): void {
-    if (this.#open.length === 0 && !this.#isFlushDue) this.#sender.sendReleases(listOf(releaser));
-    else this.#plan(add(this.#releases, releaser, canShareRelease));
-  }
-
-  readonly flush = (): void => {
-    const renewals = this.#renewals;
-    const releases = this.#releases;
-    const locks = this.#locks;
-    this.#isFlushDue = false;
-    if (renewals.length > 0) this.#renewals = [];
-    if (releases.length > 0) this.#releases = [];
-    if (locks.length > 0) this.#locks = [];
-    for (const batch of renewals) this.#sender.sendBallots(batch);
-    for (const batch of releases) this.#sender.sendReleases(batch);
-    for (const batch of locks) this.#sender.sendBallots(batch);
-  };
-
   /** Call with each request that is sent, and `end` with its reply. */
-  begin(timeOut: Open["timeOut"]): Open {
-    const open = { sentAt: this.#clock.coarseNow(), timeOut, index: this.#open.length };
+  begin(sentAt: Instant, timeOut: Open["timeOut"]): Open {
+    const open = { sentAt, timeOut, index: this.#open.length };
     this.#open.push(open);
     this.#watch ??= this.#watchUntil(open.sentAt + this.#timeoutMs);
     return open;
@@ -106,18 +61,11 @@ export class Outbox {
     open.timeOut = undefined;
     if (!this.isSilent) return;
     this.isSilent = false;
-    this.#sender.update();
+    this.#onChange();
   }
 
   close(): void {
     this.#watch?.cancel();
-  }
-
-  /** The requests of one microtask turn share a call. A full one leaves at once, so that the server works while the next fills. */
-  #plan(length: number): void {
-    if (length >= BATCH_MAX) return this.flush();
-    if (!this.#isFlushDue) nextMicrotask(this.flush);
-    this.#isFlushDue = true;
   }
 
   #watchUntil(dueAt: Instant): Timer {
@@ -133,7 +81,7 @@ export class Outbox {
     const nextAt = this.#timeOutAll(now, wasPaused ? now : now - this.#link.quietForMs);
     this.#watch =
       this.#open.length > 0 ? this.#watchUntil(Math.min(nextAt, now + this.#timeoutMs)) : undefined;
-    if (this.isSilent && !wasSilent) this.#sender.update();
+    if (this.isSilent && !wasSilent) this.#onChange();
   }
 
   /** Returns when the next request times out. */
@@ -167,22 +115,4 @@ export function distanceText(timeoutMs: number, { server }: Link): string | unde
   return tripMs > timeoutMs && tripMs < Infinity
     ? `it is too far: a round trip takes ${tripMs} ms, so ${advice}`
     : undefined;
-}
-
-/** Returns the length of the batch that has got the request. */
-function add<Each extends { readonly keys: readonly string[] }>(
-  batches: Batch<Each>[],
-  each: Each,
-  canShare: (one: Each, other: Each) => boolean,
-): number {
-  const { length } = each.keys;
-  for (const batch of batches)
-    if (
-      batch[0].keys.length === length &&
-      (batch.length + 1) * length <= BATCH_KEYS_MAX &&
-      canShare(batch[0], each)
-    )
-      return batch.push(each);
-  batches.push(listOf(each));
-  return 1;
 }

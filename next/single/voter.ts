@@ -2,8 +2,10 @@
 import type { Instant } from "../clock/clock.ts";
 import type { ServerClock } from "../clock/server-clock.ts";
 import type { Cause } from "../support/cause.ts";
+import { listOf } from "../support/unordered.ts";
 import type { Grant, Order, Refusal, Release, Request } from "../table/calls.ts";
 import type { KeySnapshot, Snapshot } from "../table/snapshot.ts";
+import type { Words } from "../table/words.ts";
 import type { Standing } from "./standing.ts";
 
 /** A server has given no answer that could count. */
@@ -32,6 +34,24 @@ export interface Releaser extends Release {
   readonly until: Instant;
 }
 
+/** Requests that share a call. */
+export class Batch<Each> {
+  readonly requests: [Each, ...Each[]];
+  /** One bit for each server that gets it. */
+  readonly servers: number;
+  /** Read before any server gets it. */
+  sentAt: Instant = 0;
+  /** What the last server got. The next gets the same, unless it needs another key prefix or deadline. */
+  words: Words | undefined;
+  prefix: string | undefined;
+  deadlineUs: number | undefined;
+
+  constructor(first: Each, servers: number) {
+    this.requests = listOf(first);
+    this.servers = servers;
+  }
+}
+
 /** No method throws or rejects, and none answers synchronously. */
 export interface Voter {
   /** The address without credentials. */
@@ -47,8 +67,10 @@ export interface Voter {
   /** The shortest recent round trip. */
   readonly roundTripMs: number;
   readonly isListening: boolean;
-  take(ballot: Ballot): void;
-  give(releaser: Releaser): void;
+  /** It owes no reply. */
+  readonly isIdle: boolean;
+  take(batch: Batch<Ballot>): void;
+  give(batch: Batch<Releaser>): void;
   order(order: Order): Promise<Fault | undefined>;
   read(keys: readonly string[]): Promise<Snapshot | Fault>;
   /** The keys that begin with `prefix`, and have an entry. */

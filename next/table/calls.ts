@@ -8,8 +8,14 @@ import type { Reckoned } from "../clock/reckoning.ts";
 import { type Horizon, type Incarnation, leadUs, quarantineUs, type Terms, type Vote } from "../rules.ts";
 import { TABLE } from "./names.ts";
 import { LUA } from "./script.ts";
+import { Words } from "./words.ts";
 
-export const SCRIPT: { readonly lua: string; readonly sha: string } = { lua: LUA, sha: hash("sha1", LUA) };
+const sha = hash("sha1", LUA);
+export const SCRIPT: { readonly lua: string; readonly sha: string; readonly evalsha: Words } = {
+  lua: LUA,
+  sha,
+  evalsha: new Words(["EVALSHA", sha]),
+};
 
 /** The keeper of a lock that nobody has adopted. */
 export const FIRST_KEEPER = "-";
@@ -103,17 +109,13 @@ export function canShareCall(one: Request, other: Request): boolean {
   );
 }
 
-/** Who calls, and what it knows of the server. */
+/** Who calls, and when. */
 export interface Caller {
   readonly terms: Terms;
   /** Of the user's client, before every key. */
   readonly prefix: string;
   /** From `selfOf`. */
   readonly self: string;
-  /** As it has last read it; empty if it hasn't. */
-  readonly head: string;
-  /** False if the server refuses `INFO` in scripts, so that the client checks the process. */
-  readonly checksProcess: boolean;
   /** A server whose clock is past this refuses the call. */
   readonly deadlineUs?: number | undefined;
   /** The time of a lone server, unless its clock has jumped (C8). */
@@ -126,8 +128,32 @@ export function selfOf(terms: Terms, waiter: string): string {
   return [quarantineUs(terms), horizon, leadUs(terms), Number(terms.hasForeignClients), waiter].join(" ");
 }
 
-function call(prefix: string, keys: readonly string[], ...args: readonly (string | number)[]): string[] {
-  return [keys.length + 1, TABLE, ...keys.map((key) => prefix + key), ...args].map(String);
+/** What a client knows of one server, which ends every `take`. */
+export class Known extends Words {
+  /** As it has last read it; empty if it hasn't. */
+  readonly head: string;
+  /** That head's. Empty if the server refuses `INFO` in scripts, so that the client checks the process. */
+  readonly process: string;
+
+  constructor(head: string, process: string) {
+    super([head, process]);
+    this.head = head;
+    this.process = process;
+  }
+}
+
+function call(prefix: string, keys: readonly string[], ...args: readonly (string | number)[]): Words {
+  return new Words([keys.length + 1, TABLE, ...keys.map((key) => prefix + key), ...args].map(String));
+}
+
+/** How a call of several requests begins. All have as many keys. */
+function keysOf(requests: readonly [Lock, ...Lock[]], prefix: string): string[] {
+  const words = [`${requests.length * requests[0].keys.length + 1}`, TABLE];
+  for (let at = 0; at < requests.length; at++) {
+    const { keys } = requests[at] as Lock;
+    for (let key = 0; key < keys.length; key++) words.push(prefix + keys[key]);
+  }
+  return words;
 }
 
 function placeText(place: Place | undefined): string {
@@ -140,38 +166,29 @@ function usualTimes(ttlMs: number, terms: Terms): string {
   return `${ttlMs}000 ${reliedMs}000 ${terms.servers === 1 ? "0 0" : `${leadUs(terms) + 1} -`}`;
 }
 
-/** The requests can share a call. */
-export function take(requests: readonly [Request, ...Request[]], caller: Caller): string[] {
+/** The requests can share a call. `Known` follows these words. */
+export function take(requests: readonly [Request, ...Request[]], caller: Caller): Words {
   const { kind, ttlMs, shape } = requests[0];
-  const { terms, prefix, deadlineUs = "" } = caller;
-  const words = [`${requests.length * shape.length + 1}`, TABLE];
+  const { terms, prefix, self, reckoned, deadlineUs = "" } = caller;
+  const words = keysOf(requests, prefix);
   let hasPlaces = false;
-  for (const { keys, place } of requests) {
-    for (const key of keys) words.push(prefix + key);
-    hasPlaces ||= place !== undefined;
-  }
+  for (let at = 0; at < requests.length; at++) hasPlaces ||= requests[at]?.place !== undefined;
   words.push(
     "take",
-    caller.head,
-    caller.checksProcess ? "1" : "0",
-    `${deadlineUs}`,
     kind === "lock" && shape === "x" && !hasPlaces ? usualTimes(ttlMs, terms) : "",
     `${ttlMs}`,
-    `${kind} ${shape} ${reckoningText(caller)} ${caller.self}`,
+    `${deadlineUs}`,
+    `${kind} ${shape} ${self} ${reckoned ? `${reckoned.nowUs},${reckoned.slackUs},${reckoned.doubtUs}` : ""}`,
   );
-  for (const each of requests) addRequest(words, each, hasPlaces);
-  return words;
-}
-
-function reckoningText({ reckoned }: Caller): string {
-  return reckoned === undefined ? "" : `${reckoned.nowUs},${reckoned.slackUs},${reckoned.doubtUs}`;
+  for (let at = 0; at < requests.length; at++) addRequest(words, requests[at] as Request, hasPlaces);
+  return new Words(words);
 }
 
 function addRequest(words: string[], request: Request, hasPlaces: boolean): void {
   words.push(request.holder);
   if (request.kind !== "lock")
     words.push(`${request.ttlMs}`, `${request.fence}`, request.keeper, request.from);
-  else if (request.shape.startsWith("t")) words.push(request.keeper);
+  else if (request.shape[0] === "t") words.push(request.keeper);
   else if (hasPlaces) words.push(placeText(request.place));
 }
 
@@ -264,19 +281,19 @@ export function canShareRelease(one: Release, other: Release): boolean {
   return one.keeper === other.keeper && one.from === other.from && one.wakes === other.wakes;
 }
 
-/** The reply has the keys of which a waiter has heard. */
-export function give(releases: readonly [Release, ...Release[]], prefix = ""): string[] {
+/** The reply is 0, or has the keys of which a waiter has heard. */
+export function give(releases: readonly [Release, ...Release[]], prefix = ""): Words {
   const { keeper, from, wakes } = releases[0];
-  const words = ["", TABLE];
+  const words = keysOf(releases, prefix);
+  const fenceAt = words.push("give", "", `${keeper} ${from} ${wakes ? "1" : "0"}`) - 2;
   let largest = 0;
-  for (const { keys, fence } of releases) {
-    largest = Math.max(largest, fence);
-    for (const key of keys) words.push(prefix + key);
+  for (let at = 0; at < releases.length; at++) {
+    const { keys, holder, fence } = releases[at] as Release;
+    if (fence > largest) largest = fence;
+    for (let left = keys.length; left > 0; left--) words.push(holder);
   }
-  words[0] = `${words.length - 1}`;
-  words.push("give", `${largest}`, keeper, from, wakes ? "1" : "0");
-  for (const { keys, holder } of releases) for (let left = keys.length; left > 0; left--) words.push(holder);
-  return words;
+  words[fenceAt] = `${largest}`;
+  return new Words(words);
 }
 
 /** The calls that need no reply. */
@@ -298,7 +315,7 @@ export type Order =
 export function order(
   given: Order,
   { prefix, waiter }: { readonly prefix: string; readonly waiter: string },
-): string[] {
+): Words {
   switch (given.op) {
     case "disown":
       return call(prefix, given.keys, given.op, given.holder, given.keeper);
@@ -312,14 +329,14 @@ export function order(
 }
 
 /** snapshot.ts reads the reply. */
-export function read(keys: readonly string[], prefix: string): string[] {
+export function read(keys: readonly string[], prefix: string): Words {
   return call(prefix, keys, "read");
 }
 
 export function sweep(
   { deadlineUs, reckoned }: Pick<Caller, "deadlineUs" | "reckoned">,
   keptUs: number = KEPT_US,
-): string[] {
+): Words {
   const reckonedUs = reckoned ? reckoned.nowUs - reckoned.doubtUs : "";
   return call("", [], "sweep", deadlineUs ?? "", reckonedUs, keptUs, CROWD, SWEEP_STEP);
 }
@@ -330,12 +347,12 @@ export function newHead(unique: string, facts: Pick<Head, "process" | "past" | "
 }
 
 /** Replaces the head that the client has read. The reply has the time, and the head as it is now. */
-export function amend(known: string, head: Head, resetsMark = false): string[] {
+export function amend(known: string, head: Head, resetsMark = false): Words {
   return call("", [], "amend", known, headText(head), Number(resetsMark));
 }
 
 /** `id` has no space, and `list` no line break. The reply has each earlier list with the µs for which it stays in use. */
-export function enlist(horizons: readonly Horizon[], id: string, list: string, lastsMs: number): string[] {
+export function enlist(horizons: readonly Horizon[], id: string, list: string, lastsMs: number): Words {
   const text = horizons.map(({ ms, sinceUs }) => `${ms} ${sinceUs}`).join();
   return call("", [], "enlist", text, HORIZON_LASTS_MS * 1_000, id, list, lastsMs * 1_000);
 }

@@ -125,7 +125,7 @@ export const EVENTS = {
     world.state.hasLostTable = true;
   }),
   /** With no time for which an ended entry is kept. */
-  sweep: ofServers("sweeps", (world, server) => world.run(server, calls.sweep(world.caller(), 0))),
+  sweep: ofServers("sweeps", (world, server) => world.run(server, calls.sweep(world.caller(), 0).list)),
   meet: (_, { faulty, quorums }) =>
     faulty.flatMap((server) =>
       quorums.map((clocks): Event => [

@@ -32,7 +32,7 @@ describe("C9", () => {
     const nowUs = DATE_US + 1;
     const errors = sequencesOf(HORIZONS, 4).map((stored) => {
       const data = stored.reduce(
-        (before, each) => redis.run(before, 0, nowUs, enlist([each], "id", "[]", 0)).data,
+        (before, each) => redis.run(before, 0, nowUs, enlist([each], "id", "[]", 0).list).data,
         EMPTY,
       );
       const { reply } = redis.run(data, 0, nowUs, ["HGET", TABLE, FIELDS.horizon]);
@@ -93,7 +93,7 @@ describe("C10", () => {
       const askedAt = new Map<string, number>();
       for (const [pauseMs, id] of sequence) {
         nowUs += pauseMs * 1_000;
-        const result = redis.run(data, 0, nowUs, enlist([], id, id, LASTS_MS));
+        const result = redis.run(data, 0, nowUs, enlist([], id, id, LASTS_MS).list);
         const [isRefused, other] = [(result.reply as unknown[]).length > 0, id === "a" ? "b" : "a"];
         ({ data } = result);
         if (isRefused)

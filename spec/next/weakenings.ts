@@ -14,8 +14,14 @@ export type Weakening = readonly [
 ];
 
 export const WEAKENINGS: readonly Weakening[] = [
-  ["T1: the ID is checked", "checks_id == '1'", "false", "a data loss and a wrong clock"],
-  ["T1: only the head that was read is replaced", "(head or '') == known_head", "true", "a late date"],
+  ["T1: the ID is checked", "known_process ~= ''", "false", "a data loss and a wrong clock"],
+  [
+    "T1: also for a usual lock",
+    "find(info, known_process, 1, true)",
+    "true",
+    "a data loss and a wrong clock",
+  ],
+  ["T1: only the head that was read is replaced", "(head or '') == read_head", "true", "a late date"],
   [
     "T2: the first new lock marks the incarnation as used",
     "is_new and is_granted",
@@ -84,20 +90,20 @@ export const WEAKENINGS: readonly Weakening[] = [
   ],
   [
     "T4: a usual release raises the mark to its fence",
-    "ARGV[2] + 0 > mark and ARGV[2] or ",
+    "is_below(stored_mark, fence) and fence or ",
     "",
     "fences of two keys",
   ],
   [
     "T3: a usual lock needs a key without an entry",
-    "are_free and not stored[at]",
-    "true",
+    "may_grant and not stored[at]",
+    "may_grant",
     "one server whose plain key is deleted under a reader",
   ],
   [
     "T6: a usual release needs the entry's keeper",
-    " and find(text, ending, #holder, true) == #holder + 1",
-    "",
+    "holder .. ending",
+    "holder",
     "a release by an earlier adopter",
   ],
   [
@@ -164,7 +170,7 @@ export const WEAKENINGS: readonly Weakening[] = [
   ],
   [
     "T1: init declares only the incarnation that it has read",
-    "(head or '') == known_head",
+    "(head or '') == read_head",
     "true",
     "a late init",
   ],

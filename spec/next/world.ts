@@ -7,6 +7,7 @@ import type { Stamp, Stamps, Terms, Vote } from "../../next/rules.ts";
 import * as calls from "../../next/table/calls.ts";
 import { FIELDS, TABLE } from "../../next/table/names.ts";
 import { snapshotIn } from "../../next/table/snapshot.ts";
+import { wordsOf } from "../../next/table/words.ts";
 import { EMPTY, idOf, type Servers } from "./servers.ts";
 
 export type Rules = typeof production;
@@ -22,6 +23,7 @@ const EPOCH_US = 1.8e15;
 const ORDERER = { prefix: "", waiter: "w" };
 /** The clients know this one, so that its calls take the usual path. */
 const OLD_HEAD = `1|1|${idOf(0)}|old|1|new|`;
+const KNOWN = new calls.Known(OLD_HEAD, idOf(0));
 
 export interface Server {
   data: number;
@@ -157,7 +159,7 @@ export class World {
         calls.amend(
           text,
           calls.newHead(String(this.state.names++), { process: id, past: "new", lineage: "", evicted: "" }),
-        ),
+        ).list,
       );
       [, text] = reply as [number, string];
     }
@@ -167,7 +169,7 @@ export class World {
         clocks.map((each) => this.timeOf(each)),
         this.setting.terms,
       ) ?? Infinity;
-    return dateUs < head.dateUs ? [{ server, words: calls.amend(text, { ...head, dateUs }) }] : [];
+    return dateUs < head.dateUs ? [{ server, words: calls.amend(text, { ...head, dateUs }).list }] : [];
   }
 
   /** Another library's client, which asks every server at once and releases nothing. */
@@ -198,7 +200,7 @@ export class World {
       from: "-",
     } as const;
     const caller = this.caller({ ...this.setting.terms, isGuarded: false });
-    for (const server of servers) this.run(server, calls.take([request], caller));
+    for (const server of servers) this.run(server, wordsOf([calls.take([request], caller), KNOWN]));
   }
 
   // What clients do. Each step returns its requests, and the caller decides which of them arrive, and when.
@@ -244,7 +246,10 @@ export class World {
     const isAdopting = lease.state === "asking" && lease.keeper !== calls.FIRST_KEEPER;
     this.#end(lease, "ended");
     return this.#toAll(
-      isAdopting ? calls.order({ ...lease, op: "disown" }, ORDERER) : calls.give([{ ...lease, wakes: true }]),
+      (isAdopting
+        ? calls.order({ ...lease, op: "disown" }, ORDERER)
+        : calls.give([{ ...lease, wakes: true }])
+      ).list,
     );
   }
 
@@ -256,7 +261,7 @@ export class World {
 
   force(lease: Lease): void {
     lease.state = "forced";
-    for (const server of this.all) this.run(server, calls.order({ ...lease, op: "revoke" }, ORDERER));
+    for (const server of this.all) this.run(server, calls.order({ ...lease, op: "revoke" }, ORDERER).list);
   }
 
   detach(lease: Lease): void {
@@ -272,7 +277,7 @@ export class World {
 
   /** Of a token that has only its holder. The fence comes from the entries on these servers (C11). */
   adoptByValue(token: Lease, servers: readonly number[]): Message[] {
-    const read = servers.map((server) => snapshotIn(this.run(server, calls.read(token.keys, ""))));
+    const read = servers.map((server) => snapshotIn(this.run(server, calls.read(token.keys, "").list)));
     const entries = read.flatMap(
       ({ keys }) => keys[0]?.entries.find(({ holder }) => holder === token.holder) ?? [],
     );
@@ -299,7 +304,9 @@ export class World {
   declare(server: number): Message[] {
     this.meet(server);
     const text = this.run(server, ["HGET", TABLE, FIELDS.head]) as string;
-    return [{ server, words: calls.amend(text, { ...(calls.parseHead(text) as calls.Head), dateUs: 0 }) }];
+    return [
+      { server, words: calls.amend(text, { ...(calls.parseHead(text) as calls.Head), dateUs: 0 }).list },
+    ];
   }
 
   isValid(lease: Lease): boolean {
@@ -323,20 +330,13 @@ export class World {
     const { reckons } = this.setting;
     const reckoned =
       reckons === true ? { nowUs: EPOCH_US + this.state.now * 1_000, slackUs: 0, doubtUs: 0 } : undefined;
-    return {
-      terms,
-      prefix: "",
-      self: calls.selfOf(terms, "w"),
-      head: OLD_HEAD,
-      checksProcess: true,
-      reckoned,
-    };
+    return { terms, prefix: "", self: calls.selfOf(terms, "w"), reckoned };
   }
 
   #take(lease: Lease, kind: calls.Kind, ttlMs: number): string[] {
     const letter = kind === "lock" && lease.holder === FOREIGN ? "t" : "x";
     const shape = (lease.isShared ? "s" : letter).repeat(lease.keys.length);
-    return calls.take([{ ...lease, kind, ttlMs, shape }], this.caller());
+    return wordsOf([calls.take([{ ...lease, kind, ttlMs, shape }], this.caller()), KNOWN]);
   }
 
   #toAll(words: readonly string[]): Message[] {

@@ -13,8 +13,8 @@ import { afterRunning } from "../../clock/running-time.ts";
 import { ConfigError } from "../../errors.ts";
 import { addressOf, keptAlive, profile, reportEndpoint } from "./client-options.ts";
 import {
-  type Answered,
   type ClientAdapter,
+  type Answered,
   ConnectionEndedError,
   type Dialler,
   type DialTerms,
@@ -29,6 +29,7 @@ import {
 } from "../connection.ts";
 import { Credentials } from "../session/credentials.ts";
 import { TroubleError, troubleOf } from "../trouble.ts";
+import { type Words, wordsOf } from "../../table/words.ts";
 import { DirectSocket } from "../session/direct-socket.ts";
 import { destroy as destroySocket, prepare } from "../session/sockets.ts";
 import { ioredis } from "./ioredis.ts";
@@ -181,10 +182,10 @@ class IoredisSession implements Session {
     return hasEnded ? new ConnectionEndedError() : error;
   }
 
-  sendDirectly(args: readonly string[], answered: Answered, failed: Failed): void {
+  sendDirectly(command: readonly Words[], answered: Answered, failed: Failed): void {
     const direct = this.#directSocket();
-    if (direct === undefined) this.send(args).then(answered, failed);
-    else direct.send(args, answered, failed);
+    if (direct === undefined) this.send(wordsOf(command)).then(answered, failed);
+    else direct.send(command, answered, failed);
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {

@@ -8,6 +8,7 @@ import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { afterRunning } from "../../clock/running-time.ts";
+import { type Words, wordsOf } from "../../table/words.ts";
 import { TIMED_OUT } from "../../waiting/patience.ts";
 import {
   type Answered,
@@ -158,15 +159,16 @@ export class DialledConnection {
   }
 
   /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
-  run(script: Script, words: readonly string[], answered: Answered, failed: Failed): void {
+  run(script: Script, words: Words, answered: Answered, failed: Failed, more?: Words): void {
     const dial = this.#current;
+    const command = more === undefined ? [script.evalsha, words] : [script.evalsha, words, more];
     const refused: Failed = (error) => {
-      if (dial !== this.#current || troubleOf(error).cause !== "no-script") failed(error);
-      else ask(dial, (session) => session.send(["EVAL", script.lua, ...words])).then(answered, failed);
+      if (dial !== this.#current || troubleOf(error).cause !== "no-script") return failed(error);
+      const repeat = ["EVAL", script.lua, ...wordsOf(command.slice(1))];
+      ask(dial, (session) => session.send(repeat)).then(answered, failed);
     };
-    const command = ["EVALSHA", script.sha].concat(words);
     if (dial?.session?.sendDirectly === undefined)
-      return void ask(dial, (session) => session.send(command)).then(answered, refused);
+      return void ask(dial, (session) => session.send(wordsOf(command))).then(answered, refused);
     const { health } = dial;
     const heard: Answered = (answer) => {
       health.replied();

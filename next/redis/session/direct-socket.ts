@@ -8,28 +8,11 @@ import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../../clock/clock.ts";
 import { afterPromises } from "../../clock/machine-clocks.ts";
+import { commandText, Words } from "../../table/words.ts";
 import { type Answered, ConnectionEndedError, type Failed } from "../connection.ts";
 
 /** A larger command keeps the server busy while this process makes the next. */
 const SMALL_BYTES = 1_500;
-
-/** What precedes an argument, by its length. */
-const HEADERS = Array.from({ length: 256 }, (_, length) => `\r\n$${length}\r\n`);
-
-/** Most commands are ASCII, and one count of bytes shows that. */
-function commandText(args: readonly string[]): string {
-  const text = joined(args, false);
-  return Buffer.byteLength(text) === text.length ? text : joined(args, true);
-}
-
-function joined(args: readonly string[], countsBytes: boolean): string {
-  let text = `*${args.length}`;
-  for (const arg of args) {
-    const length = countsBytes ? Buffer.byteLength(arg) : arg.length;
-    text += (HEADERS[length] ?? `\r\n$${length}\r\n`) + arg;
-  }
-  return `${text}\r\n`;
-}
 
 class Command {
   readonly answered: Answered;
@@ -68,17 +51,17 @@ export class DirectSocket {
   }
 
   ask(args: readonly string[]): Promise<unknown> {
-    return new Promise((resolve, reject) => this.send(args, resolve, reject));
+    return new Promise((resolve, reject) => this.send([new Words(args)], resolve, reject));
   }
 
   /** A write costs more than a small command. So while the server is busy, the small commands of one turn share it. */
-  send(args: readonly string[], answered: Answered, failed: Failed): void {
+  send(parts: readonly Words[], answered: Answered, failed: Failed): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
-    const text = commandText(args);
-    const command = new Command(answered, failed, text.length > SMALL_BYTES);
-    if (this.#unwritten === "" && (this.#unanswered === undefined || command.isLarge))
-      this.#socket.write(text);
+    const text = commandText(parts);
+    const isLarge = text.length > SMALL_BYTES;
+    if (this.#unwritten === "" && (this.#unanswered === undefined || isLarge)) this.#socket.write(text);
     else this.#writeLater(text);
+    const command = new Command(answered, failed, isLarge);
     if (this.#last !== undefined) this.#last.next = command;
     this.#last = command;
     this.#first ??= command;

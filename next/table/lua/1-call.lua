@@ -7,7 +7,7 @@
   ARGV  the operation, then what ../calls.ts gives it
 ]]
 
-local call, find, format, match, max = redis.call, string.find, string.format, string.match, math.max
+local call, find = redis.call, string.find
 local TABLE, operation = KEYS[1], ARGV[1]
 
 -- No lock may have a name that begins like these.
@@ -18,18 +18,8 @@ local WAITING, LINE = 'holdfast:key:waiting', 'holdfast:key:line:'
 -- A usual release needs neither the head nor the time.
 local is_release = operation == 'give'
 local stored = call('HMGET', TABLE, is_release and '' or HEAD, MARK, WAITING, unpack(KEYS, 2))
-local head, mark, waiting = stored[1], tonumber(stored[2]) or 0, tonumber(stored[3])
+local head, stored_mark = stored[1], stored[2] or '0'
 local time = not is_release and call('TIME')
-local now = time and time[1] * 1e6 + time[2]
-
--- For `take`: whether the incarnation is used, and why it grants nothing (T1).
-local used, refusal
-if operation == 'take' then
-  local checks_id, deadline, process = ARGV[3], ARGV[4]
-  used, process = match(head or '', '^1|([01])|([^|]*)')
-  if not process or (checks_id == '1' and not find(call('INFO', 'replication'), process, 1, true)) then
-    refusal = 'changed'
-  elseif deadline ~= '' and now > deadline + 0 then
-    refusal = 'late'
-  end
-end
+-- A `take` ends with the head that the client knows, and with its process, unless the client checks that itself (T1).
+local known_head, known_process = ARGV[#ARGV - 1], ARGV[#ARGV]
+local info = operation == 'take' and known_process ~= '' and call('INFO', 'replication')

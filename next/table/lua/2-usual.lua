@@ -1,20 +1,28 @@
 -- Most calls have only exclusive locks on one key each, and nobody waits. No further rule applies to them, so they end
--- here: creating the functions of the later files would take longer than such a call.
+-- here: creating the functions of the later files would take longer than such a call. They compare and join numbers as
+-- texts, since converting them would cost a tenth more.
+
+local function is_below(digits, other)
+  return #digits < #other or (#digits == #other and digits < other)
+end
 
 -- How many requests have been granted here.
 local granted = 0
 
--- For such locks, the client sends the end of an entry's text, so that the server converts no number.
-local are_usual = used == '1' and ARGV[5] ~= '' and head == ARGV[2]
-if are_usual and not refusal and not waiting and mark < now then
-  local are_free = true
+-- For such locks, the client sends the end of an entry's text.
+if operation == 'take' and ARGV[2] ~= '' and head == known_head and not stored[3] then
+  local ttl, deadline = ARGV[3], ARGV[4]
+  local now = time[1] .. string.sub('00000' .. time[2], -6)
+  local may_grant = find(head, '^1|1|')
+    and (not info or find(info, known_process, 1, true))
+    and (deadline == '' or is_below(now, deadline))
+    and is_below(stored_mark, now)
   for at = 4, #stored do
-    are_free = are_free and not stored[at]
+    may_grant = may_grant and not stored[at]
   end
-  local ttl, words = ARGV[6], {}
-  local tail = format('\n- 0 - %s %s%06d %s', stored[2] or 0, time[1], time[2], ARGV[5])
-  for at = 2, are_free and #KEYS or 0 do
-    local key, holder = KEYS[at], ARGV[at + 6]
+  local tail, words = '\n- 0 - ' .. stored_mark .. ' ' .. now .. ' ' .. ARGV[2], { '', '' }
+  for at = 2, may_grant and #KEYS or 0 do
+    local key, holder = KEYS[at], ARGV[at + 4]
     if not call('SET', key, holder, 'NX', 'PX', ttl) then
       break
     end
@@ -25,23 +33,30 @@ if are_usual and not refusal and not waiting and mark < now then
     call('HSET', TABLE, unpack(words))
   end
   if granted == #KEYS - 1 then
-    return { now, mark }
+    return { now + 0, stored_mark + 0 }
   end
 end
 
 -- For `give`: the plain keys' values.
 local values = is_release and call('MGET', unpack(KEYS, 2))
-if values and not waiting then
-  local are_own, ending = true, '\n' .. ARGV[3] .. ' 0 '
+if values and not stored[3] then
+  local are_own, ending = true, '\n' .. string.match(ARGV[3], '^%S+') .. ' 0 '
   for at = 2, #KEYS do
-    local holder, text = ARGV[at + 4], stored[at + 2] or ''
-    local is_holders = values[at - 1] == holder and find(text, holder, 1, true) == 1
-    are_own = are_own and is_holders and find(text, ending, #holder, true) == #holder + 1
+    local holder = ARGV[at + 2]
+    are_own = are_own
+      and values[at - 1] == holder
+      and find(stored[at + 2] or '', holder .. ending, 1, true) == 1
   end
   if are_own then
     call('DEL', unpack(KEYS, 2))
-    call('HSET', TABLE, MARK, ARGV[2] + 0 > mark and ARGV[2] or format('%.0f', mark + 1))
+    local fence = ARGV[2]
+    call(
+      'HSET',
+      TABLE,
+      MARK,
+      is_below(stored_mark, fence) and fence or string.format('%.0f', stored_mark + 1)
+    )
     call('HDEL', TABLE, unpack(KEYS, 2))
-    return {}
+    return 0
   end
 end

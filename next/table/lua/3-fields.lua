@@ -1,5 +1,8 @@
 -- Redis doesn't undo a script that fails. So changes of the table wait in `changed`, and `flush` writes them together.
 
+local format, match, max = string.format, string.match, math.max
+local mark, waiting, now = stored_mark + 0, tonumber(stored[3]), time and time[1] * 1e6 + time[2]
+
 -- The fields that this call has read or changed; false for one that is missing.
 local fields, changed = {}, {}
 for at = 2, #KEYS do

@@ -1,10 +1,10 @@
 -- Releases a holder's lock on each key, unless another client has adopted it (T4, T6). Replies with the keys of which
 -- a waiter has heard.
 if is_release then
-  local fence, keeper, from, wakes = ARGV[2] + 0, ARGV[3], ARGV[4], ARGV[5] == '1'
+  local fence, keeper, from, wakes = ARGV[2] + 0, match(ARGV[3], '^(%S+) (%S+) (%d)')
   local freed, told, is_changed = {}, {}, false
   for at = 2, #KEYS do
-    local key, holder = KEYS[at], ARGV[at + 4]
+    local key, holder = KEYS[at], ARGV[at + 2]
     local field = field_of(key, holder)
     local entrys_holder, entrys_keeper, place = match(get(field) or '', '^([^\n]*)\n(%S+) (%d+)')
     -- The plain key may have outlived its table.
@@ -28,7 +28,7 @@ if is_release then
     return told
   end
   raise(max(mark + 1, fence))
-  if waiting and wakes then
+  if waiting and wakes == '1' then
     time = call('TIME')
     now = time[1] * 1e6 + time[2]
     for at = 2, #KEYS do

@@ -1,23 +1,26 @@
 --[[
   Acquires, extends, adopts or keeps locks of one shape (T1 to T6).
 
-  Reply  the time and the mark. Unless every request is a new lock and was granted, also the head if the client has
-         another, why the whole call was refused, and for each other request its position, a word and three details.
+  Reply  the time, the mark, the head if the client has another, and why the whole call was refused. Each request
+         follows with its position, a word and three details, unless it is a new lock and was granted.
 ]]
 if operation == 'take' then
-  local known_head, kind, shape, reckoning, quarantine, horizon, lead, needs_plain, id =
-    ARGV[2], match(ARGV[7], '^(%a+) (%a+) (%S*) (%d+) (%d*) (%d+) (%d) (.*)')
+  local kind, shape, quarantine, horizon, lead, needs_plain, id, reckoning =
+    match(ARGV[5], '^(%a+) (%a+) (%d+) (%d*) (%d+) (%d) (%S*) (.*)')
+  local used, process = match(head or '', '^1|([01])|([^|]*)')
   local is_new, takes_over = kind == 'lock', find(shape, 't')
   local may_create = kind ~= 'confirm' and kind ~= 'adopt' and (kind ~= 'mend' or used == '0')
   local reply = { now, mark, false, false }
   local function finish(word)
     flush()
     reply[2], reply[3], reply[4] = mark, head ~= known_head and head, word or false
-    return (reply[3] or reply[4] or reply[5]) and reply or { now, mark }
+    return reply
   end
 
-  if refusal then
-    return finish(refusal)
+  if not process or (info and not find(info, process, 1, true)) then
+    return finish('changed')
+  elseif ARGV[4] ~= '' and now > ARGV[4] + 0 then
+    return finish('late')
   elseif not is_new then
     allow_growth()
   elseif used == '0' then
@@ -210,14 +213,14 @@ if operation == 'take' then
   -- The reply has one mark, so that must stand before a lone server computes the first fence from it.
   for at = 2, is_new and #KEYS or 0 do
     if stored[at + 2] then
-      clear(KEYS[at], ARGV[8 + stride * math.floor((at - 2) / size)], is_shared_at((at - 2) % size + 1), 0)
+      clear(KEYS[at], ARGV[6 + stride * math.floor((at - 2) / size)], is_shared_at((at - 2) % size + 1), 0)
     end
   end
 
   local is_granted
   for index = granted, count - 1 do
-    local from = 8 + index * stride
-    request.holder, request.ttl = ARGV[from], is_new and ARGV[6] or ARGV[from + 1]
+    local from = 6 + index * stride
+    request.holder, request.ttl = ARGV[from], is_new and ARGV[3] or ARGV[from + 1]
     if not is_new then
       request.fence, request.keeper, request.from = ARGV[from + 2] + 0, ARGV[from + 3], ARGV[from + 4]
       raise(request.fence)

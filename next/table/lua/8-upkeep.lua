@@ -110,8 +110,8 @@ end
 
 -- Replaces the head, if it is the one that the client has read (T1). Replies with the time and the head.
 function operations.amend()
-  local known_head, next_head, resets_mark = unpack(ARGV, 2)
-  if (head or '') == known_head then
+  local read_head, next_head, resets_mark = unpack(ARGV, 2)
+  if (head or '') == read_head then
     -- A name that ends in `@` is new, and gets its time and its first mark. So a request that runs twice gives two names.
     if find(next_head, '@|') then
       mark = resets_mark == '1' and 0 or mark

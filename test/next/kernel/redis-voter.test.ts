@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { resolveOptions } from "../../../next/options/settings.ts";
+import { Outbox } from "../../../next/quorum/outbox.ts";
 import { ConnectionEndedError, type ConnectionEvents } from "../../../next/redis/connection.ts";
 import type { Link } from "../../../next/redis/link.ts";
 import type { Query } from "../../../next/redis/reader.ts";
@@ -11,6 +12,7 @@ import { RedisVoter } from "../../../next/single/redis-voter.ts";
 import type { Answer, Receipt } from "../../../next/single/voter.ts";
 import { parseHead } from "../../../next/table/calls.ts";
 import { FIELDS, TABLE } from "../../../next/table/names.ts";
+import type { Words } from "../../../next/table/words.ts";
 import { at, LONE, QUORUM, Server } from "../table/server.ts";
 
 const [RUN, FIRST, SECOND] = "abc".split("").map((digit) => digit.repeat(40));
@@ -62,7 +64,7 @@ class Site {
       server: {
         connection: { health: undefined as object | undefined },
         identify: (id: string) => this.log.push(`is ${id?.[0]}`),
-        runOnReturn: (_: unknown, words: string[]) => this.log.push(`bequeaths ${words[3]}`),
+        runOnReturn: (_: unknown, { list }: Words) => this.log.push(`bequeaths ${list[3]}`),
       },
       open: (events: ConnectionEvents) => (this.events = events),
       redial: say("redial"),
@@ -75,10 +77,15 @@ class Site {
           words.map(String),
         ),
       read: <T>({ ask }: Query<T>) => ask(this.link),
-      run: (_: unknown, words: string[], answered: () => void, failed: () => void) =>
-        void this.#send(words[Number(words[0]) + 1] ?? "", words).then(answered, failed),
+      run: (_: unknown, { list }: Words, answered: () => void, failed: () => void, more?: Words) =>
+        void this.#send(list[Number(list[0]) + 1] ?? "", [...list, ...(more?.list ?? [])]).then(
+          answered,
+          failed,
+        ),
     };
+    const voters: RedisVoter[] = [];
     this.peers = {
+      outbox: new Outbox(voters, this.clock),
       settings,
       terms: { ...terms, isGuarded: settings.isGuarded },
       waiter: "me",
@@ -103,6 +110,7 @@ class Site {
       onChange: () => this.voter.restate(),
     };
     this.voter = new RedisVoter(this.link as unknown as Link, 2, this.peers as unknown as Peers);
+    voters[2] = this.voter;
     this.voter.open();
   }
 
@@ -143,11 +151,14 @@ class Site {
     const answers: Answer[] = [];
     await this.during(
       () =>
-        this.voter.take({
-          ...LOCK,
-          ...request,
-          hear: (server, answer) => void (expect(server).toBe(2), answers.push(answer)),
-        }),
+        this.peers.outbox.take(
+          {
+            ...LOCK,
+            ...request,
+            hear: (server, answer) => void (expect(server).toBe(2), answers.push(answer)),
+          },
+          1 << 2,
+        ),
       ms,
     );
     return answers;
@@ -157,7 +168,10 @@ class Site {
     const receipts: Receipt[] = [];
     await this.during(
       () =>
-        this.voter.give({ ...LOCK, wakes: true, until, hear: (_, receipt) => void receipts.push(receipt) }),
+        this.peers.outbox.give(
+          { ...LOCK, wakes: true, until, hear: (_, receipt) => void receipts.push(receipt) },
+          1 << 2,
+        ),
       ms,
     );
     return receipts;
@@ -489,7 +503,8 @@ describe("T1, C12: an incarnation", () => {
   test("two replies that show a change cause one reading", async () => {
     const site = await Site.up();
     site.server.run("DEL", TABLE);
-    const ballot = (kind: "lock" | "keep") => site.voter.take({ ...LOCK, kind, hear: () => {} });
+    const ballot = (kind: "lock" | "keep") =>
+      site.peers.outbox.take({ ...LOCK, kind, hear: () => {} }, 1 << 2);
     const log = await site.during(() => [ballot("keep"), ballot("lock")]);
     expect(["take", "INFO"].map((step) => log.filter((each) => each === step).length)).toEqual([2, 1]);
   });
@@ -528,8 +543,8 @@ describe("a vote", () => {
   ])("carries a deadline, and on a lone server the reckoning (%#)", async (terms, deadlineUs, reckoning) => {
     const site = await Site.up(headOf(), {}, terms);
     await site.take();
-    expect([site.lastWords[5], site.lastWords[6], site.lastWords[9]?.split(" ")[2]]).toEqual([
-      "1",
+    expect([site.lastWords.at(-1), site.lastWords[6], site.lastWords[7]?.split(" ").at(-1)]).toEqual([
+      `master_replid:${FIRST}`,
       `${deadlineUs}`,
       reckoning,
     ]);
@@ -648,9 +663,9 @@ describe("a vote", () => {
     const refusal = new Error("This Redis command is not allowed from script");
     site.instead.set("take", refusal);
     expect([await site.take(), site.state]).toMatchObject([[{ reason: "not-admitted" }], VOTES]);
-    expect([await site.take({}, 5_000), site.lastWords[5], site.log]).toMatchObject([
+    expect([await site.take({}, 5_000), site.lastWords.at(-1), site.log]).toMatchObject([
       [{ mark: 5 }],
-      "0",
+      "",
       ["take", "INFO"],
     ]);
     site.instead.set("INFO", () => site.link.session++);
@@ -780,7 +795,7 @@ describe("other calls", () => {
   ])("%s follows the requests before it", async (step, call) => {
     const site = await Site.up();
     const log = await site.during(
-      () => (site.voter.take({ ...LOCK, kind: "keep", hear: () => {} }), call(site.voter)),
+      () => (site.peers.outbox.take({ ...LOCK, kind: "keep", hear: () => {} }, 1 << 2), call(site.voter)),
     );
     expect(log).toEqual(["take", step]);
   });

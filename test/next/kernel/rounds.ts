@@ -46,16 +46,11 @@ export function fleetOf(servers = 3, terms = {}) {
     ballots: [] as Ballot[],
     releases: [] as Releaser[],
     orders: [] as Order[],
-    take(ballot: Ballot) {
-      this.ballots.push(ballot);
-    },
-    give(releaser: Releaser) {
-      this.releases.push(releaser);
-    },
     async order(order: Order) {
       this.orders.push(order);
     },
   }));
+  const among = (bits: number) => voters.filter((_, server) => bits & (1 << server));
   const deadlines: (() => void)[] = [];
   let serial = 0;
   const parts = {
@@ -66,12 +61,16 @@ export function fleetOf(servers = 3, terms = {}) {
     unanswered: voters.map(() => undefined),
     canLock: true,
     canRenew: true,
+    outbox: {
+      take: (ballot: Ballot, bits: number) => among(bits).forEach(({ ballots }) => ballots.push(ballot)),
+      give: (each: Releaser, bits: number) => among(bits).forEach(({ releases }) => releases.push(each)),
+    },
     gate: new Gate(),
     undoing: new OpenCalls(),
     upkeep: undefined as object | undefined,
     unique: () => `me.${serial++}`,
     afterDeadline: (run: () => void) => deadlines.push(run),
-    namesOf: (bits: number) => voters.filter((_, server) => bits & (1 << server)).map(({ name }) => name),
+    namesOf: (bits: number) => among(bits).map(({ name }) => name),
   };
   /** One letter for each server, or a dot for none. They answer their last ballot, or the one at `which`. */
   const answer = (letters: string, rest: Partial<Grant> = {}, which = -1) => {

@@ -112,7 +112,7 @@ describe.each([
 test("T1: a reply has the head only if the client knows another", () => {
   const server = new Server();
   expect(server.ask([{ key: "a" }])).toEqual([at(0), 5]);
-  expect(server.ask([{ key: "b", shape: "s" }])).toEqual([at(0), 5]);
+  expect(server.ask([{ key: "b", shape: "s" }])).toEqual([at(0), 5, null, null]);
   expect(server.ask([{ key: "c" }], { head: "" })).toEqual([at(0), 5, USED, null]);
 });
 
@@ -433,7 +433,7 @@ describe.each([
   });
 });
 
-test("usual locks and releases end before the script creates any function, and a release needs no time", () => {
+test("usual locks and releases end before the script creates the functions for its rules, and a release needs no time", () => {
   const server = new Server();
   server.script = server.script.slice(0, server.script.indexOf("local fields"));
   const locks = ["a", "b", "c"].map((key) => ({ key, holder: `${key}-b.%`, keeper: "-" }));

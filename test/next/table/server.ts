@@ -76,7 +76,13 @@ export class Server {
   /** The raw reply. By default, alice takes a new lock on `k` for 1 s. */
   ask(
     asked: readonly Asked[],
-    { terms = this.#terms, waiter = "me", ...caller }: Partial<calls.Caller> & { waiter?: string } = {},
+    {
+      terms = this.#terms,
+      waiter = "me",
+      head = this.head ?? "",
+      checksProcess = true,
+      ...caller
+    }: Partial<calls.Caller> & { waiter?: string; head?: string; checksProcess?: boolean } = {},
   ) {
     const requests = asked.map(({ key = "k", keys = [key], keeper = "-", ...rest }): calls.Request => ({
       kind: "lock",
@@ -89,15 +95,9 @@ export class Server {
       keeper,
       ...rest,
     }));
-    const own = {
-      terms,
-      self: calls.selfOf(terms, waiter),
-      prefix: "",
-      head: this.head ?? "",
-      checksProcess: true,
-      ...caller,
-    };
-    return this.run(...calls.take(requests as [calls.Request], own)) as calls.Taken;
+    const own = { terms, self: calls.selfOf(terms, waiter), prefix: "", ...caller };
+    const known = new calls.Known(head, checksProcess ? (calls.parseHead(head)?.process ?? PROCESS) : "");
+    return this.run(...calls.take(requests as [calls.Request], own).list, ...known.list) as calls.Taken;
   }
 
   takeAll(...[asked, caller]: Parameters<Server["ask"]>) {
@@ -124,15 +124,15 @@ export class Server {
       wakes: true,
       ...rest,
     }));
-    return this.run(...calls.give(releases as [calls.Release]));
+    return this.run(...calls.give(releases as [calls.Release]).list) || [];
   }
 
   order(order: calls.Order, waiter = "me"): unknown {
-    return this.run(...calls.order(order, { prefix: "", waiter }));
+    return this.run(...calls.order(order, { prefix: "", waiter }).list);
   }
 
   read(...keys: string[]) {
-    return snapshotIn(this.run(...calls.read(keys, "")));
+    return snapshotIn(this.run(...calls.read(keys, "").list));
   }
 
   field(name: string): string | undefined {

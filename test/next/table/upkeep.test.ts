@@ -10,7 +10,7 @@ const PLACE = { sinceUs: at(-5), staysMs: 2_000, claimMs: 0, owner: "web" };
 
 describe("T1: a head", () => {
   const amend = (server: Server, known: string, head: calls.Head, resetsMark?: boolean) =>
-    server.run(...calls.amend(known, head, resetsMark));
+    server.run(...calls.amend(known, head, resetsMark).list);
   const fresh = calls.newHead("id", {
     process: "process",
     past: "data-loss",
@@ -50,7 +50,8 @@ describe("T1: a head", () => {
 });
 
 describe("T9: a sweep", () => {
-  const sweep = (server: Server, caller = {}, keptUs?: number) => server.run(...calls.sweep(caller, keptUs));
+  const sweep = (server: Server, caller = {}, keptUs?: number) =>
+    server.run(...calls.sweep(caller, keptUs).list);
   function held(): Server {
     const server = new Server();
     server.take();
@@ -85,7 +86,7 @@ describe("T9: a sweep", () => {
     const server = new Server();
     server.take({ keys: Array.from({ length: 150 }, (_, index) => `k${index}`) });
     server.take({ key: "living", ttlMs: 9_000 });
-    const inCrowd = () => server.to(2_000).run(...calls.sweep({}).with(-2, "10"));
+    const inCrowd = () => server.to(2_000).run(...calls.sweep({}).list.with(-2, "10"));
     expect(inCrowd()).toBeLessThanOrEqual(calls.SWEEP_STEP);
     expect(server.rest).toContain("cursor");
     inCrowd();
@@ -109,7 +110,7 @@ describe("enlist", () => {
     id: string,
     lastsMs: number,
     horizons: Parameters<typeof calls.enlist>[0] = [],
-  ) => server.run(...calls.enlist(horizons, id, `[${id}]`, lastsMs));
+  ) => server.run(...calls.enlist(horizons, id, `[${id}]`, lastsMs).list);
 
   test("C10: replies with the lists that are in use and came earlier, also on a full server", () => {
     const server = Object.assign(new Server(), { isFull: true });
@@ -134,7 +135,7 @@ describe("enlist", () => {
     const server = new Server();
     enlist(server, "a", 0);
     expect(server.rest).toEqual([]);
-    server.run(...calls.enlist([], "a", "[a]", 0.001));
+    server.run(...calls.enlist([], "a", "[a]", 0.001).list);
     expect(server.rest).toEqual(["lists"]);
   });
 
