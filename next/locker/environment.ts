@@ -29,7 +29,7 @@ import { ThreadLink } from "../recipes/thread/thread-link.ts";
 
 export interface Environment extends Pick<
   ShardContext,
-  "databases" | "notesWholeTtl" | "ignoresGarbage" | "areServersNew" | "onInitDeclined"
+  "databases" | "notesWholeTtl" | "isOnlooker" | "ignoresGarbage" | "areServersNew" | "onInitDeclined"
 > {
   /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
   readonly horizonMs?: number;
@@ -43,8 +43,6 @@ export interface Environment extends Pick<
   readonly warn: (code: string, message: string) => void;
   /** Replaces the default of `restartGuard`, if it gives a value. */
   readonly defaultGuard?: () => string | undefined;
-  /** For the commands: a read-only locker that asks of its servers all that one with locks would. */
-  readonly isOnlooker?: boolean;
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
   readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;
   /** False if `nodeTimeoutMs` is a default of holdfast/redlock, and so ends no call sooner. */

@@ -2,14 +2,18 @@
 import type { LockerOptions } from "../options/options.ts";
 import { TEST_LOCK_PREFIX } from "../table/names.ts";
 import { Onlooker } from "./onlooker.ts";
-import { readinessOf, type ServerReadiness, type StopVerdict, stopVerdict } from "./stop-verdict.ts";
+import {
+  type Assumptions,
+  readinessOf,
+  type ServerReadiness,
+  type StopVerdict,
+  stopVerdict,
+} from "./stop-verdict.ts";
 import { tryGroup } from "./trial.ts";
 
-export interface StopQuestion {
+export interface StopQuestion extends Assumptions {
   /** Of the servers that would stop together, as host:port or host. Without any: any one server. */
   readonly names: readonly string[];
-  /** Of a client that has not run for 10 minutes, which the servers have forgotten. */
-  readonly quarantineTtlMs?: number | undefined;
 }
 
 export interface StopAnswer extends StopVerdict {
@@ -32,14 +36,15 @@ export class StopCheck implements AsyncDisposable {
   }
 
   /** Undefined if `signal` aborts before the test locks. */
-  async ask({ names, quarantineTtlMs }: StopQuestion, signal: AbortSignal): Promise<StopAnswer | undefined> {
-    await this.#admitter.read();
+  async ask({ names, ...assumptions }: StopQuestion, signal: AbortSignal): Promise<StopAnswer | undefined> {
+    const admitted = await this.#admitter.read();
+    await Promise.all(admitted.map(async ({ fleet }) => fleet.upkeep?.lists.spreadRuns()));
     if (signal.aborted) return undefined;
     await using onlooker = new Onlooker(this.#options);
     const groups = await Promise.all(
       (await onlooker.read()).map((group) => tryGroup(group, TEST_LOCK_PREFIX)),
     );
-    const judged = groups.map((group) => ({ shard: group.shard, ...readinessOf(group, quarantineTtlMs) }));
+    const judged = groups.map((group) => ({ shard: group.shard, ...readinessOf(group, assumptions) }));
     const verdicts = judged.flatMap((readiness) => {
       const named = readiness.servers.filter(({ server }) =>
         names.some((name) => isNamed(server.node, name)),

@@ -31,37 +31,60 @@ export interface StopVerdict {
   readonly hasQuorum: boolean;
 }
 
-/** How each server of one quorum stands with the largest horizon in use, which is at least `leastMs`. */
-export function readinessOf({ fleet, members }: Group, leastMs = 0): Readiness {
-  const inUseMs =
-    fleet.upkeep?.lists.seen.map(({ list, leftUs }) => (leftUs > 0 ? (list.quarantineMs ?? 0) : 0)) ?? [];
+export interface Assumptions {
+  /** Of a client that the servers don't know. */
+  readonly quarantineTtlMs?: number | undefined;
+  /** Clients that last ran longer ago are gone for good. */
+  readonly seenWithinMs?: number | undefined;
+}
+
+/** The quarantine of some clients. `ranMsAgo` is set if a server has recorded their last run. */
+interface Clients {
+  readonly quarantineMs: number;
+  readonly ranMsAgo?: number;
+}
+
+/** How each server of one quorum stands with the clients that have the longest quarantine. */
+export function readinessOf(
+  { fleet, members }: Group,
+  { quarantineTtlMs = 0, seenWithinMs = Infinity }: Assumptions = {},
+): Readiness {
+  const nowUs = fleet.timeUs(fleet.clock.coarseNow());
+  const seen = (fleet.upkeep?.lists.runs ?? [])
+    .map(({ quarantineMs, atUs }) => ({ quarantineMs, ranMsAgo: Math.max(0, nowUs - atUs) / 1_000 }))
+    .filter(({ ranMsAgo }) => ranMsAgo <= seenWithinMs)
+    .sort((a, b) => a.ranMsAgo - b.ranMsAgo);
   const servers = members.map((member) => {
     const { name: node, clock, table } = member.voter;
-    const horizonMs = Math.max(leastMs, ...inUseMs, fleet.upkeep?.horizonMs(table.head?.dateUs) ?? 0);
+    const own = { quarantineMs: Math.max(quarantineTtlMs, fleet.upkeep?.horizonMs(table.head?.dateUs) ?? 0) };
+    const longest = [...seen, own].reduce((one, other) =>
+      other.quarantineMs > one.quarantineMs ? other : one,
+    );
     const server = {
       node,
       offsetMs: clock.estimateUs(0) / 1_000,
       uncertaintyMs: (clock.high - clock.low) / 2_000,
     };
-    return { server, ...standingOf(member, horizonMs) };
+    return { server, ...standingOf(member, longest) };
   });
   return { servers, clockWindowMs: fleet.terms.clockWindowMs || Infinity };
 }
 
 function standingOf(
   { voter: { table, found }, health }: Member,
-  horizonMs: number,
+  { quarantineMs, ranMsAgo }: Clients,
 ): Omit<ServerReadiness, "server"> {
   const { state } = health;
   if (state === "unadmitted")
     return { state, detail: "waits for a client to begin its quarantine", readyInMs: Infinity };
   if (state === "admitted" || state === "quarantined") {
-    const leftMs = horizonMs - (Number(found?.nowUs) - Number(table.head?.dateUs)) / 1_000;
+    const ran = ranMsAgo === undefined ? "" : ` that last ran ${formatDuration(ranMsAgo)} ago`;
+    const leftMs = quarantineMs - (Number(found?.nowUs) - Number(table.head?.dateUs)) / 1_000;
     const readyInMs = Math.max(0, leftMs + SETTLE_MS);
     if (leftMs > 0)
       return {
         state: "quarantined",
-        detail: `is in quarantine for ${formatDuration(leftMs)} more, for clients with quarantineTtlMs ${horizonMs}`,
+        detail: `is in quarantine for ${formatDuration(leftMs)} more, for clients with quarantineTtlMs ${quarantineMs}${ran}`,
         readyInMs,
       };
     return {

@@ -33,6 +33,8 @@ export interface FleetContext {
   readonly databases?: readonly number[];
   /** For holdfast/redlock on several servers, whose plain holders can't be told of a loss: quarantines wait out every whole ttl. */
   readonly notesWholeTtl?: boolean;
+  /** For the commands: a locker that takes no user's lock, and asks of its servers all that one with locks would. */
+  readonly isOnlooker?: boolean;
 }
 
 /**

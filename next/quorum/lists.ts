@@ -11,7 +11,7 @@ import { DAY_MS } from "../options/safety-terms.ts";
 import { type Horizon, mayMiss, quorumOf, reliedSinceUs } from "../rules.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
-import { enlist } from "../table/calls.ts";
+import { enlist, type Run } from "../table/calls.ts";
 import type { Fleet, FleetContext } from "./fleet.ts";
 import type { Upkeep } from "./upkeep.ts";
 
@@ -27,8 +27,6 @@ export interface List {
   /** Empty without named shards. */
   readonly shard: string;
   readonly nodes: readonly ListedNode[];
-  /** For `ok-to-stop`. The facade's is longer than its horizon. */
-  readonly quarantineMs?: number;
   /** Those that all clients of a key should share. */
   readonly options: string;
 }
@@ -126,6 +124,23 @@ export class Lists {
     return terms.isGuarded ? [own, ...whole, ...(table.isYoung ? horizons : [])] : [];
   }
 
+  /** Those of all servers, at their last readings. */
+  get runs(): Run[] {
+    return this.#upkeep.voters.flatMap(({ found }) => found?.runs ?? []);
+  }
+
+  /** Each server gets those of the others, so that they outlive a rolling restart. */
+  get #runsToStore(): Run[] {
+    const { clock, isOnlooker, settings } = this.#context;
+    const own = { quarantineMs: settings.quarantineTtlMs, atUs: this.#fleet.timeUs(clock.coarseNow()) };
+    return isOnlooker === true ? this.runs : [own, ...this.runs];
+  }
+
+  /** For a client that takes no lock. Resolves once every fit server has the runs of the others. */
+  async spreadRuns(): Promise<void> {
+    await Promise.all(this.#upkeep.voters.filter(({ isFit }) => isFit).map((voter) => this.#ask(voter, 0)));
+  }
+
   /** The lists that each fit server had at its last reading, in the order of their arrival. */
   get seen(): Sighting[] {
     return this.#upkeep.voters.flatMap((voter) => {
@@ -220,7 +235,6 @@ export class Lists {
       prefix: (voters[0]?.link.keyPrefix ?? "") + keyPrefix,
       shard: this.#shard,
       nodes,
-      quarantineMs: quarantineTtlMs,
       options: `restartGuard=${isGuarded ? "strict" : "trust"} clockWindowMs=${clockWindowMs} quarantineTtlMs=${quarantineTtlMs}`,
     };
   }
@@ -258,7 +272,7 @@ export class Lists {
     const parse = (reply: unknown) =>
       (reply as [string, number][]).map(([text, leftUs]) => ({ list: JSON.parse(text) as List, leftUs }));
     const earlier = await voter.run(
-      enlist(this.#horizonsFor(voter), this.#id, JSON.stringify(own), lastsMs),
+      enlist(this.#horizonsFor(voter), this.#id, JSON.stringify(own), lastsMs, this.#runsToStore),
       parse,
     );
     if ("reason" in earlier || (lastsMs <= NOTED_MS && this.refusal === undefined)) return;

@@ -7,9 +7,9 @@ import type { Settings } from "../options/settings.ts";
 import type { Horizon } from "../rules.ts";
 import type { Reader } from "../redis/reader.ts";
 import { TroubleError } from "../redis/trouble.ts";
-import { SCRIPT } from "../table/calls.ts";
+import { type Run, SCRIPT } from "../table/calls.ts";
 import { FIELDS, TABLE } from "../table/names.ts";
-import { horizonsIn } from "../table/snapshot.ts";
+import { horizonsIn, runsIn } from "../table/snapshot.ts";
 
 export type Info = ReadonlyMap<string, string>;
 
@@ -26,6 +26,8 @@ export interface Reading extends Moment {
   readonly horizons: readonly Horizon[];
   /** The lists of servers that its clients use. */
   readonly lists: string;
+  /** When clients with each quarantine last ran. */
+  readonly runs: readonly Run[];
   readonly hasScript: boolean;
 }
 
@@ -55,10 +57,10 @@ export async function readTime(server: Reader, clock: Clock): Promise<Moment> {
 export async function readTable(server: Reader, clock: Clock): Promise<Reading> {
   const [moment, fields, found] = await Promise.all([
     readTime(server, clock),
-    ask(server, "HMGET", TABLE, FIELDS.head, FIELDS.horizon, FIELDS.lists),
+    ask(server, "HMGET", TABLE, FIELDS.head, FIELDS.horizon, FIELDS.lists, FIELDS.runs),
     ask(server, "SCRIPT", "EXISTS", SCRIPT.sha).catch(() => 0),
   ]);
-  const [head, horizon, lists] = fields as (string | null)[];
+  const [head, horizon, lists, runs] = fields as (string | null)[];
   // Some clients turn the number into a boolean.
   const hasScript = /^(1|true)$/.test(String(found));
   return {
@@ -66,6 +68,7 @@ export async function readTable(server: Reader, clock: Clock): Promise<Reading> 
     head: head ?? "",
     horizons: horizonsIn(horizon ?? "", moment.nowUs),
     lists: lists ?? "",
+    runs: runsIn(runs ?? ""),
     hasScript,
   };
 }

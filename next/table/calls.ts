@@ -28,6 +28,8 @@ const CROWD = 10_000;
 export const SWEEP_STEP = 100;
 /** How long a table remembers a horizon. Longer lets one stray client lengthen more quarantines; shorter forgets an idle service. */
 export const HORIZON_LASTS_MS = 600_000;
+/** How long it remembers a client's run: 30 days, for a monthly job. */
+const RUNS_LAST_US = 2_592e9;
 
 /** What a client knew of the table's past when it began the incarnation. */
 export type Past = "new" | "data-loss" | "failover" | "eviction";
@@ -351,8 +353,32 @@ export function amend(known: string, head: Head, resetsMark = false): Words {
   return call("", [], "amend", known, headText(head), Number(resetsMark));
 }
 
+/** When a client with this quarantine last ran. */
+export interface Run {
+  readonly quarantineMs: number;
+  readonly atUs: number;
+}
+
 /** `id` has no space, and `list` no line break. The reply has each earlier list with the µs for which it stays in use. */
-export function enlist(horizons: readonly Horizon[], id: string, list: string, lastsMs: number): Words {
+export function enlist(
+  horizons: readonly Horizon[],
+  id: string,
+  list: string,
+  lastsMs: number,
+  runs: readonly Run[] = [],
+): Words {
   const text = horizons.map(({ ms, sinceUs }) => `${ms} ${sinceUs}`).join();
-  return call("", [], "enlist", text, HORIZON_LASTS_MS * 1_000, id, list, lastsMs * 1_000);
+  const rows = runs.map(({ quarantineMs, atUs }) => `${quarantineMs} ${atUs}\n`).join("");
+  return call(
+    "",
+    [],
+    "enlist",
+    text,
+    HORIZON_LASTS_MS * 1_000,
+    id,
+    list,
+    lastsMs * 1_000,
+    rows,
+    RUNS_LAST_US,
+  );
 }

@@ -11,7 +11,7 @@ export const FIELDS = {
   mark: "holdfast:key:mark",
   horizon: "holdfast:key:horizon",
   lists: "holdfast:key:lists",
-  waiting: "holdfast:key:waiting",
+  runs: "holdfast:key:runs",
   cursor: "holdfast:key:cursor",
 } as const;
 /** The plain key's value while readers hold it. */

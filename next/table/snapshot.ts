@@ -1,6 +1,6 @@
 /** What one server has under some keys. For diagnosis and hints, and for the adoption of a token without stamps (C11). */
 import type { Horizon } from "../rules.ts";
-import { type Head, parseHead } from "./calls.ts";
+import { type Head, parseHead, type Run } from "./calls.ts";
 import { OWN_PREFIX, READERS } from "./names.ts";
 
 /** Stands for the holder of a plain key of another type. */
@@ -120,6 +120,13 @@ export function horizonsIn(text: string, nowUs: number): Horizon[] {
   return [...text.matchAll(/^(\d+) (\d+) (\d+)$/gm)]
     .filter(([, , untilUs]) => Number(untilUs) >= nowUs)
     .map(([, ms, , sinceUs]) => ({ ms: Number(ms), sinceUs: Number(sinceUs) }));
+}
+
+export function runsIn(text: string): Run[] {
+  return [...text.matchAll(/(\d+) (\d+)/g)].map(([, ms, us]) => ({
+    quarantineMs: Number(ms),
+    atUs: Number(us),
+  }));
 }
 
 export function isHeldBy({ holder, entries }: KeySnapshot, wanted: string): boolean {

@@ -113,6 +113,7 @@ test("a short job records its quarantine although one server hangs", async () =>
     mode: "quorum",
     nodes: cluster.urls,
     maxTtlMs: HOUR_MS,
+    quarantineTtlMs: HOUR_MS,
     connectTimeoutMs: 60_000,
   });
   await cron.using("report", { waitMs: Infinity }, () => {});

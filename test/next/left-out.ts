@@ -45,11 +45,10 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "it has no reader of what 0.8.0 stored yet": {
     "contract/features": /rejects the invalid token.*"fence":2,"proposal":1/,
   },
-  "it keeps no idle client's list and no horizon beyond 10 minutes, and doctor waits for the longest": {
+  "it keeps no idle client's list, and every client waits for the longest horizon of the last 10 minutes": {
     "integration/changing-the-mode": /an idle client keeps its list/,
     "integration/init-part-of-fleet": /only one node of a three-node/,
-    "integration/ok-to-stop":
-      /a cron job's long quarantine|a short job records its quarantine|doctor agrees but still exits/,
+    "integration/ok-to-stop": /a cron job's long quarantine|doctor agrees but still exits/,
   },
   "list shows only its own locks, and a holder's value has no fence": {
     "integration/cli-other-type": /./,

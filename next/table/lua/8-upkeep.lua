@@ -1,6 +1,6 @@
 -- The operations that no usual lock needs.
 
-local CURSOR, LISTS = 'holdfast:key:cursor', 'holdfast:key:lists'
+local CURSOR, LISTS, RUNS = 'holdfast:key:cursor', 'holdfast:key:lists', 'holdfast:key:runs'
 local operations = {}
 
 -- Replies with the time, the mark and the head. Each key follows with its plain value, that one's TTL, its line and
@@ -139,10 +139,28 @@ local function note_horizon(horizons, ms, since, ends)
   horizons[#horizons + 1] = { ms = ms, since = since, ends = ends }
 end
 
+-- For `ok-to-stop`: each quarantine, and when a client with it last ran. A shorter one stays only if that was later.
+local function note_runs(text, latest)
+  local runs, rows = {}, {}
+  for row, ms, ran in string.gmatch((get(RUNS) or '') .. text, '((%d+) (%d+)\n)') do
+    runs[#runs + 1] = { row = row, ms = ms + 0, ran = ran + 0 }
+  end
+  table.sort(runs, function(a, b)
+    return a.ms > b.ms or (a.ms == b.ms and a.ran > b.ran)
+  end)
+  for _, run in ipairs(runs) do
+    if run.ran > latest then
+      latest, rows[#rows + 1] = run.ran, run.row
+    end
+  end
+  set(RUNS, #rows > 0 and table.concat(rows))
+end
+
 -- Notes a client's horizons (C9) and its list of servers (C10). Replies with the lists that were in use before that one.
 function operations.enlist()
   local id, list, lasts = ARGV[4], ARGV[5], ARGV[6] + 0
   allow_growth()
+  note_runs(ARGV[7], now - ARGV[8])
   local horizons, rows = stored_horizons(), {}
   for ms, since in string.gmatch(ARGV[2], '(%d+) (%d+)') do
     note_horizon(horizons, ms + 0, since + 0, now + ARGV[3])

@@ -28,7 +28,7 @@ const clock = new VirtualClock(3);
 test("a reading has the time, the head, the horizons in use and the lists", async () => {
   const replies = {
     TIME: ["12", "0"],
-    HMGET: ["head", "5 12000000 1\n9 11999999 1\n", "lists"],
+    HMGET: ["head", "5 12000000 1\n9 11999999 1\n", "lists", "20 11\n10 12\n"],
     "SCRIPT EXISTS": [1],
   };
   expect(await reading.readTable(serverOf(replies), clock)).toEqual({
@@ -38,11 +38,15 @@ test("a reading has the time, the head, the horizons in use and the lists", asyn
     head: "head",
     horizons: [{ ms: 5, sinceUs: 1 }],
     lists: "lists",
+    runs: [
+      { quarantineMs: 20, atUs: 11 },
+      { quarantineMs: 10, atUs: 12 },
+    ],
     hasScript: true,
   });
   expect(
     await reading.readTable(serverOf({ TIME: [1, 999_999], HMGET: [null, null, null] }), clock),
-  ).toMatchObject({ nowUs: 1_999_999, head: "", horizons: [], lists: "", hasScript: false });
+  ).toMatchObject({ nowUs: 1_999_999, head: "", horizons: [], lists: "", runs: [], hasScript: false });
 });
 
 test.each([[["12", "1000000"]], [["12", "-1"]], [["1.5", "0"]], ["OK"], ["x".repeat(99)]])(

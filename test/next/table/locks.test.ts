@@ -380,7 +380,7 @@ describe.each([
   function held(...keys: string[]): Server {
     const server = new Server();
     for (const key of keys) server.take({ key });
-    if (hasWaiters) server.run("HSET", TABLE, FIELDS.waiting, `${at(9_000)}`);
+    if (hasWaiters) server.run("HSET", TABLE, "holdfast:key:waiting", `${at(9_000)}`);
     return server;
   }
   const locksOn = (server: Server) => server.rest.filter((field) => field !== "waiting");

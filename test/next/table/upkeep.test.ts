@@ -139,6 +139,25 @@ describe("enlist", () => {
     expect(server.rest).toEqual(["lists"]);
   });
 
+  test("keeps the last run with each quarantine for 30 days, unless a longer one ran no earlier", () => {
+    const server = new Server();
+    const ran = (...runs: [quarantineMs: number, atMs: number][]) => {
+      const given = runs.map(([quarantineMs, atMs]) => ({ quarantineMs, atUs: at(atMs) }));
+      server.run(...calls.enlist([], "a", "[a]", 0, given).list);
+      return server.field(FIELDS.runs);
+    };
+    expect(ran([9, -1], [100, -7], [20, -5], [100, -5], [100, -9], [100, -6])).toBe(
+      `100 ${at(-5)}\n9 ${at(-1)}\n`,
+    );
+    expect(ran([9, 0], [100, -8])).toBe(`100 ${at(-5)}\n9 ${at(0)}\n`);
+    server.to(30 * 86_400_000 - 5);
+    expect([ran(), server.to(30 * 86_400_000) && ran(), server.rest]).toEqual([
+      `9 ${at(0)}\n`,
+      undefined,
+      [],
+    ]);
+  });
+
   test("C9: stores a horizon for 10 minutes, unless one is in use that is longer and no younger", () => {
     const server = new Server();
     enlist(server, "a", 0, [{ ms: 20, sinceUs: 5 }]);
