@@ -1,5 +1,6 @@
 /** Decides whether a server of a quorum may stop without costing any client a call or a lease. Pure. Used by `ok-to-stop` and `doctor`. */
-import { quorumOf } from "../rules.ts";
+import type { ServerClock } from "../clock/server-clock.ts";
+import { fits, quorumOf, type Terms } from "../rules.ts";
 import { isUnreachable } from "../redis/trouble.ts";
 import { counted } from "../support/text.ts";
 import { formatDuration } from "./duration.ts";
@@ -10,7 +11,7 @@ import type { NodeHealth } from "./verdict.ts";
 const SETTLE_MS = 1_000;
 
 export interface ServerReadiness {
-  readonly server: { readonly node: string; readonly offsetMs: number; readonly uncertaintyMs: number };
+  readonly server: { readonly node: string; readonly clock: ServerClock };
   /** `votes` for every client. `stopped`: nothing listens at its address. `silent`: it doesn't reply. `unfit`: it replies, and needs an operator. */
   readonly state: "votes" | "quarantined" | "unadmitted" | "unfit" | "silent" | "stopped";
   readonly detail: string;
@@ -20,8 +21,7 @@ export interface ServerReadiness {
 
 export interface Readiness {
   readonly servers: readonly ServerReadiness[];
-  /** Infinity without one. */
-  readonly clockWindowMs: number;
+  readonly terms: Terms;
 }
 
 export interface StopVerdict {
@@ -60,14 +60,9 @@ export function readinessOf(
     const longest = [...seen, own].reduce((one, other) =>
       other.quarantineMs > one.quarantineMs ? other : one,
     );
-    const server = {
-      node,
-      offsetMs: clock.estimateUs(0) / 1_000,
-      uncertaintyMs: (clock.high - clock.low) / 2_000,
-    };
-    return { server, ...standingOf(member, longest) };
+    return { server: { node, clock }, ...standingOf(member, longest) };
   });
-  return { servers, clockWindowMs: fleet.terms.clockWindowMs || Infinity };
+  return { servers, terms: fleet.terms };
 }
 
 function standingOf(
@@ -113,7 +108,7 @@ function outOf({ state, cause, detail }: NodeHealth): Omit<ServerReadiness, "ser
 
 /** Whether the `named` servers may stop together. Without any: whether any one server may. */
 export function stopVerdict(
-  { servers, clockWindowMs }: Readiness,
+  { servers, terms }: Readiness,
   named: readonly ServerReadiness[] = [],
 ): StopVerdict {
   const quorum = quorumOf(servers.length);
@@ -139,17 +134,26 @@ export function stopVerdict(
   if (obstacles.length > 0)
     return refusal(obstacles.map(({ server, detail }) => `${server.node} ${detail}`).join("; "));
   if (left < quorum) return refusal(`only ${count}`);
-  if (!rests.every((rest) => agreeing(rest, clockWindowMs) >= quorum))
-    return refusal(`fewer than ${quorum} of the remaining clocks would agree within ${clockWindowMs} ms`);
+  if (
+    !rests.every(
+      (rest) =>
+        agreeing(
+          rest.map(({ server }) => server.clock),
+          terms,
+        ) >= quorum,
+    )
+  )
+    return refusal(
+      `fewer than ${quorum} of the remaining clocks would agree within ${terms.clockWindowMs} ms`,
+    );
   return { isOk: true, reason: `${who} may stop: ${count}`, hasQuorum };
 }
 
-/** C2: the largest number of these servers whose votes can count together. */
-function agreeing(servers: readonly ServerReadiness[], windowMs: number): number {
-  const near = ({ server: first }: ServerReadiness) =>
-    servers.filter(({ server }) => {
-      const aheadMs = server.offsetMs - first.offsetMs;
-      return aheadMs >= 0 && aheadMs - server.uncertaintyMs - first.uncertaintyMs <= windowMs;
-    });
-  return Math.max(0, ...servers.map((first) => near(first).length));
+/** C2: the largest number of these clocks whose votes may count together. */
+export function agreeing(clocks: readonly Pick<ServerClock, "low" | "high">[], terms: Terms): number {
+  const near = (first: (typeof clocks)[number]) =>
+    clocks.filter(
+      ({ low, high }) => high >= first.low && fits(Math.max(low, first.high), -Infinity, first.high, terms),
+    );
+  return Math.max(0, ...clocks.map((first) => near(first).length));
 }

@@ -3,8 +3,6 @@ import { attempt, HeldLock } from "../quorum/lock.ts";
 import { describedRival } from "../quorum/lists.ts";
 import type { Fleet } from "../quorum/fleet.ts";
 import { clockDetail, reportsOf } from "../quorum/reports.ts";
-import { fits } from "../rules.ts";
-import type { ServerClock } from "../clock/server-clock.ts";
 import { distanceText } from "../single/silence.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Answer, Fault, Receipt } from "../single/voter.ts";
@@ -13,6 +11,7 @@ import { ttlThatLastsMs } from "../clock/validity.ts";
 import { FIRST_KEEPER, type Request } from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
 import type { Group, Member } from "./onlooker.ts";
+import { agreeing } from "./stop-verdict.ts";
 import { within } from "./time.ts";
 import type { NodeHealth } from "./verdict.ts";
 
@@ -111,9 +110,9 @@ async function tryTogether(
   fleet: Fleet,
   tries = 2,
 ): Promise<readonly Member[]> {
-  const isProven = (member: Member) => mayLock(member, fleet);
   if (members.length === 1) return members;
-  if (members.filter(isProven).length < fleet.quorum) return withClocks(members, fleet);
+  if (members.filter((member) => mayLock(member, fleet)).length < fleet.quorum)
+    return withClocks(members, fleet);
   const ttlMs = ttlThatLastsMs(TIMEOUT_MS, fleet.terms);
   const wish = {
     nodeKeys: [keyPrefix + fleet.unique()],
@@ -130,7 +129,7 @@ async function tryTogether(
   const reports = reportsOf(fleet, outcome);
   return members.map((member, server) => {
     const { reason = "granted", detail = "", cause } = reports[server] ?? {};
-    if (!isProven(member) || reason === "granted") return member;
+    if (!mayLock(member, fleet) || reason === "granted") return member;
     const fault: Fault = {
       reason: reason === "timeout" ? reason : "error",
       detail,
@@ -144,11 +143,7 @@ async function tryTogether(
 function withClocks(members: readonly Member[], fleet: Fleet): readonly Member[] {
   const { quorum, terms } = fleet;
   const clocks = members.filter(({ health }) => health.votes === true).map(({ voter }) => voter.clock);
-  const fitWith = (first: ServerClock) =>
-    clocks.filter(
-      ({ low, high }) => high >= first.low && fits(Math.max(low, first.high), -Infinity, first.high, terms),
-    );
-  if (clocks.length < quorum || clocks.some((first) => fitWith(first).length >= quorum)) return members;
+  if (clocks.length < quorum || agreeing(clocks, terms) >= quorum) return members;
   return members.map(({ voter, health }) => {
     const aheadMs = (voter.clock.estimateUs(0) - fleet.timeUs(0)) / 1_000;
     const isWrong = health.votes === true && Math.abs(aheadMs) > terms.clockWindowMs / 2;

@@ -178,8 +178,9 @@ export class RedisVoter extends Admission implements Voter {
     const { waitReplicas, nodeTimeoutMs } = this.peers.settings;
     const wait = { name: "WAIT", ask: () => this.link.call("WAIT", waitReplicas, Math.ceil(nodeTimeoutMs)) };
     const replicas = waitReplicas > 0 ? Number(await this.link.read(wait)) : 0;
+    if (replicas >= waitReplicas) return undefined;
     const detail = `a replica is missing or lags: ${replicas} of ${waitReplicas} replicas acknowledge writes; restore it, or lower waitReplicas`;
-    return replicas >= waitReplicas ? undefined : { reason: "replicas", detail };
+    return { reason: "replicas", detail };
   }
 
   #answersIn(

@@ -47,7 +47,7 @@ export interface Head extends Incarnation {
 /** Undefined for a missing table, and for another version's. */
 export function parseHead(text: unknown): Head | undefined {
   const [, used, process = "", name, date, past, lineage = "", evicted = ""] =
-    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)\|?(\d*)/.exec(String(text)) ?? [];
+    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)\|(\d*)/.exec(String(text)) ?? [];
   if (name === undefined) return undefined;
   const firstMark = Number(/\+(\d+)$/.exec(name)?.[1] ?? 0);
   return {

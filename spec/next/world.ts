@@ -22,7 +22,7 @@ const EPOCH_US = 1.8e15;
 
 const ORDERER = { prefix: "", waiter: "w" };
 /** The clients know this one, so that its calls take the usual path. */
-const OLD_HEAD = `1|1|${idOf(0)}|old|1|new|`;
+const OLD_HEAD = `1|1|${idOf(0)}|old|1|new||`;
 const KNOWN = new calls.Known(OLD_HEAD, idOf(0));
 
 export interface Server {

@@ -13,7 +13,7 @@ import { readinessOf, type StopVerdict, stopVerdict } from "../stop-verdict.ts";
 import { tryGroup } from "../trial.ts";
 import { type LockVerdict, lockVerdict } from "../verdict.ts";
 import type { Check, Finding } from "./finding.ts";
-import { checkServer, type ClockReading, type DoctorSettings, type Visited } from "./server-checks.ts";
+import { checkServer, type DoctorSettings, type Visited } from "./server-checks.ts";
 import { noticeTrouble, sampleKeys } from "./visit.ts";
 
 export interface ShardDiagnosis {
@@ -47,9 +47,7 @@ export async function diagnoseFleet(options: LockerOptions, probePrefix: string)
 
 async function diagnose(group: Group, settings: DoctorSettings): Promise<ShardDiagnosis> {
   const readiness = readinessOf(group);
-  const servers = await Promise.all(
-    group.members.map((member, at) => visit(member, readiness.servers[at]?.server as ClockReading, settings)),
-  );
+  const servers = await Promise.all(group.members.map((member) => visit(member, settings)));
   const reached = servers.filter(({ info }) => info !== undefined);
   const clocks = reached.filter(({ voter }) => voter.clock.isKnown).map(({ clock }) => clock);
   const medianMs = lowerMedian(clocks.map(({ offsetMs }) => offsetMs));
@@ -86,7 +84,9 @@ async function diagnose(group: Group, settings: DoctorSettings): Promise<ShardDi
   };
 }
 
-async function visit({ voter, health }: Member, clock: ClockReading, settings: Settings): Promise<Visited> {
+async function visit({ voter, health }: Member, settings: Settings): Promise<Visited> {
+  const { low, high } = voter.clock;
+  const clock = { offsetMs: (low + high) / 2_000, uncertaintyMs: (high - low) / 2_000 };
   const info =
     voter.link.isReady && health.state !== "unreachable" && health.state !== "connecting"
       ? voter.info

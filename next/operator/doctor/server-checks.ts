@@ -16,14 +16,17 @@ import type { Cause } from "../../support/cause.ts";
 import { counted } from "../../support/text.ts";
 import type { Head } from "../../table/calls.ts";
 import type { Member } from "../onlooker.ts";
-import type { ServerReadiness } from "../stop-verdict.ts";
 import { isoTime } from "../time.ts";
 import { describeFailover, type NodeHealth } from "../verdict.ts";
 import { checkDatabase } from "./database-check.ts";
 import type { Check } from "./finding.ts";
 import type { KeySample } from "./visit.ts";
 
-export type ClockReading = Omit<ServerReadiness["server"], "node">;
+/** How far a server's clock is ahead of this one, and how well that is known. */
+interface ClockReading {
+  readonly offsetMs: number;
+  readonly uncertaintyMs: number;
+}
 
 export interface Visited extends Member {
   /** Undefined if it could not be read. */

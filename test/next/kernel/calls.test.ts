@@ -51,7 +51,7 @@ test("a reply to a vote begins with two whole numbers", () => {
 
 test("a head has its first mark in its name", () => {
   expect(
-    ["name@7+42", "name"].map((name) => calls.parseHead(`1|0|process|${name}||new|`)?.firstMark),
+    ["name@7+42", "name"].map((name) => calls.parseHead(`1|0|process|${name}||new||`)?.firstMark),
   ).toEqual([42, 0]);
 });
 

@@ -23,9 +23,9 @@ export const LONE: Terms = {
 export const QUORUM: Terms = { ...LONE, servers: 3, clockWindowMs: 100 };
 
 const PROCESS = "master_replid:first";
-export const USED = `1|1|${PROCESS}|old@${at(-60_000)}+5|0|new|`;
+export const USED = `1|1|${PROCESS}|old@${at(-60_000)}+5|0|new||`;
 export const unused = (dateUs: number | "" = 0, beganUs = at(-60_000)): string =>
-  `1|0|${PROCESS}|young@${beganUs}+5|${dateUs}|new|`;
+  `1|0|${PROCESS}|young@${beganUs}+5|${dateUs}|new||`;
 
 export type Asked = Partial<calls.Request> & { readonly key?: string };
 
