@@ -175,5 +175,7 @@ export function optionsOf(
     queueLengthMax: Number.MAX_SAFE_INTEGER,
     redlockClients: true,
   };
-  return { ...nodesOf(clients, db), ...terms, ...extra, nodeTimeoutMs };
+  // An option that is undefined keeps the facade's default, and doesn't get a locker's.
+  const given = Object.fromEntries(Object.entries(extra).filter(([, value]) => value !== undefined));
+  return { ...nodesOf(clients, db), ...terms, ...given, nodeTimeoutMs };
 }
