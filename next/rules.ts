@@ -110,7 +110,7 @@ export function isQuarantined(nowUs: number, dateUs: number, terms: Terms): bool
 /** B: how far a mark that counts may be ahead of the earliest vote. 0 on a lone server, where it has no limit. */
 export function leadUs(terms: Terms): number {
   if (terms.servers === 1) return 0;
-  return terms.clockWindowMs > 0 ? terms.clockWindowMs * 1_000 : LEAD_US;
+  return terms.clockWindowMs > 0 ? Math.ceil(terms.clockWindowMs * 1_000) : LEAD_US;
 }
 
 /** Whether a vote counts together with one of the time `earliestUs` (C2). */

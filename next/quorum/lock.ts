@@ -227,7 +227,7 @@ export class HeldLock implements Claimant, Lock {
   renew(ttlMs: number, kind: Kind = this.claim().isValid ? this.validKind : "confirm"): Round {
     this.fleet.upkeep?.lists.beforeExtension(ttlMs);
     this.#stamps = this.stamps;
-    this.#diedOn |= this.round?.diedOn ?? 0;
+    this.#leaveRound();
     [this.#extendsMs, this.#isRestoring, this.#hasCounted] = [ttlMs, false, false];
     this.round = new Round(this.fleet, this.#request(kind, Math.max(1, ttlMs, this.leftMs)), this);
     this.#servers |= this.round.sentTo;
@@ -275,9 +275,8 @@ export class HeldLock implements Claimant, Lock {
   release(wakes = true): Releasing {
     const until = Math.max(this.#askedUntil, (this.round?.t0 ?? 0) + (this.round?.ttlMs ?? 0));
     this.releasing ??= new Releasing(this.fleet, this, wakes, this.#servers, until);
-    this.releasing.repeatOn(this.#diedOn | (this.round?.diedOn ?? 0));
-    if (this.round?.isPending === true)
-      this.round.onLateAnswer = this.releasing.repeatIfOvertaken.bind(this.releasing);
+    this.#leaveRound();
+    this.releasing.repeatOn(this.#diedOn);
     return this.releasing;
   }
 
@@ -294,6 +293,17 @@ export class HeldLock implements Claimant, Lock {
   /** After an adoption that has failed: the token's lock is free for another. */
   disown(): Promise<unknown> {
     return disown(this.fleet, this);
+  }
+
+  /** The last round's requests may yet arrive, and even after the release. */
+  #leaveRound(): void {
+    const { round } = this;
+    this.#diedOn |= round?.diedOn ?? 0;
+    if (round?.isPending === true) round.onLateAnswer = this.#onLateAnswer.bind(this);
+  }
+
+  #onLateAnswer(server: number): void {
+    this.releasing?.repeatIfOvertaken(server);
   }
 
   #request(kind: Kind, ttlMs: number): Request {

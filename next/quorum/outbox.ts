@@ -11,7 +11,7 @@ const BATCH_KEYS_MAX = 2_000;
 export class Outbox {
   readonly #voters: readonly Voter[];
   readonly #clock: Clock;
-  /** In the order of sending, so that no extension follows its lock's release, and a key's next lock does. */
+  /** In the order of sending, so that no extension follows its lock's release or keeping, and a key's next lock follows its release. */
   #renewals: Batch<Ballot>[] = [];
   #releases: Batch<Releaser>[] = [];
   #locks: Batch<Ballot>[] = [];
@@ -24,9 +24,11 @@ export class Outbox {
 
   /** An idle server gets a new lock at once. Renewals are due together, and nobody waits for them. `servers` has one bit for each. */
   take(ballot: Ballot, servers: number): void {
-    if (ballot.kind !== "lock") this.#plan(add(this.#renewals, ballot, servers, canShareCall));
-    else if (this.#findsIdle(servers)) this.#send(new Batch(ballot, servers), take);
-    else this.#plan(add(this.#locks, ballot, servers, canShareCall));
+    const { kind } = ballot;
+    if (kind === "lock" && this.#findsIdle(servers)) return this.#send(new Batch(ballot, servers), take);
+    this.#plan(
+      add(kind === "lock" || kind === "keep" ? this.#locks : this.#renewals, ballot, servers, canShareCall),
+    );
   }
 
   /** It gets a release at once too, since an exit handler has no next microtask. */

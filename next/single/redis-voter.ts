@@ -84,25 +84,22 @@ export class RedisVoter extends Admission implements Voter {
     const { requests, sentAt } = batch;
     const known = this.#known?.head === this.table.text ? this.#known : this.#learn();
     const open = this.#silence.begin(sentAt, (fault) => this.#tell(batch, fault));
-    const fail = (fault: Fault): void => (this.#silence.end(open), this.#tell(batch, fault));
-    const failed = (error: unknown): void => fail(this.#faultOf(error));
-    const count = (reply: unknown): void => {
-      if (!calls.isTaken(reply)) return failed(oddReply(reply));
-      const at = clock.coarseNow();
+    const end = (answers: readonly Answer[] | Fault, at?: Instant): void => {
       this.#silence.end(open);
-      this.#noteReply(reply[0], sentAt, at);
-      this.#tell(batch, this.#answersIn(reply, requests, known), at);
+      this.#tell(batch, answers, at);
     };
+    const failed = (error: unknown): void => end(this.#faultOf(error));
     const { session } = this.link;
     const asksInfo = this.#asksInfo(known, requests[0].kind);
-    const answered =
-      !asksInfo && settings.waitReplicas === 0
-        ? count
-        : (reply: unknown) =>
-            void this.#confirm(known.head, session, asksInfo).then(
-              (fault) => (fault ? fail(fault) : count(reply)),
-              failed,
-            );
+    // The table is told of each reply at once, since it needs them in order.
+    const answered = (reply: unknown): void => {
+      if (!calls.isTaken(reply)) return failed(oddReply(reply));
+      const at = clock.coarseNow();
+      this.#noteReply(reply[0], sentAt, at);
+      const answers = this.#answersIn(reply, requests, known, session);
+      if ("reason" in answers || (!asksInfo && settings.waitReplicas === 0)) return end(answers, at);
+      this.#confirm(known.head, session, asksInfo).then((fault) => end(fault ?? answers), failed);
+    };
     this.link.run(calls.SCRIPT, this.#wordsOf(batch), answered, failed, known);
   }
 
@@ -155,8 +152,9 @@ export class RedisVoter extends Admission implements Voter {
     const { clock, settings, terms } = this.peers;
     if (process === "") return terms.isGuarded;
     if (kind !== "lock" || !reading.fearsEvictions(settings)) return false;
-    const isOutdated = clock.coarseNow() - Number(this.found?.answeredAt) > POLICY_MS;
-    return isOutdated || reading.mayEvictLocks(this.info as reading.Info, settings);
+    const [info, askedAt] = [this.info as reading.Info, Number(this.found?.askedAt)];
+    const vouches = clock.coarseNow() - askedAt <= POLICY_MS && this.continuesIn(this.table.head, info);
+    return !vouches || reading.mayEvictLocks(info, settings);
   }
 
   /** What the script could not check, on the same connection after its reply. */
@@ -187,13 +185,15 @@ export class RedisVoter extends Admission implements Voter {
     reply: calls.Taken,
     ballots: Batch<Ballot>["requests"],
     known: calls.Known,
+    session: number,
   ): readonly Answer[] | Fault {
     const { 0: nowUs, 1: mark, 2: newHead, 3: refusal } = reply;
     const { table } = this;
     const text = newHead ?? known.head;
     if (refusal === "changed" || (text !== table.text && !isSame(calls.parseHead(text), table.head)))
       return this.#changed();
-    table.seeMark(mark);
+    // A session that was replaced may reply after its successor.
+    if (session === this.link.session) table.seeMark(mark);
     if (table.isRolledBack) return this.#changed();
     if (text !== table.text || (this.refusal !== undefined && ballots[0].kind === "lock")) {
       this.refusal = undefined;

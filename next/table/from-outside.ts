@@ -16,7 +16,7 @@ export function lockRequestIn([name = "", , count, table, ...words]: readonly st
   LockRequest | undefined {
   const keys = words.slice(0, Number(count) - 1);
   if (!/^eval/i.test(name) || table !== TABLE || keys.length === 0) return undefined;
-  const [operation, , , , , , terms = ""] = words.slice(keys.length);
+  const [operation, , , , terms = ""] = words.slice(keys.length);
   if (operation === "take") return { keys, steps: [terms.startsWith("lock ") ? "acquire" : "extend"] };
   return { keys, steps: operation === "give" || operation === "revoke" ? ["release"] : [] };
 }

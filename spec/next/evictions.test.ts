@@ -19,6 +19,7 @@ class Cache extends Site {
   }
 
   evict(): void {
+    if (this.info["maxmemory"] === "0") return;
     const count = this.server.to(this.clock.now()).run("DEL", "k");
     this.info["evicted_keys"] = `${Number(this.info["evicted_keys"]) + Number(count)}`;
   }
@@ -44,6 +45,14 @@ const EVENTS = {
     cache.instead.set("take", () => cache.evict()),
   "both happen just before the next head is written": (cache: Cache) =>
     cache.instead.set("amend", () => (cache.lockAsLibrary(), cache.evict())),
+  "the cache stops evicting, and the client locks in the middle of a reading": async (cache: Cache) => {
+    cache.info["maxmemory"] = "0";
+    let locking: Promise<void> | undefined;
+    cache.instead.set("INFO commandstats", () => (locking = cache.lock()));
+    await cache.read();
+    cache.instead.delete("INFO commandstats");
+    await locking;
+  },
   "the client reads and dates": (cache: Cache) => cache.read(),
   "the client locks": (cache: Cache) => cache.lock(),
   "just over half a horizon passes": (cache: Cache) => cache.clock.advance(HORIZON_MS / 2 + 1),

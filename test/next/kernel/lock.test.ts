@@ -332,3 +332,12 @@ describe("a held lock", () => {
     },
   );
 });
+
+test("a release is repeated where the acquire is answered after it, although an extension came between", async () => {
+  const { lock, voters, answer, released } = await held("gg.");
+  lock.renew(1_000);
+  answer("ggg");
+  lock.release().hear(2, undefined);
+  answer("..g", {}, 0);
+  expect([released(), voters[2]?.releases.at(-1)]).toEqual(["112", lock.releasing]);
+});

@@ -336,6 +336,55 @@ describe("T1, C12: an incarnation", () => {
 });
 
 describe("a vote", () => {
+  async function besideLibrary(info: Site["info"]) {
+    const site = new Site("", { redlockClients: true });
+    Object.assign(site.info, { evicted_keys: "0", ...info });
+    await site.examine();
+    await site.voter.amend({ ...site.head!, dateUs: 0 });
+    await site.take({ keys: ["first"] });
+    return site;
+  }
+
+  test("C12: that waits for INFO shows no older table when a later one has a larger mark", async () => {
+    const site = await besideLibrary({ maxmemory: "9", maxmemory_policy: "volatile-lru" });
+    const info = Promise.withResolvers<void>();
+    site.instead.set("INFO", () => info.promise);
+    const answers = await site.take();
+    await site.take({ kind: "extend", keys: ["first"], fence: at(2_000) });
+    await site.during(info.resolve);
+    expect([answers, site.state]).toMatchObject([[{ waiters: 0 }], VOTES]);
+  });
+
+  test("C12: nor does one that comes on a session that has been replaced", async () => {
+    const site = await Site.up();
+    const { run } = site.link;
+    let deliver = () => {};
+    site.link.run = (script, words, answered, ...rest) =>
+      run(script, words, (...reply) => (deliver = () => answered(...reply)), ...rest);
+    const answers = await site.take();
+    site.link.run = run;
+    await site.reconnect();
+    await site.take({ kind: "extend", fence: at(0) });
+    await site.during(deliver);
+    expect([answers, site.state]).toMatchObject([[{ mark: 5 }], VOTES]);
+  });
+
+  test("C14: needs INFO 6 s after a reading was asked for, however late that was handled", async () => {
+    const site = await besideLibrary({ maxmemory_policy: "noeviction" });
+    site.instead.set("TIME", () => new Promise<void>((done) => site.clock.at(6_001, done)));
+    await site.during(() => site.voter.examine(), 6_001);
+    await site.take();
+    expect(site.log).toContain("INFO");
+  });
+
+  test("C14: needs INFO while the head lacks the last reading's count of evictions", async () => {
+    const site = await besideLibrary({ maxmemory_policy: "noeviction" });
+    site.info["evicted_keys"] = "1";
+    site.instead.set("INFO commandstats", () => new Promise(() => {}));
+    await site.examine();
+    expect(await site.take()).toMatchObject([{ reason: "not-admitted" }]);
+  });
+
   test("has the incarnation as the reply shows it", async () => {
     const site = await Site.up(headOf("0"));
     expect(await site.take()).toMatchObject([

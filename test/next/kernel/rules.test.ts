@@ -55,6 +55,10 @@ test.each([
 
 test("a lone server's mark has no limit", () => {
   expect(rules.leadUs(LONE)).toBe(0);
+  // The script reads whole numbers, and 0 is a lone server's.
+  expect([16.1, 1e-4].map((clockWindowMs) => rules.leadUs({ ...QUORUM, clockWindowMs }))).toEqual([
+    16_101, 1,
+  ]);
 });
 
 describe("a new lock", () => {

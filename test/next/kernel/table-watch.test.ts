@@ -6,7 +6,7 @@ import { TableWatch } from "../../../next/single/table-watch.ts";
 import { at, LONE, QUORUM } from "../table/server.ts";
 
 const headOf = ({ name = "one", isUsed = false, dateUs = at(0), past = "new" } = {}) =>
-  `1|${Number(isUsed)}|process|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|`;
+  `1|${Number(isUsed)}|process|${name}|${dateUs === Infinity ? "" : dateUs}|${past}||`;
 
 function watching(terms = LONE, horizon = { ms: terms.horizonMs }) {
   let now = 0;
