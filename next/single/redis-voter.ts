@@ -27,6 +27,10 @@ const NOTE_MS = 100;
 /** For how long a reading vouches that the server evicts nothing. A locker in use reads it every 5 s. */
 const POLICY_MS = 6_000;
 const NOT_NOW: Fault = { reason: "not-admitted", detail: "not examined yet" };
+const REPLACED: Fault = {
+  reason: "not-admitted",
+  detail: "its connection was replaced before its vote came",
+};
 
 export class RedisVoter extends Admission implements Voter {
   readonly #silence: Silence;
@@ -91,14 +95,24 @@ export class RedisVoter extends Admission implements Voter {
     const failed = (error: unknown): void => end(this.#faultOf(error));
     const { session } = this.link;
     const asksInfo = this.#asksInfo(known, requests[0].kind);
-    // The table is told of each reply at once, since it needs them in order.
+    const count = (answers: readonly Answer[], at?: Instant): void => {
+      if (this.refusal !== undefined && requests[0].kind === "lock") this.#endRefusal();
+      end(answers, at);
+    };
+    // The table needs the replies in order. So it gets each at once, and none of a session that has been replaced.
     const answered = (reply: unknown): void => {
       if (!calls.isTaken(reply)) return failed(oddReply(reply));
+      if (session !== this.link.session) return end(REPLACED);
       const at = clock.coarseNow();
       this.#noteReply(reply[0], sentAt, at);
-      const answers = this.#answersIn(reply, requests, known, session);
-      if ("reason" in answers || (!asksInfo && settings.waitReplicas === 0)) return end(answers, at);
-      this.#confirm(known.head, session, asksInfo).then((fault) => end(fault ?? answers), failed);
+      const answers = this.#answersIn(reply, requests, known);
+      if ("reason" in answers) end(answers, at);
+      else if (!asksInfo && settings.waitReplicas === 0) count(answers, at);
+      else
+        this.#confirm(known.head, session, asksInfo).then(
+          (fault) => (fault ? end(fault) : count(answers)),
+          failed,
+        );
     };
     this.link.run(calls.SCRIPT, this.#wordsOf(batch), answered, failed, known);
   }
@@ -120,6 +134,11 @@ export class RedisVoter extends Admission implements Voter {
   ): void {
     for (let index = 0; index < requests.length; index++)
       requests[index]?.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at);
+  }
+
+  #endRefusal(): void {
+    this.refusal = undefined;
+    this.update();
   }
 
   #learn(): calls.Known {
@@ -185,18 +204,15 @@ export class RedisVoter extends Admission implements Voter {
     reply: calls.Taken,
     ballots: Batch<Ballot>["requests"],
     known: calls.Known,
-    session: number,
   ): readonly Answer[] | Fault {
     const { 0: nowUs, 1: mark, 2: newHead, 3: refusal } = reply;
     const { table } = this;
     const text = newHead ?? known.head;
     if (refusal === "changed" || (text !== table.text && !isSame(calls.parseHead(text), table.head)))
       return this.#changed();
-    // A session that was replaced may reply after its successor.
-    if (session === this.link.session) table.seeMark(mark);
+    table.seeMark(mark);
     if (table.isRolledBack) return this.#changed();
-    if (text !== table.text || (this.refusal !== undefined && ballots[0].kind === "lock")) {
-      this.refusal = undefined;
+    if (text !== table.text) {
       table.see(text, nowUs);
       this.update();
     }

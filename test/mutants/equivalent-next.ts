@@ -31,7 +31,7 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   count: [[1, UNDEFINED]],
   fittingOf: [[2, EARLY]],
   "Round.isMisfit": [[2, EARLY]],
-  isAgainst: [[1, "Without a refusal or a quorum, `#giveUpIfLost` gives nothing up"]],
+  "Round.constructor": [[1, "A batch for no server is sent to none"]],
   undo: [[1, "A release on no server sends nothing"]],
   "HeldLock.constructor": [[2, "The bits of all servers are still set"]],
   "HeldLock.#extendsMs": [[2, SET_FIRST]],
@@ -49,9 +49,10 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   // Voters
   "Admission.constructor": [[2, "A link that is about to connect has the same standing with any history"]],
   "Admission.#noteRefusal": [[1, "Undefined is false too"]],
-  "RedisVoter.sendBallots": [[1, "Without replicas and INFO, `#confirm` finds nothing but an ended session"]],
   "RedisVoter.awaitReplicas": [[2, "Any number of replicas is at least none"]],
   "RedisVoter.onFit": [[1, "They then leave in the next microtask"]],
+  "Words.text": [[3, SPEED]],
+  HEADERS: [[2, SPEED]],
   "TableWatch.#mark": [[2, SET_FIRST]],
   "TableWatch.#seenAt": [[2, SET_FIRST]],
   "TableWatch.#beganBy": [[2, SET_FIRST]],
@@ -82,7 +83,8 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   "1-call.lua": [[1, FROM_START]],
   "2-usual.lua": [
     [1, "The loop begins at 2"],
-    [1, FROM_START],
+    [2, FROM_START],
+    [1, "The general path then finds nothing left to release"],
   ],
   "3-fields.lua:in_parts": [
     [1, "Words are then written twice. The simulated Lua has a larger stack than Redis's"],
@@ -93,6 +95,7 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   "6-give.lua": [[1, "No plain key has the value true"]],
   "7-take.lua": [
     [2, "`finish` sets both"],
+    [1, FROM_START],
     [4, "Without a date, the quarantine doesn't end, and every quarantine is longer than 1 ms"],
     [2, "For a lease, the loop ends at once or removes what `examine` would"],
     [3, "A new lock's birth isn't sent, and every other is at least 1"],
@@ -103,6 +106,7 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   ],
   "7-take.lua:grant": [[1, "What is left is at least 0 ms, and is 0 only for a TTL that no client sends"]],
   "7-take.lua:clear": [[2, SPEED]],
+  "8-upkeep.lua:note_runs": [[2, "The order of the lengths stays the same"]],
   "8-upkeep.lua": [
     [1, "The next line sets it"],
     [1, "It writes the entry as it is"],

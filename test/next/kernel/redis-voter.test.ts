@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import { ConnectionEndedError } from "../../../next/redis/connection.ts";
 import type { RedisVoter } from "../../../next/single/redis-voter.ts";
+import { Batch } from "../../../next/single/voter.ts";
 import { FIELDS, TABLE } from "../../../next/table/names.ts";
 import { at, LONE, QUORUM } from "../table/server.ts";
 import { FIRST, headOf, LOCK, RUN, SECOND, Site } from "./site.ts";
@@ -355,7 +356,7 @@ describe("a vote", () => {
     expect([answers, site.state]).toMatchObject([[{ waiters: 0 }], VOTES]);
   });
 
-  test("C12: nor does one that comes on a session that has been replaced", async () => {
+  test("C12: on a session that has been replaced neither counts nor shows an older table", async () => {
     const site = await Site.up();
     const { run } = site.link;
     let deliver = () => {};
@@ -366,7 +367,19 @@ describe("a vote", () => {
     await site.reconnect();
     await site.take({ kind: "extend", fence: at(0) });
     await site.during(deliver);
-    expect([answers, site.state]).toMatchObject([[{ mark: 5 }], VOTES]);
+    expect([answers, site.state]).toMatchObject([[{ reason: "not-admitted" }], VOTES]);
+  });
+
+  test("ends a server's refusal only once its check has passed", async () => {
+    const site = await besideLibrary({ maxmemory: "9", maxmemory_policy: "volatile-lru" });
+    site.instead.set("INFO", new Error("BUSY"));
+    await site.take({ keys: ["a"] });
+    const info = Promise.withResolvers<void>();
+    site.instead.set("INFO", () => info.promise);
+    await site.take({ keys: ["b"] });
+    const before = site.voter.standing.kind;
+    await site.during(info.resolve);
+    expect([before, site.state]).toEqual(["out", VOTES]);
   });
 
   test("C14: needs INFO 6 s after a reading was asked for, however late that was handled", async () => {
@@ -708,5 +721,44 @@ describe("other calls", () => {
         ),
       ),
     ]).toEqual([4, ["listen", "stop"]]);
+  });
+});
+
+describe("servers that get one batch", () => {
+  const REQUEST = { ...LOCK, wakes: true, until: 0, hear: () => {} };
+
+  async function sentTo(method: "take" | "give", ...servers: [keyPrefix: string, aheadMs: number][]) {
+    const batch = new Batch(REQUEST, 0);
+    const sent = [];
+    for (const [keyPrefix, aheadMs] of servers) {
+      const site = Object.assign(new Site(headOf(), {}, { ...QUORUM, clockWindowMs: 0 }), { aheadMs });
+      site.link.keyPrefix = keyPrefix;
+      await site.examine();
+      const wasIdle = site.voter.isIdle;
+      site.voter[method](batch);
+      expect([wasIdle, site.voter.isIdle]).toEqual([true, false]);
+      sent.push(batch.words);
+    }
+    return sent;
+  }
+
+  test.each(["take", "give"] as const)(
+    "share the words of a %s, unless their key prefixes differ",
+    async (method) => {
+      const [first, second, third] = await sentTo(method, ["a:", 0], ["a:", 0], ["b:", 0]);
+      expect(second).toBe(first);
+      expect([first?.list[2], third?.list[2]]).toEqual(["a:k", "b:k"]);
+    },
+  );
+
+  test("each have their own deadline without a clock window", async () => {
+    const sent = await sentTo("take", ["", 0], ["", 60_000]);
+    expect(sent.map((words) => words?.list[6])).toEqual([`${at(10_000)}`, `${at(70_000)}`]);
+  });
+
+  test("confirm a release, after which nobody waits", async () => {
+    const site = await Site.up();
+    await site.take();
+    expect(await site.give()).toEqual([undefined]);
   });
 });

@@ -116,6 +116,11 @@ test("T1: a reply has the head only if the client knows another", () => {
   expect(server.ask([{ key: "c" }], { head: "" })).toEqual([at(0), 5, USED, null]);
 });
 
+test("T1: a replication ID is no pattern", () => {
+  const server = new Server(LONE, USED.replace("first", "f.rst"));
+  expect(server.verdict()).toBe("changed");
+});
+
 test.each(["", `2${USED.slice(1)}`])("T1: the head %j grants nothing", (head) => {
   const server = new Server(LONE, head);
   expect([server.ask([{}], { checksProcess: false }).at(3), server.rest]).toEqual(["changed", []]);
@@ -440,6 +445,22 @@ test("usual locks and releases end before the script creates the functions for i
   expect(server.ask(locks)).toEqual([at(0), 5]);
   expect([server.give(...locks), server.commands]).toEqual([[], ["HMGET", "MGET", "DEL", "HSET", "HDEL"]]);
   expect(server.rest).toEqual([]);
+});
+
+test.each([0.042, 123.456])("so they do at %f ms past a second, after a mark with as many digits", (ms) => {
+  const server = new Server().to(ms);
+  server.script = server.script.slice(0, server.script.indexOf("local fields"));
+  server.run("HSET", TABLE, FIELDS.mark, `${at(0)}`);
+  expect(server.ask([{}], { deadlineUs: at(ms) + 1 })).toEqual([at(ms), at(0)]);
+  expect([server.give({ fence: at(ms) }), server.mark]).toEqual([[], at(ms)]);
+});
+
+test("T4: a usual release with a fence of fewer digits raises the mark by 1", () => {
+  const server = new Server();
+  server.run("HSET", TABLE, FIELDS.mark, "100");
+  server.take();
+  server.give({ fence: 99 });
+  expect(server.mark).toBe(101);
 });
 
 test("a keeper is no pattern", () => {
