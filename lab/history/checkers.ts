@@ -264,10 +264,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
     const [counted, toppedUp] = [new Set<string>(), new Set<string>()];
     // A node that got the lock back by a top-up did not hold it all along. Its earlier grant stands, however late the reply.
     for (const vote of own) {
-      // A table's mark shows whether a later holder came before an acquire that arrives late, so that one may count.
-      const isLateAcquire =
-        HAS_TABLE && isFirstGrant(vote) && own.find(({ node }) => node === vote.node) === vote;
-      if (isTopUp(vote) && vote.at > since && !isLateAcquire) toppedUp.add(vote.node);
+      if (isTopUp(vote) && vote.at > since && !isLateAcquire(vote, own)) toppedUp.add(vote.node);
       if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
     }
     const quorum = quorums.get(event.op) ?? 0;
@@ -275,6 +272,11 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
     return [violation("S8", event.at, detail)];
   });
+}
+
+/** It may count, since a table's mark shows whether a later holder came before it. */
+function isLateAcquire(vote: VoteFact, own: readonly VoteFact[]): boolean {
+  return HAS_TABLE && isFirstGrant(vote) && own.find(({ node }) => node === vote.node) === vote;
 }
 
 /** S8: no release or adoption succeeds if another client has had a key since the lease began. S1 shows the same for an extension. */
