@@ -1,6 +1,7 @@
 /** One locker's requests to its servers: which share a call, and when they are sent. */
 import { type Clock, nextMicrotask } from "../clock/clock.ts";
 import { type Ballot, Batch, type Releaser, type Voter } from "../single/voter.ts";
+import { outside } from "../support/callbacks.ts";
 import { canShareCall, canShareRelease, type Lock } from "../table/calls.ts";
 
 /** A call blocks its server for a few µs for each lock. A larger one would delay other clients. */
@@ -59,8 +60,9 @@ export class Outbox {
 
   /** The requests of one microtask turn share a call. A full one leaves at once, so that the servers work while the next fills. */
   #plan(length: number): void {
-    if (length >= BATCH_MAX) return this.flush();
-    if (!this.#isFlushDue) nextMicrotask(this.flush);
+    if (length >= BATCH_MAX) return outside(this.flush);
+    // The call serves all of them, so it must not inherit this one's async context.
+    if (!this.#isFlushDue) outside(() => nextMicrotask(this.flush));
     this.#isFlushDue = true;
   }
 
