@@ -31,9 +31,8 @@ export function checkCalls<T extends object>(prototype: T, forms: CallForms<T>):
   for (const [name, form] of Object.entries<CallForm>(forms)) {
     if (!Object.hasOwn(prototype, name)) continue;
     const method = Reflect.get(prototype, name) as Method;
-    const at = form.takes.indexOf("options");
     const checked = function (this: T, ...given: unknown[]): unknown {
-      const refusal = checkCall(name, form, at, given);
+      const refusal = checkCall(name, form, given);
       return refusal ? Promise.reject(refusal) : Reflect.apply(method, this, given);
     };
     Object.defineProperties(checked, { name: { value: name }, length: { value: method.length } });
@@ -41,14 +40,9 @@ export function checkCalls<T extends object>(prototype: T, forms: CallForms<T>):
   }
 }
 
-/** `at`: the position of the options, or -1. */
-function checkCall(
-  name: string,
-  form: CallForm,
-  at: number,
-  given: readonly unknown[],
-): ConfigError | undefined {
+function checkCall(name: string, form: CallForm, given: readonly unknown[]): ConfigError | undefined {
   const { takes, acquires, ignores } = form;
+  const at = takes.indexOf("options");
   const lacksOptions = takes[at + 1] === "body" && typeof given[at] === "function";
   const options = at < 0 || lacksOptions ? undefined : given[at];
   if (acquires && isMisplaced(options))

@@ -134,15 +134,8 @@ export function stopVerdict(
   if (obstacles.length > 0)
     return refusal(obstacles.map(({ server, detail }) => `${server.node} ${detail}`).join("; "));
   if (left < quorum) return refusal(`only ${count}`);
-  if (
-    !rests.every(
-      (rest) =>
-        agreeing(
-          rest.map(({ server }) => server.clock),
-          terms,
-        ) >= quorum,
-    )
-  )
+  const clocks = rests.map((rest) => rest.map(({ server }) => server.clock));
+  if (clocks.some((each) => agreeing(each, terms) < quorum))
     return refusal(
       `fewer than ${quorum} of the remaining clocks would agree within ${terms.clockWindowMs} ms`,
     );

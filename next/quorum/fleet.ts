@@ -188,10 +188,7 @@ export class Fleet {
   }
 
   namesOf(servers: number): string[] {
-    const names = [];
-    for (let server = 0; servers >> server > 0; server++)
-      if (servers & (1 << server)) names.push((this.voters[server] as Voter).name);
-    return names;
+    return this.voters.filter((_, server) => servers & (1 << server)).map(({ name }) => name);
   }
 
   state(): readonly FleetNodeState[] {
