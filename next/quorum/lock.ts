@@ -150,6 +150,8 @@ export class HeldLock implements Claimant, Lock {
   /** Called before a round moves the times, so that a lease which has ended meanwhile stays ended. */
   beforeWin: (() => void) | undefined;
   #stamps: Stamps;
+  /** The last request that has kept it after its lease. */
+  #keeping: Round | undefined;
   /** The TTL by which the last round extends the lock; 0 if it only confirms it. */
   #extendsMs = 0;
   #isRestoring = false;
@@ -282,7 +284,8 @@ export class HeldLock implements Claimant, Lock {
 
   /** The lease must have ended. The servers keep the lock for exactly `ttlMs`, and those that lack it get it. */
   keep(ttlMs: number): Round {
-    return new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs))));
+    this.#leaveRound();
+    return (this.#keeping = new Round(this.fleet, this.#request("keep", Math.max(1, Math.ceil(ttlMs)))));
   }
 
   /** The lease must have ended, so no vote counts. Servers that have lost the lock get it for the rest of its TTL. */
@@ -302,8 +305,15 @@ export class HeldLock implements Claimant, Lock {
     if (round?.isPending === true) round.onLateAnswer = this.#onLateAnswer.bind(this);
   }
 
+  /**
+   * A request that was sent again after NOSCRIPT, or on a session that was replaced, can run behind a later one. If that was the lock's
+   * release or keeping, the server gets it again.
+   */
   #onLateAnswer(server: number): void {
-    this.releasing?.repeatIfOvertaken(server);
+    const keeping = this.#keeping;
+    if (this.releasing !== undefined) this.releasing.repeatIfOvertaken(server);
+    else if (keeping?.answers[server] !== undefined)
+      this.keep(keeping.t0 + keeping.ttlMs - this.fleet.clock.now());
   }
 
   #request(kind: Kind, ttlMs: number): Request {

@@ -55,7 +55,7 @@ export class Releasing implements Releaser {
     if (due !== 0) this.#fleet.afterDeadline(this.#send.bind(this, due));
   }
 
-  /** Call when an earlier request is answered. One that was sent again after NOSCRIPT may have run after this release. */
+  /** Call when an earlier request is answered. */
   repeatIfOvertaken(server: number): void {
     if ((this.#unconfirmed & (1 << server)) === 0) this.#send(1 << server);
   }

@@ -86,6 +86,33 @@ describe.each([
     site.expectOneHolderAtATime();
   });
 
+  test("after SCRIPT FLUSH, an extension doesn't run behind the end of its lease", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const lease = await simulation.run(alice.locker.acquire(KEY, { holdAtLeastMs: 1_000 }));
+    for (const server of site.servers) server.forgetScripts();
+    const replies = site.servers.map(({ name }) => simulation.network.path(name, "alice"));
+    for (const path of replies) path.delayMs = 100;
+    const extending = lease.extend(9_000);
+    await simulation.pass(10);
+    // The servers know the script again when the release arrives.
+    await simulation.run(bob.locker.using("other", () => {}));
+    await simulation.run(Promise.all([extending, lease.release()]));
+    await simulation.pass(1_100);
+    expect(await simulation.run(bob.locker.attempt(KEY))).toMatchObject({ outcome: "acquired" });
+  });
+
+  test("an extension that a release ends is no error, unless it has found the lock gone", async () => {
+    const { site, simulation, alice, bob } = await start();
+    const lease = await site.take(alice);
+    site.cut("alice", ...site.servers);
+    await simulation.run(Promise.all([lease.extend(), lease.release()]));
+    const other = await simulation.run(bob.locker.acquire("other"));
+    await simulation.run(site.start("tool").locker.forceRelease("other"));
+    const extending = reasonOf(other.extend());
+    await simulation.run(other.release());
+    expect(await simulation.run(extending)).toMatchObject({ code: "LEASE_LOST" });
+  });
+
   test("T3: an extension keeps a rival out", async () => {
     const { site, simulation, alice, bob } = await start();
     const lease = await site.take(alice, { ttlMs: 1_000 });

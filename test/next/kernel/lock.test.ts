@@ -341,3 +341,16 @@ test("a release is repeated where the acquire is answered after it, although an 
   answer("..g", {}, 0);
   expect([released(), voters[2]?.releases.at(-1)]).toEqual(["112", lock.releasing]);
 });
+
+test("a lock is kept again, until the same time, where an extension is answered after its keeping", async () => {
+  const { lock, voters, answer, clock } = await held();
+  const last = () => voters[0]?.ballots.slice(2).map(({ kind, ttlMs }) => `${kind} ${ttlMs}`);
+  lock.renew(9_000);
+  lock.keep(1_000);
+  answer("g..", {}, 1);
+  answer("gg.");
+  await clock.advance(100);
+  expect(last()).toEqual(["keep 1000"]);
+  answer(".g.", {}, 1);
+  expect(last()).toEqual(["keep 1000", "keep 900"]);
+});
