@@ -184,7 +184,7 @@ if operation == 'take' then
     end
     write_entry(entry)
     local left = math.ceil((entry.ends - now) / 1000)
-    local others_left = (takes_over or readers_of(key)) and call('PTTL', key) or 1
+    local others_left = (takes_over or (readers_of(key) or 0) > 1) and call('PTTL', key) or 1
     call('SET', key, claim.value, 'PX', format('%.0f', max(left, others_left)))
     return kind ~= 'adopt' and entry.taken and max(entry.born, entry.taken) or entry.born
   end

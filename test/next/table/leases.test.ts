@@ -159,6 +159,16 @@ test("T3: a kept lock has exactly its TTL, and nobody relies on it", () => {
   expect(server.to(1_001.001).take(BOB).mark).toBe(FENCE + 1);
 });
 
+test.each([
+  [["alice"], 1_000],
+  [["alice", "bob"], 5_000],
+])("T5: after a reader's lock is kept, the plain key of %j lasts %i ms", (readers, ttlMs) => {
+  const server = new Server();
+  for (const holder of readers) server.take({ holder, shape: "s", ttlMs: 5_000 });
+  server.take({ ...EXTEND, kind: "keep", shape: "s" });
+  expect(server.plain()).toEqual([READERS, ttlMs]);
+});
+
 describe("T6", () => {
   test("an adoption replaces the keeper, and only the new one extends or releases", () => {
     const server = held();
