@@ -5,7 +5,7 @@
  */
 import type { RedisOptions } from "ioredis";
 
-import type { Clock } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import type { Words } from "../table/words.ts";
 import type { Reader } from "./reader.ts";
 import { otherTrouble, type Trouble, TroubleError } from "./trouble.ts";
@@ -99,6 +99,8 @@ export interface RedisClusterClient {
 export type ClusterInput = NodeInput | RedisClusterClient;
 
 export type Answered = (answer: unknown) => void;
+/** `at` is when the answer was read. */
+export type AnsweredAt = (answer: unknown, at: Instant) => void;
 export type Failed = (error: unknown) => void;
 
 export interface DialTerms extends SessionTerms {
@@ -198,12 +200,6 @@ export class ConnectionEndedError extends TroubleError {
 
 /** The abort reason of an orderly end: written commands may still arrive. */
 export const SESSION_DONE: Error = new Error("the session is not needed any more");
-
-export interface Script {
-  readonly lua: string;
-  /** The command that runs it. */
-  readonly evalsha: Words;
-}
 
 /** The `lastError` of a connection before its first session. */
 export const NOT_CONNECTED_YET: Trouble = otherTrouble("not connected yet");

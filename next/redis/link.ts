@@ -3,14 +3,14 @@
  * Trusted: the kernel relies on this file to pass on the client's key prefix.
  */
 import { ConfigError } from "../errors.ts";
-import { nextMicrotask } from "../clock/clock.ts";
+import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../table/names.ts";
 import type { Words } from "../table/words.ts";
 import { hostIn, severalAddressesOf } from "./address/name-lookups.ts";
 import { atAddress } from "./address/other-address.ts";
 import { plainUrlIn } from "./address/redis-url.ts";
 import {
-  type Answered,
+  type AnsweredAt,
   ConnectionEndedError,
   type ConnectionEvents,
   type ConnectionPhase,
@@ -20,7 +20,6 @@ import {
   isAdapter,
   type NodeInput,
   NOT_CONNECTED_YET,
-  type Script,
 } from "./connection.ts";
 import type { Query, Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
@@ -128,10 +127,10 @@ export class Link implements Reader, ServerUser {
     this.server?.connection.redial();
   }
 
-  /** Calls exactly one of `answered` and `failed`, never synchronously. `more` follows `words`. */
-  run(script: Script, words: Words, answered: Answered, failed: Failed, more?: Words): void {
+  /** Calls exactly one of `answered` and `failed`, never synchronously. */
+  run(command: readonly Words[], now: Instant, answered: AnsweredAt, failed: Failed): void {
     if (this.server === undefined) nextMicrotask(() => failed(new ConnectionEndedError()));
-    else this.server.connection.run(script, words, answered, failed, more);
+    else this.server.connection.run(command, now, answered, failed);
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {

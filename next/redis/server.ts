@@ -6,7 +6,7 @@
 import type { Words } from "../table/words.ts";
 import type { Clock } from "../clock/clock.ts";
 import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
-import { ConnectionEndedError, type ConnectionEvents, type Script } from "./connection.ts";
+import { ConnectionEndedError, type ConnectionEvents } from "./connection.ts";
 import { Notices } from "./notices.ts";
 import type { Query } from "./reader.ts";
 import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
@@ -36,7 +36,7 @@ export class Server {
   readonly #readings = new Map<string, Promise<unknown>>();
   /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #joining = new Set<ServerUser>();
-  readonly #owed: (readonly [Script, Words])[] = [];
+  readonly #owed: (readonly Words[])[] = [];
   readonly #several: SeveralServers;
   #runId: string | undefined;
 
@@ -60,8 +60,8 @@ export class Server {
       },
       up: (greeting) => {
         this.#joining.clear();
-        for (const [script, words] of this.#owed.splice(0))
-          this.connection.run(script, words, ignore, ignore);
+        for (const command of this.#owed.splice(0))
+          this.connection.run(command, clock.coarseNow(), ignore, ignore);
         if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up(greeting);
       },
@@ -80,8 +80,8 @@ export class Server {
   }
 
   /** For a user that has left: runs the script once, in the next session. */
-  runOnReturn(script: Script, words: Words): void {
-    if (this.#owed.length < OWED_MAX) this.#owed.push([script, words]);
+  runOnReturn(command: readonly Words[]): void {
+    if (this.#owed.length < OWED_MAX) this.#owed.push(command);
   }
 
   accepts(identity: string): boolean {

@@ -223,8 +223,8 @@ export abstract class Admission {
   #tryScript(): Promise<Trouble | undefined> {
     return new Promise((resolve, reject) =>
       this.link.run(
-        calls.SCRIPT,
-        calls.read([], ""),
+        [calls.BY_HASH, calls.read([], "")],
+        this.peers.clock.coarseNow(),
         () => resolve(undefined),
         (error) => (error instanceof ConnectionEndedError ? reject(error) : resolve(troubleOf(error))),
       ),
@@ -262,8 +262,9 @@ export abstract class Admission {
 
   /** Replaces the head that was read last, unless another client has been faster. */
   async amend(head: calls.Head, resetsMark = false): Promise<void> {
+    const words = calls.amend(this.table.text, head, resetsMark);
     const reply = await new Promise((answered, failed) =>
-      this.link.run(calls.SCRIPT, calls.amend(this.table.text, head, resetsMark), answered, failed),
+      this.link.run([calls.BY_HASH, words], this.peers.clock.coarseNow(), answered, failed),
     );
     const [nowUs, text] = Array.isArray(reply) ? (reply as unknown[]) : [];
     if (typeof nowUs !== "number") throw oddReply(reply);

@@ -84,37 +84,29 @@ export class RedisVoter extends Admission implements Voter {
     // The session may have changed since the round asked for the standing.
     if (!this.isFit || this.#silence.size > BACKLOG_MAX)
       return nextMicrotask(() => this.#tell(batch, NOT_NOW));
-    const { clock, settings } = this.peers;
+    const { link } = this;
+    const { session } = link;
     const { requests, sentAt } = batch;
     const known = this.#known?.head === this.table.text ? this.#known : this.#learn();
+    const asksInfo = this.#asksInfo(known, requests[0].kind);
     const open = this.#silence.begin(sentAt, (fault) => this.#tell(batch, fault));
     const end = (answers: readonly Answer[] | Fault, at?: Instant): void => {
+      const hasVoted = this.refusal !== undefined && !("reason" in answers);
+      if (hasVoted && requests[0].kind === "lock") this.#endRefusal();
       this.#silence.end(open);
       this.#tell(batch, answers, at);
     };
     const failed = (error: unknown): void => end(this.#faultOf(error));
-    const { session } = this.link;
-    const asksInfo = this.#asksInfo(known, requests[0].kind);
-    const count = (answers: readonly Answer[], at?: Instant): void => {
-      if (this.refusal !== undefined && requests[0].kind === "lock") this.#endRefusal();
-      end(answers, at);
-    };
     // The table needs the replies in order. So it gets each at once, and none of a session that has been replaced.
-    const answered = (reply: unknown): void => {
+    const answered = (reply: unknown, at: Instant): void => {
       if (!calls.isTaken(reply)) return failed(oddReply(reply));
-      if (session !== this.link.session) return end(REPLACED);
-      const at = clock.coarseNow();
+      if (session !== link.session) return end(REPLACED);
       this.#noteReply(reply[0], sentAt, at);
       const answers = this.#answersIn(reply, requests, known);
-      if ("reason" in answers) end(answers, at);
-      else if (!asksInfo && settings.waitReplicas === 0) count(answers, at);
-      else
-        this.#confirm(known.head, session, asksInfo).then(
-          (fault) => (fault ? end(fault) : count(answers)),
-          failed,
-        );
+      if ("reason" in answers || (!asksInfo && this.peers.settings.waitReplicas === 0)) end(answers, at);
+      else this.#confirm(known.head, session, asksInfo).then((fault) => end(fault ?? answers), failed);
     };
-    this.link.run(calls.SCRIPT, this.#wordsOf(batch), answered, failed, known);
+    link.run([calls.BY_HASH, this.#wordsOf(batch), known], sentAt, answered, failed);
   }
 
   #wordsOf(batch: Batch<Ballot>): Words {
@@ -251,13 +243,13 @@ export class RedisVoter extends Admission implements Voter {
     if (batch.words === undefined || batch.prefix !== keyPrefix)
       batch.words = calls.give(releasers, keyPrefix);
     batch.prefix = keyPrefix;
-    this.link.run(calls.SCRIPT, batch.words, answered, failed);
+    this.link.run([calls.BY_HASH, batch.words], sentAt, answered, failed);
   }
 
   /** Another locker of this process may still reach the server. */
   #bequeath(server: Server | undefined): void {
     for (const each of this.#owed.splice(0))
-      server?.runOnReturn(calls.SCRIPT, calls.give([each], this.link.keyPrefix));
+      server?.runOnReturn([calls.BY_HASH, calls.give([each], this.link.keyPrefix)]);
   }
 
   protected onFit(): void {
@@ -296,8 +288,9 @@ export class RedisVoter extends Admission implements Voter {
     }
     this.peers.outbox.flush();
     const { promise, resolve, reject } = Promise.withResolvers<T | Fault>();
-    const open = this.#silence.begin(this.peers.clock.coarseNow(), resolve);
-    new Promise((answered, failed) => this.link.run(calls.SCRIPT, words, answered, failed))
+    const now = this.peers.clock.coarseNow();
+    const open = this.#silence.begin(now, resolve);
+    new Promise((answered, failed) => this.link.run([calls.BY_HASH, words], now, answered, failed))
       .finally(() => this.#silence.end(open))
       .then(parse)
       .then(resolve, reject);

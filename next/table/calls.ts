@@ -11,11 +11,10 @@ import { LUA } from "./script.ts";
 import { Words } from "./words.ts";
 
 const sha = hash("sha1", LUA);
-export const SCRIPT: { readonly lua: string; readonly sha: string; readonly evalsha: Words } = {
-  lua: LUA,
-  sha,
-  evalsha: new Words(["EVALSHA", sha]),
-};
+export const SCRIPT = { lua: LUA, sha } as const;
+/** How a command begins that runs it. The second is for a server that has replied NOSCRIPT. */
+export const BY_HASH: Words = new Words(["EVALSHA", sha]);
+export const IN_FULL: Words = new Words(["EVAL", LUA]);
 
 /** The keeper of a lock that nobody has adopted. */
 export const FIRST_KEEPER = "-";

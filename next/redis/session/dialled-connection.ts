@@ -8,10 +8,12 @@ import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { afterRunning } from "../../clock/running-time.ts";
+import { IN_FULL } from "../../table/calls.ts";
 import { type Words, wordsOf } from "../../table/words.ts";
 import { TIMED_OUT } from "../../waiting/patience.ts";
 import {
   type Answered,
+  type AnsweredAt,
   CLOSE_GRACE_MS,
   ConnectionEndedError,
   type ConnectionEvents,
@@ -21,7 +23,6 @@ import {
   type DialTerms,
   type Endpoint,
   type Failed,
-  type Script,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -158,28 +159,21 @@ export class DialledConnection {
     return reply;
   }
 
-  /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
-  run(script: Script, words: Words, answered: Answered, failed: Failed, more?: Words): void {
+  /** `command` begins with `BY_HASH`. After NOSCRIPT the server has executed nothing, so it gets the call again, behind later ones. */
+  run(command: readonly Words[], now: Instant, answered: AnsweredAt, failed: Failed): void {
     const dial = this.#current;
-    const command = more === undefined ? [script.evalsha, words] : [script.evalsha, words, more];
-    const refused: Failed = (error) => {
-      if (dial !== this.#current || troubleOf(error).cause !== "no-script") return failed(error);
-      const repeat = ["EVAL", script.lua, ...wordsOf(command.slice(1))];
-      ask(dial, (session) => session.send(repeat)).then(answered, failed);
+    if (dial?.session === undefined) return nextMicrotask(() => failed(new ConnectionEndedError()));
+    const { health, session } = dial;
+    const heard: Answered = (answer) => answered(answer, health.replied());
+    const missed: Failed = (thrown) => {
+      const [at, error] = [health.replied(), errorOf(dial, thrown)];
+      if (command[0] === IN_FULL || dial !== this.#current || troubleOf(error).cause !== "no-script")
+        failed(error);
+      else this.run(command.with(0, IN_FULL), at, answered, failed);
     };
-    if (dial?.session?.sendDirectly === undefined)
-      return void ask(dial, (session) => session.send(wordsOf(command))).then(answered, refused);
-    const { health } = dial;
-    const heard: Answered = (answer) => {
-      health.replied();
-      answered(answer);
-    };
-    const missed: Failed = (error) => {
-      health.replied();
-      refused(errorOf(dial, error));
-    };
-    dial.session.sendDirectly(command, heard, missed);
-    health.sent();
+    if (session.sendDirectly !== undefined) session.sendDirectly(command, heard, missed);
+    else Promise.try(() => session.send(wordsOf(command))).then(heard, missed);
+    health.sent(now);
   }
 
   /** Lasts until the session ends. */

@@ -73,11 +73,11 @@ export class Health {
     return this.#replies === 0 ? undefined : Math.min(this.#fastestMs, this.#formerFastestMs);
   }
 
-  sent(): void {
+  sent(now: Instant = this.#clock.coarseNow()): void {
     const isFirstOpen = this.#requests === this.#replies;
     this.#requests++;
     if (isFirstOpen) {
-      this.#heardAt = this.#clock.coarseNow();
+      this.#heardAt = now;
       this.#blocksUntil = -Infinity;
       this.#wasIdle = true;
       const watch = this.#stallWatch;
@@ -105,7 +105,8 @@ export class Health {
     if (this.#requests === this.#replies + 1) this.#endStall();
   }
 
-  replied(): void {
+  /** Returns the time. */
+  replied(): Instant {
     assert(this.#replies < this.#requests, "more replies than requests on one session");
     this.#replies++;
     const now = this.#clock.coarseNow();
@@ -117,6 +118,7 @@ export class Health {
     this.#heardAt = this.#repliedAt = now;
     while (this.#drains.length > 0 && this.#drains[0]?.requests === this.#replies)
       this.#drains.shift()?.done();
+    return now;
   }
 
   /** Resolves when every request sent so far has its reply. */

@@ -360,8 +360,8 @@ describe("a vote", () => {
     const site = await Site.up();
     const { run } = site.link;
     let deliver = () => {};
-    site.link.run = (script, words, answered, ...rest) =>
-      run(script, words, (...reply) => (deliver = () => answered(...reply)), ...rest);
+    site.link.run = (command, now, answered, ...rest) =>
+      run(command, now, (...reply) => (deliver = () => answered(...reply)), ...rest);
     const answers = await site.take();
     site.link.run = run;
     await site.reconnect();

@@ -4,14 +4,14 @@ import { expect } from "vitest";
 import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
 import { resolveOptions } from "../../../next/options/settings.ts";
 import { Outbox } from "../../../next/quorum/outbox.ts";
-import { type ConnectionEvents } from "../../../next/redis/connection.ts";
+import type { AnsweredAt, ConnectionEvents, Failed } from "../../../next/redis/connection.ts";
 import type { Link } from "../../../next/redis/link.ts";
 import type { Query } from "../../../next/redis/reader.ts";
 import type { Peers } from "../../../next/single/admission.ts";
 import { RedisVoter } from "../../../next/single/redis-voter.ts";
 import type { Answer, Receipt } from "../../../next/single/voter.ts";
 import { parseHead } from "../../../next/table/calls.ts";
-import type { Words } from "../../../next/table/words.ts";
+import { type Words, wordsOf } from "../../../next/table/words.ts";
 import { at, LONE, Server } from "../table/server.ts";
 
 export const [RUN, FIRST, SECOND] = "abc".split("").map((digit) => digit.repeat(40));
@@ -62,7 +62,7 @@ export class Site {
       server: {
         connection: { health: undefined as object | undefined },
         identify: (id: string) => this.log.push(`is ${id?.[0]}`),
-        runOnReturn: (_: unknown, { list }: Words) => this.log.push(`bequeaths ${list[3]}`),
+        runOnReturn: ([, words]: Words[]) => this.log.push(`bequeaths ${words?.list[3]}`),
       },
       open: (events: ConnectionEvents) => (this.events = events),
       redial: say("redial"),
@@ -75,11 +75,13 @@ export class Site {
           words.map(String),
         ),
       read: <T>({ ask }: Query<T>) => ask(this.link),
-      run: (_: unknown, { list }: Words, answered: () => void, failed: () => void, more?: Words) =>
-        void this.#send(list[Number(list[0]) + 1] ?? "", [...list, ...(more?.list ?? [])]).then(
-          answered,
+      run: ([, ...parts]: Words[], _: number, answered: AnsweredAt, failed: Failed): void => {
+        const words = wordsOf(parts);
+        this.#send(words[Number(words[0]) + 1] ?? "", words).then(
+          (reply) => answered(reply, this.clock.now()),
           failed,
-        ),
+        );
+      },
     };
     const voters: RedisVoter[] = [];
     this.peers = {
