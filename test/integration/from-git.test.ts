@@ -35,6 +35,7 @@ const IN_GIT = [
   "tsconfig.build.json",
   "scripts",
   "src",
+  "next",
   "lab",
   "cli",
   "test/package.json",
