@@ -70,6 +70,7 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
   "deleting or evicting a plain key frees nothing": {
     "integration/doctor-services": /with allowEviction true/,
     "integration/dialects": /G19: a lock that .* evicts|a service that evicts keys requires/,
+    "integration/guard": /evicted keys between two health checks/,
     "integration/lock-ends": /redlockClients: false, a SET NX|a forward clock jump on a server expires/,
     "integration/redlock-parity": /holdfast \(rebuilt by redlock\)/,
     "scripted/evictions": /evicted lock|names? the eviction|keeps evicting/,
