@@ -49,6 +49,7 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   // Voters
   "Admission.constructor": [[2, "A link that is about to connect has the same standing with any history"]],
   "Admission.#noteRefusal": [[1, "Undefined is false too"]],
+  "RedisVoter.take": [[1, SPEED]],
   "RedisVoter.awaitReplicas": [[2, "Any number of replicas is at least none"]],
   "RedisVoter.onFit": [[1, "They then leave in the next microtask"]],
   "Words.text": [[3, SPEED]],
@@ -80,7 +81,6 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   answersIn: [[1, "It takes five words of the slice"]],
 
   // The script
-  "1-call.lua": [[1, FROM_START]],
   "2-usual.lua": [
     [1, "The loop begins at 2"],
     [2, FROM_START],
@@ -104,7 +104,10 @@ export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
   "7-take.lua:examine": [
     [2, "It then also removes a vote without a fence from a table that has granted none"],
   ],
-  "7-take.lua:grant": [[1, "What is left is at least 0 ms, and is 0 only for a TTL that no client sends"]],
+  "7-take.lua:grant": [
+    [1, "What is left is at least 0 ms, and is 0 only for a TTL that no client sends"],
+    [1, "Neither no reader nor one is more than one"],
+  ],
   "7-take.lua:clear": [[2, SPEED]],
   "8-upkeep.lua:note_runs": [[2, "The order of the lengths stays the same"]],
   "8-upkeep.lua": [
