@@ -47,7 +47,7 @@ class Site {
     const { reckoning, table } = this.clients[reader] ?? {};
     if (reckoning === undefined || table === undefined) return;
     const see = (dateUs: number | undefined) =>
-      table.see(`1|0|process|name|${(this.dateUs = dateUs) ?? ""}|data-loss|`, this.timeUs);
+      table.see(`1|0|process|name|${(this.dateUs = dateUs) ?? ""}|data-loss||`, this.timeUs);
     reckoning.observe(this.timeUs, 0, this.now);
     see(this.dateUs);
     see(table.movedDateUs ?? this.dateUs);
@@ -62,13 +62,16 @@ test("no jump ahead ends the quarantine early", () => {
     { pauseMs: 4_900 },
     ...[400, 6_000, 3_600_000].map((jumpMs) => ({ jumpMs })),
   ];
+  let ended = 0;
   for (const sequence of sequencesOf<Event>(events, 6)) {
     const site = new Site();
     for (const event of sequence) {
       site.happen(event);
       if (site.locks && site.now < TERMS.horizonMs) expect.fail(JSON.stringify(sequence));
     }
+    ended += Number(site.locks);
   }
+  expect(ended, "sequences in which it ends at all").toBeGreaterThan(0);
 });
 
 test("a step back after the quarantine delays no lock", () => {

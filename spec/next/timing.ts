@@ -112,9 +112,10 @@ export const CLAIMS: readonly Claim[] = [
     proves: ONE_HOLDER,
   },
   {
-    title: "C2: without a window, a mark that counts is at most 1 s ahead, and with one at most that window",
+    title:
+      "C2: without a window, a mark that counts is at most 1 s ahead, and with one at most that window, rounded up to 1 µs",
     given: { "it is a quorum": "N > 1", "the vote fits": "fits(now, mark, earliest)" },
-    proves: "mark <= now + (W > 0 ? W : 1000)",
+    proves: "W > 0 ? 1000 * mark < 1000 * (now + W) + 1 : mark <= now + 1000",
   },
   {
     title: "C2: a lone server's vote always fits, so no step of its clock stops it",
