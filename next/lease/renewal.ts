@@ -81,10 +81,8 @@ export class Renewal {
     const control = this.#control;
     const { lease, lock } = control;
     checkTtl(control.terms.home.settings, ttlMs);
-    control.throwIfEnded();
     const isWon = await this.#call(() => this.#lockTtlMs(ttlMs));
     // A release in the meantime is no error: programs call both without awaiting either.
-    if (control.endedAt < Infinity && lock.round?.isGone !== true && control.loss() === undefined) return;
     if (!isWon || control.loss() !== undefined) control.throwIfEnded();
     if (!isWon) {
       const nodes = reportsOf(lock.fleet, this.failed ?? lock.round, lock.claim());

@@ -101,11 +101,12 @@ describe.each([
     expect(await simulation.run(bob.locker.attempt(KEY))).toMatchObject({ outcome: "acquired" });
   });
 
-  test("an extension that a release ends is no error, unless it has found the lock gone", async () => {
+  test("an extension that no quorum has confirmed rejects, also if a release follows at once", async () => {
     const { site, simulation, alice, bob } = await start();
     const lease = await site.take(alice);
     site.cut("alice", ...site.servers);
-    await simulation.run(Promise.all([lease.extend(), lease.release()]));
+    const [unconfirmed] = await simulation.run(Promise.all([reasonOf(lease.extend()), lease.release()]));
+    expect(unconfirmed).toMatchObject({ code: "LEASE_LOST", lossCause: "released" });
     const other = await simulation.run(bob.locker.acquire("other"));
     await simulation.run(site.start("tool").locker.forceRelease("other"));
     const extending = reasonOf(other.extend());
