@@ -85,6 +85,8 @@ export interface SimulatedNode extends ClientAdapter {
   open(terms: SessionTerms): Promise<SimulatedSession>;
   /** Made by `knocking`. */
   readonly knock?: Knock;
+  /** Set for the address of one server, which never moves. */
+  readonly route?: "fixed" | undefined;
   /** Whether one session can subscribe to several channels. */
   readonly sharesChannels?: boolean;
   /** Set if Sentinels name the server. Sessions are then opened through this, and not by `open`. */

@@ -30,6 +30,8 @@ export interface Incarnation {
   readonly isOld?: boolean | undefined;
   /** Whether it has granted a new lock. */
   readonly isUsed: boolean;
+  /** Set while it is young and may have replaced another primary: until when, by the client's clock, that one may grant locks (M3). */
+  readonly contestedUntil?: number | undefined;
 }
 
 /** A server has the lock. */
@@ -56,6 +58,7 @@ export interface Claim {
   readonly fence: number;
   readonly stamps: Stamps;
   readonly isValid: boolean;
+  readonly validUntil: number;
   /** Its round is an adoption, which may have replaced a keeper too early (T6). */
   readonly isAdoption: boolean;
   /** Without a guard: a server that restarts with the lease's first entry has had no other. */
@@ -77,6 +80,10 @@ export class Win {
 
 /** The part of ρ for a clock that isn't being slewed. A slewed client beside a wrong server would be two faults at once. */
 export const UNSLEWED = 0.01;
+/** The default of ρ. It covers chrony's default `maxslewrate` of 8.33 %, plus natural drift. */
+export const DRIFT_FACTOR = 0.085;
+/** A longer mandate lengthens the quarantine after a failover; a shorter one must be renewed more often. */
+export const MANDATE_MS = 2_000;
 /** Redis expires a plain key on a grid of 1 ms, and each end of a TTL is rounded. */
 export const GRID_MS = 2;
 /** Without a window, a mark may be this far ahead. A smaller lead refuses servers with skewed clocks; a larger one delays more locks after a forced release. */
@@ -95,7 +102,31 @@ export function lastingMs(ttlMs: number, { driftFactor, clockWindowMs }: Margins
 
 /** For how long after its start a round that wins makes its lease valid (C1). */
 export function validityMs(ttlMs: number, terms: Omit<Terms, "servers">): number {
-  return lastingMs(terms.isGuarded ? Math.min(ttlMs, terms.horizonMs) : ttlMs, terms);
+  if (!terms.isGuarded) return lastingMs(ttlMs, terms);
+  // Whatever ρ is, this leaves a part of the horizon for `briefMandateMs`.
+  const mostMs = terms.horizonMs - GRID_MS - Math.ceil(DRIFT_FACTOR * terms.horizonMs);
+  return Math.min(lastingMs(Math.min(ttlMs, terms.horizonMs), terms), mostMs);
+}
+
+/** For how long after its question a mandate lasts, by the client's clock (M1). */
+export function mandateMs({ driftFactor }: Pick<Terms, "driftFactor">): number {
+  return MANDATE_MS * (1 - driftFactor);
+}
+
+/** The same where the next server may not know that it has replaced one: what a plain quarantine outlasts any lease by (M5). */
+export function briefMandateMs(terms: Terms): number {
+  const spareMs = (1 - Math.min(terms.driftFactor, UNSLEWED)) * terms.horizonMs - 2 * terms.clockWindowMs;
+  return Math.min(mandateMs(terms), spareMs - GRID_MS - validityMs(terms.horizonMs, terms));
+}
+
+/** How much longer a successor's quarantine is. An address moves within `moveMs` of real time, and a server's clock may be fast (M2). */
+export function handOverMs(moveMs: number, { driftFactor }: Pick<Terms, "driftFactor">): number {
+  return MANDATE_MS + Math.ceil(moveMs / (1 - driftFactor));
+}
+
+/** Whether a replaced primary may grant the key after the lease's validity has ended (M3). */
+export function isContested(contestedUntil: number, validUntil: number): boolean {
+  return contestedUntil > validUntil;
 }
 
 export function quarantineUs(terms: Terms): number {
@@ -179,7 +210,11 @@ function isOld({ nowUs, incarnation }: Vote, terms: Terms): boolean {
 
 /** C6 */
 function outlivesLosses(fitting: readonly Vote[], claim: Claim, terms: Terms): boolean {
-  const lacking = fitting.filter((vote) => mayHaveHadRival(vote, claim, terms));
+  const lacking = fitting.filter(
+    (vote) =>
+      mayHaveHadRival(vote, claim, terms) ||
+      isContested(vote.incarnation.contestedUntil ?? -Infinity, claim.validUntil),
+  );
   return claim.isValid && fitting.length === terms.servers && lacking.length < quorumOf(terms.servers);
 }
 
@@ -196,8 +231,10 @@ export interface Horizon {
 }
 
 /** How long an incarnation of this date stays in quarantine. It can have lost no lock of a horizon that came later (C9). */
-export function quarantineMsOf(ownMs: number, read: readonly Horizon[], dateUs: number): number {
-  return Math.max(ownMs, ...read.filter(({ sinceUs }) => sinceUs <= dateUs).map(({ ms }) => ms));
+export function quarantineMsOf(ownMs: number, read: Iterable<Horizon>, dateUs: number): number {
+  let longestMs = ownMs;
+  for (const { ms, sinceUs } of read) if (sinceUs <= dateUs) longestMs = Math.max(longestMs, ms);
+  return longestMs;
 }
 
 /** Since when a client says that it has relied on its horizon. An unused incarnation may have lost locks of others with its options (C9). */

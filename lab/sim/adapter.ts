@@ -22,6 +22,7 @@ export class SimAdapter implements SimulatedNode {
   /** Suppresses CLIENT SETNAME, which would only delay later messages. */
   readonly connectionName = "simulated";
   readonly sharesChannels = true;
+  route: "fixed" | undefined = "fixed";
   #place: Place;
   readonly #sessions = new Set<SimSession>();
 
@@ -45,6 +46,7 @@ export class SimAdapter implements SimulatedNode {
   /** Points the address at another server, from the next session on. */
   leadTo(server: SimServer): void {
     this.#place = { ...this.#place, server };
+    this.route = undefined;
   }
 
   break(kind: "requests" | "notices"): void {

@@ -1,9 +1,6 @@
 /** Times that follow from the validity in rules.ts. A mistake here can cost a lease, but give no second holder. */
 import { GRID_MS, type Margins, UNSLEWED } from "../rules.ts";
 
-/** The default of ρ. It covers chrony's default `maxslewrate` of 8.33 %, plus natural drift. */
-export const DRIFT_FACTOR = 0.085;
-
 /** Effectively unlimited, while sums stay exact integers. */
 export const TTL_MS_MAX: number = 2 ** 52;
 

@@ -39,10 +39,11 @@ export class HeldLeases {
     removeFrom(this.#held, acquisition);
   }
 
-  /** Call when a server has returned, and may lack any lock. */
-  restoreAll(): void {
-    for (const control of this.all) if (!control.terms.call.inThread) control.renewal.restore();
-    this.kept.restoreAll();
+  /** Call when a server has returned, and may lack the lock of any key that it `has`. */
+  restoreAll(has: (nodeKeys: readonly string[]) => boolean): void {
+    for (const control of this.all)
+      if (!control.terms.call.inThread && has(control.lock.nodeKeys)) control.renewal.restore();
+    this.kept.restoreAll(has);
   }
 
   /** Never rejects. */
@@ -64,17 +65,21 @@ export class HeldLeases {
 
   #give(control: LeaseControl): Promise<ReleaseReport> {
     const { lock, terms, clock } = control;
-    const { lines, open } = terms.home;
+    const {
+      lines,
+      open,
+      fleets: { shared },
+    } = terms.home;
     this.kept.forget(lock);
     const next = lines.successorOf(terms);
     const releasing = lock.release(next !== "at once");
     if (next !== "after others") lines.leave(terms);
     if (terms.onReleaseWritten !== undefined) this.#afterWrite(control, terms.onReleaseWritten);
     open.begin();
-    lock.fleet.releases++;
+    shared.releases++;
     return releasing.decided.then(() => {
-      lock.fleet.releases--;
-      if (!releasing.isConfirmed) lock.fleet.unconfirmed = releasing;
+      shared.releases--;
+      if (!releasing.isConfirmed) shared.unconfirmed = releasing;
       open.end();
       if (releasing.hasTold)
         lines.holdBack(lock.nodeKeys, YIELD_TRIPS * (clock.coarseNow() - control.endedAt));
@@ -85,7 +90,7 @@ export class HeldLeases {
 
   /** For `awaitRelease: false`. Some clients write only in a later turn of the event loop. */
   #afterWrite({ clock, lock }: LeaseControl, run: () => void): void {
-    if (lock.fleet.canRenew && lock.fleet.releases < UNCONFIRMED_MAX)
+    if (lock.fleet.canRenew && lock.fleet.shared.releases < UNCONFIRMED_MAX)
       clock.whenRead(() => clock.whenRead(run));
   }
 

@@ -36,10 +36,12 @@ export class KeptLocks {
     lock.mend();
   }
 
-  restoreAll(): void {
-    for (const [lock, { until }] of this.#locks)
-      if (until !== undefined) void this.#ask(lock, until);
-      else lock.mend();
+  restoreAll(has: (nodeKeys: readonly string[]) => boolean): void {
+    for (const [lock, { until }] of this.#locks) {
+      if (!has(lock.nodeKeys)) continue;
+      if (until === undefined) lock.mend();
+      else void this.#ask(lock, until);
+    }
   }
 
   close(): void {
@@ -49,9 +51,9 @@ export class KeptLocks {
 
   async #store(lock: HeldLock, until: Instant): Promise<ReleaseReport> {
     const { clock } = this.#context;
-    const { fleet } = lock;
     for (let repeats = 0; ; repeats++) {
       const { votes, answers } = await this.#ask(lock, until);
+      const { fleet } = lock;
       if (votes.length >= fleet.quorum) return { outcome: "detached", uncertain: [] };
       const leftMs = Math.min(until, lock.endsAt) - clock.now();
       const uncertain = fleet.voters
@@ -65,11 +67,11 @@ export class KeptLocks {
 
   async #ask(lock: HeldLock, until: Instant): Promise<Round> {
     const { fleet } = lock;
-    const turn = fleet.gate.enter("renewal");
+    const turn = fleet.shared.gate.enter("renewal");
     if (turn !== undefined) await turn;
     const round = lock.keep(until - fleet.clock.now());
     await round.decided;
-    fleet.gate.leave();
+    fleet.shared.gate.leave();
     // It was released by force, or has had another holder.
     if (round.refusals > fleet.voters.length - fleet.quorum) this.forget(lock);
     return round;

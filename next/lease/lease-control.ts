@@ -335,7 +335,7 @@ export class LeaseControl {
     };
     if (this.isOpen) await this.resolveDoubt();
     if (!isValid()) return "lost";
-    const found = await despitePauses(terms.home, lock.fleet, {
+    const found = await despitePauses(terms.home, () => lock.fleet, {
       withinMs: this.grantedUntil - clock.now(),
       ask: () => verify(lock.fleet, lock.nodeKeys, lock.holder, "lease"),
       isDecided: (each) => each !== "unknown" || !isValid(),

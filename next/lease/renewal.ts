@@ -234,7 +234,7 @@ export class Renewal {
   async #send(ttlOf: () => number): Promise<void> {
     const control = this.#control;
     const { clock, lock } = control;
-    const turn = lock.fleet.gate.enter("renewal");
+    const turn = lock.fleet.shared.gate.enter("renewal");
     if (turn !== undefined) await turn;
     let round: Round | undefined;
     if (control.isOpenAt(clock.now())) {
@@ -244,7 +244,7 @@ export class Renewal {
       round = this.#isNews ? lock.renew(this.#askedMs) : lock.restore();
     }
     await round?.decided;
-    lock.fleet.gate.leave();
+    lock.fleet.shared.gate.leave();
     this.#asking = undefined;
     if (round === undefined || round.win !== undefined || round.isGone || !control.isOpen) return;
     this.failed = round;

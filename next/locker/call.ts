@@ -3,6 +3,7 @@
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged.
  */
 import type { Clock } from "../clock/clock.ts";
+import { checkSlots } from "../cluster/slots.ts";
 import { STORED_TTL_MS, storedTtlMs, ttlThatLastsMs } from "../clock/validity.ts";
 import { lastingMs, type Stamp, validityMs } from "../rules.ts";
 import { DAY_MS } from "../clock/unref.ts";
@@ -99,6 +100,7 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
     const options: UsingOptions = given === NO_OPTIONS ? NO_OPTIONS : checkCallOptions(given);
     checkKeys(keys, settings.nodePrefixes);
     const asked = new LockKeys(keys, options, settings);
+    if (settings.mode === "cluster") checkSlots(asked.keys, settings.nodePrefixes[0] ?? "");
     const call =
       (options === NO_OPTIONS ? defaultTemplate : undefined) ?? callTemplate(options, terms, settings);
     if (options.shared !== undefined) checkShared(options.shared, asked.keys);
@@ -241,6 +243,7 @@ export function checkKey(key: unknown, prefixes: readonly string[]): asserts key
 
 export function nodeKeyOf(key: unknown, settings: Settings): string {
   checkKey(key, settings.nodePrefixes);
+  if (settings.mode === "cluster") checkSlots([key], settings.nodePrefixes[0] ?? "");
   return settings.keyPrefix + key;
 }
 

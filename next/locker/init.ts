@@ -1,7 +1,9 @@
 /** `init` declares the servers of all shards new, unless one of them shows that locks are in use (C13). */
 import type { Clock } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
-import type { FleetNodeState } from "../quorum/fleet.ts";
+import { PrimaryVoter } from "../cluster/primary-voter.ts";
+import type { SlotHead } from "../cluster/slot-tables.ts";
+import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
 import { isSnapshot } from "../quorum/reads.ts";
 import { REDIAL_MS_MAX } from "../redis/session/dialled-connection.ts";
 import { leadUs } from "../rules.ts";
@@ -10,7 +12,7 @@ import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Scan } from "../single/voter.ts";
 import { printable } from "../support/text.ts";
 import { newHead } from "../table/calls.ts";
-import { FIELDS, TABLE } from "../table/names.ts";
+import { FIELDS } from "../table/names.ts";
 import type { Shard, ShardContext } from "./shard.ts";
 
 export interface InitTerms {
@@ -30,15 +32,20 @@ const AHEAD_US = 1_000_000;
 /** A server whose clock is far ahead refuses every sweep. */
 const SWEEP_MS_MAX = 30_000;
 
+const FLUSHED = /^cmdstat_(?:flushall|flushdb|swapdb):calls=[1-9]/m;
+/** A process that restarts finds its peers and slots in nodes.conf. A cluster of one server has met no peer. */
+const JOINED =
+  /^(?:cluster_stats_messages_meet_(?:sent|received):|cmdstat_cluster\|addslots(?:range)?:calls=)[1-9]/m;
+
 export async function init(
   shards: readonly Shard[],
   { resetsFences, isForced }: InitTerms,
   context: ShardContext,
 ): Promise<readonly FleetNodeState[]> {
   const voters = await examined(shards, context, !isForced);
-  const young = seenYoung(voters);
-  const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences);
-  if (sign === undefined) await declare(shards, young, resetsFences, context);
+  const [young, slots] = [seenYoung(voters), await slotsOn(voters)];
+  const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences, slots);
+  if (sign === undefined) await declare(shards, young, slots, resetsFences, context);
   else context.onInitDeclined?.(sign);
   if (sign !== undefined && (young.length > 0 || resetsFences))
     context.warn(
@@ -46,32 +53,36 @@ export async function init(
       `init has ended no quarantine${resetsFences ? " and reset no fence" : ""}, since locks may be in use: ${sign}. ` +
         "The quarantine keeps a held lock from getting a second holder, and ends by itself",
     );
-  return shards.flatMap(({ fleet }) => fleet.state());
+  return shards.flatMap(({ fleets }) => fleets.state());
 }
 
 /** `restartGuard: "first-use"`: an `init` at the locker's start, if every server is there and unused. */
 export async function initIfUnused(shards: readonly Shard[], context: ShardContext): Promise<void> {
   const { clock, closing } = context;
   const began = clock.now();
-  await Promise.all(shards.map(({ fleet }) => fleet.opened()));
-  if (closing.aborted || shards.every(({ fleet }) => fleet.outlook === "votes")) return;
+  await Promise.all(shards.map(({ fleets }) => fleets.opened()));
+  if (closing.aborted || fleetsOf(shards).every((fleet) => fleet.outlook === "votes")) return;
   // A date is by the clocks of a quorum.
-  const isNew = (voter: RedisVoter, { fleet }: Shard) => {
+  const isNew = (voter: RedisVoter, fleet: Fleet) => {
     const { past, dateUs = 0 } = voter.table.head ?? {};
     return past === "new" && (dateUs === 0 || dateUs > fleet.timeUs(began - TOGETHER_MS));
   };
   const areNew = (voters: readonly RedisVoter[]) =>
     voters.length === votersOf(shards).length &&
-    shards.every((shard) => votersOf([shard]).every((voter) => isNew(voter, shard)));
+    fleetsOf(shards).every((fleet) => fleet.upkeep?.voters.every((voter) => isNew(voter, fleet)));
   if (!areNew(await examined(shards, context, false))) return;
   const voters = await examined(shards, context, true);
-  const young = seenYoung(voters);
-  if (areNew(voters) && (await signOfUse(shards, voters)) === undefined)
-    await declare(shards, young, false, context);
+  const [young, slots] = [seenYoung(voters), await slotsOn(voters)];
+  if (areNew(voters) && (await signOfUse(shards, voters, slots)) === undefined)
+    await declare(shards, young, slots, false, context);
+}
+
+export function fleetsOf(shards: readonly Shard[]): Fleet[] {
+  return shards.flatMap(({ fleets }) => fleets.all);
 }
 
 export function votersOf(shards: readonly Shard[]): RedisVoter[] {
-  return shards.flatMap(({ fleet }) => fleet.upkeep?.voters ?? []);
+  return fleetsOf(shards).flatMap((fleet) => fleet.upkeep?.voters ?? []);
 }
 
 /** The servers that have been read just now. Those that have just restarted look new, so their clients get the time to reconnect. */
@@ -82,13 +93,15 @@ async function examined(
 ): Promise<RedisVoter[]> {
   const { clock, closing, settings } = context;
   const readAll = async (): Promise<RedisVoter[]> => {
-    await Promise.all(shards.map(({ fleet }) => fleet.settled(2 * settings.connectTimeoutMs)));
+    // A cluster has yet to name its primaries.
+    if (fleetsOf(shards).length === 0) await shards[0]?.opened();
+    await Promise.all(fleetsOf(shards).map((fleet) => fleet.settled(2 * settings.connectTimeoutMs)));
     const reached = votersOf(shards).filter(({ link }) => link.isReady);
     // A server that stops replying may be the only one with a sign.
     const isAwaited = ({ isFit, isExamining, standing }: RedisVoter) =>
       (!isFit || isExamining) && standing.state !== "excluded" && standing.cause !== "nothing-listens";
     for (const deadline = clock.now() + SILENCE_MS; ; await sleep(clock, PAUSE_MS, [closing])) {
-      await Promise.all(shards.map(async ({ fleet }) => fleet.upkeep?.examineAll()));
+      await Promise.all(fleetsOf(shards).map(async (fleet) => fleet.upkeep?.examineAll()));
       if (!reached.some(isAwaited) || clock.now() >= deadline || closing.aborted)
         return votersOf(shards).filter(({ isFit }) => isFit);
     }
@@ -119,25 +132,41 @@ function seenYoung(voters: readonly RedisVoter[]): Seen[] {
   });
 }
 
+/** By primary of a cluster. */
+type Slots = ReadonlyMap<RedisVoter, readonly SlotHead[]>;
+
+async function slotsOn(voters: readonly RedisVoter[]): Promise<Slots> {
+  const primaries = voters.filter((voter) => voter instanceof PrimaryVoter);
+  return new Map(
+    await Promise.all(primaries.map(async (voter) => [voter, await voter.tables.readAll()] as const)),
+  );
+}
+
 /** As a clause. */
-export function objectionToInit(
+export async function objectionToInit(
   shards: readonly Shard[],
   voters: readonly RedisVoter[],
   resetsFences: boolean,
+  slots?: Slots,
 ): Promise<string | undefined> {
   const areOld = seenYoung(voters).length === 0 && voters.every(({ due }) => due === undefined);
-  return resetsFences && areOld ? signOfHolder(voters) : signOfUse(shards, voters);
+  return resetsFences && areOld
+    ? signOfHolder(voters)
+    : signOfUse(shards, voters, slots ?? (await slotsOn(voters)));
 }
 
 /** A server's statistics outlive its data, and need no client to notice the loss. */
 async function signOfUse(
   shards: readonly Shard[],
   voters: readonly RedisVoter[],
+  slots: Slots,
 ): Promise<string | undefined> {
   if (shards.some(({ acquirer }) => acquirer.home.held.all.some(({ isLive }) => isLive)))
     return "this locker holds a lease";
   const signs = await Promise.all(
-    voters.map((voter) => signOn(voter).then((sign) => sign && `${printable(voter.name)} ${sign}`)),
+    voters.map((voter) =>
+      signOn(voter, slots.get(voter)).then((sign) => sign && `${printable(voter.name)} ${sign}`),
+    ),
   );
   return signs.find((sign) => sign !== undefined);
 }
@@ -153,45 +182,49 @@ async function signOfHolder(voters: readonly RedisVoter[]): Promise<string | und
   return at < 0 ? undefined : `${printable(voters[at]?.name ?? "")} may have a lock that is held`;
 }
 
-async function signOn({ table, due, info = new Map(), link }: RedisVoter): Promise<string | undefined> {
-  const { isUsed, dateUs, past } = due ?? table.head ?? {};
-  if (isUsed === true) return "has granted locks";
-  if (!table.isYoung && dateUs !== Infinity) return undefined;
-  if (past !== "new")
-    return wasPromoted(info)
-      ? "has replaced a primary that may have granted locks"
-      : "lost its data while a client was using locks";
+async function signOn(
+  { table, due, info = new Map(), link }: RedisVoter,
+  slots?: readonly SlotHead[],
+): Promise<string | undefined> {
+  const heads = [due ?? table.head, ...(slots ?? []).map(({ head }) => head)];
+  if (heads.some((head) => head?.isUsed === true)) return "has granted locks";
+  if (!table.isYoung && heads[0]?.dateUs !== Infinity) return undefined;
+  const hasLost = heads.some((head) => head !== undefined && head.past !== "new");
+  if (wasPromoted(info) && (hasLost || slots !== undefined))
+    return "has replaced a primary that may have granted locks";
+  if (hasLost) return "lost its data while a client was using locks";
   if (Number(info.get("evicted_keys")) > 0) return "has evicted keys, and may have lost locks";
-  return /^cmdstat_(?:flushall|flushdb|swapdb):calls=[1-9]/m.test(await readStatistics(link))
-    ? "has been flushed, and may have lost locks"
-    : undefined;
+  const statistics = await readStatistics(link, info);
+  if (FLUSHED.test(statistics)) return "has been flushed, and may have lost locks";
+  if (slots === undefined || JOINED.test(statistics)) return undefined;
+  return "has restarted since it joined its cluster, and may have lost locks";
 }
 
 /** Only the incarnations that were seen before the search for signs. A later one may have lost a lock that was granted meanwhile. */
 async function declare(
   shards: readonly Shard[],
   young: readonly Seen[],
+  slots: Slots,
   resetsFences: boolean,
   context: ShardContext,
 ): Promise<void> {
   const { clock, closing } = context;
+  await Promise.all([...slots].map(([voter, heads]) => (voter as PrimaryVoter).tables.declare(heads)));
   const open = () =>
     young.filter(({ voter: { table }, name }) => table.head?.name === name && table.head.dateUs > 0);
   for (
     const deadline = clock.now() + SILENCE_MS;
     open().length > 0 && clock.now() < deadline && !closing.aborted;
   ) {
-    await Promise.allSettled(
-      open().map(async ({ voter }) => voter.table.head && voter.amend({ ...voter.table.head, dateUs: 0 })),
-    );
-    for (const { fleet } of shards) fleet.upkeep?.onChange();
+    await Promise.allSettled(open().map(({ voter }) => voter.setDate(0)));
+    for (const fleet of fleetsOf(shards)) fleet.upkeep?.onChange();
     if (open().some(({ voter }) => !voter.isFit)) await sleep(clock, PAUSE_MS, [closing]);
   }
-  if (resetsFences) await Promise.all(shards.map(resetFences));
+  if (resetsFences) await Promise.all(fleetsOf(shards).map(resetFences));
 }
 
 /** A mark never falls within an incarnation, so one that is ahead of its clock ends with its own. */
-async function resetFences({ fleet }: Shard): Promise<void> {
+async function resetFences(fleet: Fleet): Promise<void> {
   const reset = async (voter: RedisVoter): Promise<void> => {
     await sweepAll(voter, fleet.clock);
     const found = await voter.read([]);
@@ -201,7 +234,7 @@ async function resetFences({ fleet }: Shard): Promise<void> {
       found.mark <= found.nowUs + (leadUs(fleet.terms) || AHEAD_US)
     )
       return;
-    await voter.amend({ ...newHead(fleet.unique(), { ...found.head, past: "new" }), dateUs: 0 }, true);
+    await voter.amend({ ...newHead(fleet.shared.unique(), { ...found.head, past: "new" }), dateUs: 0 }, true);
   };
   await Promise.allSettled(fleet.upkeep?.voters.filter(({ isFit }) => isFit).map(reset) ?? []);
   fleet.upkeep?.onChange();
@@ -212,6 +245,6 @@ async function sweepAll(voter: RedisVoter, clock: Clock): Promise<void> {
   const deadline = clock.now() + SWEEP_MS_MAX;
   for (let passes = 0; passes < 2 && clock.now() < deadline;) {
     await voter.sweep(0);
-    if ((await voter.link.call("HGET", TABLE, FIELDS.cursor)) === null) passes++;
+    if ((await voter.link.call("HGET", voter.tableOf(undefined), FIELDS.cursor)) === null) passes++;
   }
 }

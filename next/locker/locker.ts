@@ -499,8 +499,8 @@ export class Locker implements AsyncDisposable {
 
   /** The last known state of each node. An idle locker checks its servers rarely, but every 5 s for five minutes after this call. */
   nodes(): readonly FleetNodeState[] {
-    for (const { fleet } of this.#shards.all) fleet.upkeep?.watch();
-    return this.#shards.all.flatMap(({ fleet }) => fleet.state());
+    for (const { fleets } of this.#shards.all) for (const { upkeep } of fleets.all) upkeep?.watch();
+    return this.#shards.all.flatMap(({ fleets }) => fleets.state());
   }
 
   /**

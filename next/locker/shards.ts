@@ -7,7 +7,7 @@ import { ConfigError, LockerClosedError, OptionRangeError } from "../errors.ts";
 import { Lease, ownLease } from "../lease/lease.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseToken } from "../lease/terms.ts";
-import type { FleetNodeState } from "../quorum/fleet.ts";
+import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
 import { deadlineOf, despitePauses, type Question, type Wait } from "../waiting/patience.ts";
 import { shownName } from "../support/text.ts";
 import { inspectAll, type Inspection } from "../recipes/inspection.ts";
@@ -47,6 +47,10 @@ export class Shards {
     return this.#shardOf(nodeKeys) ?? this.#throwKeysSpanShards(nodeKeys);
   }
 
+  fleetOf(nodeKeys: readonly string[]): Fleet {
+    return this.of(nodeKeys).fleets.of(nodeKeys);
+  }
+
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const shard = this.#shardFor(call);
@@ -75,7 +79,7 @@ export class Shards {
   }
 
   deadlineOf(wait: Wait & Pick<AcquireCall, "nodeKeys">): Instant {
-    return deadlineOf(wait, this.of(wait.nodeKeys).fleet, this.#context);
+    return deadlineOf(wait, this.fleetOf(wait.nodeKeys), this.#context);
   }
 
   error(failure: AcquireFailure, call: AcquireCall): Promise<unknown> {
@@ -102,7 +106,7 @@ export class Shards {
     this.throwIfClosed();
     const nodeKey = nodeKeyOf(key, this.#context.settings);
     const shard = await this.opened([nodeKey]);
-    const found = await despitePauses(this.#context, shard.fleet, {
+    const found = await despitePauses(this.#context, () => this.fleetOf([nodeKey]), {
       ...limits,
       ask: () => inspectAll(key, nodeKey, shard),
       isDecided: ({ state }) => state !== "unknown",
@@ -118,9 +122,10 @@ export class Shards {
       throw new OptionRangeError("token", "have the keys and the holder of a lease", token);
     checkKeys(keys, settings.nodePrefixes);
     const { nodeKeys } = new LockKeys(keys, {}, settings);
-    const { fleet } = await this.opened(nodeKeys);
-    const ask = () => verify(fleet, nodeKeys, holder, "token");
-    return despitePauses(this.#context, fleet, { ask, isDecided: (found) => found !== "unknown" });
+    await this.opened(nodeKeys);
+    const fleetOf = () => this.fleetOf(nodeKeys);
+    const ask = () => verify(fleetOf(), nodeKeys, holder, "token");
+    return despitePauses(this.#context, fleetOf, { ask, isDecided: (found) => found !== "unknown" });
   }
 
   async init(terms: InitTerms): Promise<readonly FleetNodeState[]> {
@@ -128,10 +133,7 @@ export class Shards {
     if (this.#context.settings.readOnly)
       throw new ConfigError("init needs a locker without the option readOnly");
     const states = await init(this.all, terms, this.#context);
-    for (const { fleet } of this.all) {
-      const fault = fleet.upkeep?.fault;
-      if (fault !== undefined) throw fault;
-    }
+    for (const { fleets } of this.all) if (fleets.fault !== undefined) throw fleets.fault;
     return states;
   }
 
@@ -190,8 +192,8 @@ export class Shards {
 
 function refuseSharedServers(shards: readonly Shard[]): void {
   const homes = new Map<string, string>();
-  for (const { name, fleet } of shards) {
-    for (const node of fleet.voters) {
+  for (const { name, fleets } of shards) {
+    for (const node of fleets.all.flatMap(({ voters }) => voters)) {
       const other = homes.get(node.name);
       if (other !== undefined)
         throw new ConfigError(

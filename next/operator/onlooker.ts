@@ -2,8 +2,9 @@
  * The servers of a locker with the user's options that serves no calls. It connects and judges each server as any new process would.
  * Unless it `admits`, it stores nothing, and so begins no quarantine.
  */
+import { within } from "../clock/latch.ts";
 import { type LockerParts, machine, partsOf } from "../locker/environment.ts";
-import { objectionToInit, votersOf } from "../locker/init.ts";
+import { fleetsOf, objectionToInit, votersOf } from "../locker/init.ts";
 import type { LockerOptions } from "../options/options.ts";
 import type { Settings } from "../options/settings.ts";
 import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
@@ -45,26 +46,30 @@ export class Onlooker implements AsyncDisposable {
   }
 
   groups(): Group[] {
-    return this.#parts.shards.all.map(({ name, fleet }) => {
-      const states = fleet.state();
-      const members = fleet.upkeep?.voters.map((voter) => ({
-        voter,
-        health: this.#healthOf(states[voter.index] as FleetNodeState, voter, fleet),
-      }));
-      return { shard: name, fleet, members: members ?? [] };
-    });
+    return this.#parts.shards.all.flatMap(({ name, fleets }) =>
+      fleets.all.map((fleet) => {
+        const states = fleet.state();
+        const members = fleet.upkeep?.voters.map((voter) => ({
+          voter,
+          health: this.#healthOf(states[voter.index] as FleetNodeState, voter, fleet),
+        }));
+        return { shard: name, fleet, members: members ?? [] };
+      }),
+    );
   }
 
   /** Resolves once each server has been read after this call, or has failed. */
   async read(withinMs: number = openingMs(this.settings)): Promise<Group[]> {
     const { clock, shards } = this.#parts;
     const deadline = clock.now() + withinMs;
+    if (this.settings.mode === "cluster")
+      await within(clock, withinMs, Promise.all(shards.all.map(({ fleets }) => fleets.opened())));
     const readAll = async (fleet: Fleet): Promise<void> => {
       const voters = fleet.upkeep?.voters ?? [];
       for (const voter of voters) if (voter.link.isReady && !voter.isExamining) void voter.examine();
       await fleet.until(() => fleet.isSettled && !voters.some(({ isExamining }) => isExamining), deadline);
     };
-    await Promise.all(shards.all.map(({ fleet }) => readAll(fleet)));
+    await Promise.all(fleetsOf(shards.all).map(readAll));
     return this.groups();
   }
 

@@ -24,7 +24,7 @@ const SILENT: Fault = { reason: "timeout", detail: `no answer within ${TIMEOUT_M
 export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = false): Promise<Group> {
   const { fleet } = group;
   const tryOne = async ({ voter, health }: Member): Promise<NodeHealth> => {
-    const key = keyPrefix + fleet.unique();
+    const key = keyPrefix + fleet.shared.unique();
     if (health.votes !== true && health.quarantine === undefined) return health;
     if (sparesReaders && (await hasReadOnlyUser(voter, key))) return { ...health, isUntested: true };
     return mayLock({ voter, health }, fleet)
@@ -62,7 +62,7 @@ async function writeOn(voter: RedisVoter, key: string, health: NodeHealth): Prom
 async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: NodeHealth): Promise<NodeHealth> {
   const lock = {
     keys: [key],
-    holder: holderOf(OWNER, fleet.unique()),
+    holder: holderOf(OWNER, fleet.shared.unique()),
     fence: 0,
     keeper: FIRST_KEEPER,
     from: FIRST_KEEPER,
@@ -115,7 +115,7 @@ async function tryTogether(
     return withClocks(members, fleet);
   const ttlMs = ttlThatLastsMs(TIMEOUT_MS, fleet.terms);
   const wish = {
-    nodeKeys: [keyPrefix + fleet.unique()],
+    nodeKeys: [keyPrefix + fleet.shared.unique()],
     sharedKeys: undefined,
     owner: OWNER,
     note: undefined,

@@ -2,8 +2,8 @@
  * The defaults of the options that safety depends on. settings.ts only rejects values; it never changes one.
  * Kernel: one holder and rising fences depend on this file.
  */
-import { DRIFT_FACTOR, halvedTtlMs, storedTtlMs, TTL_MS_MAX } from "../clock/validity.ts";
-import type { Terms } from "../rules.ts";
+import { halvedTtlMs, storedTtlMs, TTL_MS_MAX } from "../clock/validity.ts";
+import { DRIFT_FACTOR, type Terms } from "../rules.ts";
 import type { QuorumOptions } from "./options.ts";
 
 export const DAY_MS = 86_400_000;

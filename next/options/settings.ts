@@ -38,6 +38,8 @@ export interface Settings extends Filled, SafetyValues {
   readonly namedTtlMs: number;
   /** `restartGuard: "first-use"`: the locker calls `init` at its start if every server is there and unused. */
   readonly initsIfUnused: boolean;
+  /** Whether the user set `addressMoveMs`, and so says that the address follows failovers. */
+  readonly isAddressMovable: boolean;
   /** Whether a server must show what tells a failover or a restart. */
   readonly needsIds: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
@@ -124,6 +126,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     needsIds: guard.isGuarded && given.readOnly !== true,
     waitReplicas: integer("waitReplicas", given.waitReplicas, 0, { least: 0, most: REPLICAS_MAX }),
     addressMoveMs: integer("addressMoveMs", given.addressMoveMs, 5_000, { least: 0, most: DAY_MS }),
+    isAddressMovable: given.addressMoveMs !== undefined,
     allowEviction: flag("allowEviction", given.allowEviction, false),
     infoInScripts: flag("infoInScripts", given.infoInScripts, true),
     reentrant: flag("reentrant", given.reentrant, false),

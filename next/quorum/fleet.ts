@@ -1,40 +1,48 @@
-/** The voters of one shard: whether a quorum of them can vote, and if not, since and until when. */
-import type { Clock, Entropy, Instant, Paced } from "../clock/clock.ts";
+/** The voters that decide a key together: whether a quorum of them can vote, and if not, since and until when. */
+import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, Latch } from "../clock/latch.ts";
-import { OpenCalls } from "../clock/open-calls.ts";
-import { type Events, watchable } from "../events.ts";
-import type { Settings } from "../options/settings.ts";
-import type { ShardSettings } from "../options/shard-settings.ts";
-import type { Servers } from "../redis/servers.ts";
+import type { ConfigError } from "../errors.ts";
+import { watchable } from "../events.ts";
 import { quorumOf, type Terms } from "../rules.ts";
-import { MemoryVoter } from "../single/memory-voter.ts";
-import type { Memory } from "../single/memory.ts";
 import { type FleetNodeState, type Standing, stateOf } from "../single/standing.ts";
 import type { Voter } from "../single/voter.ts";
+import { withCause } from "../support/cause.ts";
 import { outageMsOf } from "../waiting/patience.ts";
-import { Gate } from "./gate.ts";
 import { Outbox } from "./outbox.ts";
-import { Upkeep } from "./upkeep.ts";
+import type { FleetContext, Shared } from "./shared.ts";
+import type { Upkeep } from "./upkeep.ts";
 
 export type { FleetNodeState };
 
-export interface FleetContext {
-  readonly settings: Settings;
-  readonly clock: Clock & Paced;
-  /** For timers that must not keep the process alive. */
-  readonly background: Clock;
-  readonly entropy: Entropy;
-  readonly events: Events;
-  readonly closing: AbortSignal;
-  readonly memory: () => Memory;
-  readonly servers: () => Servers;
-  readonly warn: (code: string, message: string) => void;
-  /** For holdfast/redlock, where each database of a server has a vote. */
-  readonly databases?: readonly number[];
-  /** For holdfast/redlock on several servers, whose plain holders can't be told of a loss: quarantines wait out every whole ttl. */
-  readonly notesWholeTtl?: boolean;
-  /** For the commands: a locker that takes no user's lock, and asks of its servers all that one with locks would. */
-  readonly isOnlooker?: boolean;
+/** The fleets of one shard: one, or those of a cluster. */
+export interface Fleets {
+  readonly shared: Shared;
+  readonly all: readonly Fleet[];
+  readonly pause: Pause;
+  /** Set once the servers show that the configuration can never work. */
+  readonly fault: ConfigError | undefined;
+  /** Whether any holder's release would be heard. */
+  readonly isListening: boolean;
+  /** The one that decides these keys now. */
+  of(nodeKeys: readonly string[]): Fleet;
+  state(): readonly FleetNodeState[];
+  /** Settles when a quorum has been read, or every server has been tried once. */
+  opened(): Promise<void>;
+  /** True once a quorum may vote; false at the deadline, on abort, or if waiting can't help. */
+  ready(deadline: Instant, signal?: AbortSignal): Promise<boolean>;
+  /** `heard` gets each key that this client may take. `ready` is called whenever a subscription begins. */
+  listen(heard: (key: string) => void, ready: () => void): void;
+  stopListening(): void;
+  close(): Promise<void>;
+}
+
+export interface Equipment {
+  readonly voters: readonly Voter[];
+  readonly upkeep?: Upkeep | undefined;
+  /** Of another fleet with the same voters. */
+  readonly outbox?: Outbox;
+  /** Its cluster. */
+  readonly fleets?: Fleets;
 }
 
 /**
@@ -61,33 +69,27 @@ const FROZEN_MS = 10_000;
 /** How long a first call waits for the slower servers, so that its lock is on all of them. */
 const LAGGARDS_MS = 50;
 
-export class Fleet {
+export class Fleet implements Fleets {
+  readonly shared: Shared;
   readonly voters: readonly Voter[];
   /** One gap for each voter, which rounds copy. */
   readonly unanswered: readonly undefined[];
   readonly terms: Terms;
   readonly quorum: number;
   readonly clock: Clock;
-  /** This client's name in lines. */
-  readonly waiter: string;
   readonly outbox: Outbox;
-  readonly gate: Gate = new Gate();
-  /** The releases of failed attempts, which `close` waits for. */
-  readonly undoing: OpenCalls = new OpenCalls();
   /** Absent in memory. */
   readonly upkeep: Upkeep | undefined;
-  /** How many releases of leases are in flight. */
-  releases = 0;
-  /** The last one that too few servers had confirmed when its caller went on. */
-  unconfirmed: { readonly isConfirmed: boolean } | undefined;
+  /** By server. */
+  standings: readonly Standing[];
+  /** Set if it is only for a cluster's slot in quarantine. */
+  youth: Standing | undefined;
   /** Whether a quorum takes new locks, and the requests of leases. */
   canLock = true;
   canRenew = true;
-  /** Called when a server takes the requests of leases again, or in a new incarnation. It may lack any lock. */
-  onReturn: () => void = () => {};
-  /** Whether a call is in progress or a lease is held. */
-  isBusy: () => boolean = () => false;
+
   readonly #context: FleetContext;
+  readonly #fleets: Fleets | undefined;
   readonly #looks = new Set<Latch>();
   #pause: Pause;
   #statedAt: Instant;
@@ -96,41 +98,54 @@ export class Fleet {
   /** Since when quarantines have followed each other. */
   #quarantinedSince: Instant | undefined;
   #openedAt: Instant | undefined;
-  #serial = 0;
+  #isClosed = false;
 
-  constructor(shard: ShardSettings, context: FleetContext) {
-    const { settings, clock } = context;
-    const { clockWindowMs, driftFactor, horizonMs, isGuarded, hasForeignClients } = settings;
-    const servers = Math.max(1, shard.nodes.length);
+  constructor(shared: Shared, equip: (fleet: Fleet) => Equipment) {
+    const { settings, clock } = shared.context;
     const now = clock.coarseNow();
-    this.terms = Object.freeze({
-      servers,
-      clockWindowMs,
-      driftFactor,
-      horizonMs,
-      isGuarded,
-      hasForeignClients,
-    });
-    this.quorum = quorumOf(servers);
+    this.shared = shared;
+    this.terms = shared.terms;
+    this.quorum = quorumOf(shared.terms.servers);
     this.clock = clock;
-    this.waiter = context.entropy.unique().replaceAll(/[\s#|]/g, "_");
     this.#statedAt = now;
     this.#pause = {
       noticedAt: now,
       endsAt: -Infinity,
       outSince: settings.mode === "memory" ? undefined : now,
     };
-    this.#context = context;
-    this.upkeep = settings.mode === "memory" ? undefined : new Upkeep(this, shard, context);
-    this.voters = this.upkeep?.voters ?? [new MemoryVoter(context.memory(), this.waiter, clock)];
-    this.outbox = new Outbox(this.voters, clock);
-    this.unanswered = this.voters.map(() => undefined);
-    this.upkeep?.open();
+    this.#context = shared.context;
+    const { voters, upkeep, outbox = new Outbox(voters, clock), fleets } = equip(this);
+    this.voters = voters;
+    this.upkeep = upkeep;
+    this.outbox = outbox;
+    this.#fleets = fleets;
+    this.standings = voters.map(({ standing }) => standing);
+    this.unanswered = voters.map(() => undefined);
   }
 
-  /** Never repeats, in any client. */
-  unique(): string {
-    return `${this.waiter}.${this.#serial++}`;
+  get all(): readonly Fleet[] {
+    return [this];
+  }
+
+  of(nodeKeys: readonly string[]): Fleet {
+    return this.#fleets === undefined ? this : this.#fleets.of(nodeKeys);
+  }
+
+  get fault(): ConfigError | undefined {
+    return this.upkeep?.fault;
+  }
+
+  /** Any holder's release reaches one of a quorum of servers. */
+  get isListening(): boolean {
+    return this.voters.filter(({ isListening }) => isListening).length >= this.quorum;
+  }
+
+  listen(heard: (key: string) => void, ready: () => void): void {
+    for (const voter of this.voters) voter.listen(heard, ready);
+  }
+
+  stopListening(): void {
+    for (const voter of this.voters) voter.stopListening();
   }
 
   /** Aborts when any server's standing changes. */
@@ -193,14 +208,18 @@ export class Fleet {
 
   state(): readonly FleetNodeState[] {
     const now = this.clock.coarseNow();
-    return this.voters.map(({ name, standing }, server) =>
-      stateOf(name, standing, this.#states[server], now),
-    );
+    return this.voters.map(({ name }, server) => {
+      const state = stateOf(name, this.standings[server] as Standing, this.#states[server], now);
+      const link = this.upkeep?.voters[server]?.link;
+      const address = link?.isReady === true ? link.sentinels?.address : undefined;
+      return address === undefined ? state : withCause({ ...state, address }, state.cause);
+    });
   }
 
   /** Call when the standings may have changed. */
   restate(haveChanged: boolean): void {
     const now = this.clock.coarseNow();
+    this.standings = this.voters.map(({ standing }) => (standing.takes === "all" && this.youth) || standing);
     this.canLock = this.#count(({ takes }) => takes === "all") >= this.quorum;
     this.canRenew = this.#count(({ takes }) => takes !== "none") >= this.quorum;
     this.#pause = this.#pauseAt(now);
@@ -208,8 +227,9 @@ export class Fleet {
     const former = this.#states;
     this.#states = this.state();
     for (const look of this.#looks) look.settle();
-    if (haveChanged) this.#wake();
-    this.report(this.#states.filter(({ state }, server) => state !== former[server]?.state));
+    if (haveChanged) this.wake();
+    if (this.youth === undefined)
+      this.report(this.#states.filter(({ state }, server) => state !== former[server]?.state));
   }
 
   report(states: readonly FleetNodeState[]): void {
@@ -220,7 +240,6 @@ export class Fleet {
       this.#context.events.emit(() => watchable({ type: "node", node, state, detail }, source));
   }
 
-  /** Settles when a quorum has been read, or every server has been tried once. */
   async opened(): Promise<void> {
     const isKnown = ({ kind }: Standing) => kind === "votes" || kind === "quarantined";
     await this.until(() => this.#count(isKnown) >= this.quorum || this.isSettled || this.needsOperator);
@@ -233,11 +252,10 @@ export class Fleet {
     await this.until(() => this.isSettled, this.clock.now() + ms);
   }
 
-  /** True once a quorum may vote; false at the deadline, on abort, or if waiting can't help. */
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
     const ends = [signal, this.#context.closing];
     const hasQuorum = () => this.#count(({ kind }) => kind === "votes") >= this.quorum;
-    const isOver = () => hasQuorum() || this.needsOperator || this.upkeep?.fault !== undefined;
+    const isOver = () => hasQuorum() || this.needsOperator || this.fault !== undefined || this.#isClosed;
     // The operator may have stepped in.
     if (this.needsOperator) await this.upkeep?.examineAll();
     do {
@@ -261,7 +279,7 @@ export class Fleet {
     deadline: Instant = Infinity,
     ends: Ends = [this.#context.closing],
   ): Promise<void> {
-    while (!isDone() && this.clock.now() < deadline && !hasAborted(ends)) {
+    while (!isDone() && this.clock.now() < deadline && !hasAborted(ends) && !this.#isClosed) {
       const look = new Latch(this.clock, deadline - this.clock.now(), ends);
       this.#looks.add(look);
       await look.settled;
@@ -286,7 +304,9 @@ export class Fleet {
 
   async close(): Promise<void> {
     await this.upkeep?.close();
-    this.#wake();
+    this.#isClosed = true;
+    for (const look of this.#looks) look.settle();
+    this.wake();
   }
 
   get isSettled(): boolean {
@@ -294,10 +314,10 @@ export class Fleet {
   }
 
   #count(isCounted: (standing: Standing) => boolean): number {
-    return this.voters.filter(({ standing }) => isCounted(standing)).length;
+    return this.standings.filter(isCounted).length;
   }
 
-  #wake(): void {
+  wake(): void {
     const change = this.#change;
     this.#change = new AbortController();
     change.abort(0);
@@ -312,8 +332,7 @@ export class Fleet {
   }
 
   #pauseAt(now: Instant): Pause {
-    const { pause: last, quorum } = this;
-    const standings = this.voters.map(({ standing }) => standing);
+    const { pause: last, quorum, standings } = this;
     const votesAt = ({ quarantine, kind }: Standing) =>
       quarantine?.endsAt ?? (kind === "votes" ? now : Infinity);
     const endsAt = standings.map(votesAt).sort((a, b) => a - b)[quorum - 1] ?? Infinity;

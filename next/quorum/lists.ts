@@ -12,7 +12,8 @@ import { type Horizon, mayMiss, quorumOf, reliedSinceUs } from "../rules.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
 import { enlist, type Run } from "../table/calls.ts";
-import type { Fleet, FleetContext } from "./fleet.ts";
+import type { Fleet } from "./fleet.ts";
+import type { FleetContext } from "./shared.ts";
 import type { Upkeep } from "./upkeep.ts";
 
 interface ListedNode {
@@ -117,7 +118,7 @@ export class Lists {
 
   /** A young table has lost what other clients had stored too. */
   #horizonsFor({ table }: RedisVoter): Horizon[] {
-    const [now, { horizons, terms }] = [this.#context.clock.coarseNow(), this.#upkeep];
+    const [now, { horizons, terms }] = [this.#context.clock.coarseNow(), this.#fleet.shared];
     const sinceUs = (this.#sinceUs ??= this.#earliestUs(now));
     const own = { ms: terms.horizonMs, sinceUs: table.head ? reliedSinceUs(sinceUs, table.head) : sinceUs };
     const whole = now < this.#whole.until ? [this.#whole] : [];
@@ -272,7 +273,14 @@ export class Lists {
     const parse = (reply: unknown) =>
       (reply as [string, number][]).map(([text, leftUs]) => ({ list: JSON.parse(text) as List, leftUs }));
     const earlier = await voter.run(
-      enlist(this.#horizonsFor(voter), this.#id, JSON.stringify(own), lastsMs, this.#runsToStore),
+      enlist(
+        this.#horizonsFor(voter),
+        this.#id,
+        JSON.stringify(own),
+        lastsMs,
+        this.#runsToStore,
+        voter.tableOf(undefined),
+      ),
       parse,
     );
     if ("reason" in earlier || (lastsMs <= NOTED_MS && this.refusal === undefined)) return;

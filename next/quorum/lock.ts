@@ -8,7 +8,7 @@ import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
 import type { Answer } from "../single/voter.ts";
 import { FIRST_KEEPER, type Grant, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
-import type { Fleet } from "./fleet.ts";
+import type { Fleet, Fleets } from "./fleet.ts";
 import { Releasing } from "./release.ts";
 import { type Claimant, endsLease, isByRival, Round } from "./round.ts";
 
@@ -43,16 +43,17 @@ export interface ReleaseReport {
 export type LockTimes = Pick<HeldLock, "endsAt" | "validUntil" | "confirmedAt" | "ttlMs" | "waiters">;
 
 /** One attempt. Resolves to its round if that has lost, and then leaves nothing behind. */
-export function attempt(fleet: Fleet, wish: Wish, place?: Place): Promise<HeldLock | Round> {
-  const turn = fleet.gate.enter("lock");
-  return turn === undefined ? ask(fleet, wish, place) : turn.then(ask.bind(undefined, fleet, wish, place));
+export function attempt(fleets: Fleets, wish: Wish, place?: Place): Promise<HeldLock | Round> {
+  const turn = fleets.shared.gate.enter("lock");
+  return turn === undefined ? ask(fleets, wish, place) : turn.then(ask.bind(undefined, fleets, wish, place));
 }
 
 /** Not async: a suspended function would be a tenth of all that a lock allocates. */
-function ask(fleet: Fleet, wish: Wish, place: Place | undefined): Promise<HeldLock | Round> {
+function ask(fleets: Fleets, wish: Wish, place: Place | undefined): Promise<HeldLock | Round> {
   const { nodeKeys: keys, sharedKeys, ttlMs, foreign } = wish;
+  const fleet = fleets.of(keys);
   const enlisted = fleet.upkeep?.beforeLock(ttlMs);
-  const holder = foreign?.holder ?? holderOf(wish.owner, fleet.unique(), wish.note);
+  const holder = foreign?.holder ?? holderOf(wish.owner, fleet.shared.unique(), wish.note);
   const shape = foreign ? "t".repeat(keys.length) : wish.isProbe ? "p" : shapeOf(keys, sharedKeys);
   const keeper = foreign?.keeper ?? FIRST_KEEPER;
   const round = new Round(fleet, {
@@ -67,7 +68,7 @@ function ask(fleet: Fleet, wish: Wish, place: Place | undefined): Promise<HeldLo
     place,
   });
   return round.decided.then(() => {
-    fleet.gate.leave();
+    fleet.shared.gate.leave();
     return (
       enlisted?.then((mayLock) => outcomeOf(fleet, wish, round, mayLock)) ??
       outcomeOf(fleet, wish, round, true)
@@ -79,7 +80,7 @@ function outcomeOf(fleet: Fleet, wish: Wish, round: Round, mayLock: boolean): He
   if (mayLock && round.win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
     return new HeldLock(fleet, round, wish.sharedKeys, round);
   if (wish.foreign === undefined) undo(fleet, round);
-  else if (round.keeper !== FIRST_KEEPER) void fleet.undoing.during(disown(fleet, round));
+  else if (round.keeper !== FIRST_KEEPER) void fleet.shared.undoing.during(disown(fleet, round));
   return round;
 }
 
@@ -89,7 +90,7 @@ function undo(fleet: Fleet, round: Round): void {
   const release = (servers: number): Releasing => {
     const releasing = new Releasing(fleet, round, true, servers, t0 + 2 * ttlMs);
     releasing.repeatOn(servers & round.diedOn);
-    void fleet.undoing.during(releasing.decided);
+    void fleet.shared.undoing.during(releasing.decided);
     return releasing;
   };
   const isRefused = round.rivals.length >= fleet.quorum;
@@ -109,10 +110,12 @@ function hasNoLock(answer: Answer | undefined): boolean {
 }
 
 function disown(
-  { voters }: Fleet,
+  fleet: Fleet,
   { keys, holder, keeper }: Pick<Lock, "keys" | "holder" | "keeper">,
 ): Promise<unknown> {
-  return Promise.all(voters.map((voter) => voter.order({ op: "disown", keys, holder, keeper })));
+  return Promise.all(
+    fleet.of(keys).voters.map((voter) => voter.order({ op: "disown", keys, holder, keeper })),
+  );
 }
 
 function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
@@ -122,7 +125,6 @@ function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
 }
 
 export class HeldLock implements Claimant, Lock {
-  readonly fleet: Fleet;
   readonly nodeKeys: readonly string[];
   readonly holder: string;
   readonly fence: number;
@@ -149,6 +151,7 @@ export class HeldLock implements Claimant, Lock {
   onRound: ((round: Round) => void) | undefined;
   /** Called before a round moves the times, so that a lease which has ended meanwhile stays ended. */
   beforeWin: (() => void) | undefined;
+  readonly #fleet: Fleet;
   #stamps: Stamps;
   /** The last request that has kept it after its lease. */
   #keeping: Round | undefined;
@@ -165,7 +168,7 @@ export class HeldLock implements Claimant, Lock {
 
   /** `origin`: the round that has won it, or the stamps of a token. */
   constructor(fleet: Fleet, lock: Lock, sharedKeys: SharedKeys, origin: Round | Stamps) {
-    this.fleet = fleet;
+    this.#fleet = fleet;
     this.nodeKeys = lock.keys;
     this.holder = lock.holder;
     this.fence = (origin instanceof Round ? origin.win?.fence : undefined) ?? lock.fence;
@@ -178,6 +181,11 @@ export class HeldLock implements Claimant, Lock {
     this.round = origin;
     this.#extendsMs = origin.ttlMs;
     this.#count(origin);
+  }
+
+  /** In a cluster, that changes with the server of its slot. */
+  get fleet(): Fleet {
+    return this.#fleet.of(this.nodeKeys);
   }
 
   get keys(): readonly string[] {
@@ -193,13 +201,13 @@ export class HeldLock implements Claimant, Lock {
 
   /** The time until the servers end it. */
   get leftMs(): number {
-    return Math.ceil(this.#askedUntil - this.fleet.clock.now());
+    return Math.ceil(this.#askedUntil - this.#fleet.clock.now());
   }
 
   /** Young servers may explain its loss. There, only its plain key keeps other libraries out while its holder stops. */
   get isLostWithData(): boolean {
-    const { quorum, voters } = this.fleet;
-    const isYoung = voters.map(({ standing }) => standing.takes === "leases");
+    const { quorum, voters, standings } = this.fleet;
+    const isYoung = standings.map(({ takes }) => takes === "leases");
     const refusals =
       this.round?.answers.filter((answer, server) => endsLease(answer) && !isYoung[server]) ?? [];
     return isYoung.includes(true) && refusals.length <= voters.length - quorum;
@@ -219,9 +227,10 @@ export class HeldLock implements Claimant, Lock {
     return {
       fence: this.fence,
       stamps: this.#stamps,
-      isValid: this.fleet.clock.now() < this.validUntil,
+      isValid: this.#fleet.clock.now() < this.validUntil,
+      validUntil: this.validUntil,
       isAdoption: this.round?.kind === "adopt",
-      trustsDisks: !this.fleet.terms.isGuarded,
+      trustsDisks: !this.#fleet.terms.isGuarded,
     };
   }
 
@@ -261,7 +270,7 @@ export class HeldLock implements Claimant, Lock {
     for (const { waiters } of (win?.votes ?? []) as readonly Grant[])
       this.waiters = Math.max(this.waiters, waiters);
     if (this.#extendsMs === 0) return;
-    const endsAt = t0 + lastingMs(this.#extendsMs, this.fleet.terms);
+    const endsAt = t0 + lastingMs(this.#extendsMs, this.#fleet.terms);
     this.extendedAt = t0;
     this.#askedUntil = Math.max(this.#askedUntil, t0 + this.#extendsMs);
     if (endsAt > this.endsAt) this.ttlMs = this.#extendsMs;
@@ -313,7 +322,7 @@ export class HeldLock implements Claimant, Lock {
     const keeping = this.#keeping;
     if (this.releasing !== undefined) this.releasing.repeatIfOvertaken(server);
     else if (keeping?.answers[server] !== undefined)
-      this.keep(keeping.t0 + keeping.ttlMs - this.fleet.clock.now());
+      this.keep(keeping.t0 + keeping.ttlMs - this.#fleet.clock.now());
   }
 
   #request(kind: Kind, ttlMs: number): Request {

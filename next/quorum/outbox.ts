@@ -26,16 +26,25 @@ export class Outbox {
   /** An idle server gets a new lock at once. Renewals are due together, and nobody waits for them. `servers` has one bit for each. */
   take(ballot: Ballot, servers: number): void {
     const { kind } = ballot;
-    if (kind === "lock" && this.#findsIdle(servers)) return this.#send(new Batch(ballot, servers), take);
+    const slot = this.#slotOf(ballot);
+    if (kind === "lock" && this.#findsIdle(servers))
+      return this.#send(new Batch(ballot, servers, slot), take);
     this.#plan(
-      add(kind === "lock" || kind === "keep" ? this.#locks : this.#renewals, ballot, servers, canShareCall),
+      add(
+        kind === "lock" || kind === "keep" ? this.#locks : this.#renewals,
+        ballot,
+        servers,
+        slot,
+        canShareCall,
+      ),
     );
   }
 
   /** It gets a release at once too, since an exit handler has no next microtask. */
   give(releaser: Releaser, servers: number): void {
-    if (this.#findsIdle(servers)) this.#send(new Batch(releaser, servers), give);
-    else this.#plan(add(this.#releases, releaser, servers, canShareRelease));
+    const slot = this.#slotOf(releaser);
+    if (this.#findsIdle(servers)) this.#send(new Batch(releaser, servers, slot), give);
+    else this.#plan(add(this.#releases, releaser, servers, slot, canShareRelease));
   }
 
   readonly flush = (): void => {
@@ -50,6 +59,10 @@ export class Outbox {
     for (const batch of releases) this.#send(batch, give);
     for (const batch of locks) this.#send(batch, take);
   };
+
+  #slotOf({ keys }: Lock): number | undefined {
+    return this.#voters[0]?.slotOf?.(keys[0]);
+  }
 
   #findsIdle(servers: number): boolean {
     const voters = this.#voters;
@@ -82,17 +95,19 @@ function add<Each extends Lock>(
   batches: Batch<Each>[],
   each: Each,
   servers: number,
+  slot: number | undefined,
   canShare: (one: Each, other: Each) => boolean,
 ): number {
   const { length } = each.keys;
-  for (const { requests, servers: others } of batches)
+  for (const { requests, servers: others, slot: theirs } of batches)
     if (
+      theirs === slot &&
       others === servers &&
       requests[0].keys.length === length &&
       (requests.length + 1) * length <= BATCH_KEYS_MAX &&
       canShare(requests[0], each)
     )
       return requests.push(each);
-  batches.push(new Batch(each, servers));
+  batches.push(new Batch(each, servers, slot));
   return 1;
 }

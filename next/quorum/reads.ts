@@ -16,7 +16,7 @@ export function readAll(
   nodeKeys: readonly string[],
   areEnough?: (replies: Replies) => boolean,
 ): Promise<Replies> {
-  return fleet.askAll((voter) => voter.read(nodeKeys), areEnough);
+  return fleet.of(nodeKeys).askAll((voter) => voter.read(nodeKeys), areEnough);
 }
 
 /**
@@ -29,13 +29,13 @@ export async function verify(
   holder: string,
   of: "lease" | "token",
 ): Promise<"held" | "gone" | "unknown"> {
-  const { clock, quorum, voters } = fleet;
+  const { clock, quorum } = fleet;
   const askedAt = clock.now();
   const findingOf = (replies: Replies) => {
     const snapshots = replies.filter(isSnapshot);
     const having = snapshots.filter(({ keys }) => keys.every((key) => isHeldBy(key, holder)));
     const isYoung = (reply: Snapshot) =>
-      reply.head?.isUsed !== true || voters[replies.indexOf(reply)]?.standing.kind !== "votes";
+      reply.head?.isUsed !== true || fleet.of(nodeKeys).standings[replies.indexOf(reply)]?.kind !== "votes";
     const lacking = snapshots.filter(
       (reply) => !having.includes(reply) && (of === "token" || !isYoung(reply)),
     );

@@ -72,6 +72,6 @@ export class Releasing implements Releaser {
   }
 
   #send(servers: number): void {
-    if (servers !== 0) this.#fleet.outbox.give(this, servers);
+    if (servers !== 0) this.#fleet.of(this.keys).outbox.give(this, servers);
   }
 }

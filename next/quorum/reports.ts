@@ -1,7 +1,7 @@
 /** Describes answers for errors and events. The texts are for operators, so they cite no rule numbers. */
 import type { NodeReport } from "../errors.ts";
 import { isKnown, leadUs, type Claim } from "../rules.ts";
-import { explained, type FleetNodeState, stateOf } from "../single/standing.ts";
+import { explained, type FleetNodeState, type Standing, stateOf } from "../single/standing.ts";
 import type { Answer, Fault } from "../single/voter.ts";
 import { withCause } from "../support/cause.ts";
 import { printable, printableJson } from "../support/text.ts";
@@ -153,7 +153,8 @@ function heldBy(holder: string, remainingMs: number, named = ""): Omit<Said, "ve
 
 /** Of a read of one key. */
 export function reportsOfReads(fleet: Fleet, replies: Replies): NodeReport[] {
-  return fleet.voters.map(({ name: node, standing }, server) => {
+  return fleet.voters.map(({ name: node }, server) => {
+    const standing = fleet.standings[server] as Standing;
     const saidOf = (reply: Replies[number]): Said => {
       if (standing.kind !== "votes")
         return faultOf({ reason: "withheld", detail: "", standing }, node, fleet.clock.coarseNow());

@@ -14,6 +14,7 @@ import {
   type Vote,
   type Win,
 } from "../rules.ts";
+import type { Standing } from "../single/standing.ts";
 import type { Answer, Ballot, Voter } from "../single/voter.ts";
 import type { Grant, Kind, Place, Refusal, Request } from "../table/calls.ts";
 import type { Fleet } from "./fleet.ts";
@@ -91,7 +92,7 @@ export class Round implements Ballot {
     const canWin = isNew ? fleet.canLock : fleet.canRenew;
     for (let server = 0; server < voters.length; server++) {
       const voter = voters[server] as Voter;
-      const { standing } = voter;
+      const standing = fleet.standings[server] as Standing;
       if (!canWin || standing.takes === "none" || (isNew && standing.takes === "leases"))
         this.answers[server] = { reason: "withheld", detail: standing.detail, standing };
       else if (isNew) this.answers[server] = voter.backlog;

@@ -3,19 +3,22 @@ import type { Clock, Instant, Paced, Timer } from "../clock/clock.ts";
 import { RateWatch } from "../clock/rate-watch.ts";
 import { ConfigError } from "../errors.ts";
 import type { Watchable } from "../events.ts";
+import type { Succession } from "../mandate/mandate.ts";
 import type { Settings } from "../options/settings.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { hostIn } from "../redis/address/name-lookups.ts";
+import type { ConnectionTimes } from "../redis/connection.ts";
 import { Link } from "../redis/link.ts";
-import { dateOf, type Horizon, quarantineMsOf, type Terms } from "../rules.ts";
+import { dateOf, type Horizon, type Terms } from "../rules.ts";
 import { type Moment, readTime, runIdOf } from "../single/reading.ts";
 import type { Admission, Peers } from "../single/admission.ts";
 import { RedisVoter } from "../single/redis-voter.ts";
 import { outside } from "../support/callbacks.ts";
-import { HORIZON_LASTS_MS, SWEEP_STEP } from "../table/calls.ts";
-import type { Fleet, FleetContext } from "./fleet.ts";
+import { SWEEP_STEP } from "../table/calls.ts";
+import type { Equipment, Fleet } from "./fleet.ts";
 import { Lists } from "./lists.ts";
 import type { Outbox } from "./outbox.ts";
+import type { FleetContext } from "./shared.ts";
 
 /** Between two check-ups: while a server has no vote, while the locker is in use, and while it is quiet. The last keeps a NAT's entry. */
 const CHECK_MS = { troubled: 500, inUse: 5_000, quiet: 285_000 } as const;
@@ -29,11 +32,34 @@ const LAST_DIAL_MS = 2_000;
 const CLIENT_NAME_LENGTH_MAX = 100;
 const INDEPENDENT = "a quorum needs independent servers";
 
+type VoterOf = (link: Link, index: number, peers: Peers) => RedisVoter;
+
+export function timesOf({
+  mode,
+  nodeTimeoutMs,
+  connectTimeoutMs,
+  owner,
+  unref,
+  waitReplicas,
+}: Settings): ConnectionTimes {
+  const clientName = `holdfast:${owner}`.replaceAll(/[^!-~]/gu, "_").slice(0, CLIENT_NAME_LENGTH_MAX);
+  const silenceMs = Math.max(SILENCE_MS_MIN, 4 * nodeTimeoutMs);
+  return {
+    connectTimeoutMs,
+    silenceMs,
+    clientName,
+    isExclusive: waitReplicas > 0,
+    isOfCluster: mode === "cluster",
+    unref,
+  };
+}
+
 export class Upkeep implements Peers, Watchable {
   readonly voters: readonly RedisVoter[];
   readonly settings: Settings;
   readonly terms: Terms;
   readonly clock: Clock & Paced;
+  readonly background: Clock;
   readonly waiter: string;
   readonly lists: Lists;
   /** Set once the servers show that the configuration can never work. */
@@ -44,8 +70,6 @@ export class Upkeep implements Peers, Watchable {
   /** By server: what it was when it last changed. */
   #known: readonly string[] = [];
   #lives: readonly string[] = [];
-  /** By their length: those that any server has shown, and until when this client remembers them. */
-  readonly #horizons = new Map<number, Horizon & { readonly until: Instant }>();
   /** Of the servers' time from this client's. Every call needs it, and it changes only when a time is noted. */
   #offsetUs: number | undefined;
   #isCalled = false;
@@ -55,22 +79,23 @@ export class Upkeep implements Peers, Watchable {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(fleet: Fleet, { name, nodes }: ShardSettings, context: FleetContext) {
-    const { settings, clock, events } = context;
-    const { nodeTimeoutMs, connectTimeoutMs, owner, unref } = settings;
+  constructor(
+    fleet: Fleet,
+    { name, nodes }: ShardSettings,
+    voterOf: VoterOf = (...parts) => new RedisVoter(...parts),
+  ) {
+    const { context, waiter } = fleet.shared;
+    const { settings, clock, background, events } = context;
     this.settings = settings;
     this.terms = fleet.terms;
     this.clock = clock;
-    this.waiter = fleet.waiter;
+    this.background = background;
+    this.waiter = waiter;
     this.#fleet = fleet;
     this.#context = context;
     this.#inUseUntil = clock.coarseNow() + IN_USE_MS.called;
-    if (settings.mode === "cluster") throw new ConfigError("mode: this core has no cluster mode yet");
-    const clientName = `holdfast:${owner}`.replaceAll(/[^!-~]/gu, "_").slice(0, CLIENT_NAME_LENGTH_MAX);
-    const silenceMs = Math.max(SILENCE_MS_MIN, 4 * nodeTimeoutMs);
-    const times = { connectTimeoutMs, silenceMs, clientName, isExclusive: settings.waitReplicas > 0, unref };
-    const servers = context.servers();
-    this.voters = nodes.map((node, index) => new RedisVoter(new Link(servers, node, times), index, this));
+    const [servers, times] = [context.servers(), timesOf(settings)];
+    this.voters = nodes.map((node, index) => voterOf(new Link(servers, node, times), index, this));
     const twin = this.voters.find((voter) =>
       this.voters.some((other) => other.index < voter.index && other.name === voter.name),
     );
@@ -79,6 +104,10 @@ export class Upkeep implements Peers, Watchable {
     this.#rate = new RateWatch(nodes.length, fleet.quorum, clock, (rate) =>
       events.emit(() => ({ type: "clock-rate", rate })),
     );
+  }
+
+  get equipment(): Equipment {
+    return { voters: this.voters, upkeep: this };
   }
 
   open(): void {
@@ -93,24 +122,19 @@ export class Upkeep implements Peers, Watchable {
   }
 
   unique(): string {
-    return this.#fleet.unique();
+    return this.#fleet.shared.unique();
+  }
+
+  random(): number {
+    return this.#context.entropy.random();
   }
 
   noteHorizons(read: readonly Horizon[]): void {
-    const now = this.clock.coarseNow();
-    for (const { ms, until } of this.#horizons.values()) if (until < now) this.#horizons.delete(ms);
-    for (const { ms, sinceUs } of read) {
-      const earliestUs = Math.min(sinceUs, this.#horizons.get(ms)?.sinceUs ?? Infinity);
-      this.#horizons.set(ms, { ms, sinceUs: earliestUs, until: now + HORIZON_LASTS_MS });
-    }
+    this.#fleet.shared.noteHorizons(read);
   }
 
-  get horizons(): Horizon[] {
-    return [...this.#horizons.values()];
-  }
-
-  horizonMs(dateUs = Infinity): number {
-    return quarantineMsOf(this.settings.quarantineTtlMs, this.horizons, dateUs);
+  horizonMs(dateUs?: number): number {
+    return this.#fleet.shared.horizonMs(dateUs);
   }
 
   timeUs(now: Instant): number {
@@ -159,7 +183,7 @@ export class Upkeep implements Peers, Watchable {
     this.#plan();
     if (returned.length === 0) return;
     this.lists.onReturn(returned);
-    this.#fleet.onReturn();
+    this.#fleet.shared.onReturn((nodeKeys) => this.#fleet.of(nodeKeys).upkeep === this);
   }
 
   // For the locker
@@ -212,10 +236,10 @@ export class Upkeep implements Peers, Watchable {
       owesReleases && (link.phase === "reconnecting" || link.phase === "doubted");
     // A silent connection is replaced within a second, and its releases are sent again.
     const mayConfirm = ({ isSilent, link, standing }: RedisVoter) =>
-      this.#fleet.unconfirmed?.isConfirmed === false &&
+      this.#fleet.shared.unconfirmed?.isConfirmed === false &&
       (isSilent || (!link.isReady && standing.silentSince !== undefined));
     const isDone = () => !this.voters.some((voter) => mayRepay(voter) || mayConfirm(voter));
-    await this.#fleet.undoing.allEnded();
+    await this.#fleet.shared.undoing.allEnded();
     await this.#fleet.until(isDone, this.clock.now() + LAST_DIAL_MS, []);
     this.#isClosed = true;
     this.#timer?.cancel();
@@ -246,7 +270,7 @@ export class Upkeep implements Peers, Watchable {
 
   #checkUp(): void {
     const now = this.clock.coarseNow();
-    const isLocking = this.#isCalled || this.#fleet.isBusy();
+    const isLocking = this.#isCalled || this.#fleet.shared.isBusy();
     this.#isCalled = false;
     this.#checkAt = Infinity;
     this.#use(isLocking ? IN_USE_MS.called : 0);
@@ -280,18 +304,32 @@ export class Upkeep implements Peers, Watchable {
     const clocks = this.voters.filter((each) => each.isFit && this.twinOf(each) === undefined);
     if (voter.isDating || !voter.isFit || this.settings.readOnly || clocks.length < this.#fleet.quorum)
       return;
+    // A client without a guard asks no other primary of a cluster (M7).
+    if (voter.mandate.denial !== undefined || (this.settings.mode === "cluster" && !this.terms.isGuarded))
+      return;
     voter.isDating = true;
+    const { succession } = voter.table;
+    if (succession === undefined || (await voter.mandate.confirmDate([])))
+      await this.#dateBy(clocks, voter, name, succession);
+    voter.isDating = false;
+    this.onChange();
+  }
+
+  async #dateBy(
+    clocks: readonly RedisVoter[],
+    voter: RedisVoter,
+    name: string,
+    succession?: Succession,
+  ): Promise<void> {
     const timesUs: number[] = [];
     const dates = clocks.map(async ({ link }) => {
       timesUs.push((await readTime(link, this.clock)).nowUs);
       const dateUs = dateOf(timesUs, this.terms);
       if (dateUs === undefined) throw new Error("too few times");
-      await voter.date(name, dateUs);
+      if (voter.table.succession?.key === succession?.key) await voter.date(name, dateUs);
       if (!voter.isDating) this.onChange();
     });
     await Promise.any(dates).catch(() => {});
-    voter.isDating = false;
-    this.onChange();
   }
 
   twinOf(voter: Admission): RedisVoter | undefined {

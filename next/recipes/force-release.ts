@@ -81,17 +81,18 @@ function holdersToRelease(inspection: Inspection, named: string | undefined): st
 /** Resolves once a quorum has confirmed it. */
 async function releaseHolder(holder: string, { key }: Inspection, parts: LockerParts): Promise<void> {
   const keys = [nodeKeyOf(key, parts.settings)];
-  const { fleet } = parts.shards.of(keys);
+  const fleetOf = () => parts.shards.fleetOf(keys);
   const ask = async (): Promise<boolean> => {
+    const fleet = fleetOf();
     const counts = fleet.state().map(speaksForTheKey);
     const isQuorum = (each: readonly (boolean | undefined)[]) =>
       each.filter((yes, server) => yes === true && counts[server]).length >= fleet.quorum;
     const revoke = async (voter: Voter) => (await voter.order({ op: "revoke", keys, holder })) === undefined;
     return isQuorum(counts) && isQuorum(await fleet.askAll(revoke, isQuorum));
   };
-  if (await despitePauses(parts, fleet, { ask, isDecided: Boolean })) return;
+  if (await despitePauses(parts, fleetOf, { ask, isDecided: Boolean })) return;
   parts.shards.throwIfClosed();
-  throw unconfirmed(key, fleet.state(), "too few nodes confirmed it");
+  throw unconfirmed(key, fleetOf().state(), "too few nodes confirmed it");
 }
 
 /** Any other server may be a deposed or unannounced primary, or in a wrong list of nodes. The lock would then live on. */

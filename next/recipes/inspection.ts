@@ -54,8 +54,9 @@ export interface NodeInspection extends FleetNodeState {
 export async function inspectAll(
   key: string,
   nodeKey: string,
-  { fleet, acquirer }: Shard,
+  { fleets, acquirer }: Shard,
 ): Promise<Inspection> {
+  const fleet = fleets.of([nodeKey]);
   const replies = await readAll(fleet, [nodeKey]);
   const nodes = fleet.state().map((state, server) => nodeInspection(state, replies[server]));
   const entries = replies

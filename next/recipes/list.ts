@@ -3,7 +3,7 @@ import { QuorumUnreachableError } from "../errors.ts";
 import type { LockerParts } from "../locker/environment.ts";
 import type { Shard } from "../locker/shard.ts";
 import { namedOptions, text } from "../options/checks.ts";
-import type { FleetNodeState } from "../quorum/fleet.ts";
+import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
 import { reportsOfStates } from "../quorum/reports.ts";
 import type { Fault, Scan } from "../single/voter.ts";
 import { noteIn, ownerIn } from "../table/holder.ts";
@@ -66,7 +66,9 @@ async function locksOn(shard: Shard, prefix: string, parts: LockerParts): Promis
   const { clock, closing, shards } = parts;
   await shard.opened();
   for (let deadline = Infinity; ; await sleep(clock, RETRY_PAUSE_MS, [closing])) {
-    const found = await readShard(shard, prefix, parts);
+    const fleets = shard.fleets.all.length > 0 ? shard.fleets.all : [shard.fleets.of([])];
+    const read = await Promise.all(fleets.map((fleet) => readFleet(fleet, shard, prefix, parts)));
+    const found = read.find((each) => each instanceof Error) ?? (read as ListedLock[][]).flat();
     shards.throwIfClosed();
     if (Array.isArray(found)) return found;
     if (clock.now() >= deadline) throw found;
@@ -75,8 +77,9 @@ async function locksOn(shard: Shard, prefix: string, parts: LockerParts): Promis
 }
 
 /** An error if a held lock could be missing. */
-async function readShard(
-  { fleet, acquirer }: Shard,
+async function readFleet(
+  fleet: Fleet,
+  { acquirer }: Shard,
   prefix: string,
   { settings: { keyPrefix } }: LockerParts,
 ): Promise<ListedLock[] | QuorumUnreachableError> {

@@ -68,7 +68,7 @@ export class FreeWaits {
     const ask = () => this.#stateBy(nodeKey, () => shards.deadlineOf(wait), signal);
     // With `waitMs: 0`, it asks again while it waits for the servers.
     const isDecided = (state: KeyState | undefined) => waitMs > 0 || state?.isKnown === true;
-    const state = await despitePauses(this.#parts, shards.of(nodeKeys).fleet, {
+    const state = await despitePauses(this.#parts, () => shards.fleetOf(nodeKeys), {
       signal,
       ask,
       isDecided,
@@ -86,7 +86,7 @@ export class FreeWaits {
     if (state?.isKnown === true) return state;
     const { shards } = this.#parts;
     shards.throwIfClosed();
-    const { quorum } = shards.of([nodeKey]).fleet;
+    const { quorum } = shards.fleetOf([nodeKey]);
     throw new QuorumUnreachableError("it is unknown whether the key is free", quorum, state?.nodes ?? []);
   }
 
@@ -174,14 +174,15 @@ export class FreeWaits {
   }
 
   /** Only servers that may vote count: one that has lost its data shows every key as free. */
-  async #poll({ shard: { fleet, acquirer }, nodeKey }: Watch): Promise<KeyState> {
+  async #poll({ shard: { fleets, acquirer }, nodeKey }: Watch): Promise<KeyState> {
+    const fleet = fleets.of([nodeKey]);
     const place = { sinceUs: Number.MAX_SAFE_INTEGER, staysMs: 4 * RECHECK_MS, claimMs: 0, owner: "" };
     if (acquirer.home.notices?.isListening === true)
       for (const voter of fleet.voters)
         void voter.order({ op: "queue", key: nodeKey, isWatcher: true, place });
     const stateOf = (replies: Replies) => {
       const counted = replies
-        .filter((_, server) => fleet.voters[server]?.standing.kind === "votes")
+        .filter((_, server) => fleet.standings[server]?.kind === "votes")
         .filter(isSnapshot);
       const keys = counted.flatMap((reply) => (reply.head === undefined ? [] : reply.keys));
       const heldMs = keys.filter(({ holder }) => holder !== undefined).map(({ remainingMs }) => remainingMs);

@@ -6,6 +6,7 @@
 import type { RedisOptions } from "ioredis";
 
 import type { Clock, Instant } from "../clock/clock.ts";
+import type { Cause } from "../support/cause.ts";
 import type { Words } from "../table/words.ts";
 import type { Reader } from "./reader.ts";
 import { otherTrouble, type Trouble, TroubleError } from "./trouble.ts";
@@ -106,6 +107,8 @@ export type Failed = (error: unknown) => void;
 export interface DialTerms extends SessionTerms {
   /** Also takes the error itself, whose code says more than its text. */
   readonly ended: (reason: unknown) => void;
+  /** Ends the session like `ended`, because another server has become the right one. That is no failure, and needs no backoff. */
+  readonly moved?: (reason: string) => void;
   /** The caller sends only queries until it has a reply, so `open` need not wait for the login (login.ts). */
   readonly beginsWithQueries?: boolean;
   /** The dial is a probe or a retry, and calls the user's function for credentials only if the last ones are refused (credentials.ts). */
@@ -114,6 +117,8 @@ export interface DialTerms extends SessionTerms {
   readonly clock?: Clock;
   /** The dialler says where it connects over TCP, so that a failure can be examined (diagnosis.ts). */
   readonly connectsTo?: (endpoint: Endpoint) => void;
+  /** The two ends of its socket, in the words of CLIENT INFO. */
+  readonly connected?: (ends: string) => void;
 }
 
 export interface Address {
@@ -127,11 +132,22 @@ export interface Endpoint extends Address {
   readonly socketOptions?: object | undefined;
 }
 
+/**
+ * What lies between a client and its server (M5).
+ * - `fixed`: nothing, not even a host name. Such an address can't move without ending its connections.
+ * - `direct`: no proxy and no NAT, as far as the client can tell.
+ */
+export type Route = "fixed" | "direct" | "forwarded";
+
 /** Opens the sessions of a connection: an adapter, or ioredis, which can do more. */
 export interface Dialler extends Omit<ClientAdapter, "at"> {
   open(terms: DialTerms): Promise<Session>;
   /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
   readonly sharesChannels?: boolean;
+  /** Knocks without a socket, as the simulation must (M6). By default, the client knocks where `connectsTo` says. */
+  readonly knock?: (terms: Omit<SessionTerms, "ended">) => Promise<Cause>;
+  /** Set where no socket can show the route, as in the simulation. */
+  readonly route?: Route;
   /** Set if Sentinels name the server. Sessions are then opened through this, and not by `open`. */
   readonly sentinels?: SentinelAccess | undefined;
 }
@@ -187,6 +203,7 @@ export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" |
   readonly clientName?: string;
   /** Not shared with other lockers, since WAIT blocks its connection. */
   readonly isExclusive?: boolean;
+  readonly isOfCluster?: boolean;
 }
 
 /** The connection ended after a request was sent: the server may have executed the request, or not. */

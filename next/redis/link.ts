@@ -2,13 +2,15 @@
  * One locker's use of a shared `Server`. A closed link sends and reports nothing, whatever the other lockers do.
  * Trusted: the kernel relies on this file to pass on the client's key prefix.
  */
-import { ConfigError } from "../errors.ts";
 import { type Instant, nextMicrotask } from "../clock/clock.ts";
+import type { Cause } from "../support/cause.ts";
 import { noticeChannel } from "../table/names.ts";
 import type { Words } from "../table/words.ts";
+import type { AddressProbe } from "./address/address-probe.ts";
 import { hostIn, severalAddressesOf } from "./address/name-lookups.ts";
 import { atAddress } from "./address/other-address.ts";
 import { plainUrlIn } from "./address/redis-url.ts";
+import type { Confirmation } from "./authority.ts";
 import {
   type AnsweredAt,
   ConnectionEndedError,
@@ -25,6 +27,7 @@ import type { Query, Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis/ioredis-dialler.ts";
 import type { Channel } from "./notices.ts";
+import type { Sentinels } from "./sentinel/sentinels.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";
 import { otherTrouble, type Trouble } from "./trouble.ts";
@@ -37,6 +40,7 @@ export class Link implements Reader, ServerUser {
   readonly dialler: Dialler;
   readonly times: ConnectionTimes;
   readonly identity: () => string;
+  readonly probeIdentity: string | undefined;
   /** Undefined before `open` and after `close`. */
   server: Server | undefined;
   isReady = false;
@@ -55,8 +59,8 @@ export class Link implements Reader, ServerUser {
     this.keyPrefix = this.dialler.keyPrefix ?? "";
     const fixed = identityOf([this.name, times, times.isExclusive === true && this]);
     this.identity = () => fixed + identityOf(input);
-    if (this.dialler.sentinels !== undefined)
-      throw new ConfigError("nodes: this core follows no Sentinels yet");
+    this.probeIdentity =
+      typeof input === "string" ? identityOf([input, times.connectTimeoutMs, times.unref]) : undefined;
   }
 
   /** That of the shared connection, except that a link which joins inherits neither its session nor its failures unchecked. */
@@ -71,6 +75,16 @@ export class Link implements Reader, ServerUser {
   /** Infinity without a session. */
   get quietForMs(): number {
     return this.server?.connection.health?.quietForMs ?? Infinity;
+  }
+
+  get sentinels(): Sentinels | undefined {
+    const authority = this.server?.authority;
+    return authority?.kind === "sentinel" ? authority : undefined;
+  }
+
+  get probe(): AddressProbe | undefined {
+    const authority = this.server?.authority;
+    return authority?.kind === "address" ? authority : undefined;
   }
 
   get isListening(): boolean {
@@ -123,7 +137,8 @@ export class Link implements Reader, ServerUser {
   }
 
   /** Asks for a new session, which may reach a new primary or pass the login. */
-  redial(): void {
+  redial(cause?: Cause): void {
+    if (cause === "replica") this.sentinels?.noteFailure();
     this.server?.connection.redial();
   }
 
@@ -133,12 +148,23 @@ export class Link implements Reader, ServerUser {
     else this.server.connection.run(command, now, answered, failed);
   }
 
+  /** `run` with a promise. */
+  ask(command: readonly Words[]): Promise<unknown> {
+    const now = this.#servers.clock().coarseNow();
+    return new Promise((answered, failed) => this.run(command, now, answered, failed));
+  }
+
   call(command: string, ...args: (string | number)[]): Promise<unknown> {
     return this.server?.connection.call(command, ...args) ?? Promise.reject(new ConnectionEndedError());
   }
 
   read<T>(query: Query<T>): Promise<T> {
     return this.server?.read(query) ?? Promise.reject(new ConnectionEndedError());
+  }
+
+  /** Asks the Sentinels, or else the address, whether this process is still the primary. Never rejects. */
+  async confirm(runId: string, knocks = false): Promise<Confirmation> {
+    return this.server?.confirm(runId, knocks, this) ?? { fault: "not connected" };
   }
 
   /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */

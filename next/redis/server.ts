@@ -5,10 +5,13 @@
  */
 import type { Words } from "../table/words.ts";
 import type { Clock } from "../clock/clock.ts";
+import { AddressProbe, type UnsentProbes } from "./address/address-probe.ts";
 import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
-import { ConnectionEndedError, type ConnectionEvents } from "./connection.ts";
+import type { Confirmation } from "./authority.ts";
+import { ConnectionEndedError, type ConnectionEvents, type Dialler } from "./connection.ts";
 import { Notices } from "./notices.ts";
 import type { Query } from "./reader.ts";
+import { Sentinels } from "./sentinel/sentinels.ts";
 import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
 import { Refusals } from "./session/refusals.ts";
 
@@ -23,10 +26,12 @@ export interface ServerUser extends ConnectionEvents, AddressOwner {
 const OWED_MAX = 4_096;
 const ROLE: Query<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
 
+const NOT_CONNECTED: Confirmation = { fault: "not connected" };
 const ignore = (): void => {};
 
 export class Server {
   readonly connection: DialledConnection;
+  readonly authority: Sentinels | AddressProbe;
   readonly notices: Notices;
   readonly users: Set<ServerUser> = new Set();
   /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
@@ -37,28 +42,35 @@ export class Server {
   /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #joining = new Set<ServerUser>();
   readonly #owed: (readonly Words[])[] = [];
-  readonly #several: SeveralServers;
+  /** Undefined where Sentinels or a cluster name the server. */
+  readonly #several: SeveralServers | undefined;
   #runId: string | undefined;
 
-  constructor(first: ServerUser, clock: Clock, chance: () => number) {
+  constructor(first: ServerUser, clock: Clock, chance: () => number, probes: UnsentProbes) {
     const { dialler, times, identity } = first;
     this.#identity = identity();
     this.#dialledIdentity = identity;
-    this.#several = new SeveralServers(first, clock);
+    const skipBackoff = () => this.connection.isReady || this.connection.open();
+    const sentinels =
+      dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock, skipBackoff);
+    this.authority = sentinels ?? new AddressProbe(first, probes, clock, (...why) => this.#leave(...why));
+    this.#several = sentinels || times.isOfCluster ? undefined : new SeveralServers(first, clock);
+    const toPrimary = sentinels ? through(sentinels, dialler) : dialler;
     const connect = (events: DialEvents) =>
-      new DialledConnection(dialler, { ...times, chance }, clock, events);
+      new DialledConnection(toPrimary, { ...times, chance }, clock, events);
     const dials = () => void this.#moveChangedUsers();
     this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
     const refusals = new Refusals(clock, times.connectTimeoutMs);
     let [dialled, dialledAt] = ["", -Infinity];
     this.connection = connect({
       dials: () => ([dialledAt, dialled] = [clock.now(), this.#moveChangedUsers()]),
-      connects: () => this.#several.noteDial(),
-      vet: (greeting) => this.#several.vet(greeting),
+      connects: () => this.#several?.noteDial(),
+      vet: (greeting) => this.#several?.vet(greeting),
       greet: (greeting) => {
         for (const user of this.users) user.greet?.(greeting);
       },
       up: (greeting) => {
+        if (this.authority.kind === "address") this.authority.noteSession(dialledAt);
         this.#joining.clear();
         for (const command of this.#owed.splice(0))
           this.connection.run(command, clock.coarseNow(), ignore, ignore);
@@ -66,17 +78,43 @@ export class Server {
         for (const user of Array.from(this.users)) user.up(greeting);
       },
       down: (found) => {
-        const trouble = refusals.dated(found, dialledAt);
+        const named = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
+        const trouble = refusals.dated(named, dialledAt);
         this.identify(undefined);
-        this.#several.noteFailure();
+        this.#several?.noteFailure();
         for (const user of Array.from(this.users)) if (!this.#joining.delete(user)) user.down(trouble);
       },
     });
   }
 
   async close(): Promise<void> {
-    this.#several.close();
-    await this.connection.close();
+    this.#several?.close();
+    await Promise.all([this.connection.close(), this.authority.close()]);
+  }
+
+  /** Asks whether the process of this session is still the primary. Lockers that ask in one turn share the question. */
+  async confirm(runId: string, knocks: boolean, user: ServerUser): Promise<Confirmation> {
+    const ask = async () => (this.connection.isReady ? this.authority.confirm(runId, knocks) : NOT_CONNECTED);
+    const shared = this.#isEditedFor(user)
+      ? undefined
+      : await this.read({ name: `mandate ${runId} ${knocks}`, ask });
+    // The edit may have come before the dial read the options.
+    return shared === undefined || this.#isEditedFor(user)
+      ? this.authority.confirm(runId, knocks, user)
+      : shared;
+  }
+
+  /** Whether the options that a dial reads have changed, and are no longer this user's. A probe through them says nothing of its address. */
+  #isEditedFor(user: ServerUser): boolean {
+    if (this.authority.kind !== "address" || !this.users.has(user)) return false;
+    const dialled = this.#dialledIdentity();
+    return dialled !== this.#identity && dialled !== user.identity();
+  }
+
+  #leave(runId: string, reason: string): boolean {
+    const isOpen = runId === this.#runId;
+    if (isOpen) this.connection.break(reason);
+    return isOpen;
   }
 
   /** For a user that has left: runs the script once, in the next session. */
@@ -115,7 +153,7 @@ export class Server {
     if (this.#runId !== undefined && this.#runId !== runId) this.notices.reconnect();
     this.#runId = runId;
     if (runId === undefined) return;
-    void this.#several.isSuspectAfter(runId).then((isSuspect) => {
+    void this.#several?.isSuspectAfter(runId).then((isSuspect) => {
       if (isSuspect && runId === this.#runId)
         this.connection.break("its address leads to another server too");
     });
@@ -126,4 +164,14 @@ export class Server {
     const send = () => (this.#readings.delete(name), ask(this.connection));
     return this.#readings.getOrInsertComputed(name, () => Promise.resolve().then(send)) as Promise<T>;
   }
+}
+
+function through(sentinels: Sentinels, dialler: Dialler): Dialler {
+  return {
+    name: dialler.name,
+    get connectionName() {
+      return dialler.connectionName;
+    },
+    open: (terms) => sentinels.open(terms),
+  };
 }

@@ -4,12 +4,14 @@
  */
 import type { Clock } from "../clock/clock.ts";
 import { unrefed } from "../clock/unref.ts";
+import type { UnsentProbes } from "./address/address-probe.ts";
 import { Server, type ServerUser } from "./server.ts";
 
 type ProcessClock = Clock & { rest?(): void };
 
 export class Servers {
   readonly #open = new Set<Server>();
+  readonly #probes: UnsentProbes = new Map();
   readonly #clock: ProcessClock;
   readonly #chance: () => number;
 
@@ -26,7 +28,7 @@ export class Servers {
   join(user: ServerUser): Server {
     const identity = user.identity();
     const known = [...this.#open].find((each) => each.accepts(identity));
-    const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance);
+    const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance, this.#probes);
     this.#open.add(server);
     server.join(user);
     return server;

@@ -33,6 +33,12 @@ export function troubleOf(error: unknown): Trouble {
   return { cause: causeOfLibrary(detail) ?? causeOfCode(error) ?? causeOfReply(detail), detail };
 }
 
+/** Where a cluster's MOVED or ASK points. An empty host is that of the server which replied. */
+export function redirectionIn(error: unknown): { readonly host: string; readonly port: number } | undefined {
+  const [, host = "", port] = /^(?:ASK|MOVED) \d+ (\S*):(\d+)$/.exec(messageOf(error)) ?? [];
+  return port === undefined ? undefined : { host, port: Number(port) };
+}
+
 /** For a failure that holdfast notices itself, and from which nothing follows. */
 export function otherTrouble(detail: string): Trouble {
   return { cause: "other", detail };
@@ -147,6 +153,7 @@ const REPLIES: Patterns = [
   [/^MISCONF\b/, "cannot-save"],
   [/^NOREPLICAS\b/, "lacks-replicas"],
   [/^WRONGTYPE\b/, "wrong-type"],
+  [/^(Lua s|S)cript attempted to access a non local key/, "migrating"],
   [/^CROSSSLOT\b/, "cross-slot"],
   [/^This instance has cluster support disabled/i, "no-cluster"],
   // Each proxy has its own words. Some begin with a few lowercase ones, such as "handle request, ".

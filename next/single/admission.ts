@@ -2,11 +2,13 @@
  * Reads one server whenever it may have changed, begins its incarnations, and says whether it may vote.
  * Kernel: one holder and rising fences depend on this file.
  */
-import { hash } from "node:crypto";
 
 import type { Clock, Instant, Paced } from "../clock/clock.ts";
 import { Reckoning } from "../clock/reckoning.ts";
 import { ServerClock } from "../clock/server-clock.ts";
+import { ByAddress } from "../mandate/address.ts";
+import { Mandate, type Source } from "../mandate/mandate.ts";
+import { BySentinels } from "../mandate/sentinels.ts";
 import type { Settings } from "../options/settings.ts";
 import { ConnectionEndedError } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
@@ -14,8 +16,19 @@ import type { Reader } from "../redis/reader.ts";
 import { isMendedByRedial, otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/trouble.ts";
 import type { Horizon, Terms } from "../rules.ts";
 import * as calls from "../table/calls.ts";
+import { TABLE } from "../table/names.ts";
+import { isRight, nextHead } from "./incarnations.ts";
 import * as reading from "./reading.ts";
-import { excluded, recovering, refusing, type Standing, unconnected, VOTES } from "./standing.ts";
+import {
+  excluded,
+  quarantined,
+  recovering,
+  refusing,
+  type Standing,
+  unconnected,
+  VOTES,
+  withoutMandate,
+} from "./standing.ts";
 import { TableWatch } from "./table-watch.ts";
 import type { Releaser } from "./voter.ts";
 
@@ -24,9 +37,12 @@ export interface Peers {
   readonly settings: Settings;
   readonly terms: Terms;
   readonly clock: Clock & Paced;
+  /** For timers that must not keep the process alive. */
+  readonly background: Clock;
   readonly waiter: string;
   readonly outbox: { give(releaser: Releaser, servers: number): void; flush(): void };
   unique(): string;
+  random(): number;
   noteHorizons(read: readonly Horizon[]): void;
   /** The length of the quarantine of an incarnation with this date (C9). */
   horizonMs(dateUs: number): number;
@@ -45,7 +61,7 @@ export interface Peers {
 /** The shortest idle timeout that Redis can have. */
 const IDLE_MS = 1_000;
 /** A date is lowered only by more than this, or every check would write. */
-const DATE_SLACK_US = 50_000;
+export const DATE_SLACK_US = 50_000;
 
 export const HAS_CHANGED = "lost its memory (restarted, flushed or promoted) and is not admitted yet";
 const UNDATED =
@@ -62,6 +78,7 @@ export abstract class Admission {
   /** Only of a lone server. */
   protected readonly reckoning: Reckoning | undefined;
   readonly table: TableWatch;
+  readonly mandate: Mandate;
   standing: Standing;
   /** Of the last reading, also of an earlier session. */
   info: reading.Info | undefined;
@@ -86,7 +103,7 @@ export abstract class Admission {
   #objection: Standing | undefined;
   #hasWorked = false;
 
-  constructor(link: Link, index: number, peers: Peers) {
+  constructor(link: Link, index: number, peers: Peers, source?: Source) {
     this.name = link.name;
     this.index = index;
     this.link = link;
@@ -95,14 +112,24 @@ export abstract class Admission {
     this.table = new TableWatch(terms, this.reckoning, clock, (dateUs) => peers.horizonMs(dateUs));
     this.standing = unconnected(link, false, false);
     this.peers = peers;
+    const named = () =>
+      link.dialler.sentinels
+        ? new BySentinels(link, terms)
+        : new ByAddress(link, peers, () => this.table.stored);
+    this.mandate = new Mandate(source ?? named(), link, peers, () => this.update());
   }
 
   /** Called when the server may take requests again. */
   protected abstract onFit(): void;
 
+  /** The name of the table of a cluster's slot. Without one, that of the table which `table` watches. */
+  tableOf(_slot: number | undefined): string {
+    return TABLE;
+  }
+
   open(): void {
     this.link.open({
-      greet: (reader) => (this.#greeting = { reader, reading: readAll(reader, this.peers.clock) }),
+      greet: (reader) => (this.#greeting = { reader, reading: this.#readAll(reader) }),
       up: (reader) => {
         const greeting = this.#greeting;
         this.refusal = this.shortage = this.#greeting = undefined;
@@ -143,16 +170,32 @@ export abstract class Admission {
     const { session } = link;
     if (!link.isReady) return;
     try {
-      const examination = await (greeted ?? readAll(link, this.peers.clock));
+      const examination = await (greeted ?? this.#readAll(link));
       if (link.session !== session) return;
       this.#objection = await this.#judge(examination);
     } catch (error) {
       if (error instanceof ConnectionEndedError) return;
-      const trouble = troubleOf(error);
-      if (isMendedByRedial(trouble.cause)) link.redial();
-      this.#objection = refusing(trouble, "refused the first queries", this.#hasWorked, "none");
+      this.#objection = refusing(
+        this.troubleOfReading(error),
+        "refused the first queries",
+        this.#hasWorked,
+        "none",
+      );
     }
     if (link.session === session) this.#examined = session;
+  }
+
+  #readAll(server: Reader): Promise<Examination> {
+    return Promise.allSettled([
+      reading.readInfo(server),
+      reading.readTable(server, this.peers.clock, this.tableOf(undefined)),
+    ]);
+  }
+
+  protected troubleOfReading(error: unknown): Trouble {
+    const trouble = troubleOf(error);
+    if (isMendedByRedial(trouble.cause)) this.link.redial(trouble.cause);
+    return trouble;
   }
 
   async #judge([info, found]: Examination): Promise<Standing | undefined> {
@@ -165,10 +208,19 @@ export abstract class Admission {
     if (found.status === "rejected" || objection !== undefined) return objection;
     // Its table is another voter's. Seeing it would make the return to its own server look like a rollback.
     if (this.peers.twinOf(this) !== undefined) return undefined;
-    await this.#admit(info.value, found.value);
-    return this.table.text !== "" && this.table.head === undefined
-      ? excluded(OTHER_VERSION, true)
-      : undefined;
+    return this.#admitUnderMandate(info.value, found.value);
+  }
+
+  async #admitUnderMandate(info: reading.Info, found: reading.Reading): Promise<Standing | undefined> {
+    const { link, mandate, table } = this;
+    const { session } = link;
+    const objection = await mandate.source.noteReading?.(info, found.nowUs);
+    if (objection !== undefined) return excluded(objection, true);
+    if (link.session !== session) throw new ConnectionEndedError();
+    table.succession = this.peers.terms.isGuarded ? mandate.source.succession : undefined;
+    await this.#admit(info, found);
+    await mandate.check(this.runId);
+    return table.text !== "" && table.head === undefined ? excluded(OTHER_VERSION, true) : undefined;
   }
 
   #identify(info: reading.Info): void {
@@ -183,7 +235,7 @@ export abstract class Admission {
     const lasting = reading.objectionTo(info, settings, terms.servers === 1);
     if (lasting !== undefined) return excluded(lasting, true);
     const role = reading.objectionToRole(info, terms.servers === 1);
-    if (role !== undefined) this.link.redial();
+    if (role !== undefined) this.link.redial("replica");
     return role === undefined ? undefined : excluded(role);
   }
 
@@ -202,8 +254,7 @@ export abstract class Admission {
     if (this.peers.settings.readOnly) return;
     if (!found.hasScript) link.call("SCRIPT", "LOAD", calls.SCRIPT.lua).catch(() => {});
     if (next !== undefined) await this.amend(next);
-    const dateUs = table.movedDateUs;
-    if (dateUs !== undefined && table.head !== undefined) await this.amend({ ...table.head, dateUs });
+    if (table.movedDateUs !== undefined) await this.setDate(table.movedDateUs);
     this.shortage = undefined;
     this.#hasWorked = true;
     this.onFit();
@@ -221,61 +272,40 @@ export abstract class Admission {
 
   /** Resolves to the server's refusal, if any. */
   #tryScript(): Promise<Trouble | undefined> {
-    return new Promise((resolve, reject) =>
-      this.link.run(
-        [calls.BY_HASH, calls.read([], "")],
-        this.peers.clock.coarseNow(),
-        () => resolve(undefined),
-        (error) => (error instanceof ConnectionEndedError ? reject(error) : resolve(troubleOf(error))),
-      ),
+    return this.link.ask([calls.BY_HASH, calls.read([], "", this.tableOf(undefined))]).then(
+      () => undefined,
+      (error: unknown) => (error instanceof ConnectionEndedError ? Promise.reject(error) : troubleOf(error)),
     );
   }
 
   /** Undefined if the server's head is right. */
   async #nextHead(info: reading.Info): Promise<calls.Head | undefined> {
-    const { table } = this;
-    if (this.continuesIn(table.head, info) && !table.isRolledBack) return undefined;
-    const lineage = digestOf(reading.lineageOf(info, await reading.readStatistics(this.link)));
-    const [{ head }, process] = [table, reading.processOf(info)];
-    const isSame = lineage !== "" && head?.lineage === lineage && !reading.wasPromoted(info);
-    if (isSame && this.continuesIn({ ...head, process }, info) && !table.isRolledBack)
-      return { ...head, process };
-    const facts = { process, past: this.#pastOf(info), lineage, evicted: reading.evictedOf(info) };
-    return calls.newHead(digestOf(this.peers.unique()), facts);
-  }
-
-  /** T1, C14 */
-  protected continuesIn(head: calls.Head | undefined, info: reading.Info): boolean {
-    const fears = reading.fearsEvictions(this.peers.settings);
-    return head?.process === reading.processOf(info) && (!fears || head.evicted === reading.evictedOf(info));
-  }
-
-  #pastOf(info: reading.Info): calls.Past {
-    const { hasSeenUse, head, isRolledBack } = this.table;
-    if (head?.process === reading.processOf(info) && !isRolledBack) return "eviction";
-    if (!hasSeenUse) return "new";
-    if (head !== undefined) return reading.wasPromoted(info) ? "failover" : "data-loss";
-    return reading.mayEvictLocks(info, this.peers.settings) && Number(reading.evictedOf(info)) > 0
-      ? "eviction"
-      : "data-loss";
+    const [{ link, table }, { settings }] = [this, this.peers];
+    if (isRight(table, info, settings)) return undefined;
+    return nextHead(table, info, await reading.readStatistics(link, info), settings, this.peers.unique());
   }
 
   /** Replaces the head that was read last, unless another client has been faster. */
   async amend(head: calls.Head, resetsMark = false): Promise<void> {
-    const words = calls.amend(this.table.text, head, resetsMark);
-    const reply = await new Promise((answered, failed) =>
-      this.link.run([calls.BY_HASH, words], this.peers.clock.coarseNow(), answered, failed),
-    );
+    const reply = await this.link.ask([
+      calls.BY_HASH,
+      calls.amend(this.table.text, head, resetsMark, this.tableOf(undefined)),
+    ]);
     const [nowUs, text] = Array.isArray(reply) ? (reply as unknown[]) : [];
     if (typeof nowUs !== "number") throw oddReply(reply);
     this.table.see(typeof text === "string" ? text : "", nowUs);
+  }
+
+  async setDate(dateUs: number): Promise<void> {
+    const head = this.table.dated(dateUs);
+    if (head !== undefined) await this.amend(head);
   }
 
   /** Dates the incarnation `name`, or lowers its date (C7). */
   async date(name: string, dateUs: number): Promise<void> {
     const { head } = this.table;
     if (head?.name !== name || dateUs + DATE_SLACK_US >= head.dateUs) return;
-    await this.amend({ ...head, dateUs }).catch((error: unknown) => {
+    await this.setDate(dateUs).catch((error: unknown) => {
       if (!(error instanceof ConnectionEndedError))
         this.#objection = refusing(
           troubleOf(error),
@@ -293,6 +323,7 @@ export abstract class Admission {
 
   /** For `Peers.onChange`, since one server's standing can depend on another's. */
   restate(): void {
+    this.mandate.restate();
     this.standing = this.#standing();
   }
 
@@ -320,7 +351,9 @@ export abstract class Admission {
       return recovering("not examined yet", this.#hasWorked ? undefined : "connecting");
     const objection = this.peers.objectionTo(this);
     if (objection !== undefined) return excluded(objection);
-    const [youth, refusal] = [this.#youth(), this.#ofCalls()];
+    const { denial } = this.mandate;
+    if (denial !== undefined) return withoutMandate(denial);
+    const [youth, refusal] = [this.youth(), this.#ofCalls()];
     // A refusal outlasts a quarantine, so it explains more.
     if (refusal !== undefined) return { ...refusal, takes: youth?.takes ?? "all" };
     return youth ?? (this.shortage === undefined ? VOTES : { ...excluded(this.shortage), takes: "leases" });
@@ -334,25 +367,15 @@ export abstract class Admission {
   }
 
   /** Undefined if its incarnation may vote. */
-  #youth(): Standing | undefined {
+  protected youth(): Standing | undefined {
     const { head, quarantine, isYoung } = this.table;
     if (head === undefined || (this.due !== undefined && this.due.name !== head.name))
       return { kind: "out", state: "unadmitted", takes: "none", detail: HAS_CHANGED };
-    if (quarantine !== undefined)
-      return { kind: "quarantined", state: "quarantined", takes: "leases", detail: "", quarantine };
+    if (quarantine !== undefined) return quarantined(quarantine);
     return isYoung
       ? { kind: this.isDating ? "recovering" : "out", state: "unadmitted", takes: "leases", detail: UNDATED }
       : undefined;
   }
-}
-
-/** Every call carries the head, and Lua hashes each of its bytes. Empty stays empty. */
-function digestOf(text: string): string {
-  return text && hash("sha1", text, "base64url").slice(0, 11);
-}
-
-function readAll(server: Reader, clock: Clock): Promise<Examination> {
-  return Promise.allSettled([reading.readInfo(server), reading.readTable(server, clock)]);
 }
 
 export function oddReply(reply: unknown): TroubleError {

@@ -21,6 +21,8 @@ const INCARNATION = {
   past: "new",
   lineage: "",
   evicted: "",
+  names: {},
+  beganUs: 0,
 } as const;
 
 type Held = { -readonly [Name in keyof Entry]: Entry[Name] };

@@ -54,10 +54,10 @@ export async function readTime(server: Reader, clock: Clock): Promise<Moment> {
   throw new TroubleError({ cause: "limited-proxy", detail });
 }
 
-export async function readTable(server: Reader, clock: Clock): Promise<Reading> {
+export async function readTable(server: Reader, clock: Clock, table: string = TABLE): Promise<Reading> {
   const [moment, fields, found] = await Promise.all([
     readTime(server, clock),
-    ask(server, "HMGET", TABLE, FIELDS.head, FIELDS.horizon, FIELDS.lists, FIELDS.runs),
+    ask(server, "HMGET", table, FIELDS.head, FIELDS.horizon, FIELDS.lists, FIELDS.runs),
     ask(server, "SCRIPT", "EXISTS", SCRIPT.sha).catch(() => 0),
   ]);
   const [head, horizon, lists, runs] = fields as (string | null)[];
@@ -78,8 +78,9 @@ export async function readPage(
   server: Reader,
   cursor: string,
   count: number,
+  table: string = TABLE,
 ): Promise<[cursor: string, page: string[]]> {
-  const [next, page] = (await ask(server, "HSCAN", TABLE, cursor, "COUNT", String(count))) as [
+  const [next, page] = (await ask(server, "HSCAN", table, cursor, "COUNT", String(count))) as [
     unknown,
     string[],
   ];
@@ -114,12 +115,23 @@ export function lineageOf(info: Info, statistics: string): string {
   // A reset zeroes its own count too, but then adds its duration. Before 7.0, all of CONFIG has one count.
   const resets = count("config(?:\\|resetstat)?", "calls=\\d+,usec=\\d+");
   if (runId === undefined || count("info") === undefined) return "";
-  return [runId, count("replicaof"), count("slaveof"), count("failover"), resets].join(" ");
+  const counts = [runId, count("replicaof"), count("slaveof"), count("failover"), resets];
+  if (info.get("cluster_enabled") !== "1") return counts.join(" ");
+  // A cluster demotes without a command. The way back is an election, or a takeover.
+  const elections = /^cluster_stats_messages_auth-req_sent:(\d+)/m.exec(statistics)?.[1];
+  return /^cluster_state:/m.test(statistics)
+    ? [...counts, elections, count("cluster\\|failover")].join(" ")
+    : "";
 }
 
 /** Empty if the server refuses it. */
-export function readStatistics(server: Reader): Promise<string> {
-  return ask(server, "INFO", "commandstats").then(String, () => "");
+export async function readStatistics(server: Reader, info: Info): Promise<string> {
+  const read = (...words: [string, string]) => ask(server, ...words).then(String, () => "");
+  const texts = [
+    read("INFO", "commandstats"),
+    ...(info.get("cluster_enabled") === "1" ? [read("CLUSTER", "INFO")] : []),
+  ];
+  return (await Promise.all(texts)).join("\n");
 }
 
 export function wasPromoted(info: Info): boolean {
@@ -160,7 +172,7 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
     return "it is Garnet, whose scripts are not atomic: other commands run between theirs, so two clients could acquire one lock; give a server of Redis or Valkey, see docs/servers.md";
   if (mode === "sentinel")
     return "it is a Sentinel, which stores no locks: give ioredis options with sentinels: [{ host, port }] and the name of the master, or a URL like redis+sentinel://host:26379/name";
-  if (mode !== "standalone")
+  if (mode !== "standalone" && settings.mode !== "cluster")
     return `it runs in ${mode} mode, which spreads keys over several servers: give mode: "cluster", or standalone servers`;
   if (Number.parseInt(version, 10) < MAJOR_VERSION_MIN)
     return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;

@@ -3,7 +3,8 @@
  * Kernel: one holder and rising fences depend on this file.
  */
 import { type Instant, nextMicrotask } from "../clock/clock.ts";
-import { ConnectionEndedError } from "../redis/connection.ts";
+import type { Source } from "../mandate/mandate.ts";
+import { type AnsweredAt, ConnectionEndedError, type Failed } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { withRemedy } from "../redis/remedies.ts";
 import type { Server } from "../redis/server.ts";
@@ -12,8 +13,9 @@ import * as calls from "../table/calls.ts";
 import { type Snapshot, snapshotIn } from "../table/snapshot.ts";
 import type { Words } from "../table/words.ts";
 import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
+import { continuesIn } from "./incarnations.ts";
 import * as reading from "./reading.ts";
-import { scanTable } from "./scan.ts";
+import { scanTables } from "./scan.ts";
 import { Silence } from "./silence.ts";
 import { FULL_REMEDY } from "./standing.ts";
 import type { Answer, Ballot, Batch, Fault, Releaser, Scan, Voter } from "./voter.ts";
@@ -42,8 +44,8 @@ export class RedisVoter extends Admission implements Voter {
   #known: calls.Known | undefined;
   #mayCallInfo: boolean;
 
-  constructor(link: Link, index: number, peers: Peers) {
-    super(link, index, peers);
+  constructor(link: Link, index: number, peers: Peers, source?: Source) {
+    super(link, index, peers, source);
     const { settings, clock } = peers;
     this.#mayCallInfo = settings.infoInScripts;
     this.#self = calls.selfOf(peers.terms, peers.waiter);
@@ -89,24 +91,43 @@ export class RedisVoter extends Admission implements Voter {
     const { requests, sentAt } = batch;
     const known = this.#known?.head === this.table.text ? this.#known : this.#learn();
     const asksInfo = this.#asksInfo(known, requests[0].kind);
+    const { lastsMs } = this.mandate;
+    const since = lastsMs === undefined ? -Infinity : this.mandate.beforeRequest(lastsMs);
     const open = this.#silence.begin(sentAt, (fault) => this.#tell(batch, fault));
     const end = (answers: readonly Answer[] | Fault, at?: Instant): void => {
       const hasVoted = this.refusal !== undefined && !("reason" in answers);
       if (hasVoted && requests[0].kind === "lock") this.#endRefusal();
       this.#silence.end(open);
-      this.#tell(batch, answers, at);
+      if (since === -Infinity || "reason" in answers) this.#tell(batch, answers, at);
+      else this.#tellUnderMandate(batch, answers, since, at);
     };
-    const failed = (error: unknown): void => end(this.#faultOf(error));
+    const failed = (error: unknown): void => end(this.faultOf(error));
     // The table needs the replies in order. So it gets each at once, and none of a session that has been replaced.
     const answered = (reply: unknown, at: Instant): void => {
       if (!calls.isTaken(reply)) return failed(oddReply(reply));
       if (session !== link.session) return end(REPLACED);
       this.#noteReply(reply[0], sentAt, at);
-      const answers = this.#answersIn(reply, requests, known);
-      if ("reason" in answers || (!asksInfo && this.peers.settings.waitReplicas === 0)) end(answers, at);
-      else this.#confirm(known.head, session, asksInfo).then((fault) => end(fault ?? answers), failed);
+      const answers = this.answersIn(reply, batch, known);
+      if (answers instanceof Promise) answers.then(end, failed);
+      else if ("reason" in answers || (!asksInfo && this.peers.settings.waitReplicas === 0)) end(answers, at);
+      else
+        this.#confirm(reply[2] ?? known.head, batch, asksInfo).then((fault) => end(fault ?? answers), failed);
     };
-    link.run([calls.BY_HASH, this.#wordsOf(batch), known], sentAt, answered, failed);
+    this.send([calls.BY_HASH, this.#wordsOf(batch), known], batch, answered, failed);
+  }
+
+  protected send(
+    words: readonly Words[],
+    batch: Batch<Ballot> | Batch<Releaser>,
+    answered: AnsweredAt,
+    failed: Failed,
+  ): void {
+    this.link.run(words, batch.sentAt, answered, failed);
+  }
+
+  /** Only a cluster has any. */
+  slotOf(_nodeKey: string | undefined): number | undefined {
+    return undefined;
   }
 
   #wordsOf(batch: Batch<Ballot>): Words {
@@ -116,7 +137,7 @@ export class RedisVoter extends Admission implements Voter {
       return batch.words;
     batch.prefix = prefix;
     batch.deadlineUs = deadlineUs;
-    return (batch.words = calls.take(batch.requests, this.#caller(deadlineUs)));
+    return (batch.words = calls.take(batch.requests, this.#caller(deadlineUs, batch.slot)));
   }
 
   #tell(
@@ -126,6 +147,29 @@ export class RedisVoter extends Admission implements Voter {
   ): void {
     for (let index = 0; index < requests.length; index++)
       requests[index]?.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at);
+  }
+
+  /** M1, M3 */
+  #tellUnderMandate(
+    batch: Batch<Ballot>,
+    answers: readonly Answer[],
+    sentSince: Instant,
+    at?: Instant,
+  ): void {
+    const { kind } = batch.requests[0];
+    const since = kind === "lock" || kind === "adopt" ? this.mandate.untilReply(sentSince) : sentSince;
+    if (this.mandate.covers(since, batch.slot) || answers.every(({ reason }) => reason !== undefined))
+      return this.#tell(batch, answers, at);
+    void this.mandate.obtain(since, batch.slot).then((denial) => {
+      const fault = {
+        reason: "not-admitted",
+        detail: `granted, but without a mandate: ${denial?.fault}`,
+      } as const;
+      this.#tell(
+        batch,
+        denial ? answers.map((answer) => (answer.reason === undefined ? fault : answer)) : answers,
+      );
+    });
   }
 
   #endRefusal(): void {
@@ -139,10 +183,17 @@ export class RedisVoter extends Admission implements Voter {
     return (this.#known = new calls.Known(text, isChecked ? head.process : ""));
   }
 
-  #caller(deadlineUs: number): calls.Caller {
+  #caller(deadlineUs: number, slot: number | undefined): calls.Caller {
     const { clock, terms } = this.peers;
     const reckoned = this.reckoning?.at(clock.steadyNow());
-    return { terms, self: this.#self, prefix: this.link.keyPrefix, deadlineUs, reckoned };
+    return {
+      terms,
+      self: this.#self,
+      prefix: this.link.keyPrefix,
+      deadlineUs,
+      reckoned,
+      table: this.tableOf(slot),
+    };
   }
 
   #deadlineUs(now: Instant): number {
@@ -164,18 +215,20 @@ export class RedisVoter extends Admission implements Voter {
     if (process === "") return terms.isGuarded;
     if (kind !== "lock" || !reading.fearsEvictions(settings)) return false;
     const [info, askedAt] = [this.info as reading.Info, Number(this.found?.askedAt)];
-    const vouches = clock.coarseNow() - askedAt <= POLICY_MS && this.continuesIn(this.table.head, info);
+    const vouches = clock.coarseNow() - askedAt <= POLICY_MS && continuesIn(this.table.head, info, settings);
     return !vouches || reading.mayEvictLocks(info, settings);
   }
 
   /** What the script could not check, on the same connection after its reply. */
-  async #confirm(head: string, session: number, asksInfo: boolean): Promise<Fault | undefined> {
+  async #confirm(head: string, batch: Batch<Ballot>, asksInfo: boolean): Promise<Fault | undefined> {
+    const { session } = this.link;
     const [shortage, info] = await Promise.all([
       this.awaitReplicas(),
       asksInfo ? reading.readInfo(this.link) : undefined,
     ]);
     if (this.link.session !== session) throw new ConnectionEndedError();
-    if (info !== undefined && !this.continuesIn(calls.parseHead(head), info)) return this.#changed();
+    if (info !== undefined && !continuesIn(calls.parseHead(head), info, this.peers.settings))
+      return this.onOtherProcess(batch);
     const before = this.shortage;
     this.shortage = shortage?.detail;
     if (this.shortage !== before) this.update();
@@ -192,11 +245,15 @@ export class RedisVoter extends Admission implements Voter {
     return { reason: "replicas", detail };
   }
 
-  #answersIn(
+  protected onOtherProcess(_batch: Batch<Ballot>): Fault | Promise<Fault> {
+    return this.#changed();
+  }
+
+  protected answersIn(
     reply: calls.Taken,
-    ballots: Batch<Ballot>["requests"],
+    { requests }: Batch<Ballot>,
     known: calls.Known,
-  ): readonly Answer[] | Fault {
+  ): readonly Answer[] | Fault | Promise<Fault> {
     const { 0: nowUs, 1: mark, 2: newHead, 3: refusal } = reply;
     const { table } = this;
     const text = newHead ?? known.head;
@@ -211,7 +268,7 @@ export class RedisVoter extends Admission implements Voter {
     if (mark > nowUs + AHEAD_US && this.peers.terms.servers === 1)
       this.peers.onMarkAhead(this, (mark - nowUs) / 1_000);
     if (refusal === "quarantined") void this.examine();
-    return calls.answersIn(reply, ballots, this.index, table.incarnation);
+    return calls.answersIn(reply, requests, this.index, table.incarnation);
   }
 
   #changed(): Fault {
@@ -238,27 +295,36 @@ export class RedisVoter extends Admission implements Voter {
       // Each is repeated at least once, since this client's clock may have jumped.
       this.#owed.push(...releasers.filter(({ until }) => until > clock.coarseNow() || !this.link.isReady));
       if (this.link.phase === "closed") this.#bequeath(server);
-      tell(this.#faultOf(error));
+      tell(this.faultOf(error));
     };
     if (batch.words === undefined || batch.prefix !== keyPrefix)
-      batch.words = calls.give(releasers, keyPrefix);
+      batch.words = this.#giving(releasers, batch.slot, sentAt);
     batch.prefix = keyPrefix;
-    this.link.run([calls.BY_HASH, batch.words], sentAt, answered, failed);
+    this.send([calls.BY_HASH, batch.words], batch, answered, failed);
+  }
+
+  #giving(releasers: Batch<Releaser>["requests"], slot: number | undefined, now: Instant): Words {
+    const mayHaveEnded = slot !== undefined && releasers.some(({ until }) => until <= now);
+    return calls.give(releasers, this.link.keyPrefix, this.tableOf(slot), mayHaveEnded);
   }
 
   /** Another locker of this process may still reach the server. */
   #bequeath(server: Server | undefined): void {
     for (const each of this.#owed.splice(0))
-      server?.runOnReturn([calls.BY_HASH, calls.give([each], this.link.keyPrefix)]);
+      server?.runOnReturn([calls.BY_HASH, this.#giving([each], this.slotOf(each.keys[0]), Infinity)]);
   }
 
   protected onFit(): void {
-    for (const each of this.#owed.splice(0)) this.peers.outbox.give(each, 1 << this.index);
+    for (const each of this.#owed.splice(0)) this.repay(each);
     for (const each of this.#owedOrders.splice(0)) void this.order(each);
     this.peers.outbox.flush();
   }
 
-  #faultOf(error: unknown): Fault {
+  protected repay(releaser: Releaser): void {
+    this.peers.outbox.give(releaser, 1 << this.index);
+  }
+
+  protected faultOf(error: unknown): Fault {
     const trouble = troubleOf(error);
     const { cause } = trouble;
     if (error instanceof ConnectionEndedError) return { reason: "unreachable", ...trouble };
@@ -266,7 +332,7 @@ export class RedisVoter extends Admission implements Voter {
       [this.#mayCallInfo, this.#known] = [false, undefined];
       return NOT_NOW;
     }
-    if (isMendedByRedial(cause)) this.link.redial();
+    if (isMendedByRedial(cause)) this.link.redial(cause);
     const isNews = this.refusal?.cause !== cause;
     this.refusal = trouble;
     if (isNews) this.update();
@@ -290,15 +356,17 @@ export class RedisVoter extends Admission implements Voter {
     const { promise, resolve, reject } = Promise.withResolvers<T | Fault>();
     const now = this.peers.clock.coarseNow();
     const open = this.#silence.begin(now, resolve);
-    new Promise((answered, failed) => this.link.run([calls.BY_HASH, words], now, answered, failed))
+    this.link
+      .ask([calls.BY_HASH, words])
       .finally(() => this.#silence.end(open))
       .then(parse)
       .then(resolve, reject);
-    return promise.catch((error: unknown) => this.#faultOf(error));
+    return promise.catch((error: unknown) => this.faultOf(error));
   }
 
   async order(order: calls.Order): Promise<Fault | undefined> {
-    const words = calls.order(order, { prefix: this.link.keyPrefix, waiter: this.peers.waiter });
+    const table = this.tableOf(this.slotOf("key" in order ? order.key : order.keys[0]));
+    const words = calls.order(order, { prefix: this.link.keyPrefix, table, waiter: this.peers.waiter });
     const fault = await this.run(words, () => undefined);
     if (order.op === "disown" && fault?.reason === "unreachable" && this.#owedOrders.length < BACKLOG_MAX)
       this.#owedOrders.push(order);
@@ -306,11 +374,11 @@ export class RedisVoter extends Admission implements Voter {
   }
 
   read(keys: readonly string[]): Promise<Snapshot | Fault> {
-    return this.run(calls.read(keys, this.link.keyPrefix), snapshotIn);
+    return this.run(calls.read(keys, this.link.keyPrefix, this.tableOf(this.slotOf(keys[0]))), snapshotIn);
   }
 
   scan(prefix: string): Promise<Scan | Fault> {
-    return scanTable(this.link, prefix, this.peers.clock);
+    return scanTables(this.link, [this.tableOf(undefined)], prefix, this.peers.clock);
   }
 
   listen(heard: (key: string) => void, ready: () => void): void {
@@ -323,13 +391,18 @@ export class RedisVoter extends Admission implements Voter {
 
   /** Resolves to how many entries it has removed. */
   sweep(keptUs?: number): Promise<number | Fault> {
-    const caller = this.#caller(this.#deadlineUs(this.peers.clock.coarseNow()));
-    return this.run(calls.sweep(caller, keptUs), Number);
+    return this.sweepTable(undefined, keptUs);
+  }
+
+  protected sweepTable(slot: number | undefined, keptUs?: number, crowd?: number): Promise<number | Fault> {
+    const caller = this.#caller(this.#deadlineUs(this.peers.clock.coarseNow()), slot);
+    return this.run(calls.sweep(caller, keptUs, crowd), Number);
   }
 
   async close(): Promise<void> {
     this.peers.outbox.flush();
     this.#bequeath(this.link.server);
+    this.mandate.close();
     await this.link.close();
     this.#silence.close();
   }

@@ -11,24 +11,40 @@ import type { Fault, Scan } from "./voter.ts";
 /** More would delay the locks that share the connection. */
 const FIELDS_PER_PAGE = 1_000;
 
-export async function scanTable(link: Link, prefix: string, clock: Clock): Promise<Scan | Fault> {
+/** A cluster's primary has thousands of tables, and most are nearly empty. */
+const TABLES_AT_ONCE = 256;
+
+export async function scanTables(
+  link: Link,
+  tables: readonly string[],
+  prefix: string,
+  clock: Clock,
+): Promise<Scan | Fault> {
   try {
     // Read first, so that a lock which is extended during the scan doesn't seem to have ended.
     const { nowUs } = await readTime(link, clock);
     const fields = new Map<string, string>();
-    let cursor = "0";
-    do {
-      const [next, page] = await readPage(link, cursor, FIELDS_PER_PAGE);
-      for (let at = 0; at < page.length; at += 2) fields.set(page[at] ?? "", page[at + 1] ?? "");
-      cursor = next;
-    } while (cursor !== "0");
+    let mark = 0;
+    const scan = async (table: string): Promise<void> => {
+      let cursor = "0";
+      do {
+        const [next, page] = await readPage(link, cursor, FIELDS_PER_PAGE, table);
+        for (let at = 0; at < page.length; at += 2) fields.set(page[at] ?? "", page[at + 1] ?? "");
+        mark = Math.max(mark, Number(fields.get(FIELDS.mark) ?? 0));
+        cursor = next;
+      } while (cursor !== "0");
+    };
+    for (let from = 0; from < tables.length; from += TABLES_AT_ONCE)
+      await Promise.all(
+        tables.slice(from, from + TABLES_AT_ONCE).map((table) => scan(table).catch(unlessMoving)),
+      );
     const isWanted = (key: string) =>
       key.startsWith(link.keyPrefix + prefix) && !key.includes(TEST_LOCK_PREFIX);
     const keys = keysIn(fields, nowUs).flatMap(([key, found]) =>
       isWanted(key) ? [[key.slice(link.keyPrefix.length), found] as const] : [],
     );
     return {
-      mark: Number(fields.get(FIELDS.mark) ?? 0),
+      mark,
       keys: new Map(keys),
       listeners: await listenersOn(link),
     };
@@ -40,6 +56,11 @@ export async function scanTable(link: Link, prefix: string, clock: Clock): Promi
       detail: withRemedy(trouble),
     };
   }
+}
+
+/** One slot that is half moved must not hide the locks of all others. */
+function unlessMoving(error: unknown): void {
+  if (troubleOf(error).cause !== "migrating") throw error;
 }
 
 /** The waiters that still listen; undefined if the server hides them. */

@@ -1,5 +1,6 @@
 /** May a server vote, and if not, why not and until when? Requests, waits, `ready()`, `nodes()`, events and errors all read this. */
 import type { Instant } from "../clock/clock.ts";
+import type { Denial } from "../redis/authority.ts";
 import type { Link } from "../redis/link.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";
@@ -68,6 +69,14 @@ export function recovering(
 
 export function excluded(detail: string, needsOperator = false): Standing {
   return { kind: "out", state: "excluded", takes: "none", detail, needsOperator };
+}
+
+export function quarantined(quarantine: Quarantine): Standing {
+  return { kind: "quarantined", state: "quarantined", takes: "leases", detail: "", quarantine };
+}
+
+export function withoutMandate({ fault, cause }: Denial): Standing {
+  return { kind: "out", state: "unadmitted", takes: "none", detail: `no mandate: ${fault}`, cause };
 }
 
 export const FULL_REMEDY = "raise maxmemory, or move other data away";

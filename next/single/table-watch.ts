@@ -4,21 +4,26 @@
  */
 import type { Clock, Paced } from "../clock/clock.ts";
 import type { Reckoning } from "../clock/reckoning.ts";
+import type { Succession } from "../mandate/mandate.ts";
 import type { Incarnation, Terms } from "../rules.ts";
-import { type Head, parseHead } from "../table/calls.ts";
+import { digestOf, type Head, parseHead } from "../table/calls.ts";
 import type { Quarantine } from "./standing.ts";
 
 /** A smaller difference may be the delay of a reply. */
 const JUMP_US_MIN = 500_000;
-/** More would be kept for nothing: a table returns through SWAPDB, and so soon. */
+/** Of earlier incarnations, since a table returns through SWAPDB, and so soon. Also of the names in a head, which every call carries. */
 const NAMES_MAX = 8;
 
-type Clocks = Pick<Clock & Paced, "coarseNow" | "steadyNow">;
+type Clocks = Pick<Clock & Paced, "now" | "coarseNow" | "steadyNow">;
 
 export class TableWatch {
   /** As the server has it. */
   text = "";
+  stored: Head | undefined;
+  /** With the date that counts for this client. */
   head: Head | undefined;
+  /** Set before a reading is seen. */
+  succession: Succession | undefined;
   /** As votes count. */
   incarnation: Incarnation | undefined;
   /** Undefined once it has ended, and without a date. */
@@ -41,6 +46,8 @@ export class TableWatch {
   #beganBy = 0;
   /** Of a lone server: the quarantine that this client has seen it serve. */
   #servedMs = 0;
+  /** Of the succession that those times are for. */
+  #key: string | undefined;
 
   constructor(
     terms: Terms,
@@ -60,10 +67,12 @@ export class TableWatch {
 
   /** Takes the head from a reply. */
   see(text: string, nowUs: number): void {
-    const [before, head, at] = [this.head, parseHead(text), this.#clock.steadyNow()];
-    const isAnother = head?.name !== before?.name;
-    if (isAnother) this.#begin(head, at);
-    [this.text, this.head] = [text, head];
+    const [before, stored, at] = [this.head, parseHead(text), this.#clock.steadyNow()];
+    const head = stored && { ...stored, dateUs: this.#dateIn(stored) };
+    const isAnother = head?.name !== before?.name || this.#key !== this.succession?.key;
+    if (head?.name !== before?.name) this.#begin(head);
+    if (isAnother) [this.#seenAt, this.#servedMs, this.#key] = [at, 0, this.succession?.key];
+    [this.text, this.stored, this.head] = [text, stored, head];
     this.incarnation = this.quarantine = this.movedDateUs = undefined;
     if (head === undefined) return;
     this.hasSeenUse ||= head.isUsed || head.past !== "new";
@@ -82,8 +91,26 @@ export class TableWatch {
     return (this.isYoung ? movedUs > dateUs + JUMP_US_MIN : movedUs < dateUs) ? movedUs : undefined;
   }
 
-  #begin(head: Head | undefined, now: number): void {
-    [this.#seenAt, this.#mark, this.#servedMs] = [now, 0, 0];
+  /** The head to store, so that this client finds that date. `init` dates all names. */
+  dated(dateUs: number): Head | undefined {
+    const { stored, succession } = this;
+    if (stored === undefined) return undefined;
+    const names = Object.entries(stored.names).map(([key, us]) => [key, dateUs === 0 ? 0 : us] as const);
+    if (succession?.key === undefined) return { ...stored, dateUs, names: Object.fromEntries(names) };
+    const all = [...names, [digestOf(succession.key), dateUs] as const].slice(-NAMES_MAX);
+    return { ...stored, dateUs: Math.min(stored.dateUs, dateUs), names: Object.fromEntries(all) };
+  }
+
+  /** Another client may have dated it by another name, before this one led to it (M2). */
+  #dateIn({ dateUs, names }: Head): number {
+    const { key, epoch } = this.succession ?? {};
+    return key === undefined
+      ? dateUs
+      : (names[digestOf(key)] ?? (dateUs === 0 && epoch === 0 ? 0 : Infinity));
+  }
+
+  #begin(head: Head | undefined): void {
+    this.#mark = 0;
     this.isRolledBack = this.#formerNames.includes(head?.name ?? "");
     if (this.head !== undefined)
       this.#formerNames = [this.head.name, ...this.#formerNames].slice(0, NAMES_MAX);
@@ -94,16 +121,30 @@ export class TableWatch {
   }
 
   #judge(head: Head, ageMs: number): void {
-    const horizonMs = this.#horizonMsOf(head.dateUs);
+    const { epoch = 0, handOverMs = 0 } = (head.dateUs > 0 && this.succession) || {};
+    const horizonMs = this.#horizonMsOf(head.dateUs) + handOverMs;
     const endsAt = this.#clock.coarseNow() + horizonMs - ageMs;
     const hasServed = this.#servedMs >= (head.isUsed ? 1 : horizonMs);
     const isOld = !this.#terms.isGuarded || hasServed || head.dateUs === 0 || ageMs >= horizonMs;
     // On a quorum, a vote also needs its own time to be past the quarantine, since this reply's may have been wrong.
     const isLone = this.#terms.servers === 1;
     if (isOld && isLone) this.#servedMs = horizonMs;
-    this.incarnation = { ...head, isOld: isOld && !isLone ? undefined : isOld };
-    const longerMs = horizonMs > this.#terms.horizonMs ? horizonMs : undefined;
-    if (!isOld && endsAt < Infinity) this.quarantine = { past: head.past, endsAt, longerMs };
+    this.incarnation = {
+      ...head,
+      // No stamp from before vouches for the time in which the name led elsewhere.
+      name: epoch > 0 ? `${head.name} ${epoch}` : head.name,
+      dateUs: head.dateUs + 1_000 * handOverMs,
+      isOld: isOld && !isLone ? undefined : isOld,
+      contestedUntil: handOverMs > 0 && !isOld ? this.#clock.now() + handOverMs - ageMs : undefined,
+    };
+    const longerMs = horizonMs - handOverMs > this.#terms.horizonMs ? horizonMs - handOverMs : undefined;
+    const past = epoch > 0 && head.past !== "eviction" ? "failover" : head.past;
+    if (!isOld && endsAt < Infinity) this.quarantine = { past, endsAt, longerMs };
+  }
+
+  /** Call before it watches another table, so that a return to this one is no rollback. */
+  forgetNames(): void {
+    this.#formerNames = [];
   }
 
   /** Takes the mark from a reply of this incarnation. One connection has them in order. */

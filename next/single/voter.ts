@@ -39,6 +39,8 @@ export class Batch<Each> {
   readonly requests: [Each, ...Each[]];
   /** One bit for each server that gets it. */
   readonly servers: number;
+  /** In a cluster: that of all its keys. */
+  readonly slot: number | undefined;
   /** Read before any server gets it. */
   sentAt: Instant = 0;
   /** What the last server got. The next gets the same, unless it needs another key prefix or deadline. */
@@ -46,7 +48,8 @@ export class Batch<Each> {
   prefix: string | undefined;
   deadlineUs: number | undefined;
 
-  constructor(first: Each, servers: number) {
+  constructor(first: Each, servers: number, slot?: number) {
+    this.slot = slot;
     this.requests = listOf(first);
     this.servers = servers;
   }
@@ -69,6 +72,8 @@ export interface Voter {
   readonly isListening: boolean;
   /** It owes no reply. */
   readonly isIdle: boolean;
+  /** In a cluster. */
+  slotOf?(nodeKey: string | undefined): number | undefined;
   take(batch: Batch<Ballot>): void;
   give(batch: Batch<Releaser>): void;
   order(order: Order): Promise<Fault | undefined>;

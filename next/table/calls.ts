@@ -37,32 +37,41 @@ export interface Head extends Incarnation {
   /** The text in `INFO` with which the incarnation continues. */
   readonly process: string;
   readonly past: Past;
+  /** By its server's clock. */
+  readonly beganUs: number;
   /** While this stays the same, the incarnation may continue with another `process` (C12). Empty if the server hides it. */
   readonly lineage: string;
   /** The server's `evicted_keys` at its beginning (C14). */
   readonly evicted: string;
+  /** For each name under which it has replaced another primary: the date since which that name has led to it (M2). */
+  readonly names: Readonly<Record<string, number>>;
 }
+
+const NO_NAMES: Head["names"] = {};
 
 /** Undefined for a missing table, and for another version's. */
 export function parseHead(text: unknown): Head | undefined {
-  const [, used, process = "", name, date, past, lineage = "", evicted = ""] =
-    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)\|(\d*)/.exec(String(text)) ?? [];
+  const [, used, process = "", name, date, past, lineage = "", evicted = "", names] =
+    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)\|(\d*)\|?(.+)?/.exec(String(text)) ?? [];
   if (name === undefined) return undefined;
-  const firstMark = Number(/\+(\d+)$/.exec(name)?.[1] ?? 0);
+  const [, beganUs = 0, firstMark = 0] = /(?:@(\d+))?\+(\d+)$/.exec(name) ?? [];
   return {
     name,
-    firstMark,
+    beganUs: Number(beganUs),
+    firstMark: Number(firstMark),
     dateUs: date ? Number(date) : Infinity,
     isUsed: used === "1",
     process,
     past: past as Past,
     lineage,
     evicted,
+    names: names === undefined ? NO_NAMES : (JSON.parse(names) as Head["names"]),
   };
 }
 
-function headText({ name, dateUs, isUsed, process, past, lineage, evicted }: Head): string {
-  return `1|${Number(isUsed)}|${process}|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|${lineage}|${evicted}`;
+function headText({ name, dateUs, isUsed, process, past, lineage, evicted, names }: Head): string {
+  const named = Object.keys(names).length > 0 ? `|${JSON.stringify(names)}` : "";
+  return `1|${Number(isUsed)}|${process}|${name}|${dateUs === Infinity ? "" : dateUs}|${past}|${lineage}|${evicted}${named}`;
 }
 
 export interface Lock {
@@ -115,6 +124,8 @@ export interface Caller {
   readonly terms: Terms;
   /** Of the user's client, before every key. */
   readonly prefix: string;
+  /** In a cluster: that of the keys' slot. */
+  readonly table?: string;
   /** From `selfOf`. */
   readonly self: string;
   /** A server whose clock is past this refuses the call. */
@@ -143,13 +154,18 @@ export class Known extends Words {
   }
 }
 
-function call(prefix: string, keys: readonly string[], ...args: readonly (string | number)[]): Words {
-  return new Words([keys.length + 1, TABLE, ...keys.map((key) => prefix + key), ...args].map(String));
+function call(
+  table: string,
+  prefix: string,
+  keys: readonly string[],
+  ...args: readonly (string | number)[]
+): Words {
+  return new Words([keys.length + 1, table, ...keys.map((key) => prefix + key), ...args].map(String));
 }
 
 /** How a call of several requests begins. All have as many keys. */
-function keysOf(requests: readonly [Lock, ...Lock[]], prefix: string): string[] {
-  const words = [`${requests.length * requests[0].keys.length + 1}`, TABLE];
+function keysOf(requests: readonly [Lock, ...Lock[]], prefix: string, table: string): string[] {
+  const words = [`${requests.length * requests[0].keys.length + 1}`, table];
   for (let at = 0; at < requests.length; at++) {
     const { keys } = requests[at] as Lock;
     for (let key = 0; key < keys.length; key++) words.push(prefix + keys[key]);
@@ -170,8 +186,8 @@ function usualTimes(ttlMs: number, terms: Terms): string {
 /** The requests can share a call. `Known` follows these words. */
 export function take(requests: readonly [Request, ...Request[]], caller: Caller): Words {
   const { kind, ttlMs, shape } = requests[0];
-  const { terms, prefix, self, reckoned, deadlineUs = "" } = caller;
-  const words = keysOf(requests, prefix);
+  const { terms, prefix, self, reckoned, deadlineUs = "", table = TABLE } = caller;
+  const words = keysOf(requests, prefix, table);
   let hasPlaces = false;
   for (let at = 0; at < requests.length; at++) hasPlaces ||= requests[at]?.place !== undefined;
   words.push(
@@ -273,6 +289,16 @@ export function answersIn(
   return answers;
 }
 
+/** The reply to requests that are no new locks, with these refusals in place of their grants. */
+export function withRefusals(reply: readonly unknown[], refusals: readonly unknown[]): unknown[] {
+  const changed = [...reply];
+  for (let at = 4; at < reply.length; at += 5) {
+    const refusal = refusals[reply[at] as number];
+    if (refusal !== undefined && reply[at + 1] === "granted") changed.splice(at + 1, 4, refusal, null, 0, 0);
+  }
+  return changed;
+}
+
 export interface Release extends Lock {
   /** False if the next lock of this client follows at once. */
   readonly wakes: boolean;
@@ -282,11 +308,17 @@ export function canShareRelease(one: Release, other: Release): boolean {
   return one.keeper === other.keeper && one.from === other.from && one.wakes === other.wakes;
 }
 
-/** The reply is 0, or has the keys of which a waiter has heard. */
-export function give(releases: readonly [Release, ...Release[]], prefix = ""): Words {
+/** The reply is 0, or has the keys of which a waiter has heard. `mayHaveEnded`: one of the locks may have expired (T10). */
+export function give(
+  releases: readonly [Release, ...Release[]],
+  prefix = "",
+  table: string = TABLE,
+  mayHaveEnded = false,
+): Words {
   const { keeper, from, wakes } = releases[0];
-  const words = keysOf(releases, prefix);
-  const fenceAt = words.push("give", "", `${keeper} ${from} ${wakes ? "1" : "0"}`) - 2;
+  const words = keysOf(releases, prefix, table);
+  const fenceAt =
+    words.push("give", "", `${keeper} ${from} ${wakes ? "1" : "0"}${mayHaveEnded ? " !" : ""}`) - 2;
   let largest = 0;
   for (let at = 0; at < releases.length; at++) {
     const { keys, holder, fence } = releases[at] as Release;
@@ -315,41 +347,63 @@ export type Order =
 
 export function order(
   given: Order,
-  { prefix, waiter }: { readonly prefix: string; readonly waiter: string },
+  { prefix, waiter, table = TABLE }: Pick<Caller, "prefix" | "table"> & { readonly waiter: string },
 ): Words {
   switch (given.op) {
     case "disown":
-      return call(prefix, given.keys, given.op, given.holder, given.keeper);
+      return call(table, prefix, given.keys, given.op, given.holder, given.keeper);
     case "revoke":
-      return call(prefix, given.keys, given.op, given.holder);
+      return call(table, prefix, given.keys, given.op, given.holder);
     case "queue":
-      return call(prefix, [given.key], given.op, waiter, given.isWatcher ? "w" : "x", placeText(given.place));
+      return call(
+        table,
+        prefix,
+        [given.key],
+        given.op,
+        waiter,
+        given.isWatcher ? "w" : "x",
+        placeText(given.place),
+      );
     case "note":
-      return call(prefix, [given.key], given.op, given.text, given.ttlMs);
+      return call(table, prefix, [given.key], given.op, given.text, given.ttlMs);
   }
 }
 
 /** snapshot.ts reads the reply. */
-export function read(keys: readonly string[], prefix: string): Words {
-  return call(prefix, keys, "read");
+export function read(keys: readonly string[], prefix: string, table: string = TABLE): Words {
+  return call(table, prefix, keys, "read");
 }
 
 export function sweep(
-  { deadlineUs, reckoned }: Pick<Caller, "deadlineUs" | "reckoned">,
+  { deadlineUs, reckoned, table = TABLE }: Pick<Caller, "deadlineUs" | "reckoned" | "table">,
   keptUs: number = KEPT_US,
+  crowd: number = CROWD,
 ): Words {
   const reckonedUs = reckoned ? reckoned.nowUs - reckoned.doubtUs : "";
-  return call("", [], "sweep", deadlineUs ?? "", reckonedUs, keptUs, CROWD, SWEEP_STEP);
+  return call(table, "", [], "sweep", deadlineUs ?? "", reckonedUs, keptUs, crowd, SWEEP_STEP);
+}
+
+/** Every call carries the head, and Lua hashes each of its bytes. Empty stays empty. */
+export function digestOf(text: string): string {
+  return text && hash("sha1", text, "base64url").slice(0, 11);
 }
 
 /** The head of a new incarnation. `unique` never repeats, and has no `|`. */
 export function newHead(unique: string, facts: Pick<Head, "process" | "past" | "lineage" | "evicted">): Head {
-  return { ...facts, name: `${unique}@`, firstMark: 0, dateUs: Infinity, isUsed: false };
+  return {
+    ...facts,
+    name: `${unique}@`,
+    beganUs: 0,
+    firstMark: 0,
+    dateUs: Infinity,
+    isUsed: false,
+    names: NO_NAMES,
+  };
 }
 
 /** Replaces the head that the client has read. The reply has the time, and the head as it is now. */
-export function amend(known: string, head: Head, resetsMark = false): Words {
-  return call("", [], "amend", known, headText(head), Number(resetsMark));
+export function amend(known: string, head: Head, resetsMark = false, table: string = TABLE): Words {
+  return call(table, "", [], "amend", known, headText(head), Number(resetsMark));
 }
 
 /** When a client with this quarantine last ran. */
@@ -365,10 +419,12 @@ export function enlist(
   list: string,
   lastsMs: number,
   runs: readonly Run[] = [],
+  table: string = TABLE,
 ): Words {
   const text = horizons.map(({ ms, sinceUs }) => `${ms} ${sinceUs}`).join();
   const rows = runs.map(({ quarantineMs, atUs }) => `${quarantineMs} ${atUs}\n`).join("");
   return call(
+    table,
     "",
     [],
     "enlist",

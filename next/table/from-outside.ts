@@ -15,7 +15,7 @@ export interface LockRequest {
 export function lockRequestIn([name = "", , count, table, ...words]: readonly string[]):
   LockRequest | undefined {
   const keys = words.slice(0, Number(count) - 1);
-  if (!/^eval/i.test(name) || table !== TABLE || keys.length === 0) return undefined;
+  if (!/^eval/i.test(name) || table?.startsWith(TABLE) !== true || keys.length === 0) return undefined;
   const [operation, , , , terms = ""] = words.slice(keys.length);
   if (operation === "take") return { keys, steps: [terms.startsWith("lock ") ? "acquire" : "extend"] };
   return { keys, steps: operation === "give" || operation === "revoke" ? ["release"] : [] };

@@ -53,7 +53,7 @@ export function scheduleKey(key: string): string {
 }
 
 /** A hash tag is a non-empty text between the first `{` and the first `}` after it. */
-function hasHashTag(key: string): boolean {
+export function hasHashTag(key: string): boolean {
   const open = key.indexOf("{");
   return open >= 0 && key.indexOf("}", open + 1) > open + 1;
 }

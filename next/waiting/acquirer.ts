@@ -12,11 +12,12 @@ import { noteWaiters } from "../lease/lease-events.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import { type AcquireCall, isSingleTry } from "../locker/call.ts";
-import type { Fleet, FleetContext } from "../quorum/fleet.ts";
+import type { Fleet, Fleets } from "../quorum/fleet.ts";
 import { attempt, HeldLock } from "../quorum/lock.ts";
 import { verify } from "../quorum/reads.ts";
 import { reportsOf } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import type { ThreadLink } from "../recipes/thread/thread-link.ts";
 import type { Place } from "../table/calls.ts";
 import { adopt } from "./adoption.ts";
@@ -35,7 +36,7 @@ export interface AcquirerContext extends FleetContext {
 
 /** What the calls and leases of one shard share. */
 export interface Home extends AcquirerContext {
-  readonly fleet: Fleet;
+  readonly fleets: Fleets;
   readonly lines: Lines;
   readonly notices: Notices | undefined;
   readonly held: HeldLeases;
@@ -88,6 +89,10 @@ export class Acquisition {
     this.serial = serial;
   }
 
+  get fleet(): Fleet {
+    return this.home.fleets.of(this.call.nodeKeys);
+  }
+
   /** Ends early on an abort, on `change`, and with `isWakeable` when its line calls it. */
   async sleep(ms: number, isWakeable: boolean, change?: AbortSignal): Promise<void> {
     if (isWakeable && this.isNotified) return;
@@ -109,9 +114,9 @@ export class Acquisition {
 
   /** Its place in the servers' lines, if it would hear of its turn (W1). */
   place(): Place | undefined {
-    const { fleet, notices } = this.home;
+    const { notices } = this.home;
     if (this.line === undefined || notices?.isListening !== true) return undefined;
-    const sinceUs = (this.#sinceUs ??= fleet.timeUs(this.call.began));
+    const sinceUs = (this.#sinceUs ??= this.fleet.timeUs(this.call.began));
     return {
       sinceUs,
       staysMs: STAYS_PAUSES * recheckMs(notices.users),
@@ -125,15 +130,15 @@ export class Acquirer {
   readonly home: Home;
   #serial = 0;
 
-  constructor(fleet: Fleet, context: AcquirerContext) {
+  constructor(fleets: Fleets, context: AcquirerContext) {
     const { background, settings } = context;
     const lines = new Lines(unrefed(background));
     const idleMs = settings.mode === "memory" ? 0 : LISTENING_IDLE_MS;
-    const notices = settings.notify ? new Notices(fleet, lines, background, idleMs) : undefined;
+    const notices = settings.notify ? new Notices(fleets, lines, background, idleMs) : undefined;
     const [held, open] = [new HeldLeases({ ...context, background: unrefed(background) }), new OpenCalls()];
-    this.home = { ...context, fleet, lines, notices, held, open };
-    fleet.onReturn = () => held.restoreAll();
-    fleet.isBusy = () => open.count > 0 || held.isBusy;
+    this.home = { ...context, fleets, lines, notices, held, open };
+    fleets.shared.onReturn = (has) => held.restoreAll(has);
+    fleets.shared.isBusy = () => open.count > 0 || held.isBusy;
   }
 
   /** Never rejects. */
@@ -205,7 +210,7 @@ export class Acquirer {
 
   /** Undefined once the call may ask the servers. */
   async #awaitTurn(acquisition: Acquisition): Promise<AcquireFailure | undefined> {
-    const { clock, closing, fleet, lines, settings } = this.home;
+    const { clock, closing, lines, settings } = this.home;
     const { call } = acquisition;
     if (lines.queued >= settings.queueLengthMax && this.#joinsQueue(acquisition))
       return { kind: "given-up", error: new QueueFullError(settings.queueLengthMax) };
@@ -213,7 +218,7 @@ export class Acquirer {
     try {
       for (let askAt = Infinity; !hasAborted([call.signal, closing]);) {
         const freeAt = this.#standInLine(acquisition);
-        const [now, deadline] = [clock.coarseNow(), deadlineOf(call, fleet, this.home)];
+        const [now, deadline] = [clock.coarseNow(), deadlineOf(call, acquisition.fleet, this.home)];
         if (acquisition.hasTurn) askAt = Math.min(askAt, now + Math.min(OWN_HOLDER_MS, (deadline - now) / 2));
         const openAt = Math.min(askAt, freeAt);
         if (acquisition.hasTurn && now >= openAt) return undefined;
@@ -249,7 +254,7 @@ export class Acquirer {
     const { agent, signal } = acquisition.call;
     if (agent !== undefined) acquisition.call = { ...acquisition.call, ...agent.nextTerms() };
     acquisition.isNotified = false;
-    const asking = attempt(this.home.fleet, wishOf(acquisition), place);
+    const asking = attempt(this.home.fleets, wishOf(acquisition), place);
     return signal === undefined && acquisition.search === undefined
       ? asking
       : this.#bounded(asking, acquisition);
@@ -271,9 +276,9 @@ export class Acquirer {
   /** Undefined on an abort, and for any attempt but the first at a positive `waitMs`. A grant that comes later is given back. */
   async #bounded(
     asking: Promise<HeldLock | Round>,
-    { call, search }: Acquisition,
+    { call, fleet, search }: Acquisition,
   ): Promise<HeldLock | Round | undefined> {
-    const { clock, fleet } = this.home;
+    const { clock } = this.home;
     const leftMs =
       call.isBounded && search !== undefined ? call.began + call.waitMs - clock.coarseNow() : Infinity;
     const late = new Latch(
@@ -311,15 +316,20 @@ export class Acquirer {
 
   /** No lease before the thread has extended the lock. Undefined if the servers are at fault and not the thread, so that the call goes on. */
   async #entrust(acquisition: Acquisition, lock: HeldLock): Promise<Lease | AcquireFailure | undefined> {
-    const { clock, closing, fleet, thread } = this.home;
+    const { clock, closing, thread } = this.home;
     const { call } = acquisition;
     const ends = [call.signal, closing];
     const kept = hasAborted(ends) ? undefined : await thread.keep(lock, acquisition, "release");
     if (kept instanceof LeaseControl) return this.#handOut(acquisition, lock, kept);
-    const found = await within(clock, Infinity, verify(fleet, lock.nodeKeys, lock.holder, "lease"), ends);
+    const found = await within(
+      clock,
+      Infinity,
+      verify(lock.fleet, lock.nodeKeys, lock.holder, "lease"),
+      ends,
+    );
     await lock.release().decided;
     if (hasAborted(ends)) return this.#failureOf(acquisition);
-    return found !== "held" && clock.now() < deadlineOf(call, fleet, this.home)
+    return found !== "held" && clock.now() < deadlineOf(call, acquisition.fleet, this.home)
       ? undefined
       : { kind: "given-up", error: kept?.error };
   }
@@ -348,7 +358,7 @@ export class Acquirer {
     const [waitedMs, remainingMs, nodes] = [
       clock.coarseNow() - began,
       control.remainingMs(),
-      reportsOf(this.home.fleet, round),
+      reportsOf(control.lock.fleet, round),
     ];
     const event = { type: "acquired", keys, holder, fence, attempts, waitedMs, remainingMs, nodes } as const;
     Object.defineProperty(event, CONTROL, { value: control });

@@ -3,6 +3,7 @@ import { hasAborted, within } from "../clock/latch.ts";
 import { LeaseLostError, LockerClosedError, QuorumUnreachableError } from "../errors.ts";
 import { IN_USE, type LeaseToken } from "../lease/terms.ts";
 import type { AcquireCall } from "../locker/call.ts";
+import type { Fleet } from "../quorum/fleet.ts";
 import { attempt, HeldLock } from "../quorum/lock.ts";
 import { fenceOf } from "../quorum/reads.ts";
 import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
@@ -15,13 +16,16 @@ const TRIES = 3;
 
 /** Rejects like `Locker.adopt`, and then leaves the lock to its token. */
 export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): Promise<HeldLock> {
-  const { clock, fleet } = home;
   const { nodeKeys: keys, sharedKeys, signal, ttlMs } = call;
+  const [{ clock }, fleet] = [home, home.fleets.of(keys)];
   const { holder, keeper: from = FIRST_KEEPER, stamps = [] } = token;
   const persist = async <T>(ask: () => Promise<T>, isDecided: (result: T) => boolean) =>
-    within(clock, Infinity, despitePauses(home, fleet, { ask, isDecided, signal, withinMs: PATIENCE_MS }), [
-      signal,
-    ]);
+    within(
+      clock,
+      Infinity,
+      despitePauses(home, () => fleet.of(keys), { ask, isDecided, signal, withinMs: PATIENCE_MS }),
+      [signal],
+    );
   const fence =
     token.fence ||
     (await persist(
@@ -29,13 +33,13 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
       (each) => each !== undefined,
     ));
   const isInUse = IN_USE in token;
-  const keeper = isInUse ? from : fleet.unique();
+  const keeper = isInUse ? from : fleet.shared.unique();
   if (fence === 0) {
     const ask = () => attempt(fleet, { ...call, foreign: { holder, keeper } });
     return takenOver(
-      await despitePauses(home, fleet, {
+      await despitePauses(home, () => fleet.of(keys), {
         ask,
-        isDecided: (each) => isFinal(each, home),
+        isDecided: (each) => isFinal(each, fleet),
         signal,
         withinMs: PATIENCE_MS,
       }),
@@ -47,7 +51,7 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
   const ask = () => askFor(lock, ttlMs, isInUse ? "confirm" : "adopt");
   const round =
     fence === undefined ? undefined : await persist(ask, ({ win, isGone }) => win !== undefined || isGone);
-  const isWon = round?.win !== undefined && fleet.canRenew;
+  const isWon = round?.win !== undefined && lock.fleet.canRenew;
   if (isWon && isUsable(lock, call, home)) return lock;
   throw await giveUp(call, lock, round, { token, isWon }, home);
 }
@@ -70,20 +74,20 @@ function isUsable(
   return validUntil - clock.now() > minValidityMs && !hasAborted([signal, closing]);
 }
 
-function isFinal(outcome: HeldLock | Round, { fleet }: Home): boolean {
+function isFinal(outcome: HeldLock | Round, fleet: Fleet): boolean {
   return outcome instanceof HeldLock || outcome.refusals > fleet.voters.length - fleet.quorum;
 }
 
 /** Another library's lock has no entry, so it becomes a new lock with the same value (C11). */
 async function takenOver(outcome: HeldLock | Round, call: AcquireCall, home: Home): Promise<HeldLock> {
-  const { closing, fleet } = home;
+  const [{ closing }, fleet] = [home, home.fleets.of(call.nodeKeys)];
   if (hasAborted([call.signal, closing])) {
     if (outcome instanceof HeldLock && outcome.keeper !== FIRST_KEEPER) await outcome.disown();
     throw abortOf(call.signal, home);
   }
   if (outcome instanceof HeldLock) return outcome;
   const nodes = reportsOf(fleet, outcome);
-  if (isFinal(outcome, home)) throw new LeaseLostError({ keys: call.keys, fence: 0 }, "gone", nodes);
+  if (isFinal(outcome, fleet)) throw new LeaseLostError({ keys: call.keys, fence: 0 }, "gone", nodes);
   throw new QuorumUnreachableError("adoption not confirmed", fleet.quorum, nodes);
 }
 
@@ -95,7 +99,7 @@ async function giveUp(
   { token, isWon }: { readonly token: LeaseToken; readonly isWon: boolean },
   home: Home,
 ): Promise<unknown> {
-  const { clock, fleet } = home;
+  const [{ clock }, { fleet }] = [home, lock];
   const nodes = round ? reportsOf(fleet, round, lock.claim()) : reportsOfStates(fleet.state());
   const isGone = round?.isGone === true && !isWon;
   const isTaken = isGone && round.answers.some((answer) => answer?.reason === "kept");

@@ -54,7 +54,7 @@ export type AcquireFailure =
 /** How long an error waits for late votes, on top of two round trips. */
 const STRAGGLERS_MS = 5;
 
-interface FailuresContext extends Pick<Home, "fleet" | "clock" | "events" | "closing"> {
+interface FailuresContext extends Pick<Home, "fleets" | "clock" | "events" | "closing"> {
   /** The leases that the caller's async context works under. */
   readonly enclosingLeases: () => readonly Lease[];
 }
@@ -121,7 +121,8 @@ export class Failures {
 
   #errorOf({ denial, isHeld, attempts, holders, ahead }: Denied, call: AcquireCall): AcquireError {
     const { keys, nodeKeys, began } = call;
-    const { clock, enclosingLeases, fleet } = this.#context;
+    const { clock, enclosingLeases, fleets } = this.#context;
+    const fleet = fleets.of(nodeKeys);
     const holder = holders.find((lease) => lease.isHeld());
     const nodes = denial?.reports() ?? [];
     if ((holder === undefined || isSingleTry(call)) && denial !== undefined && !isHeld)
@@ -140,8 +141,8 @@ export class Failures {
   }
 
   /** For a call without any vote to go by. Undefined if a quorum can vote. */
-  #outageError({ keys }: AcquireCall): QuorumUnreachableError | undefined {
-    const { fleet } = this.#context;
+  #outageError({ keys, nodeKeys }: AcquireCall): QuorumUnreachableError | undefined {
+    const fleet = this.#context.fleets.of(nodeKeys);
     const [{ quorum }, nodes] = [fleet, reportsOfStates(fleet.state())];
     if (ableToVote(nodes) >= quorum) return undefined;
     return new QuorumUnreachableError(`${quoted(keys)} could not be acquired`, quorum, nodes);

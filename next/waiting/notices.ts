@@ -1,6 +1,6 @@
 /** A locker's subscription to the servers' word that a key is free (W2). It lasts while calls wait, and a little longer. */
 import type { Clock, Timer } from "../clock/clock.ts";
-import type { Fleet } from "../quorum/fleet.ts";
+import type { Fleets } from "../quorum/fleet.ts";
 import { outside } from "../support/callbacks.ts";
 import type { Lines } from "./lines.ts";
 
@@ -9,25 +9,22 @@ export class Notices {
   users = 0;
   /** By key: those that wait for it without taking it. */
   readonly watchers: Map<string, () => void> = new Map();
-  readonly #fleet: Fleet;
+  readonly #fleets: Fleets;
   readonly #lines: Lines;
   readonly #clock: Clock;
   readonly #idleMs: number;
   #isOn = false;
   #idle: Timer | undefined;
 
-  constructor(fleet: Fleet, lines: Lines, clock: Clock, idleMs: number) {
-    this.#fleet = fleet;
+  constructor(fleets: Fleets, lines: Lines, clock: Clock, idleMs: number) {
+    this.#fleets = fleets;
     this.#lines = lines;
     this.#clock = clock;
     this.#idleMs = idleMs;
   }
 
-  /** Any holder's release reaches one of a quorum of servers. */
   get isListening(): boolean {
-    return (
-      this.#isOn && this.#fleet.voters.filter(({ isListening }) => isListening).length >= this.#fleet.quorum
-    );
+    return this.#isOn && this.#fleets.isListening;
   }
 
   begin(): void {
@@ -35,13 +32,12 @@ export class Notices {
     this.#idle?.cancel();
     if (this.#isOn) return;
     this.#isOn = true;
-    for (const voter of this.#fleet.voters)
-      outside(() =>
-        voter.listen(
-          (key) => this.#hear(key),
-          () => this.#onReady(),
-        ),
-      );
+    outside(() =>
+      this.#fleets.listen(
+        (key) => this.#hear(key),
+        () => this.#onReady(),
+      ),
+    );
   }
 
   end(): void {
@@ -57,13 +53,14 @@ export class Notices {
 
   /** Gives up this locker's place, so that the next waiter hears of a free key. */
   leave(key: string): void {
-    for (const voter of this.#fleet.voters) void voter.order({ op: "queue", key, isWatcher: false });
+    for (const voter of this.#fleets.of([key]).voters)
+      void voter.order({ op: "queue", key, isWatcher: false });
   }
 
   close(): void {
     this.#idle?.cancel();
     this.#isOn = false;
-    for (const voter of this.#fleet.voters) voter.stopListening();
+    this.#fleets.stopListening();
   }
 
   #hear(key: string): void {

@@ -136,19 +136,19 @@ export interface Question<T> {
 /** Repeats a question like a single try, while a pause of the servers leaves it undecided. Resolves to the last result. */
 export async function despitePauses<T>(
   { clock, closing, settings }: ReadContext,
-  fleet: Pick<Fleet, "outlook" | "pause">,
+  fleetOf: () => Pick<Fleet, "outlook" | "pause">,
   { ask, isDecided, signal, withinMs = Infinity }: Question<T>,
 ): Promise<T> {
   const [began, ends] = [clock.now(), [signal, closing]];
   const outageMs = Math.min(withinMs, outageMsOf(settings));
   const wait = { began, once: true, ...atMost(withinMs), outageMs };
   for (let askedAt = Infinity, repeats = 0; ; repeats++) {
-    const wasHindered = watchRead({ clock, settings }, () => fleet.outlook);
+    const wasHindered = watchRead({ clock, settings }, () => fleetOf().outlook);
     const result = await ask();
     if (isDecided(result)) return result;
     const now = clock.now();
     askedAt = Math.min(askedAt, now);
-    if (!wasHindered() || now >= patienceEnd(wait, fleet, settings, askedAt)) return result;
+    if (!wasHindered() || now >= patienceEnd(wait, fleetOf(), settings, askedAt)) return result;
     await sleep(clock, retryMs(repeats), ends);
     if (hasAborted(ends)) return result;
     askedAt += pausedMs(now + retryMs(repeats), clock.now());

@@ -99,7 +99,6 @@ export class Search {
   /** Takes an attempt that has lost. Resolves to whether another follows, once it is due. */
   async goesOnAfter(round: Round, place: Place | undefined): Promise<boolean> {
     const { call, home } = this.#acquisition;
-    const { fleet } = home;
     const { why, heldNodeKeys } = this.#note(round);
     if (why === "unreachable") return this.#awaitServers(round);
     this.#outSince = Infinity;
@@ -108,7 +107,7 @@ export class Search {
     if (isSingleTry(call)) return why !== "held" && this.#awaitVerdict(round);
     this.#follow(heldNodeKeys, place);
     const delayMs = why === "held" ? this.#holderDelayMs(round, place) : this.#splitDelayMs(round);
-    const deadline = () => deadlineOf(call, fleet, home);
+    const deadline = () => deadlineOf(call, this.#acquisition.fleet, home);
     if (delayMs === undefined) return false;
     const paceMs = this.#paceMs;
     if (paceMs > 0 && !(await this.#pause(paceMs, deadline, false))) return false;
@@ -130,8 +129,7 @@ export class Search {
   }
 
   #note(round: Round): Denial {
-    const { call, home, line } = this.#acquisition;
-    const { fleet } = home;
+    const { call, fleet, line } = this.#acquisition;
     const why = this.#whyOf(round);
     const heldNodeKeys = [...new Set(round.rivals.map(({ key = 0 }) => round.keys[key] ?? ""))];
     // The grants don't say why they were given back, as beside a rival list.
@@ -152,7 +150,10 @@ export class Search {
   }
 
   #whyOf(round: Round): Why {
-    const { clock, fleet } = this.#acquisition.home;
+    const {
+      fleet,
+      home: { clock },
+    } = this.#acquisition;
     const { rivals, votes } = round;
     if (round.win !== undefined) return fleet.canLock ? "slow" : "unreachable";
     if (rivals.length + votes.length < fleet.quorum) return "unreachable";
@@ -193,8 +194,8 @@ export class Search {
 
   /** Undefined if the retry strategy gives up. */
   #holderDelayMs({ rivals, votes }: Round, place: Place | undefined): number | undefined {
-    const { call, home } = this.#acquisition;
-    const { entropy, fleet, notices } = home;
+    const { call, fleet, home } = this.#acquisition;
+    const { entropy, notices } = home;
     const ends = rivals.map(({ remainingMs = 0 }) => remainingMs).sort((a, b) => a - b);
     const freeInMs = (ends[Math.max(0, fleet.quorum - votes.length - 1)] ?? ends.at(-1) ?? 0) + 1;
     const isForeign = rivals.some(({ reason }) => reason === "foreign");
@@ -210,7 +211,10 @@ export class Search {
   }
 
   #pollMs(): number {
-    const { entropy, fleet } = this.#acquisition.home;
+    const {
+      fleet,
+      home: { entropy },
+    } = this.#acquisition;
     return Math.max(POLL_MS.least, POLL_MS.trips * fleet.roundTripMs) * (1 + entropy.random());
   }
 
@@ -236,15 +240,15 @@ export class Search {
 
   /** A single try goes on until it knows whether the key is held. */
   async #awaitVerdict(round: Round): Promise<boolean> {
-    const { call, home } = this.#acquisition;
+    const { call, fleet } = this.#acquisition;
     if (this.#why !== "split" && this.#failures >= MISFITS_MAX) return false;
-    this.#patientSince = Math.max(this.#patientSince, home.fleet.pause.endsAt);
+    this.#patientSince = Math.max(this.#patientSince, fleet.pause.endsAt);
     return this.#pause(this.#splitDelayMs(round), () => this.#patientSince + patienceMsOf(call), false);
   }
 
   async #awaitServers({ answers, diedOn }: Round): Promise<boolean> {
-    const { call, home } = this.#acquisition;
-    const { clock, fleet, settings } = home;
+    const { call, fleet, home } = this.#acquisition;
+    const { clock, settings } = home;
     this.#outSince = Math.min(this.#outSince, clock.coarseNow());
     if (fleet.needsOperator) return false;
     // A new connection or a check that is under way gets its time, whatever the call's bounds.
@@ -263,9 +267,10 @@ export class Search {
 
   /** Without a retry strategy, the call sleeps until the servers change. */
   async #bearOutage(): Promise<boolean> {
-    const { call, home } = this.#acquisition;
-    const { clock, entropy, fleet, settings } = home;
-    const leftMsNow = () => patienceEnd(call, fleet, settings, this.#outSince) - clock.coarseNow();
+    const { call, fleet, home } = this.#acquisition;
+    const { clock, entropy, settings } = home;
+    const leftMsNow = () =>
+      patienceEnd(call, this.#acquisition.fleet, settings, this.#outSince) - clock.coarseNow();
     const [leftMs, couldLock, hasStrategy] = [
       leftMsNow(),
       fleet.canLock,

@@ -15,6 +15,8 @@ const ASSUMED: Definitions = {
   "isRight(now, at)": "Math.abs(now - at) <= W / 2",
   "keepsPace(fromAt, fromClock, toAt, toClock)":
     "implies(fromAt <= toAt, toClock - fromClock >= (1 - (W > 0 ? Math.min(rho, 0.01) : rho)) * (toAt - fromAt))",
+  "keepsUp(fromAt, fromClock, toAt, toClock, slow)":
+    "implies(fromAt <= toAt, toClock - fromClock >= (1 - slow) * (toAt - fromAt))",
   /** T3. The models check that the script refuses a rival until then, or raises its mark to it. */
   "relied(now, ttl)": "now + Math.min(ttl, H)",
 };
@@ -33,6 +35,13 @@ export const DEFINITIONS: Definitions = {
   "isYoung(now, date)": {
     in: "next:isQuarantined(nowUs, dateUs, given)",
     where: { nowUs: "1000 * now", dateUs: "1000 * date", given: "terms" },
+  },
+  mandate: { in: "next:mandateMs(given)", where: { given: "terms" } },
+  briefMandate: { in: "next:briefMandateMs(given)", where: { given: "terms" } },
+  "handOver(move)": { in: "next:handOverMs(moveMs, given)", where: { moveMs: "move", given: "terms" } },
+  "isContested(until, valid)": {
+    in: "next:isContested(contestedUntil, validUntil)",
+    where: { contestedUntil: "until", validUntil: "valid" },
   },
   "fenceUs(earliest, mark)": {
     in: "next:fenceOf(earliestUs, markUs)",
@@ -110,6 +119,60 @@ export const CLAIMS: readonly Claim[] = [
       "Alice's clock keeps pace": ALICES_CLOCK["Alice's clock keeps pace"],
     },
     proves: ONE_HOLDER,
+  },
+  {
+    title: "M1, M2: a round that counts on the old primary begins within its successor's hand-over",
+    given: {
+      "her question is early enough to be confirmed": "askedAt <= namedAt + move && move >= 0",
+      "her mandate covers her request": "aSentClock <= askedClock + mandate",
+      "her clock keeps up until then":
+        "keepsUp(askedAt, askedClock, lateAt, lateClock, rho) && lateAt == Math.max(namedAt + handOver(move), askedAt)",
+    },
+    proves: "aSentClock <= lateClock",
+  },
+  {
+    title: "M2: a quarantine from the end of the hand-over covers a round that began by then",
+    given: {
+      "there is a window": "W > 0",
+      "a right clock is read after the mandate": "isRight(readNow, readAt) && namedAt <= readAt",
+      "the date is no earlier": "date >= readNow",
+      "her round begins within the hand-over": "aSentAt <= namedAt + handOver(move)",
+      "i votes for Bob after its quarantine": "!isYoung(bNow, date + handOver(move))",
+      ...BOB,
+      ...ALICES_CLOCK,
+    },
+    proves: ONE_HOLDER,
+  },
+  {
+    title: "M5: after a move that the new server can't see, Bob's lease begins after Alice's validity",
+    given: {
+      "her question comes before the new server is read": "askedAt <= readAt",
+      "her mandate covers her request": "aSentClock <= askedClock + briefMandate",
+      "her clock isn't being slewed": "keepsUp(askedAt, askedClock, T, TClock, Math.min(rho, 0.01))",
+      "the date is no earlier than a right clock": "isRight(readNow, readAt) && date >= readNow",
+      "i votes for Bob after its quarantine": "!isYoung(bNow, date)",
+      "his round has an earlier vote from a right clock": "isRight(hNow, hAt) && hAt <= T",
+      "her round gives her a lease": "validity(aTtl) > 0",
+      "the two votes lie within a window": "bNow <= hNow + W",
+    },
+    proves: "TClock >= aSentClock + validity(aTtl)",
+  },
+  {
+    title: "M5: a brief mandate is no longer than one that a successor waits out",
+    given: {},
+    proves: "briefMandate <= mandate",
+  },
+  {
+    title:
+      "M3: a lease that goes on at a successor has its lock on the old primary until the last mandate there ends",
+    given: {
+      "the old primary grants her after her request": "aSentAt <= aNow && aSentAt <= seenAt",
+      "it keeps her lock for its TTL": "freeAt >= aNow + aTtl && aTtl > 0",
+      "her clock keeps up": "keepsUp(aSentAt, aSentClock, seenAt, seenClock, rho)",
+      "that much of the hand-over is left when she sees the successor": "left >= 0",
+      "her vote there counts": "!isContested(seenClock + left, aSentClock + validity(aTtl))",
+    },
+    proves: "seenAt + left <= freeAt",
   },
   {
     title:

@@ -3,45 +3,6 @@ import { afterEach, beforeEach } from "vitest";
 
 /** By reason: the files under test/ without their ending, each with a pattern for the names of its tests. */
 const LEFT_OUT: Record<string, Record<string, RegExp>> = {
-  "it has no failovers or clusters yet": {
-    "integration/cluster": /./,
-    "integration/credentials": /probes call/,
-    "integration/dialects": /its address moves|in cluster mode/,
-    "integration/guard": /switches to another server and back/,
-    "integration/kubernetes": /./,
-    "integration/lease-outlives": /address moves|Sentinel|cluster/,
-    "integration/no-quorum": /longer than addressMoveMs/,
-    "integration/refused-connections": /./,
-    "integration/refused-probes": /./,
-    "integration/run-ends-in-time": /cluster's failover/,
-    "integration/cluster-addresses": /./,
-    "integration/cluster-backups": /./,
-    "integration/cluster-lost-replica": /./,
-    "integration/cluster-resharding": /./,
-    "integration/cluster-undone-moves": /./,
-    "integration/cluster-winner": /./,
-    "integration/doctor-failover": /./,
-    "integration/failover": /./,
-    "integration/forced-release-winner": /./,
-    "integration/haproxy": /./,
-    "integration/mandate": /./,
-    "integration/one-verdict-failover": /./,
-    "integration/sentinel-changes": /./,
-    "integration/two-replicas": /./,
-    "scripted/busy-holder": /mandate/,
-    "scripted/cluster-failover": /./,
-    "scripted/cluster-slots": /./,
-    "scripted/failovers": /./,
-    "scripted/guard/addresses": /./,
-    "scripted/guard/clusters": /./,
-    "scripted/guard/data-losses": /one of two replicas is promoted/,
-    "scripted/guard/mandates": /./,
-    "scripted/guard/sentinels": /./,
-    "scripted/mandates": /./,
-    "scripted/moving-address": /./,
-    "scripted/short-processes": /after a failover behind/,
-    "scripted/timing-holes": /^failovers/,
-  },
   "it has no reader of what 0.8.0 stored yet": {
     "contract/features": /rejects the invalid token.*"fence":2,"proposal":1/,
   },
@@ -138,8 +99,7 @@ const LEFT_OUT: Record<string, Record<string, RegExp>> = {
 };
 
 /** The core's own word that a test needs what it lacks. */
-const REFUSAL =
-  /this core (has no cluster mode|follows no Sentinels) yet|unknown option \\?"(fenceTtlMs|staleAfterMs)/;
+const REFUSAL = /unknown option \\?"(fenceTtlMs|staleAfterMs)/;
 
 beforeEach(({ task, skip }) => {
   const file = task.file.name.replace(/^test\/|\.test\.ts$/g, "");

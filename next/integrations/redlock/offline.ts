@@ -61,7 +61,7 @@ export class OfflineWatch {
   #outage(locker: Locker, keys: readonly string[]): QuorumUnreachableError | undefined {
     const { settings, shards } = partsIn(locker);
     const nodeKeys = keys.map((key) => settings.keyPrefix + key);
-    const { fleet } = shards.of(nodeKeys);
+    const fleet = shards.fleetOf(nodeKeys);
     const states = fleet.state();
     const offline = states.filter(
       ({ state }, index) => state === "unreachable" && isOffline(this.#voters[index] ?? this.#voters[0]),

@@ -197,7 +197,7 @@ export class Operations {
     if (report.outcome !== "uncertain" || remainingMs === 0) return report;
     const { lock, terms } = controlOf(lease);
     const ask = async () => lock.releasing?.isConfirmed === true;
-    const isConfirmed = await despitePauses(terms.home, lock.fleet, {
+    const isConfirmed = await despitePauses(terms.home, () => lock.fleet, {
       withinMs: remainingMs,
       ask,
       isDecided: Boolean,

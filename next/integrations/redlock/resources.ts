@@ -1,4 +1,5 @@
 /** redlock's resources as keys. They keep their exact names on the servers, so that both libraries contend for the same keys. */
+import { checkSlots } from "../../cluster/slots.ts";
 import { isUtf8 } from "node:buffer";
 
 import { type CallKind, type CallKinds, callKindsOf, withKeys } from "../../locker/call.ts";
@@ -59,8 +60,9 @@ export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
 /** Stands in for the real keys while the locker checks the options, which don't depend on them. */
 const PLACEHOLDER = "key";
 
-function checkNames(keys: readonly string[], { nodePrefixes }: Settings): void {
+function checkNames(keys: readonly string[], { mode, nodePrefixes }: Settings): void {
   const taken = keys.find((key) => nodePrefixes.some((prefix) => mayHoldOwnData(prefix + key)));
   if (taken !== undefined)
     throw new ConfigError(`the resource ${shownName(taken)} may be a key of holdfast's own data: rename it`);
+  if (mode === "cluster") checkSlots(keys, nodePrefixes[0] ?? "");
 }

@@ -31,8 +31,8 @@ export async function noteRun(
   call: AcquireCall,
   periodMs: number,
 ): Promise<Instant | undefined> {
-  const { fleet } = parts.shards.of(call.nodeKeys);
-  const reading = await despitePauses(parts, fleet, {
+  const fleet = parts.shards.fleetOf(call.nodeKeys);
+  const reading = await despitePauses(parts, () => fleet.of(call.nodeKeys), {
     signal: call.signal,
     ask: () => read(parts, call, periodMs),
     isDecided: ({ copies }) => copies.length >= fleet.quorum,
@@ -46,7 +46,7 @@ export async function noteRun(
 
 /** For a caller that has found the job's lock held. */
 export async function noteRefusal(parts: LockerParts, call: AcquireCall, periodMs: number): Promise<void> {
-  const { quorum } = parts.shards.of(call.nodeKeys).fleet;
+  const { quorum } = parts.shards.fleetOf(call.nodeKeys);
   const { copies, last, nowMs, write } = await read(parts, call, periodMs);
   // A minority may have an older schedule, which must not become the newest.
   if (last === undefined || copies.length < quorum) return;
@@ -55,14 +55,14 @@ export async function noteRefusal(parts: LockerParts, call: AcquireCall, periodM
 }
 
 async function read({ clock, shards }: LockerParts, { nodeKeys, owner }: AcquireCall, periodMs: number) {
-  const [{ fleet }, key] = [shards.of(nodeKeys), scheduleKey(nodeKeys[0] ?? "")];
+  const [fleet, key] = [shards.fleetOf(nodeKeys), scheduleKey(nodeKeys[0] ?? "")];
   const copies = (await readAll(fleet, [key])).filter(isSnapshot).map(({ keys }) => keys[0]?.holder ?? "");
   const [newest = ""] = copies.toSorted((one, other) => writtenUs(other) - writtenUs(one));
   const found = parseSchedule(noteIn(newest) ?? "");
   const readAt = clock.now();
   const nowUs = fleet.timeUs(readAt);
   const write = (schedule: Schedule) => {
-    const text = holderOf(owner, `${nowUs}.${fleet.waiter}`, scheduleText(schedule));
+    const text = holderOf(owner, `${nowUs}.${fleet.shared.waiter}`, scheduleText(schedule));
     return fleet.askAll((voter) =>
       voter.order({ op: "note", key, text, ttlMs: Math.ceil(PERIODS_STORED * periodMs) }),
     );

@@ -290,7 +290,7 @@ export class Semaphore {
 
   /** A hint only: the slots that are free in most of the first quorum of replies. Without a quorum, any slot may be. */
   async #freeSlots(among: readonly number[] = this.#slots.all): Promise<number[]> {
-    const { fleet } = this.#shard;
+    const fleet = this.#shard.fleets.of(this.#nodeKeys(this.#slotKeys().slice(0, 1)));
     const { quorum } = fleet;
     const nodeKeys = this.#nodeKeys(among.map((slot) => slotKey(this.key, slot)));
     const snapshots = (

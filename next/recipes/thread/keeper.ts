@@ -101,7 +101,7 @@ export class Keeper {
   #refusal(nodeKeys: readonly string[], error?: unknown): Pick<Reply, "nodes" | "why"> {
     if (error instanceof LeaseLostError)
       return { nodes: error.nodes, why: "its servers don't have the lock" };
-    const { fleet } = partsIn(this.#locker).shards.of(nodeKeys);
+    const fleet = partsIn(this.#locker).shards.fleetOf(nodeKeys);
     const nodes = reportsOfStates(fleet.state());
     return { nodes, why: error === undefined ? undefined : messageOf(error) };
   }

@@ -115,7 +115,10 @@ export class ThreadLease extends LeaseControl {
       asked.then(({ value }) => {
         home.lines.leave(this.#acquisition);
         return (
-          (value as ReleaseReport | undefined) ?? { outcome: "uncertain", uncertain: home.fleet.namesOf(-1) }
+          (value as ReleaseReport | undefined) ?? {
+            outcome: "uncertain",
+            uncertain: this.lock.fleet.namesOf(-1),
+          }
         );
       }),
     );

@@ -99,7 +99,7 @@ export class ThreadLink {
     );
     const what = `the thread for maxBlockMs, which has its own connections, could not extend ${quoted(call.keys)}`;
     return {
-      error: new ThreadRefusal(why === undefined ? what : `${what} (${why})`, home.fleet.quorum, nodes ?? []),
+      error: new ThreadRefusal(why === undefined ? what : `${what} (${why})`, lock.fleet.quorum, nodes ?? []),
     };
   }
 

@@ -33,7 +33,7 @@ const LIMITED_PROXY: Trouble = {
 
 const BY_PROXY =
   " at the first command (a proxy does that if it has no server, or does not pass the command on)";
-const MAY_BE_FULL = " (over TLS, a server at maxclients hangs up like this)";
+export const MAY_BE_FULL = " (over TLS, a server at maxclients hangs up like this)";
 
 /** Dials fail every second. Their diagnosis is repeated less often. */
 const FINDING_MS = 5_000;
@@ -48,7 +48,7 @@ export function undiagnosed(trouble: Trouble, endpoint: Endpoint | undefined): T
 }
 
 /** Redis turns a client away before the handshake, so its error is never sent. */
-function mayBeFull({ cause }: Trouble, endpoint: Endpoint | undefined): boolean {
+export function mayBeFull({ cause }: Trouble, endpoint: Endpoint | undefined): boolean {
   return endpoint?.isTls === true && (cause === "no-handshake" || cause === "hung-up");
 }
 
@@ -103,7 +103,7 @@ export class Diagnosis {
 }
 
 /** The start of the reply; empty if the connection ends instead. */
-function replyTo(command: string, socket: Socket): Promise<string> {
+export function replyTo(command: string, socket: Socket): Promise<string> {
   return new Promise((resolve) => {
     socket.once("data", (reply: Buffer) => resolve(reply.toString("latin1", 0, 64)));
     socket.once("close", () => resolve(""));

@@ -68,6 +68,7 @@ interface Dial {
   /** A request has found the socket closed. The client library reports that a moment later. */
   isBroken?: true;
   endpoint?: Endpoint;
+  ends?: string;
   /** It has failed, and its reason is being examined. */
   isExamined?: true;
   /** The stalled session for whose sake alone it was dialled. */
@@ -131,6 +132,11 @@ export class DialledConnection {
 
   get health(): Health | undefined {
     return this.#current?.health;
+  }
+
+  /** Where the session was dialled, and the ends of its socket, if its client library has said so. */
+  get way(): Pick<Dial, "endpoint" | "ends"> {
+    return this.#current ?? {};
   }
 
   /** Dials now, unless a dial is under way. The socket must not keep the async context of the caller. */
@@ -272,6 +278,8 @@ export class DialledConnection {
       reusesCredentials:
         dial.checks !== undefined || (fault !== undefined && (this.isReady || !refusesLogin(fault))),
       ended,
+      moved: (reason) => this.#moved(dial, reason),
+      connected: (ends) => (dial.ends = ends),
       connectsTo: (endpoint) => {
         dial.endpoint = endpoint;
         this.#events.connects?.();
@@ -308,6 +316,13 @@ export class DialledConnection {
     this.#dialFault = undefined;
     this.#usedAt = this.#clock.coarseNow();
     this.#events.up(dial.greeting);
+  }
+
+  /** A dial that is still under way starts over, and the phase stays as it is. */
+  #moved(dial: Dial, reason: string): void {
+    if (dial === this.#next) this.#giveUp(dial);
+    else this.#failed(dial, otherTrouble(reason));
+    this.open();
   }
 
   /** Locks need no name, so a user without the right to CLIENT SETNAME tries only once. */

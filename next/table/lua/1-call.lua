@@ -7,7 +7,21 @@
   ARGV  the operation, then what ../calls.ts gives it
 ]]
 
-local call, find = redis.call, string.find
+local KEYS, ARGV, call, try, find = KEYS, ARGV, redis.call, redis.pcall, string.find
+
+-- In a half moved slot, the locks' keys come as arguments, and the client sees to the plain keys (M8).
+local is_apart = ARGV[1] == 'apart'
+if is_apart then
+  local last, absent = ARGV[2] + 2, { GET = false, MGET = {}, PTTL = -2, SET = true, DEL = 0 }
+  KEYS, ARGV = { KEYS[1], unpack(ARGV, 3, last) }, { unpack(ARGV, last + 1) }
+  call = function(command, ...)
+    return absent[command] == nil and redis.call(command, ...) or absent[command] or false
+  end
+  try = function(command, ...)
+    return command ~= 'GET' and redis.pcall(command, ...)
+  end
+end
+
 local TABLE, operation = KEYS[1], ARGV[1]
 
 -- No lock may have a name that begins like these.

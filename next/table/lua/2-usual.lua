@@ -10,11 +10,14 @@ end
 local granted = 0
 
 -- For such locks, the client sends the end of an entry's text.
-if operation == 'take' and ARGV[2] ~= '' and head == known_head and not stored[3] then
+if operation == 'take' and ARGV[2] ~= '' and head and not stored[3] then
   local ttl, deadline = ARGV[3], ARGV[4]
   local now = time[1] .. string.sub('00000' .. time[2], -6)
+  -- A client keeps no head of a cluster's slots.
+  local other_head = head ~= known_head and head
   local may_grant = find(head, '^1|1|')
     and (not info or find(info, known_process, 1, true))
+    and (not info or not other_head or find(head, known_process, 1, true))
     and (deadline == '' or is_below(now, deadline))
     and is_below(stored_mark, now)
   for at = 4, #stored do
@@ -33,13 +36,13 @@ if operation == 'take' and ARGV[2] ~= '' and head == known_head and not stored[3
     call('HSET', TABLE, unpack(words))
   end
   if granted == #KEYS - 1 then
-    return { now + 0, stored_mark + 0 }
+    return { now + 0, stored_mark + 0, other_head or nil }
   end
 end
 
 -- For `give`: the plain keys' values.
 local values = is_release and call('MGET', unpack(KEYS, 2))
-if values and not stored[3] then
+if values and not stored[3] and not find(ARGV[3], ' !', 1, true) then
   local are_own, ending = true, '\n' .. string.match(ARGV[3], '^%S+') .. ' 0 '
   for at = 2, #KEYS do
     local holder = ARGV[at + 2]

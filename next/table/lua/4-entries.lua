@@ -5,6 +5,7 @@
 local READERS = 'readers#table'
 -- The keepers of a lock that nobody has adopted, and of one that nobody may extend (T7).
 local FIRST, REVOKED = '-', '!'
+local RESTORES = 'holdfast:key:restores'
 
 -- The count of a key's readers, or nil if it has none.
 local function readers_of(key)
@@ -99,9 +100,29 @@ end
 
 -- A key of another type gives a table, which equals no value.
 local function delete_plain(key, value)
-  if value and redis.pcall('GET', key) == value then
+  if value and try('GET', key) == value then
     call('DEL', key)
   end
+end
+
+-- T10. A repair of a cluster may have restored an old copy of this table, in which the entry hides a later one. Returns since
+-- when no key has been restored on this server, if the entry is older than that.
+local restored_by
+local function copied_by(entry)
+  if not restored_by and find(TABLE, '{', 1, true) then
+    local count, statistics = 0, try('INFO', 'commandstats')
+    for calls in
+      string.gmatch(type(statistics) == 'string' and statistics or '', 'cmdstat_restore[%a-]*:calls=(%d+)')
+    do
+      count = count + calls
+    end
+    local known, since = match(get(RESTORES) or '0 0', '(%d+) (%d+)')
+    restored_by = count == known + 0 and since + 0 or now
+    if restored_by ~= since + 0 then
+      set(RESTORES, format('%.0f %.0f', count, now))
+    end
+  end
+  return restored_by and entry.first < restored_by and restored_by
 end
 
 -- Removes an entry that its holder has not released (T4).

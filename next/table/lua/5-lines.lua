@@ -30,7 +30,7 @@ end
 
 -- An empty message only asks whether the waiter listens.
 local function tell(waiter, message)
-  local listeners = redis.pcall('PUBLISH', 'holdfast:wake:' .. waiter.id, message)
+  local listeners = try('PUBLISH', 'holdfast:wake:' .. waiter.id, message)
   return type(listeners) == 'number' and listeners > 0
 end
 

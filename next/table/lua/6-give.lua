@@ -3,6 +3,20 @@
 if is_release then
   local fence, keeper, from, wakes = ARGV[2] + 0, match(ARGV[3], '^(%S+) (%S+) (%d)')
   local freed, told, is_changed = {}, {}, false
+  local function read_time()
+    time = time or call('TIME')
+    now = time[1] * 1e6 + time[2]
+  end
+  -- An entry that may be a copy only ends, and the next client decides when it goes (T10).
+  local function stays(key, field)
+    read_time()
+    local entry = read_entry(key, field)
+    if copied_by(entry) then
+      entry.ends, entry.relied = math.min(entry.ends, now - 1), 0
+      write_entry(entry)
+      return true
+    end
+  end
   for at = 2, #KEYS do
     local key, holder = KEYS[at], ARGV[at + 2]
     local field = field_of(key, holder)
@@ -12,7 +26,9 @@ if is_release then
     if entrys_holder == holder then
       value = false
       if entrys_keeper == keeper or entrys_keeper == from then
-        value, is_changed = drop(key, field, holder, place + 0), true
+        local is_doubted = find(TABLE, '{', 1, true) and (place ~= '0' or find(ARGV[3], ' !', 1, true))
+        value = not (is_doubted and stays(key, field)) and drop(key, field, holder, place + 0)
+        is_changed = true
       end
     end
     if value and values[at - 1] == value then
@@ -29,8 +45,7 @@ if is_release then
   end
   raise(max(mark + 1, fence))
   if waiting and wakes == '1' then
-    time = call('TIME')
-    now = time[1] * 1e6 + time[2]
+    read_time()
     for at = 2, #KEYS do
       told[#told + 1] = not get(KEYS[at]) and wake(KEYS[at]) and KEYS[at] or nil
     end

@@ -61,6 +61,11 @@ if operation == 'take' then
     return entry.ends < now and entry.relied < reckoned
   end
 
+  -- T10. Until then, a holder that the entry hides may rely on the key.
+  local function hides_until(entry)
+    return horizon ~= '' and (copied_by(entry) or -math.huge) + horizon * 1000 or 0
+  end
+
   -- Removes the entries that need not stay. Returns the one that is left in the way, and the holder's own (T3).
   local function clear(key, holder, is_shared, fence)
     if not get(key) then
@@ -68,13 +73,16 @@ if operation == 'take' then
     end
     local own = own_entry(key, holder)
     if own and has_expired(own) and own.keeper ~= REVOKED then
+      if hides_until(own) >= now then
+        return own
+      end
       own = remove(own)
     end
     while get(key) and not own and not (is_shared and readers_of(key)) do
       local other = readers_of(key) and reader_at(key, readers_of(key)) or read_entry(key, key)
       if used == '0' and other.fence < fence then
         remove(other, fence)
-      elseif has_expired(other) or other.keeper == REVOKED then
+      elseif (has_expired(other) and hides_until(other) < now) or other.keeper == REVOKED then
         remove(other)
       else
         return other
@@ -117,7 +125,8 @@ if operation == 'take' then
     local key, holder = claim.key, request.holder
     local other, own = clear(key, holder, claim.is_shared, may_create and request.fence or 0)
     if other then
-      local left = other.ends >= now and other.ends - now or other.relied - reckoned
+      local left = other.ends >= now and other.ends - now
+        or max(other.relied - reckoned, hides_until(other) - now)
       return other.fence > 0 and 'held' or 'voted',
         other.place > 0 and READERS or other.holder,
         math.ceil(left / 1000)
@@ -135,10 +144,10 @@ if operation == 'take' then
     claim.value = claim.is_shared and READERS or holder
     claim.is_created = not takes_over and call('SET', key, claim.value, 'NX', 'PX', request.ttl)
     if claim.is_created then
-      claim.is_broken = (own or readers_of(key)) and needs_plain == '1'
+      claim.is_broken = (own or readers_of(key)) and needs_plain == '1' and not is_apart
       return
     end
-    local value = redis.pcall('GET', key)
+    local value = try('GET', key)
     local is_of_readers = value == READERS and (readers_of(key) or (claim.is_shared and not is_new))
     if not (is_of_readers or (value == holder and (takes_over or not is_new))) then
       return value and 'foreign' or 'missing', type(value) == 'string' and value, call('PTTL', key)
@@ -158,6 +167,10 @@ if operation == 'take' then
     local fresh = new_entry(request.ttl, request.keeper, request.fence)
     fresh.key, fresh.field, fresh.holder = key, key, request.holder
     entry = entry or fresh
+    if is_new and claim.is_shared then
+      -- So its release doesn't take it for a copy of an earlier move.
+      copied_by(entry)
+    end
     if claim.is_broken then
       raise(mark + 1)
       entry.born = mark

@@ -9,7 +9,7 @@ function operations.read()
   local reply = { now, mark, head }
   for at = 2, #KEYS do
     local key = KEYS[at]
-    local value = redis.pcall('GET', key)
+    local value = try('GET', key)
     local about =
       { type(value) == 'table' and 0 or value, value and call('PTTL', key) or 0, false, get(key) or nil }
     about[3] = waiting and get(LINE .. key) or false
@@ -97,7 +97,12 @@ function operations.sweep()
       set(field, #read_line(string.sub(field, #LINE + 1)) > 0 and get(field))
     elseif field ~= LISTS then
       local entry = read_entry(is_reader and match(field, '\n(.*)') or field, field)
-      if entry and entry.ends < before and entry.relied < reckoned then
+      if
+        entry
+        and entry.ends < before
+        and entry.relied < reckoned
+        and (copied_by(entry) or 0) < now - kept
+      then
         remove(entry)
         count = count + 1
       end

@@ -71,7 +71,7 @@ describe("an attempt", () => {
     ["AAAt.", "00010"],
   ])("that has lost with %s is released on %s", async (letters, releases) => {
     const { released, fleet, voters } = await tried(letters);
-    expect([released(), fleet.undoing.count]).toEqual([releases, Number(releases !== "000")]);
+    expect([released(), fleet.shared.undoing.count]).toEqual([releases, Number(releases !== "000")]);
     for (const each of voters.flatMap((voter) => voter.releases))
       expect(each).toMatchObject({ holder: "web#me.0", wakes: true, until: 3_000 });
   });

@@ -65,10 +65,12 @@ export function fleetOf(servers = 3, terms = {}) {
       take: (ballot: Ballot, bits: number) => among(bits).forEach(({ ballots }) => ballots.push(ballot)),
       give: (each: Releaser, bits: number) => among(bits).forEach(({ releases }) => releases.push(each)),
     },
-    gate: new Gate(),
-    undoing: new OpenCalls(),
+    shared: { gate: new Gate(), undoing: new OpenCalls(), unique: () => `me.${serial++}` },
+    get standings() {
+      return voters.map(({ standing }) => standing);
+    },
+    of: () => parts,
     upkeep: undefined as object | undefined,
-    unique: () => `me.${serial++}`,
     afterDeadline: (run: () => void) => deadlines.push(run),
     namesOf: (bits: number) => among(bits).map(({ name }) => name),
   };

@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 
 import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
+import type { Source } from "../../../next/mandate/mandate.ts";
 import { resolveOptions } from "../../../next/options/settings.ts";
 import { Outbox } from "../../../next/quorum/outbox.ts";
 import type { AnsweredAt, ConnectionEvents, Failed } from "../../../next/redis/connection.ts";
@@ -41,6 +42,11 @@ export class Site {
   readonly log: string[] = [];
   /** By command or operation: what happens instead, once. An error is thrown, and a function runs first. */
   readonly instead = new Map<string, unknown>();
+  readonly source: { -readonly [Name in keyof Source]: Source[Name] } = {
+    lastsMs: undefined,
+    succession: undefined,
+    confirm: async () => ({}),
+  };
   lastWords: readonly string[] = [];
   readonly link;
   readonly peers;
@@ -75,6 +81,7 @@ export class Site {
           words.map(String),
         ),
       read: <T>({ ask }: Query<T>) => ask(this.link),
+      ask: (words: Words[]) => new Promise((answered, failed) => this.link.run(words, 0, answered, failed)),
       run: ([, ...parts]: Words[], _: number, answered: AnsweredAt, failed: Failed): void => {
         const words = wordsOf(parts);
         this.#send(words[Number(words[0]) + 1] ?? "", words).then(
@@ -109,7 +116,7 @@ export class Site {
       onMarkAhead: (_: unknown, ms: number) => this.log.push(`ahead ${ms}`),
       onChange: () => this.voter.restate(),
     };
-    this.voter = new RedisVoter(this.link as unknown as Link, 2, this.peers as unknown as Peers);
+    this.voter = new RedisVoter(this.link as unknown as Link, 2, this.peers as unknown as Peers, this.source);
     voters[2] = this.voter;
     this.voter.open();
   }

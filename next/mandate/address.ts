@@ -1,0 +1,167 @@
+/**
+ * The mandate behind an address: a new connection, the probe, leads to the same process (M5).
+ * Kernel: one holder depends on this file.
+ */
+import type { Clock, Instant } from "../clock/clock.ts";
+import type { Settings } from "../options/settings.ts";
+import { isWatchedBySentinels, routeOf } from "../redis/address/route.ts";
+import type { Confirmation } from "../redis/authority.ts";
+import type { Route } from "../redis/connection.ts";
+import type { Link } from "../redis/link.ts";
+import { briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
+import { type Info, lackingIds, runIdOf, wasPromoted } from "../single/reading.ts";
+import type { Head } from "../table/calls.ts";
+import type { Source, Succession } from "./mandate.ts";
+import { RefusedProbes } from "./refused-probes.ts";
+
+/** What the readings under this address have shown. */
+type Past =
+  | "standalone" // No sign of a replica.
+  | "doubtful" // It has or may have had a backlog, perhaps for a replica that has left to become the primary.
+  | "replicated" // It has had a replica.
+  | "successor"; // It was promoted, follows a server with replicas, or has taken the address from one that still ran.
+
+/** On an older session, a backlog may have come and gone before the first reading. Redis frees one after an hour by default. */
+const UNSEEN_MS = 60_000;
+/** For how long after its quarantine a restarted server may be replaced by a replica that it no longer shows. */
+const SETTLING_MS = 60_000;
+
+const WATCHED =
+  "Sentinels watch it, and after their failover this address would still lead to the old primary: give the Sentinels, as in redis+sentinel://host:26379/name; or set addressMoveMs, if this address follows each failover";
+
+export class ByAddress implements Source {
+  readonly #link: Link;
+  readonly #settings: Settings;
+  readonly #terms: Terms;
+  readonly #clock: Clock;
+  readonly #headOf: () => Head | undefined;
+  #past: Past = "standalone";
+  #last: { readonly info: Info; readonly nowUs: number } | undefined;
+  /** A time of the server after which the address has led to it. */
+  #reachedUs = 0;
+  #route: { readonly session: number; readonly is: Route } | undefined;
+  #refused: RefusedProbes | undefined;
+
+  constructor(
+    link: Link,
+    peers: { settings: Settings; terms: Terms; clock: Clock },
+    headOf: () => Head | undefined,
+  ) {
+    this.#link = link;
+    this.#settings = peers.settings;
+    this.#terms = peers.terms;
+    this.#clock = peers.clock;
+    this.#headOf = headOf;
+  }
+
+  get lastsMs(): number | undefined {
+    const { isAddressMovable, isGuarded, readOnly } = this.#settings;
+    const isFixed = this.#knownRoute === "fixed";
+    if (!isGuarded || readOnly || (isFixed && !this.#mayHaveReplicas)) return undefined;
+    return isFixed || isAddressMovable ? mandateMs(this.#terms) : briefMandateMs(this.#terms);
+  }
+
+  get succession(): Succession | undefined {
+    if (!this.#isSuccessor) return undefined;
+    return {
+      key: this.#link.name,
+      epoch: 0,
+      handOverMs: handOverMs(this.#settings.addressMoveMs, this.#terms),
+    };
+  }
+
+  get reachedAt(): Instant {
+    return this.#clock.now() - (this.#link.probe?.reachedAgoMs() ?? Infinity);
+  }
+
+  async noteReading(info: Info, nowUs: number): Promise<string | undefined> {
+    const { isAddressMovable, needsIds } = this.#settings;
+    const isSameProcess = this.#last !== undefined && runIdOf(info) === runIdOf(this.#last.info);
+    this.#past = this.#pastAfter(info, isSameProcess);
+    this.#last = { info, nowUs };
+    if (!isSameProcess) this.#begin(nowUs);
+    const [replicas, syncs] = [
+      replicasIn(info),
+      Number(info.get("sync_full")) + Number(info.get("sync_partial_ok")),
+    ];
+    this.#refused?.noteReading({ replicas, departedReplicas: syncs - Number(info.get("connected_slaves")) });
+    // Each Sentinel subscribes to a channel.
+    if (!needsIds || isAddressMovable || !(Number(info.get("pubsub_channels")) > 0)) return undefined;
+    if (this.#past === "standalone" || (await this.#findRoute(info)) === "forwarded") return undefined;
+    return (await isWatchedBySentinels(this.#link)) ? WATCHED : undefined;
+  }
+
+  async confirm(runId: string): Promise<Confirmation> {
+    const [last, askedAt] = [this.#last, this.#clock.now()];
+    if (last !== undefined && this.#knownRoute === undefined) void this.#findRoute(last.info);
+    const probe = (knocks: boolean) => this.#link.confirm(runId, knocks);
+    const refused = this.#mayHaveReplicas ? this.#refused : undefined;
+    const reply = await (refused?.confirm(probe, this.#headOf()?.dateUs === 0) ?? probe(false));
+    if (reply.fault === undefined && last !== undefined) this.#noteReached(last);
+    if (reply.fault === undefined || reply.hasMoved === true || this.#mayHaveReplicas) return reply;
+    // No other client gets through either. It counts until the next probe can have failed as slowly, so that no vote waits for that.
+    return { askedAt: 2 * this.#clock.now() - askedAt };
+  }
+
+  get #knownRoute(): Route | undefined {
+    return (
+      this.#link.dialler.route ?? (this.#route?.session === this.#link.session ? this.#route.is : undefined)
+    );
+  }
+
+  async #findRoute(info: Info): Promise<Route> {
+    const { session } = this.#link;
+    const is = this.#knownRoute ?? (await routeOf(this.#link, Number(info.get("tcp_port"))));
+    this.#route = { session, is };
+    return is;
+  }
+
+  /** A service that hides its IDs would hide a promotion too. */
+  get #isSuccessor(): boolean {
+    const info = this.#last?.info;
+    const hidesPromotion = info !== undefined && lackingIds(info).length > 0 && !info.has("master_replid2");
+    return this.#past === "successor" || this.#settings.isAddressMovable || hidesPromotion;
+  }
+
+  get #mayHaveReplicas(): boolean {
+    const dateUs = this.#headOf()?.dateUs ?? Infinity;
+    const isUnsettled =
+      dateUs > 0 && this.#reachedUs < dateUs + 1_000 * (this.#terms.horizonMs + SETTLING_MS);
+    return this.#past !== "standalone" || isUnsettled || this.#isSuccessor;
+  }
+
+  #begin(nowUs: number): void {
+    const agoMs = this.#clock.now() - this.reachedAt;
+    this.#reachedUs = nowUs - 1_000 * agoMs;
+    this.#refused = new RefusedProbes(this.#link, this.#settings, this.#clock, agoMs);
+    if (this.#past === "standalone" && agoMs > UNSEEN_MS) this.#past = "doubtful";
+  }
+
+  /** `before`: the last reading before the probe. */
+  #noteReached(before: { readonly info: Info; readonly nowUs: number }): void {
+    this.#reachedUs = before.nowUs;
+    if (this.#past === "doubtful" && !hasBacklog(before.info) && !hasBacklog(this.#last?.info))
+      this.#past = "standalone";
+  }
+
+  #pastAfter(info: Info, isSameProcess: boolean): Past {
+    const [past, last] = [this.#past, this.#last?.info];
+    const wasLeft = last !== undefined && runIdOf(last) === (this.#link.probe?.leftRunId ?? "");
+    // A promoted replica that has restarted shows no trace of its promotion.
+    if (past === "successor" || wasPromoted(info) || (!isSameProcess && (past === "replicated" || wasLeft)))
+      return "successor";
+    if (past === "replicated" || replicasIn(info) > 0) return "replicated";
+    // With a new replication ID, a backlog may have come and gone while this client was quiet.
+    const hadBacklog = past === "doubtful" || info.get("master_replid") !== last?.get("master_replid");
+    return hasBacklog(info) || (isSameProcess && hadBacklog) ? "doubtful" : "standalone";
+  }
+}
+
+function hasBacklog(info: Info | undefined): boolean {
+  return info?.get("repl_backlog_active") === "1";
+}
+
+/** Those that are online. A backup never is. */
+function replicasIn(info: Info): number {
+  return [...info].filter(([name, text]) => /^slave\d+$/.test(name) && text.includes("state=online")).length;
+}

@@ -1,0 +1,36 @@
+/**
+ * The mandate behind Sentinel: a majority of the Sentinels names the server (M4).
+ * Kernel: one holder depends on this file.
+ */
+import type { Confirmation } from "../redis/authority.ts";
+import type { Link } from "../redis/link.ts";
+import { handOverMs, mandateMs, type Terms } from "../rules.ts";
+import { type Info, wasPromoted } from "../single/reading.ts";
+import type { Source, Succession } from "./mandate.ts";
+
+export class BySentinels implements Source {
+  readonly lastsMs: number;
+  succession: Succession | undefined;
+  readonly #link: Link;
+  readonly #terms: Terms;
+
+  constructor(link: Link, terms: Terms) {
+    this.lastsMs = mandateMs(terms);
+    this.#link = link;
+    this.#terms = terms;
+  }
+
+  /** Clients may list different Sentinels, but they share the primary's name. */
+  noteReading(info: Info): Promise<undefined> {
+    const { dialler, sentinels } = this.#link;
+    const epoch = sentinels?.epoch ?? 0;
+    const key = `${dialler.sentinels?.primaryName} ${epoch}`;
+    this.succession =
+      epoch > 0 || wasPromoted(info) ? { key, epoch, handOverMs: handOverMs(0, this.#terms) } : undefined;
+    return Promise.resolve(undefined);
+  }
+
+  confirm(runId: string): Promise<Confirmation> {
+    return this.#link.confirm(runId);
+  }
+}
