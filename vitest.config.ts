@@ -1,14 +1,13 @@
 // The folder of a test decides its project, and the project when it runs. test/README.md has the tiers.
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { join, relative } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
 import type { Plugin } from "vite";
 import { defineConfig } from "vitest/config";
 
-import { chosenCore, CORE, inCore } from "./scripts/core.mjs";
 import { findServer } from "./scripts/find-server.mjs";
 import { SHIPPED } from "./scripts/sources.mjs";
 import SummaryReporter from "./scripts/summary-reporter.mjs";
@@ -21,7 +20,7 @@ delete process.env["NODE_EXTRA_CA_CERTS"];
 /** Every other test is in the project `unit`, so none is forgotten. */
 const FOLDERS = {
   scripted: ["test/scripted"],
-  next: ["test/next"],
+  kernel: ["test/kernel"],
   contract: ["test/contract"],
   integration: ["test/integration"],
   internals: ["test/internals"],
@@ -47,7 +46,7 @@ const common = {
   globalSetup: ["scripts/build-before-tests.mjs", "test/harness/leave-nothing.ts"],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
-  setupFiles: ["test/harness/seed-properties.ts", ...(CORE === "next" ? ["test/next/left-out.ts"] : [])],
+  setupFiles: ["test/harness/seed-properties.ts", "test/kernel/left-out.ts"],
   maxConcurrency: 4,
 };
 
@@ -69,11 +68,11 @@ const compiled: Plugin = {
   name: "compiled-sources",
   enforce: "pre",
   resolveId(source, importer = "") {
-    const file = inCore(source, importer);
+    const file = resolve(dirname(importer), source);
     if (
       !source.startsWith(".") ||
       !file.endsWith(".ts") ||
-      ![...SHIPPED, CORE].some((folder) => isIn(folder, file))
+      !SHIPPED.some((folder) => isIn(folder, file))
     )
       return null;
     if (!isIn("test", importer) || reloads(importer)) return null;
@@ -87,15 +86,14 @@ export default defineConfig(({ mode }) => {
   const isQuick = !isWhole && !namesTests;
   const lacksServer = isQuick && findServer() === undefined;
   const filesOf = (name: string, folders: readonly string[]) => {
-    if (name === "next") return CORE === "next" ? testsIn(folders) : [];
-    if (name === "scripted") return testsIn(folders);
+    if (name === "scripted" || name === "kernel") return testsIn(folders);
     if (isChanged) return editedIn(folders);
     return isQuick && (name !== "contract" || lacksServer) ? [] : testsIn(folders);
   };
   const notes = lacksServer ? ["not run: test/contract, which needs redis-server or valkey-server"] : [];
   return {
     resolve: { alias },
-    plugins: isCompiled ? [compiled, chosenCore] : [chosenCore],
+    plugins: isCompiled ? [compiled] : [],
     test: {
       server: { deps: { external: [/\/build\//] } },
       pool: "forks",

@@ -5,16 +5,13 @@ import { fileURLToPath } from "node:url";
 
 import "./lua.mjs";
 import { bundle } from "./bundle.mjs";
-import { chosenCore, CORE, inCore } from "./core.mjs";
 import { filesIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-const sources = [...new Set([...SHIPPED, CORE])]
+const sources = SHIPPED
   .flatMap((folder) => filesIn(folder, ".ts"))
   .filter((file) => !file.endsWith(".d.ts"))
-  // An entry of src/ that another core replaces would share that one's file.
-  .filter((file) => inCore(file, join(root, "importer")) === join(root, file))
   .map(withoutEnding);
 
 await bundle({
@@ -27,5 +24,4 @@ await bundle({
     preserveModules: true,
     preserveModulesRoot: root,
   },
-  plugins: [chosenCore],
 });

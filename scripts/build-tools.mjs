@@ -8,14 +8,13 @@ import { fileURLToPath } from "node:url";
 
 import "./lua.mjs";
 import { bundle, copyCFiles } from "./bundle.mjs";
-import { chosenCore, CORE } from "./core.mjs";
 import { ENTRIES } from "./entries.mjs";
 import { programsIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
 /** Tests start them thousands of times. */
-const PROGRAMS = [...new Set([...SHIPPED, CORE]), "test", "demo"].flatMap(programsIn).map(withoutEnding);
+const PROGRAMS = [...SHIPPED, "test", "demo"].flatMap(programsIn).map(withoutEnding);
 /** These measure packages as their users load them. */
 const BENCHMARKS = programsIn("benchmarks").map(withoutEnding);
 /** Imported by programs that tests generate. */
@@ -37,7 +36,6 @@ const build = (files, shared, packages = []) =>
     },
     sharedFile: () => `shared/${shared}/[name].js`,
     packages,
-    plugins: [chosenCore],
   });
 
 copyCFiles(join(root, "build"));

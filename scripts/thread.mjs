@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 /** @import { Plugin } from "rolldown" */
 
-export const THREAD = "src/locker/thread/program";
+export const THREAD = "src/recipes/thread/program";
 
 /**
  * Replaces the module of the function `threadCode()`.

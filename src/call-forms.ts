@@ -1,7 +1,7 @@
 /**
  * JavaScript drops arguments that a function doesn't take, and other lock libraries take other ones. A call is refused if that would skip
  * its work or weaken its exclusion. Otherwise it goes on, with one warning.
- * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (spec/audit.md).
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged.
  */
 import { ConfigError } from "./errors.ts";
 import { shown } from "./support/text.ts";

@@ -430,7 +430,7 @@ export function ableToVote(nodes: readonly NodeReport[]): number {
 }
 
 /** Whether the node granted this attempt or could grant another. */
-export function canVote({ verdict, reason }: Pick<NodeReport, "verdict" | "reason">): boolean {
+function canVote({ verdict, reason }: Pick<NodeReport, "verdict" | "reason">): boolean {
   return (
     verdict === "granted" || verdict === "unanswered" || (verdict === "refused" && KEY_REFUSALS.has(reason))
   );

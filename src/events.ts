@@ -92,7 +92,7 @@ export type HoldfastEvent =
  */
 export type Observer = (event: HoldfastEvent) => void;
 
-/** Whoever reads a node's state regularly keeps its locker checking the servers (G13). */
+/** Whoever reads a node's state regularly keeps its locker checking the servers. */
 export interface Watchable {
   watch(): void;
 }

@@ -15,8 +15,7 @@ export { keyDetails } from "./operator/key-details.ts";
 export { holderParts } from "./operator/holder.ts";
 export type { FleetView, NodeView, Progress, SeenLock } from "./operator/fleet-view.ts";
 export type { LastHolder } from "./operator/last-holder.ts";
-export type { LockOnNode, LockView } from "./listing/lock-view.ts";
-export type { Waiter } from "./listing/waiters.ts";
+export type { LockOnNode, LockView, Waiter } from "./recipes/lock-view.ts";
 
 // doctor, ok-to-stop, init
 export { diagnoseFleet, type ShardDiagnosis } from "./operator/doctor/diagnosis.ts";

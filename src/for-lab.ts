@@ -3,9 +3,9 @@ import { SystemClock } from "./clock/system-clock.ts";
 import type { Observer } from "./events.ts";
 import type { Environment } from "./locker/environment.ts";
 import { Locker } from "./locker/locker.ts";
-import { Keeper } from "./locker/thread/keeper.ts";
-import type { FromThread, ThreadPort } from "./locker/thread/messages.ts";
-import { MemoryNode } from "./node/memory/memory-node.ts";
+import { Keeper } from "./recipes/thread/keeper.ts";
+import type { FromThread, ThreadPort } from "./recipes/thread/messages.ts";
+import { Memory } from "./single/memory.ts";
 import { numberIn, withTexts } from "./options/data-file.ts";
 import type { LockerOptions } from "./options/options.ts";
 import { TTL_MS } from "./options/safety-terms.ts";
@@ -24,8 +24,8 @@ export { counted, messageOf, printable, printableJson, quoted, shown, shownName 
 export { variable } from "./support/variables.ts";
 
 // Chaos: leases in a user's process, and servers seen without a locker
-export { refusedKeys, type WatchedLease, watchLease } from "./acquire/watched-lease.ts";
-export { forgetOptions, holderOn, lockRequestIn, type Send } from "./node/from-outside.ts";
+export { refusedKeys, type WatchedLease, watchLease } from "./lease/watched-lease.ts";
+export { forgetOptions, holderOn, lockRequestIn, type Send } from "./table/from-outside.ts";
 
 /** Turns each string in `data` into a number, a boolean or a lower-case word, as in a config file, except in fields of free text. */
 export function withParsedTexts(data: unknown, isFreeText: (field: string) => boolean): unknown {
@@ -64,7 +64,7 @@ export interface SimulatedClocks {
 }
 
 /** Whether the core keeps its locks in one table, for the checkers of what only one core promises. */
-export const HAS_TABLE: boolean = false;
+export const HAS_TABLE: boolean = true;
 
 /** All that a locker takes from its machine, apart from connections. */
 export interface MachineTerms {
@@ -113,7 +113,7 @@ export interface SimulatedSentinels {
 
 export type Knock = (terms: Omit<SessionTerms, "ended">) => Promise<string>;
 
-/** `connect` asks a server for a protocol that it lacks, and rejects with the reply or with the network's error (P6). */
+/** `connect` asks a server for a protocol that it lacks, and rejects with the reply or with the network's error. */
 export function knocking(connect: (terms: SessionTerms) => Promise<unknown>): Knock {
   return (terms) =>
     connect({ ...terms, ended: () => {} }).then(
@@ -136,7 +136,7 @@ interface SimulatedThread {
 
 export interface LockerExtras {
   readonly thread?: SimulatedThread;
-  /** The locker guards its servers as holdfast/redlock does on a quorum (K13). */
+  /** The locker guards its servers as holdfast/redlock does on a quorum. */
   readonly guardsAsRedlock?: boolean;
 }
 
@@ -146,11 +146,11 @@ export class SimulatedMachine {
 
   constructor({ clocks, micros, random, unique, warn, areServersNew }: MachineTerms) {
     const servers = new Servers(new SystemClock(clocks), random);
-    let memory: MemoryNode | undefined;
+    let memory: Memory | undefined;
     this.environment = {
       clocks: () => clocks,
       entropy: { random, unique },
-      memory: () => (memory ??= new MemoryNode(micros)),
+      memory: () => (memory ??= new Memory(micros)),
       servers: () => servers,
       ignoresGarbage: true,
       areServersNew,
@@ -163,8 +163,6 @@ export class SimulatedMachine {
       ...this.environment,
       ...(thread && { openThread: async () => portTo(thread) }),
       ...(guardsAsRedlock === true && { notesWholeTtl: true, horizonMs: TTL_MS }),
-      // N11: short enough that records are forgotten within a run.
-      forgetAfterMs: 3 * (options.ttlMs ?? TTL_MS),
     });
   }
 }

@@ -3,15 +3,15 @@
 // Locks
 export { createLocker, Locker } from "./locker/locker.ts";
 export { type Closable, closeOnSignals, type CloseOnSignalsOptions } from "./locker/close-on-signals.ts";
-export type { Attempt } from "./acquire/failures.ts";
+export type { Attempt } from "./waiting/failures.ts";
 export type { Lease } from "./lease/lease.ts";
 export type { LeaseToken, ReleaseOptions } from "./lease/terms.ts";
 export type { NamedLock } from "./locker/named-lock.ts";
 export type { Locks, Workspace } from "./locker/workspace.ts";
 export type { RunResult } from "./locker/try-using.ts";
-export type { OncePer, OncePerOptions } from "./locker/periods/once-per.ts";
-export type { Term } from "./locker/leader/lead.ts";
-export type { Leader } from "./locker/leader/leader-of.ts";
+export type { OncePer, OncePerOptions } from "./recipes/periods/once-per.ts";
+export type { Term } from "./recipes/leader/lead.ts";
+export type { Leader } from "./recipes/leader/leader-of.ts";
 export type {
   Permit,
   PermitAttempt,
@@ -19,13 +19,13 @@ export type {
   Semaphore,
   SemaphoreInspection,
   TryPermitOptions,
-} from "./locker/semaphore/semaphore.ts";
-export type { ReleaseReport } from "./quorum/contract.ts";
-export type { Inspection, NodeInspection, Reader } from "./node/inspection.ts";
-export type { ListOptions } from "./listing/lock-filter.ts";
-export type { ListedLock } from "./locker/list.ts";
-export type { HeldBy } from "./locker/force-release.ts";
-export type { FleetNodeState } from "./node/fleet.ts";
+} from "./recipes/semaphore/semaphore.ts";
+export type { ReleaseReport } from "./quorum/lock.ts";
+export type { Inspection, NodeInspection, Reader } from "./recipes/inspection.ts";
+export type { ListOptions } from "./recipes/lock-filter.ts";
+export type { ListedLock } from "./recipes/list.ts";
+export type { HeldBy } from "./recipes/force-release.ts";
+export type { FleetNodeState } from "./quorum/fleet.ts";
 
 // Configuration
 export type * from "./options/options.ts";

@@ -11,32 +11,25 @@ import { loadContestant, oursFor, startServers } from "../speed/contestants.ts";
 import { costsOf } from "../speed/measure.ts";
 import { load, perSecond } from "../speed/work.ts";
 import { flagsOf, wholeNumbers } from "../usage.ts";
-import { printInstructions } from "./instructions.ts";
 import { flamePage, type Run } from "./page.ts";
 import { flamesOf, sharesOf } from "./profile.ts";
-import { serverCosts } from "./server-cost.ts";
 
 const SAMPLING_US = 200;
-const HELP = `npm run bench:profile -- [--nodes 1,5] [--at 1,200] [--seconds 4] [--html FILE] [--instructions]
+const HELP = `npm run bench:profile -- [--nodes 1,5] [--at 1,200] [--seconds 4] [--html FILE]
 
   --at N,M         locks in flight
-  --html FILE      the flame graphs (default reports/profile.html)
-  --instructions   only counts the server's instructions per call (needs valgrind)`;
+  --html FILE      the flame graphs (default reports/profile.html)`;
 
 const values = flagsOf(HELP, {
   nodes: { type: "string", default: "1,5" },
   at: { type: "string", default: "1,200" },
   seconds: { type: "string", default: "4" },
   html: { type: "string", default: "reports/profile.html" },
-  instructions: { type: "boolean", default: false },
 });
-if (values.instructions) await printInstructions();
-else await profileAll();
+await profileAll();
 process.exit();
 
 async function profileAll(): Promise<void> {
-  console.log("Server µs per request, compared with an empty script with the same arguments\n");
-  console.log(`${await serverCosts()}\n`);
   const runs: Run[] = [];
   for (const nodes of wholeNumbers("nodes", values.nodes, 15))
     for (const at of wholeNumbers("at", values.at, 10_000)) runs.push(await profiled(nodes, at));

@@ -42,7 +42,7 @@ interface Place {
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const PATHS = [...kernelFiles(ROOT), ...trustedFiles(ROOT)];
 /** The new core's, for a name that begins with `next:`. */
-const NEXT_RULES = "../next/rules.ts";
+const NEXT_RULES = "../src/rules.ts";
 const texts = new Map<string, string>();
 const files = new Map<string, SourceFile>();
 const declarations = new Map<SourceFile, ReadonlyMap<string, Expression>>();

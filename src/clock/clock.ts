@@ -1,10 +1,13 @@
 /**
  * Time and randomness as parameters, so that the same code runs on the machine and in a simulation.
- * Kernel: mutual exclusion (S1) depends on this file, which says what a clock must measure (spec/audit.md).
+ * Kernel: one holder depends on this file, which says what a clock must measure.
  */
 
 /** Fractional ms on a client's elapsed clock. Only differences are meaningful. */
 export type Instant = number;
+
+/** Sums of instants are not exact, and an alarm is rounded up to a whole ms. */
+export const ROUNDING_MS = 0.01;
 
 export interface Timer {
   /** Idempotent; a cancelled timer never runs. */
@@ -12,7 +15,7 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** The elapsed time, including clock steps and suspends (K6). Use it for all decisions on validity. */
+  /** The elapsed time, including clock steps and suspends. Use it for all decisions on validity. */
   now(): Instant;
   /** Cheaper, and may lag behind `now()`. Only for measurements and timers. */
   coarseNow(): Instant;
@@ -34,6 +37,8 @@ export interface TimeSource {
 export interface Paced {
   /** Its rate relative to the monotonic clock; at least 1. */
   readonly pace: number;
+  /** The monotonic clock itself, without pace, steps or suspends. */
+  steadyNow(): number;
   /** Sets the pace, and advances the clock by `lostMs`. */
   follow(pace: number, lostMs: number): void;
 }
@@ -42,7 +47,7 @@ export interface Paced {
 export interface Entropy {
   /** Uniform in [0, 1). */
   random(): number;
-  /** Never repeats, so that every attempt has its own holder value (C1). */
+  /** Never repeats, so that every attempt has its own holder value. */
   unique(): string;
 }
 

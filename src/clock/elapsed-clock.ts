@@ -1,8 +1,8 @@
 /**
- * The clock by which leases end (K6). The monotonic clock stops during a suspend, and the wall clock may step. So this one follows the
+ * The clock by which leases end. The monotonic clock stops during a suspend, and the wall clock may step. So this one follows the
  * monotonic clock and adds every forward jump of the wall or boot clock, plus the noise by which it may be measured too short. At worst,
  * leases end early.
- * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
+ * Kernel: one holder depends on this file.
  */
 import { assert } from "../support/assert.ts";
 import type { TimeSource, Instant, Paced } from "./clock.ts";
@@ -12,10 +12,10 @@ const WALL_NOISE_MS = 2;
 /** /proc/uptime counts in steps of 10 ms; the noise of the wall clock comes on top. */
 const BOOT_NOISE_MS = 12;
 /**
- * The boot clock costs a system call, so it is read only at this interval and when the wall clock steps.
- * A suspend goes unnoticed for that time only if a step of the wall clock cancels it exactly.
+ * The boot clock costs a system call. A suspend also moves the wall clock, so it is read then, and otherwise only at this interval, to
+ * find out in time that it is fake.
  */
-const BOOT_EVERY_MS = 10;
+const BOOT_EVERY_MS = 250;
 const READING_TRIES = 3;
 
 export abstract class ElapsedClock implements Paced {
@@ -44,7 +44,10 @@ export abstract class ElapsedClock implements Paced {
   }
 
   now(): Instant {
-    const { monotonicMs, wallMs } = this.#readTogether();
+    let monotonicMs = this.#source.monotonicMs();
+    let wallMs = this.#source.wallMs();
+    if (this.#hasMoved(wallMs - monotonicMs))
+      ({ monotonicMs, wallMs } = this.#readTogether(READING_TRIES - 1));
     const wallOffset = wallMs - monotonicMs;
     const hasWallMoved = this.#hasMoved(wallOffset);
     if (hasWallMoved || monotonicMs - this.#bootReadAt >= BOOT_EVERY_MS) {
@@ -67,6 +70,10 @@ export abstract class ElapsedClock implements Paced {
     return this.#source.monotonicMs() * this.pace + this.#ahead;
   }
 
+  steadyNow(): number {
+    return this.#source.monotonicMs();
+  }
+
   follow(pace: number, lostMs: number): void {
     assert(pace >= 1 && lostMs >= 0, "the elapsed clock would lose time");
     this.#ahead += this.#source.monotonicMs() * (this.pace - pace) + lostMs;
@@ -78,8 +85,8 @@ export abstract class ElapsedClock implements Paced {
   protected abstract arm(): void;
 
   /** A pause between the two readings would look like a jump, so an interrupted reading is repeated. */
-  #readTogether(): { monotonicMs: number; wallMs: number } {
-    for (let tries = READING_TRIES; ; tries--) {
+  #readTogether(tries = READING_TRIES): { monotonicMs: number; wallMs: number } {
+    for (; ; tries--) {
       const monotonicMs = this.#source.monotonicMs();
       const wallMs = this.#source.wallMs();
       if (tries === 1 || this.#source.monotonicMs() - monotonicMs < 1) return { monotonicMs, wallMs };

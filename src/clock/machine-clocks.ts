@@ -1,6 +1,6 @@
 /**
  * The machine's time with its timers, which are captured at load time so that fake timers cannot swallow them.
- * Trusted: the kernel relies on this file to report the machine's clocks as they are (spec/audit.md).
+ * Trusted: the kernel relies on this file to report the machine's clocks as they are.
  */
 import * as nodeTimers from "node:timers";
 
@@ -31,10 +31,15 @@ function timers(): Pick<typeof loaded, "setTimeout" | "clearTimeout" | "setImmed
 
 /**
  * Runs `run` once the promises of the present callback have had their turns, and before the program's next step. An immediate would come
- * after that step (L12). `run` must not throw.
+ * after that step. `run` must not throw.
  */
 export function afterMicrotasks(run: () => void): void {
   nextMicrotask(() => (areTimersReal ? loaded : process).nextTick(run));
+}
+
+/** The same for work that must not wait for a fake timer. */
+export function afterPromises(run: () => void): void {
+  (areTimersReal ? afterMicrotasks : nextMicrotask)(run);
 }
 
 function alarm(delayMs: number, ring: () => void): Alarm {

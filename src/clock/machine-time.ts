@@ -1,6 +1,6 @@
 /**
  * The machine's clocks, captured at load time: on a test's fake clock, a lease would never expire.
- * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
+ * Kernel: one holder depends on this file.
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { performance } from "node:perf_hooks";

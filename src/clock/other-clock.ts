@@ -1,7 +1,7 @@
 /**
- * Turns times on one thread's elapsed clock into times on another's (H3). Both clocks follow the monotonic clock and never lose time
+ * Turns times on one thread's elapsed clock into times on another's. Both clocks follow the monotonic clock and never lose time
  * against it, so every reading that the other thread sends is a lower bound on its lead from then on.
- * Kernel: mutual exclusion (S1) depends on this file, by which a lease that a thread renews ends (spec/audit.md).
+ * Kernel: one holder depends on this file, by which a lease that a thread renews ends.
  */
 import type { Instant } from "./clock.ts";
 

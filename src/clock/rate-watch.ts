@@ -1,6 +1,6 @@
 /**
- * Measures the client's clock against the nodes' clocks (K6).
- * Kernel: mutual exclusion (S1) depends on this file (spec/audit.md).
+ * Measures the client's clock against the nodes' clocks.
+ * Kernel: one holder depends on this file.
  */
 import type { Instant, Paced } from "./clock.ts";
 
@@ -30,72 +30,70 @@ interface Gain {
   readonly baselineMs: number;
 }
 
-/** The client's clock was advanced by `lostMs`, which it lost over `baselineMs`. */
-export interface ClockAdvance {
-  readonly lostMs: number;
-  readonly baselineMs: number;
-}
-
 /**
- * Speeds up the client's clock if it runs slower than the nodes' (K6). On Linux, NTP slews every clock that Node can read, by up to 9 %,
- * so only the times in replies reveal it. A quorum must prove the rate. If that quorum is wrong, leases end early, which is safe.
+ * Speeds up the client's clock if it runs slower than the nodes'. On Linux, NTP slews every clock that Node can read, by up to 9 %,
+ * so only the times in replies reveal it. One measurement can't tell a rate from a jump (C8), so a quorum of nodes must prove it, or a lone
+ * node twice in a row. If they are wrong, leases end early, which is safe.
  */
 export class RateWatch {
-  /** How many nodes must prove a rate. */
-  readonly quorum: number;
+  /** How many measurements must prove a rate. */
+  readonly #proofs: number;
   readonly #clock: Paced;
   readonly #changed: (rate: number) => void;
   /** The start of each node's baseline. A change of pace invalidates it. */
   readonly #baselineStarts: ((Offset & { readonly pace: number }) | undefined)[];
-  readonly #gains: (Gain | undefined)[];
+  /** By node, the latest first. */
+  readonly #gains: (readonly (Gain | undefined)[])[];
   readonly #ignoredUntil: Instant[];
 
   constructor(nodes: number, quorum: number, clock: Paced, changed: (rate: number) => void) {
-    this.quorum = quorum;
+    this.#proofs = Math.max(2, quorum);
     this.#clock = clock;
     this.#changed = changed;
     this.#baselineStarts = Array.from({ length: nodes }, () => undefined);
-    this.#gains = Array.from({ length: nodes }, () => undefined);
+    this.#gains = Array.from({ length: nodes }, () => []);
     this.#ignoredUntil = Array.from({ length: nodes }, () => -Infinity);
   }
 
-  observe(index: number, end: Offset): ClockAdvance | undefined {
-    return end.at < (this.#ignoredUntil[index] ?? Infinity) ? undefined : this.#measure(index, end);
+  observe(index: number, end: Offset): void {
+    if (end.at >= (this.#ignoredUntil[index] ?? Infinity)) this.#measure(index, end);
   }
 
-  #measure(index: number, end: Offset): ClockAdvance | undefined {
+  #measure(index: number, end: Offset): void {
     const { pace } = this.#clock;
     const last = this.#baselineStarts[index];
     const begin = last?.pace === pace ? last : undefined;
     const endsAt = begin === undefined ? end.at : begin.at + baselineForMs(begin, end);
     const isLongEnough = end.at >= endsAt;
     this.#ignoredUntil[index] = isLongEnough ? end.at + BASELINE_MS_MIN : endsAt;
-    if (!isLongEnough) return undefined;
+    if (!isLongEnough) return;
     this.#baselineStarts[index] = { ...end, pace };
-    this.#gains[index] = begin && gainBetween(begin, end);
-    return this.#decide(end.at);
+    const gain = begin && gainBetween(begin, end);
+    this.#gains[index] = this.#gains.length === 1 ? [gain, this.#gains[index]?.[0]] : [gain];
+    this.#decide(end.at);
   }
 
-  #decide(now: Instant): ClockAdvance | undefined {
-    const recent = this.#gains.filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
-    const faster = recent.toSorted((a, b) => b.low - a.low)[this.quorum - 1];
-    if (faster === undefined) return undefined;
+  #decide(now: Instant): void {
+    const recent = this.#gains
+      .flat()
+      .filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
+    const faster = recent.toSorted((a, b) => b.low - a.low)[this.#proofs - 1];
+    if (faster === undefined) return;
     if (faster.low > RATE_NOISE) return this.#follow(faster.low, faster.baselineMs);
-    const gain = recent.toSorted((a, b) => a.high - b.high)[this.quorum - 1]?.high ?? 0;
-    return this.#clock.pace > 1 && gain < -RATE_NOISE / 2 ? this.#follow(gain, 0) : undefined;
+    const gain = recent.toSorted((a, b) => a.high - b.high)[this.#proofs - 1]?.high ?? 0;
+    if (gain < -RATE_NOISE / 2) this.#follow(gain, 0);
   }
 
-  #follow(gain: number, baselineMs: number): ClockAdvance | undefined {
+  #follow(gain: number, baselineMs: number): void {
     const before = this.#clock.pace;
     const proven = before * (1 + gain);
     // `driftFactor` covers a pace this close to 1.
     const pace = proven < 1 + RATE_NOISE / 2 ? 1 : Math.min(proven, PACE_MAX);
-    if (pace === before) return undefined;
+    if (pace === before) return;
     const lostMs = Math.max(0, (pace / before - 1) * baselineMs);
     this.#clock.follow(pace, lostMs);
-    this.#gains.fill(undefined);
+    this.#gains.fill([]);
     this.#changed(pace);
-    return lostMs > 0 ? { lostMs, baselineMs } : undefined;
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * The time in which this process has run. Its own work, a garbage collection or a signal can pause it, and only a late timer shows that.
- * Timeouts leave such pauses out, or the process would blame the servers for them (L12). No validity depends on this file.
+ * Timeouts leave such pauses out, or the process would blame the servers for them. No validity depends on this file.
  */
 import type { Clock, Instant, Timer } from "./clock.ts";
 
@@ -8,9 +8,6 @@ import type { Clock, Instant, Timer } from "./clock.ts";
 const JITTER_MS = 10;
 /** A pause uses up at most one part of a timeout. */
 const PARTS = 8;
-const TICK_MS = 10;
-/** A request whose connection has ended gets no reply, and no server on earth is further away. */
-const WATCH_MS_MAX = 2_000;
 /** Shorter pauses are ordinary on a busy machine. */
 const STALL_MS_MIN = 100;
 const STALLS_MAX = 16;
@@ -42,60 +39,6 @@ export function afterRunning(clock: Clock, ms: number, run: () => void): Timer {
   };
   next();
   return { cancel: () => timer.cancel() };
-}
-
-/** Runs after each pause of more than twice `ms`, and after none below `ms`. It reads no socket first: the next pause could come before that. */
-export function afterEachPause(clock: Clock, ms: number, run: () => void): Timer {
-  let timer: Timer;
-  const tick = (dueAt: Instant): void => {
-    const now = clock.coarseNow();
-    timer = clock.at(now + ms, () => tick(now + ms), true);
-    if (pausedMs(dueAt, now) > ms) run();
-  };
-  tick(Infinity);
-  return { cancel: () => timer.cancel() };
-}
-
-/** Measures round trips in running time, to tell a slow reply from one that was read late. A timer ticks while a request is open. */
-export class ReplyWatch {
-  readonly #clock: Clock;
-  readonly #timers: Clock;
-  #ticks: Instant[] = [];
-  #startedAt: Instant = -Infinity;
-  #timer: Timer | undefined;
-
-  /** `timers`: the clock of the process, on which all its lockers tick with one alarm. */
-  constructor(clock: Clock, timers: Clock = clock) {
-    this.#timers = timers;
-    this.#clock = clock;
-  }
-
-  /** Call before each request. */
-  start(): void {
-    this.#startedAt = this.#clock.coarseNow();
-    this.#ticks = this.#ticks.filter((at) => at > this.#startedAt - WATCH_MS_MAX);
-    this.#timer?.cancel();
-    this.#tick();
-  }
-
-  /** Returns the round trip without the pauses of this process. */
-  stop(askedAt: Instant, answeredAt: Instant): number {
-    if (askedAt >= this.#startedAt) this.#timer?.cancel();
-    const ends = [...this.#ticks.filter((at) => at > askedAt && at < answeredAt), answeredAt];
-    const pauses = ends.map((at, index) => pausedMs((ends[index - 1] ?? askedAt) + TICK_MS, at));
-    return pauses.reduce((ms, pauseMs) => ms - pauseMs, answeredAt - askedAt);
-  }
-
-  close(): void {
-    this.#timer?.cancel();
-  }
-
-  readonly #tick = (): void => {
-    const now = this.#clock.coarseNow();
-    this.#ticks.push(now);
-    if (now < this.#startedAt + WATCH_MS_MAX)
-      this.#timer = this.#timers.at(this.#timers.coarseNow() + TICK_MS, this.#tick, true);
-  };
 }
 
 /** Remembers the last long pauses, so that an error can name the cause. */

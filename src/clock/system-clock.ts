@@ -1,6 +1,6 @@
 /**
  * Timers on the elapsed clock. They share one alarm of the machine.
- * Trusted: the kernel relies on this file to report the machine's clocks as they are (spec/audit.md).
+ * Trusted: the kernel relies on this file to report the machine's clocks as they are.
  */
 import { outside } from "../support/callbacks.ts";
 import { messageOf } from "../support/text.ts";
@@ -85,7 +85,7 @@ export class SystemClock extends ElapsedClock implements Clock {
     const [now, next] = [this.coarseNow(), this.#queue.next()];
     if (next === undefined) return this.#cancelAlarm();
     if (this.#alarm !== undefined && now >= this.#wakeAt) {
-      // A new alarm takes 1 ms, so it would never ring in a process that reads the clock after each long step (L12).
+      // A new alarm takes 1 ms, so it would never ring in a process that reads the clock after each long step.
       this.#alarm.hold(false);
       this.#dueAlarms.push(this.#alarm);
     } else this.#alarm?.cancel();

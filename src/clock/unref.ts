@@ -1,7 +1,4 @@
-/**
- * Whether timers keep the process alive.
- * Kernel: mutual exclusion (S1) depends on this file, whose clock times quarantines and mandates (spec/audit.md).
- */
+/** Whether timers keep the process alive. */
 import type { Clock } from "./clock.ts";
 
 /** The same clock and timer queue, with `unref` set on every timer: for check-ups, reconnects and other background work. */

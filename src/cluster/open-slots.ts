@@ -1,4 +1,4 @@
-/** Finds the hash slots that stay half moved, so that `ready()` and `doctor` can name them (D6). */
+/** Finds the hash slots that stay half moved, so that `ready()` and `doctor` can name them (M8). */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { type Ends, hasAborted, sleep } from "../clock/latch.ts";
 

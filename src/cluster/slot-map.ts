@@ -1,8 +1,8 @@
 /**
  * Parses CLUSTER SLOTS.
- * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies.
  */
-import type { OwnedSlots } from "../redis/mandate/cluster.ts";
+import type { OwnedSlots } from "./witnesses.ts";
 import type { Address } from "../redis/address/address-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 

@@ -1,12 +1,12 @@
 /**
  * Hash slots and their tags. The tags are part of stored key names, so they must never change; a test pins them.
- * Trusted: the kernel relies on this file to keep one marker for each hash slot (spec/audit.md).
+ * Trusted: the kernel relies on this file to keep one table for each hash slot.
  */
 import calculateSlot from "cluster-key-slot";
 
 import { OptionRangeError } from "../errors.ts";
-import { canShareSlot } from "../node/reserved-names.ts";
 import { shownName } from "../support/text.ts";
+import { hasHashTag, TABLE } from "../table/names.ts";
 
 export const SLOT_COUNT = 16_384;
 
@@ -41,9 +41,16 @@ export function tagOf(slot: number): string {
   return String((tags[slot] ?? 0) - 1);
 }
 
+const tables: (string | undefined)[] = [];
+
+export function tableOf(slot: number): string {
+  if (tables.length === 0) tables.length = SLOT_COUNT;
+  return (tables[slot] ??= `${TABLE}:{${tagOf(slot)}}`);
+}
+
 /** Refuses keys in different slots, since a script runs on one server. */
 export function checkSlots(keys: readonly string[], prefix: string): void {
-  const odd = keys.find((key) => !canShareSlot(prefix + key));
+  const odd = keys.find((key) => !hasHashTag(prefix + key) && (prefix + key).includes("}"));
   if (odd !== undefined)
     throw new OptionRangeError("key", "have no } in cluster mode, except as the end of a {tag}", odd);
   if (keys.length > 1) checkOneSlot(keys, prefix);

@@ -1,35 +1,34 @@
 /**
- * Which master serves which slot. With a guard, every poll asks each server for its slot map, and the mandate rests on those (D1).
- * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
+ * Which primary serves which slot. Each poll asks every server for its slot map, and the mandate rests on those (M7).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies.
  */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
-import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
-import { messageOf } from "../support/text.ts";
-import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
-import type { Address } from "../redis/address/address-map.ts";
+import { afterRunning } from "../clock/running-time.ts";
 import { atAddress } from "../redis/address/other-address.ts";
-import { hasRemedy } from "../redis/remedies.ts";
-import { otherTrouble, type Trouble, troubleOf } from "../redis/trouble.ts";
-import { isOfService } from "../fleet/guard/server-info.ts";
+import type { Confirmation } from "../redis/authority.ts";
+import type { Address, ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
-import { quorumOf } from "../node/majority.ts";
-import { type Confirmation, MANDATE_MS } from "../redis/mandate/authority.ts";
-import { ClusterMandate, ownerIn, SETTLE_MS } from "../redis/mandate/cluster.ts";
-import type { SafetyTerms } from "../node/configuration.ts";
+import { otherTrouble, type Trouble, troubleOf } from "../redis/trouble.ts";
+import { lackingIds, readInfo } from "../single/reading.ts";
+import { outside } from "../support/callbacks.ts";
+import { messageOf } from "../support/text.ts";
 import { rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, viewIn } from "./views.ts";
+import { SETTLE_MS, Witnesses } from "./witnesses.ts";
 
 /** A server of the cluster. */
 export class Member extends Link {
+  /** In the map that this client follows. */
+  id = "";
   view: ClusterView | undefined;
   map: ReadMap | undefined;
   /** When the last poll began to which it has replied, with or without a map. */
   polledAt: Instant = -Infinity;
-  /** When its present IDs were first offered for an admission, so that all its slots share one poll. */
-  admitting: { readonly incarnation: string; readonly at: Instant } | undefined;
+  /** How many polls it has yet to answer. */
+  openPolls = 0;
   /** Its error for CLUSTER INFO. */
   refusal: Trouble | undefined;
   /** Why the servers that it names cannot be dialled. */
@@ -41,66 +40,63 @@ export class Member extends Link {
 export interface TopologyTerms {
   readonly servers: Servers;
   readonly times: ConnectionTimes;
-  readonly safety: Pick<SafetyTerms, "restartGuard" | "driftFactor">;
-  /** Without one, the polls never become rare. */
-  readonly activity?: Activity;
+  readonly isGuarded: boolean;
+  /** Whether a call is in progress or a lease is held. */
+  readonly isBusy: () => boolean;
 }
 
-export interface SlotUser {
-  readonly slot: number;
-  servedBy(link: Member | undefined): void;
-  up(): void;
-  down(trouble: Trouble): void;
-}
-
-/** How often the servers are polled. */
-const POLL_MS = 5_000;
-const POLL_IN_TROUBLE_MS = 200;
-/** With a guard, an answer must come several times in one mandate. */
-const POLLS_PER_MANDATE = 4;
-/** How long a candidate may count votes: twice the default `cluster-node-timeout`. */
-const ELECTION_MS = 30_000;
+/** Between two polls while a primary is away or the map is in doubt. Otherwise only mandates ask. */
+const POLL_MS = { busy: 200, idle: 1_000 } as const;
+/** A server that hangs gets no further polls. */
+const OPEN_POLLS_MAX = 4;
+/** The mandates of all primaries share a poll of this age. */
+const SHARED_MS = 100;
 /** Longer than the time between two extensions of most leases. */
 const TARGET_MS = 60_000;
-const NOT_SERVED: Confirmation = { fault: "it no longer serves the slot" };
+/** Has no common divisor with the number of slots, so its multiples visit them all. */
+const HOME_STRIDE = 7_919;
+
+const UNCONFIRMED: Confirmation = {
+  fault: "a majority of the masters has not confirmed lately that it still serves its slots",
+};
+const NONE: ReadonlySet<number> = new Set();
 
 export class Topology {
-  /** The masters that serve slots; empty until the map was read. */
+  /** The primaries that serve slots; empty until the map was read. */
   masters: readonly Member[] = [];
-  readonly #mandate: ClusterMandate;
-  readonly #isGuarded: boolean;
+
+  readonly #witnesses = new Witnesses((id) => this.#mastersById.get(id)?.map);
   readonly #seeds: readonly NodeInput[];
   readonly #terms: TopologyTerms;
   readonly #clock: Clock;
-  readonly #changed: () => void;
+  readonly #changed: (moved: ReadonlySet<number>) => void;
   readonly #links = new Map<string, Member>();
   readonly #seedNames: string[] = [];
-  readonly #users = new Set<SlotUser>();
-  /** The slots that have been found open since their owner last changed. None of them can stand for it (D4). */
+  /** The slots that have been found half moved since their owner last changed. */
   readonly #open = new Set<number>();
-  /** By master, while all masters have the same map: its mandate for any of its slots. */
-  #mandates: Map<Member, Confirmation> | undefined;
   /** The map that this client follows. */
   #map: SignedMap = { ranges: [], signature: "" };
+  /** Whether no primary has another. */
+  #isAgreed = false;
   /** By slot. */
   #owners: readonly (Member | undefined)[] = [];
   #slotsByOwner: ReadonlyMap<Member, readonly number[]> = new Map();
   #mastersById: ReadonlyMap<string, Member> = new Map();
   #isStale = true;
-  /** The latest election that any server reported. */
-  #epoch = 0;
-  #epochHeardAt: Instant = -Infinity;
+  #polledAt: Instant = -Infinity;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
   /** Those who wait for replies, each with the test that ends its wait. */
   readonly #waits = new Map<Latch, () => boolean>();
-  /** From a quiet time until a majority of the masters has replied. */
-  #waking: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, changed: () => void) {
-    this.#mandate = new ClusterMandate((id) => this.#mastersById.get(id)?.map, terms.safety.driftFactor);
-    this.#isGuarded = terms.safety.restartGuard !== "trust";
+  /** `changed` gets the slots that have another server now. */
+  constructor(
+    seeds: readonly NodeInput[],
+    terms: TopologyTerms,
+    clock: Clock,
+    changed: (moved: ReadonlySet<number>) => void,
+  ) {
     this.#seeds = seeds;
     this.#terms = terms;
     this.#clock = clock;
@@ -108,28 +104,13 @@ export class Topology {
   }
 
   open(): void {
-    this.#terms.activity?.onWake(() => this.#wake());
     this.#dialSeeds();
-    this.#planPoll(POLL_IN_TROUBLE_MS);
-  }
-
-  /** After a quiet time, settles when the map counts again, or has had as long as a new connection (G13). */
-  get waking(): Promise<unknown> | undefined {
-    return this.#terms.activity?.phase === "waking" ? this.#waking : undefined;
+    this.#planPoll(POLL_MS.busy);
   }
 
   /** All servers that this client is connected to, or wants to be. */
   get servers(): readonly Member[] {
     return [...this.#links.values()];
-  }
-
-  /** Why no slot has a server, if every seed has always failed for a reason that an operator must remove. An outdated one comes first (T1). */
-  get seedFault(): Trouble | undefined {
-    if (this.#slotsByOwner.size > 0) return undefined;
-    const isRefused = ({ session, phase, lastError }: Member) =>
-      session === 0 && phase === "down" && hasRemedy(lastError.cause);
-    const faults = this.servers.every(isRefused) ? this.servers.map(({ lastError }) => lastError) : [];
-    return faults.find(({ isOutdated }) => isOutdated?.()) ?? faults[0];
   }
 
   ownerOf(slot: number): Member | undefined {
@@ -140,78 +121,62 @@ export class Topology {
     return this.#slotsByOwner.get(link) ?? [];
   }
 
-  /** The replicas of a master that this client is connected to, or wants to be. */
-  replicasOf(master: Member): readonly Member[] {
-    const range = this.#map.ranges.find(({ id }) => this.#mastersById.get(id) === master);
-    return range?.replicas.flatMap(({ host, port }) => this.#links.get(`${host}:${port}`) ?? []) ?? [];
+  /** The slot whose table stands for a primary. It is the first of a fixed order, so all clients agree, and a resharding seldom changes it. */
+  homeOf(link: Member): number {
+    for (let step = 1; step <= SLOT_COUNT; step++) {
+      const slot = (step * HOME_STRIDE) % SLOT_COUNT;
+      if (this.#owners[slot] === link && !this.#open.has(slot)) return slot;
+    }
+    return this.slotsOf(link)[0] ?? 0;
   }
 
-  /** The slot that is to stand for this master (D4). A resharding begins with the lowest. */
-  homeOf(link: Member): number | undefined {
-    const slots = this.slotsOf(link);
-    const middle = slots.length >> 1;
-    const isStable = (slot: number) => !this.#open.has(slot);
-    return this.#open.size === 0
-      ? slots[middle]
-      : (slots.slice(middle).find(isStable) ?? slots.find(isStable) ?? slots[0]);
-  }
-
-  /** The server to which `source` is moving a slot. */
-  targetAt({ host, port }: Address, source: Member): Member {
+  /** The server to which `source` has redirected a request, once it is connected or has had the time for that. */
+  async reach({ host, port }: Address, source: Member): Promise<Member> {
     const address = { host: host || hostOf(source), port };
     const link = this.#links.get(`${address.host}:${port}`) ?? this.#linkTo(atAddress(source.input, address));
     link.wantedUntil = this.#clock.coarseNow() + TARGET_MS;
+    await this.#pollUntil(() => link.isReady || link.phase === "down");
     return link;
   }
 
-  isOpen(slot: number): boolean {
-    return this.#open.has(slot);
+  /** Resolves once the map has another server for the slot, or has had the time for that. */
+  follow(slot: number, former: Member): Promise<void> {
+    this.#isStale ||= this.#owners[slot] === former;
+    return this.#pollUntil(() => this.#owners[slot] !== former);
+  }
+
+  noteMove(): void {
+    this.#isStale = true;
+    this.#planPoll(SHARED_MS - (this.#clock.now() - this.#polledAt));
   }
 
   noteOpen(slot: number): void {
     if (this.#open.has(slot)) return;
     this.#open.add(slot);
-    this.#changed();
+    this.#changed(NONE);
   }
 
-  /** The last mandate of this master for the slot, however old, by the maps that have come (D1). */
-  mandateFor(slot: number, link: Member | undefined): Confirmation {
-    if (link === undefined || this.#owners[slot] !== link) return NOT_SERVED;
-    const reply =
-      this.#mandates?.get(link) ??
-      this.#mandate.confirm(slot, ownerIn(this.#map.ranges, slot) ?? "", -Infinity);
-    this.#mandates?.set(link, reply);
-    return reply;
+  /** The mandate of a primary: for each slot that a majority confirms. */
+  async confirm(link: Member): Promise<Confirmation> {
+    const since = this.#clock.now() - SHARED_MS - SETTLE_MS;
+    const confirmedAt = () => this.#witnesses.confirmedAt(this.homeOf(link), link.id);
+    await this.#pollUntil(() => confirmedAt() >= since || !this.masters.includes(link));
+    const askedAt = confirmedAt();
+    if (askedAt < since) return UNCONFIRMED;
+    const agreed = this.#isAgreed ? this.#owners : undefined;
+    return {
+      askedAt,
+      hasSlot: (slot) => agreed?.[slot] === link || this.#witnesses.confirmedAt(slot, link.id) >= askedAt,
+    };
   }
 
-  /** The mandate of this master for the slot (D1). */
-  confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
-    const askedAt = this.#clock.now();
-    return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, askedAt));
-  }
-
-  /** Whether this master may begin a quarantine of the slot (D1). `incarnation` has its IDs, from a reading that has come by now. */
-  confirmAdmission(slot: number, link: Member | undefined, incarnation: string): Promise<Confirmation> {
-    const read =
-      link?.admitting?.incarnation === incarnation ? link.admitting : { incarnation, at: this.#clock.now() };
-    if (link !== undefined) link.admitting = read;
-    return this.#decide(slot, link, (id) =>
-      this.#mandate.confirmAdmission(slot, id, this.#clock.now(), read.at),
-    );
-  }
-
-  attach(user: SlotUser): void {
-    this.#users.add(user);
-    user.servedBy(this.#owners[user.slot]);
-  }
-
-  detach(user: SlotUser): void {
-    this.#users.delete(user);
-  }
-
-  noteMove(): void {
-    this.#isStale = true;
-    this.#planPoll(0);
+  /** Whether a quarantine may begin in these slots of a primary, or else in its home. Their heads have been read by now. */
+  async confirmAdmission(link: Member, given: readonly number[]): Promise<boolean> {
+    const [readAt, slots] = [this.#clock.now(), given.length > 0 ? given : [this.homeOf(link)]];
+    const isConfirmed = () => slots.every((slot) => this.#witnesses.areUnanimous(slot, link.id, readAt));
+    this.#poll();
+    await this.#pollUntil(() => isConfirmed() || slots.some((slot) => this.#owners[slot] !== link));
+    return isConfirmed();
   }
 
   async close(): Promise<void> {
@@ -233,26 +198,15 @@ export class Topology {
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
-    link.open({ up: () => this.#up(link), down: (trouble) => this.#down(link, trouble) });
+    const onSession = (): void => {
+      link.view = link.map = undefined;
+      if (link.isReady) void this.#ask(link);
+      else this.#planPoll(0);
+      this.#endWaits();
+      this.#changed(NONE);
+    };
+    outside(() => link.open({ up: onSession, down: onSession }));
     return link;
-  }
-
-  #up(link: Member): void {
-    link.view = link.map = this.#mandates = undefined;
-    void this.#ask(link);
-    this.#notify(link, (user) => user.up());
-    this.#forgetOthers();
-  }
-
-  #down(link: Member, trouble: Trouble): void {
-    link.view = link.map = this.#mandates = undefined;
-    this.#notify(link, (user) => user.down(trouble));
-    this.#planPoll(0);
-    this.#changed();
-  }
-
-  #notify(link: Member, notify: (user: SlotUser) => void): void {
-    for (const user of this.#users) if (this.#owners[user.slot] === link) notify(user);
   }
 
   #planPoll(withinMs: number): void {
@@ -260,101 +214,81 @@ export class Topology {
     if (this.#isClosed || at >= this.#nextAt) return;
     this.#next?.cancel();
     this.#nextAt = at;
-    this.#next = this.#clock.at(at, () => {
-      this.#nextAt = Infinity;
-      this.#poll();
-    });
+    this.#next = outside(() =>
+      this.#clock.at(at, () => {
+        this.#nextAt = Infinity;
+        this.#poll();
+      }),
+    );
   }
 
   #poll(): void {
     if (this.#isClosed) return;
-    const { activity } = this.#terms;
-    const isInTrouble = this.#isStale || this.#waits.size > 0 || this.masters.some(({ isReady }) => !isReady);
-    if (isInTrouble) activity?.use();
-    const due = activity?.dueCheck() ?? "full";
-    if (due === "full") return this.#pollAll(isInTrouble);
-    if (due === "rare") for (const link of this.masters) void this.#ask(link, false);
-    this.#planPoll(QUIET_CHECK_MS);
-  }
-
-  #pollAll(isInTrouble: boolean): void {
+    this.#polledAt = this.#clock.now();
     if (this.#links.size > this.masters.length) this.#forgetOthers();
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
-    // Without a guard, the map is read only if it may have changed.
-    const withMap =
-      this.#isGuarded || isInTrouble || this.#clock.coarseNow() < this.#epochHeardAt + ELECTION_MS;
-    // The elections only decide between maps that differ.
-    const isCalm = this.#isGuarded && !isInTrouble && this.#mandates !== undefined;
-    for (const link of ready) void this.#ask(link, withMap, isCalm && link.map ? link.view : undefined);
-    const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
-    this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
+    for (const link of ready) if (link.openPolls < OPEN_POLLS_MAX) void this.#ask(link);
+    if (this.#isTroubled)
+      this.#planPoll(this.#waits.size > 0 || this.#terms.isBusy() ? POLL_MS.busy : POLL_MS.idle);
   }
 
-  #wake(): void {
-    const { silenceMs, connectTimeoutMs } = this.#terms.times;
-    const wokeAt = this.#clock.now();
-    const hasMajority = () =>
-      this.masters.filter(({ polledAt }) => polledAt >= wokeAt).length >= quorumOf(this.masters.length);
-    this.#waking = this.#pollUntil(hasMajority, silenceMs + 2 * connectTimeoutMs).then(
-      () => (this.#waking = undefined),
+  get #isTroubled(): boolean {
+    return (
+      this.#isStale || !this.#isAgreed || this.#waits.size > 0 || this.masters.some(({ isReady }) => !isReady)
     );
   }
 
-  /** The last polls answer at once while they count. Otherwise it waits for new ones, as long as for a new connection. */
-  async #decide(
-    slot: number,
-    link: Member | undefined,
-    rule: (id: string) => Confirmation,
-  ): Promise<Confirmation> {
-    let decision = NOT_SERVED;
-    const isFinal = () => {
-      const isServed = link !== undefined && this.#owners[slot] === link;
-      decision = isServed ? rule(ownerIn(this.#map.ranges, slot) ?? "") : NOT_SERVED;
-      return !isServed || "epoch" in decision;
-    };
-    await this.#pollUntil(isFinal, 2 * this.#terms.times.connectTimeoutMs);
-    return decision;
-  }
-
-  async #pollUntil(isDone: () => boolean, withinMs: number): Promise<void> {
+  /** Waits for as long as for a new connection. */
+  async #pollUntil(isDone: () => boolean): Promise<void> {
     if (isDone() || this.#isClosed) return;
-    const latch = new Latch(this.#clock, withinMs);
+    const latch = new Latch(this.#clock, 2 * this.#terms.times.connectTimeoutMs, [], afterRunning);
+    if (this.#clock.now() - this.#polledAt > SHARED_MS) this.#poll();
     this.#waits.set(latch, isDone);
-    if (this.#waits.size === 1) this.#poll();
+    this.#planPoll(POLL_MS.busy);
     await latch.settled;
     this.#waits.delete(latch);
   }
 
-  /** Without the map, it only watches for elections. `known`: a view that needn't be asked for again. */
-  async #ask(link: Member, withMap = true, known?: ClusterView): Promise<void> {
-    const askedAt = this.#clock.now();
-    try {
-      const [info, slots] = await Promise.all([
-        known === undefined && link.call("CLUSTER", "INFO"),
-        withMap && link.call("CLUSTER", "SLOTS").catch(() => undefined),
-      ]);
-      const view = known ?? viewIn(info);
-      if (view === undefined || this.#isClosed) return;
-      link.refusal = undefined;
-      link.view = view;
-      this.#noteEpoch(view.epoch);
-      if (withMap) this.#noteMap(link, readMapOf(rangesIn(slots, hostOf(link)), askedAt));
-    } catch (error) {
-      await this.#onRefusal(link, troubleOf(error), askedAt);
-    }
-    if (link.isReady) link.polledAt = askedAt;
+  #endWaits(): void {
     for (const [latch, isDone] of this.#waits) if (isDone()) latch.settle();
   }
 
-  /** A service that hides its shards behind one address refuses CLUSTER. It counts as a cluster of one shard (D1). */
+  async #ask(link: Member): Promise<void> {
+    const [askedAt, { session }] = [this.#clock.now(), link];
+    // The elections only decide between maps that differ.
+    const known = this.#isAgreed && !this.#isStale && this.#terms.isGuarded ? link.view : undefined;
+    const isFirst = link.polledAt === -Infinity;
+    link.openPolls++;
+    try {
+      const [info, slots] = await Promise.all([
+        known === undefined && link.call("CLUSTER", "INFO"),
+        link.call("CLUSTER", "SLOTS").catch(() => undefined),
+      ]);
+      if (link.session !== session || this.#isClosed) return;
+      [link.refusal, link.view] = [undefined, known ?? viewIn(info)];
+      if (link.view !== undefined) this.#noteMap(link, readMapOf(rangesIn(slots, hostOf(link)), askedAt));
+    } catch (error) {
+      await this.#onRefusal(link, troubleOf(error), askedAt);
+    } finally {
+      link.openPolls--;
+    }
+    if (link.isReady) link.polledAt = askedAt;
+    if (isFirst) this.#changed(NONE);
+    this.#endWaits();
+  }
+
+  /** A service that hides its shards behind one address refuses CLUSTER. It counts as a cluster of one shard. */
   async #onRefusal(link: Member, refusal: Trouble, askedAt: Instant): Promise<void> {
-    const isService = await link.call("INFO").then(isOfService, () => false);
+    const isService = await readInfo(link).then(
+      (info) => lackingIds(info).length > 0,
+      () => false,
+    );
     if (!link.isReady || this.#isClosed) return;
     if (isService) return this.#assignAllSlots(link, askedAt);
     link.refusal = refusal;
-    this.#changed();
+    this.#changed(NONE);
   }
 
   #assignAllSlots(link: Member, askedAt: Instant): void {
@@ -363,33 +297,23 @@ export class Topology {
     if (this.masters.length > 0 && this.#map.signature !== link.name) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
     const all = { first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port), id: link.name };
-    this.#mandates = undefined;
+    this.#isAgreed = true;
     link.map = { ranges: [{ ...all, replicas: [] }], signature: link.name, askedAt };
     if (this.masters.length === 0) this.#tryToApplyMap(link.map, link);
   }
 
-  /** The voters learn of an election before its winner has announced itself. */
-  #noteEpoch(epoch: number): void {
-    if (epoch <= this.#epoch) return;
-    this.#epoch = epoch;
-    this.#epochHeardAt = this.#clock.coarseNow();
-    this.#terms.activity?.use();
-    this.#planPoll(SETTLE_MS);
-  }
-
   #noteMap(link: Member, map: ReadMap | undefined): void {
-    const isCalm = this.#mandates !== undefined && !this.#isStale && map?.signature === link.map?.signature;
     link.map = map;
-    this.#mandates = isCalm ? new Map() : undefined;
-    if (isCalm) return;
-    const source = bestSource(this.servers, this.#isGuarded);
+    if (this.#isAgreed && !this.#isStale && map?.signature === this.#map.signature) return;
+    const source = bestSource(this.servers, this.#terms.isGuarded);
+    this.#isAgreed = false;
     if (source?.map === undefined) return;
-    if (this.#isStale || source.map.signature !== this.#map.signature) {
-      this.#isStale = false;
-      this.#tryToApplyMap(source.map, source);
-    }
-    const agrees = (each: Member) => each.map === undefined || each.map.signature === this.#map.signature;
-    if (this.masters.every(agrees)) this.#mandates = new Map();
+    this.#isStale = false;
+    if (source.map.signature !== this.#map.signature) this.#tryToApplyMap(source.map, source);
+    this.#isAgreed = this.masters.every(
+      (each) => each.map === undefined || each.map.signature === this.#map.signature,
+    );
+    if (!this.#isAgreed) this.#planPoll(POLL_MS.busy);
   }
 
   /** Creating a client runs the user's code, which may throw. */
@@ -402,7 +326,7 @@ export class Topology {
         `its cluster names a server for which no client can be created: ${messageOf(error)}`,
       );
       this.#isStale = true;
-      this.#changed();
+      this.#changed(NONE);
     }
   }
 
@@ -416,6 +340,7 @@ export class Topology {
         this.#links.get(`${host}:${port}`) ??
         this.#linkTo(atAddress(source.input, { host, port }));
       mastersById.set(id, link);
+      link.id = id;
       owners.fill(link, first, last + 1);
       const slots = slotsByOwner.get(link) ?? [];
       for (let slot = first; slot <= last; slot++) slots.push(slot);
@@ -427,21 +352,25 @@ export class Topology {
     this.#slotsByOwner = slotsByOwner;
     this.masters = [...slotsByOwner.keys()];
     this.#mastersById = mastersById;
-    const isNew = owners.some((owner, slot) => owner !== former[slot]) || former.length === 0;
-    for (const user of this.#users)
-      if (former[user.slot] !== owners[user.slot]) user.servedBy(owners[user.slot]);
+    const moved = new Set(
+      former.length === 0 ? [] : owners.keys().filter((slot) => owners[slot] !== former[slot]),
+    );
+    for (const slot of this.#open) if (moved.has(slot)) this.#open.delete(slot);
+    this.#changed(moved);
     this.#forgetOthers();
-    if (!isNew) return;
-    for (const slot of this.#open) if (owners[slot] !== former[slot]) this.#open.delete(slot);
-    this.#changed();
   }
 
-  /** Drops servers without slots once a master is reachable. A replica stays until its master has accepted the credentials (T1). */
+  #replicasOf(master: Member): readonly Member[] {
+    const range = this.#map.ranges.find(({ id }) => id === master.id);
+    return range?.replicas.flatMap(({ host, port }) => this.#links.get(`${host}:${port}`) ?? []) ?? [];
+  }
+
+  /** Drops servers without slots once a master is reachable. A replica stays until its master has accepted the credentials. */
   #forgetOthers(): void {
     if (!this.masters.some(({ isReady }) => isReady)) return;
     const kept = this.masters.flatMap((master) => [
       master,
-      ...(master.session === 0 ? this.replicasOf(master) : []),
+      ...(master.session === 0 ? this.#replicasOf(master) : []),
     ]);
     for (const [address, link] of this.#links) {
       if (kept.includes(link) || this.#clock.coarseNow() < link.wantedUntil) continue;

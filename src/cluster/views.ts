@@ -1,9 +1,9 @@
 /**
- * What each server says about its cluster, and whose slot map a client follows. No vote depends on that choice (D1).
- * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (spec/audit.md).
+ * What each server says about its cluster, and whose slot map a client follows. No vote depends on that choice (M7).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies.
  */
 import type { Instant } from "../clock/clock.ts";
-import { MANDATE_MS } from "../redis/mandate/authority.ts";
+import { MANDATE_MS } from "../rules.ts";
 import type { SlotRange } from "./slot-map.ts";
 
 /** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */
@@ -20,7 +20,7 @@ export interface Polled {
   readonly map: ReadMap | undefined;
 }
 
-/** Some services report no epochs. The mandate needs none (D1). */
+/** Some services report no epochs. The mandate needs none (M7). */
 export function viewIn(answer: unknown): ClusterView | undefined {
   const text = typeof answer === "string" ? answer : "";
   const number = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(text)?.[1] ?? NaN);

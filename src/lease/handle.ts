@@ -1,5 +1,5 @@
 /**
- * Warns when a program has dropped a lease that renews by default (K15). The program gets a `Lease` of its own, which the library
+ * Warns when a program has dropped a lease that renews by default. The program gets a `Lease` of its own, which the library
  * references only weakly once it is being renewed.
  */
 import { warn } from "../support/callbacks.ts";

@@ -1,91 +1,359 @@
 /**
- * The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid.
- * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (spec/audit.md).
+ * The library's side of a lease. It reads the clock whenever it is asked, aborts the signal before the validity ends, and never
+ * revives a lease that is lost or released. A lease whose lock outlasts its validity is in doubt in between, unless its holder has
+ * been told.
+ * Kernel: one holder depends on this file, which decides `isHeld()`.
  */
-import { assert } from "../support/assert.ts";
-import type { Instant, Timer } from "../clock/clock.ts";
+import { type Clock, type Instant, ROUNDING_MS, type Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { afterRunning } from "../clock/running-time.ts";
-import { LeaseLostError, type NodeReport } from "../errors.ts";
-import type { Grant, ReleaseReport } from "../quorum/held-lock.ts";
-import { reportsForAll, reportsOfTally } from "../quorum/report.ts";
-import type { Tally } from "../quorum/tally.ts";
-import { BEAT_FRACTION, Extender } from "./extender.ts";
+import { guardMs } from "../clock/validity.ts";
+import { LeaseLostError } from "../errors.ts";
+import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";
+import { verify } from "../quorum/reads.ts";
+import type { Acquisition } from "../waiting/acquirer.ts";
+import { despitePauses } from "../waiting/patience.ts";
 import { Handle } from "./handle.ts";
-import { type DetectedLoss, LeaseState } from "./lease-state.ts";
+import { emitLost, emitReleased } from "./lease-events.ts";
 import { Lease } from "./lease.ts";
-import { type Explanation, unconfirmedFor, withStalls } from "./loss-texts.ts";
-import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
-
-const GRANTED = { verdict: "granted", reason: "granted", detail: "granted" } as const;
+import type { LockKeys } from "./lock-keys.ts";
+import { type Explanation, explanationOf } from "./loss-texts.ts";
+import { Renewal } from "./renewal.ts";
+import type { DetectedLoss, LeaseToken, Work } from "./terms.ts";
 
 /** For `holdfast chaos`: the hidden property of an `acquired` event that leads to its lease. */
 export const CONTROL: unique symbol = Symbol.for("holdfast.lease-control");
 
-export class LeaseControl extends LeaseState<LeaseLostError> {
+/**
+ * How much running time a process gets to confirm a lease after a pause. A shorter time would not cover a new connection; a longer one
+ * delays the signal of a holder that is cut off.
+ */
+const DOUBT_MS = 1_000;
+/** Nothing is due in this part of a first validity, and most leases end in it. So they cost one timer, and no `Renewal`. */
+const YOUNG_FRACTION = 1 / 8;
+/** On a quorum, youth ends on this grid, and the servers then learn the fence. Sooner would cost more locks a third request. */
+const ANNOUNCE_MS = 100;
+
+export class LeaseControl {
   readonly lease: Lease = new Lease(this);
-  readonly terms: LeaseTerms;
-  readonly grant: Grant;
+  readonly terms: Acquisition;
+  readonly lock: HeldLock;
+  readonly clock: Clock;
+  readonly acquiredAt: Instant;
+  /** When its release began. */
+  endedAt: Instant = Infinity;
   /** Released or detached; not set by the automatic release at the end of `maxHoldMs`. */
   isReleased = false;
   /** What the release said of the work. */
   work: Work | undefined;
-  /** The loss that has left the work undone, if the holder knew of it and did not say that it is done (K10). */
+  /** The loss that has left the work undone, if the holder knew of it and did not say that it is done. */
   stoppedBy: LeaseLostError | undefined;
   /** Whether the holder learns of a loss: it has taken the signal, or a call of the lease has shown it one. */
   isTold = false;
-  /** Whether the observer knows of the present waiters (Q7). */
+  /** Whether the observer knows of the present waiters. */
   isWanted = false;
   /** How many extensions have succeeded. */
   extensions = 0;
   /** The bodies of nested `using` calls that run under this lease. */
   nestedBodies: OpenCalls | undefined;
-  #extender: Extender | undefined;
-  #handle: Handle | undefined;
-  #report: Promise<ReleaseReport> | undefined;
-  #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
   /** Called before its lock is released, and when it is lost or detached. A call that begins then is the next holder. */
   onEnding: (() => void) | undefined;
   /** For `holdfast chaos`: called before any request that lets other clients in. Events come only after the replies. */
   onYield: ((step: "downgrade" | "release") => void) | undefined;
   /** For `holdfast chaos`: runs the body of `using` or `lead`, to see when it ends and what it leaves unfinished. */
   watchBody: (<T>(body: () => T) => T) | undefined;
+  /** `until` freezes the validity, so that a later extension cannot restore the lease. */
+  #loss:
+    { readonly cause: DetectedLoss; readonly reason: LeaseLostError; readonly until: Instant } | undefined;
+  #hasEnded = false;
+  #endReason: LeaseLostError | undefined;
+  #abort: AbortController | undefined;
+  #timer: Timer;
+  #isYoung = true;
+  /** The end of a ttl that is shorter than any lock's. */
+  #shortUntil: Instant;
+  #renewal: Renewal | undefined;
+  #handle: Handle | undefined;
+  #report: Promise<ReleaseReport> | undefined;
+  #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
 
-  constructor(grant: Grant, terms: LeaseTerms) {
-    super(grant, terms.call, terms.home.clock);
+  constructor(lock: HeldLock, terms: Acquisition) {
+    const { clock } = terms.home;
     this.terms = terms;
-    this.grant = grant;
-    assert(this.lease.fence === grant.lock.fence, "a lease would show another fence than its lock");
-    // After a slow grant, the first extension must begin before the work can block the process (L12).
-    if (this.clock.coarseNow() >= this.youngUntil) this.watch();
+    this.lock = lock;
+    if (terms.call.cannotBeTold === true) lock.validKind = lock.fleet.terms.isGuarded ? "mend" : "confirm";
+    this.clock = clock;
+    this.acquiredAt = lock.extendedAt;
+    this.#shortUntil = this.acquiredAt + (terms.call.shortTtlMs ?? Infinity);
+    const youngMs = YOUNG_FRACTION * (this.grantedUntil - this.acquiredAt);
+    const announceAt =
+      lock.fleet.quorum > 1 ? ANNOUNCE_MS * Math.ceil(this.acquiredAt / ANNOUNCE_MS + 0.5) : Infinity;
+    this.#timer = clock.at(Math.min(this.acquiredAt + youngMs, announceAt), () => this.#watch());
+    // After a slow grant, the first extension must begin before the work can block the process.
+    if (clock.coarseNow() >= this.acquiredAt + youngMs) this.#watch();
   }
 
-  get extender(): Extender {
-    this.#extender ??= new Extender(this);
-    if (!this.isOpen && !this.#extender.hasEnded) this.#extender.end();
-    return this.#extender;
+  /** The keys of the call that this lease answers. */
+  get asked(): LockKeys {
+    return this.terms.call.asked;
+  }
+
+  // Validity
+
+  /** Neither released nor lost, as far as was noticed: `loss` also reads the clock. */
+  get isOpen(): boolean {
+    return this.#loss === undefined && !this.#hasEnded;
+  }
+
+  /** When the lease ends unless it is extended. Until then, a confirmation is enough to move the validity. */
+  get endsAt(): Instant {
+    const { maxHoldMs, reserveMs } = this.terms.call;
+    return Math.min(this.lock.endsAt - reserveMs, this.acquiredAt + maxHoldMs, this.#shortUntil);
+  }
+
+  get validUntil(): Instant {
+    return Math.min(this.#loss?.until ?? this.endsAt, this.lock.validUntil);
+  }
+
+  /** The end of the validity, ignoring a loss. */
+  get grantedUntil(): Instant {
+    return Math.min(this.endsAt, this.lock.validUntil);
+  }
+
+  /** Whether the validity has ended, but a confirmation can still continue it. */
+  get isInDoubt(): boolean {
+    const { validUntil } = this.lock;
+    const endsAt = this.#loss?.until ?? this.endsAt;
+    if (validUntil >= endsAt || this.#hasEnded) return false;
+    const now = this.clock.now();
+    return now >= validUntil && now < endsAt;
+  }
+
+  /** Whether the lease is held, or may be again once it is confirmed. */
+  get isLive(): boolean {
+    return this.isHeld() || this.isInDoubt;
+  }
+
+  remainingMs(): number {
+    return this.#hasEnded ? 0 : Math.max(0, this.validUntil - this.clock.now());
+  }
+
+  isHeld(): boolean {
+    return this.remainingMs() > 0;
+  }
+
+  /** The time until the lease ends if the servers keep their data. */
+  lastsMs(): number {
+    return this.isLive ? Math.max(0, this.endsAt - this.clock.now()) : 0;
+  }
+
+  isOpenAt(now: Instant): boolean {
+    if (now >= this.endsAt) this.#expire();
+    return this.isOpen;
+  }
+
+  /** Call after an extension by `ttlMs`. */
+  prolongShort(ttlMs: number): void {
+    if (this.isOpen) this.#shortUntil = Math.max(this.#shortUntil, this.lock.extendedAt + ttlMs);
+  }
+
+  // Losses
+
+  /** Detects an expiry even if a blocked event loop has delayed the timer. */
+  loss(): LeaseLostError | undefined {
+    if (this.isOpen) this.isOpenAt(this.clock.now());
+    return this.#loss?.reason;
+  }
+
+  /** Throws if the lease is lost or released. */
+  throwIfEnded(): void {
+    const loss = this.loss();
+    this.isTold ||= loss !== undefined;
+    if (loss !== undefined) throw withCallersStack(loss);
+    if (this.isReleased) throw new LeaseLostError(this.lease, "released");
+  }
+
+  /** Call before a check: a holder that is told keeps no lease. */
+  loseIfInDoubt(): void {
+    if (this.isInDoubt) this.lose("expired");
+  }
+
+  /** The loss that invalidates work which ends now, if any. A closing locker is no such loss while validity is left. */
+  lossOfWork(): LeaseLostError | undefined {
+    this.loseIfInDoubt();
+    const loss = this.loss();
+    return loss?.lossCause === "closed" && this.isHeld() ? undefined : loss;
+  }
+
+  /** Before the work starts, since the process may have paused after the grant. `lossOfWork` checks again, so the coarse clock will do. */
+  lossSinceGrant(): LeaseLostError | undefined {
+    return this.isOpen && this.clock.coarseNow() < this.validUntil ? undefined : this.lossOfWork();
+  }
+
+  /** `isWarning`: the holder may finish its work until the lease ends, and a confirmation then still counts. */
+  lose(cause: DetectedLoss, isWarning: boolean = cause === "closed"): void {
+    if (!this.isOpen) return;
+    const { nodes, what } = this.explain(cause);
+    const reason = new LeaseLostError(this.lease, cause, nodes, undefined, what);
+    this.#loss = {
+      cause,
+      reason,
+      until: cause === "gone" ? -Infinity : isWarning ? this.endsAt : this.grantedUntil,
+    };
+    this.#timer.cancel();
+    this.#renewal?.stop();
+    this.#freeAfter(cause);
+    emitLost(this, cause);
+    this.#abort?.abort(reason);
+    this.#leave();
+  }
+
+  /** A hung holder would otherwise block the key for the rest of the ttl, and so would a lock that the last round has put back. */
+  #freeAfter(cause: DetectedLoss): void {
+    const { cannotBeTold, inThread, lockDelayMs } = this.terms.call;
+    const isGone = cause === "gone" && !inThread && lockDelayMs === 0;
+    if (cause === "max-hold" || (cause === "expired" && this.#shortUntil === this.endsAt))
+      this.#atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
+    else if (isGone && this.lock.isLostWithData) this.terms.home.held.kept.protect(this.lock);
+    // The holder of a facade's lock may have passed it to a process that can still vouch for it.
+    else if (isGone && (cannotBeTold !== true || this.lock.isRefused)) this.lock.release();
+  }
+
+  explain(cause: DetectedLoss): Explanation {
+    return explanationOf(this, cause);
+  }
+
+  #expire(): void {
+    const { maxHoldMs, reserveMs } = this.terms.call;
+    const lockEndsAt = Math.min(this.lock.endsAt - reserveMs, this.#shortUntil);
+    this.lose(this.acquiredAt + maxHoldMs < lockEndsAt ? "max-hold" : "expired", true);
+  }
+
+  /** For a lost lease: runs `run` when no confirmation can continue its validity, unless it is released first. */
+  #atExpiry(run: () => void): void {
+    this.#timer = this.clock.at(this.#loss?.until ?? this.endsAt, run);
+  }
+
+  // The signal
+
+  /** The controller is made on demand, since most holders never read the signal. */
+  signal(Controller: new (check: () => LeaseLostError | undefined) => AbortController): AbortSignal {
+    const wasUnheard = this.#isUnheard;
+    this.#abort ??= new Controller(() => this.#checkSignal());
+    if (wasUnheard && this.isOpen) this.#watch();
+    if (this.#loss !== undefined) this.#abort.abort(this.#loss.reason);
+    return this.#abort.signal;
+  }
+
+  /** For a released lease whose work still runs. */
+  abortSignal(reason: LeaseLostError): void {
+    (this.#abort ??= new AbortController()).abort(reason);
+  }
+
+  /** Runs at each check of the signal, since a busy process runs no timer. After a release, the check fails although the signal has not fired. */
+  #checkSignal(): LeaseLostError | undefined {
+    if (this.#hasEnded) return (this.#endReason ??= new LeaseLostError(this.lease, "released"));
+    if (this.clock.now() >= this.endsAt - this.#warningMs) this.#expire();
+    else if (!this.isHeld()) this.lose("expired");
+    return undefined;
+  }
+
+  get #warningMs(): number {
+    const { maxHoldMs, lockDelayMs, shortTtlMs = Infinity } = this.terms.call;
+    return Math.min(guardMs(this.lock.ttlMs - lockDelayMs), maxHoldMs / 4, shortTtlMs / 4);
+  }
+
+  get #isUnheard(): boolean {
+    return this.terms.call.cannotBeTold === true && this.#abort === undefined;
+  }
+
+  /** Sets the guard timer anew, which ends the lease's youth. */
+  #watch(): void {
+    this.#timer.cancel();
+    this.#timer = this.#guard();
+    if (this.#isYoung && !this.terms.call.inThread) this.renewal.start();
+    this.#isYoung = false;
+  }
+
+  /**
+   * Aborts the signal shortly before the validity ends. The timer is set again when it fires, so that an extension costs no timer. It
+   * also keeps the process alive, but for a lease that renews unasked only until its first extension.
+   */
+  #guard(): Timer {
+    const unref = this.terms.call.mayBeDropped === true && this.extensions > 0;
+    const [{ endsAt }, { validUntil, fleet }] = [this, this.lock];
+    // A warning ends the confirmations, and a holder that can't hear it needs them until its end.
+    const abortsAt = this.#isUnheard ? endsAt : endsAt - this.#warningMs;
+    const lapsesAt =
+      validUntil < endsAt && !this.#isUnheard ? validUntil - guardMs(fleet.terms.horizonMs) : Infinity;
+    if (lapsesAt < abortsAt) return this.clock.at(lapsesAt, () => this.#onUnconfirmed(validUntil), unref);
+    return this.clock.at(
+      this.#isUnheard ? abortsAt : abortsAt - ROUNDING_MS,
+      () => (this.endsAt > endsAt ? this.#watch() : this.#expire()),
+      unref,
+    );
+  }
+
+  /** Tells the holder at once if a confirmation has failed. Otherwise the process may have stood still, and gets the time for one. */
+  #onUnconfirmed(validUntil: Instant): void {
+    const { clock, lock } = this;
+    const decide = (): void => (lock.validUntil > validUntil ? this.#watch() : this.lose("expired"));
+    if (lock.validUntil > validUntil || this.#renewal?.failed !== undefined) return decide();
+    const leftMs = validUntil - clock.now();
+    this.#timer = afterRunning(clock, leftMs > 0 ? leftMs / 2 : DOUBT_MS, decide);
+  }
+
+  // Calls that ask the servers
+
+  get renewal(): Renewal {
+    return (this.#renewal ??= new Renewal(this));
   }
 
   extend(ttlMs?: number): Promise<void> {
-    return this.extender.extendBy(ttlMs);
+    return this.renewal.extend(ttlMs);
   }
 
   refresh(): Promise<"extended" | "verified"> {
-    return this.extender.refresh();
+    return this.renewal.refresh();
   }
 
   downgrade(): Promise<void> {
-    return this.extender.downgrade();
+    return this.renewal.downgrade();
   }
 
-  /** Call before the first request that admits readers (J6). */
+  /** For a lease in doubt: settles once the nodes have confirmed it, or have failed to. Undefined for any other lease. */
+  resolveDoubt(): Promise<unknown> | undefined {
+    if (!this.isInDoubt) return undefined;
+    return this.isOpen ? this.renewal.confirm() : this.lock.renew(0).decided;
+  }
+
+  async verify(): Promise<"held" | "lost" | "unknown"> {
+    const { clock, lock, terms } = this;
+    const isValid = () => {
+      this.isTold ||= !this.isOpen;
+      return this.isOpen && this.isHeld();
+    };
+    if (this.isOpen) await this.resolveDoubt();
+    if (!isValid()) return "lost";
+    const found = await despitePauses(terms.home, () => lock.fleet, {
+      withinMs: this.grantedUntil - clock.now(),
+      ask: () => verify(lock.fleet, lock.nodeKeys, lock.holder, "lease"),
+      isDecided: (each) => each !== "unknown" || !isValid(),
+    });
+    // The lease may have expired while the nodes replied.
+    return found === "gone" || !isValid() ? "lost" : found;
+  }
+
+  /** Call before the first request that admits readers. */
   share(): void {
     const { lock, onYield, terms } = this;
     if (lock.sharedKeys === lock.nodeKeys) return;
     onYield?.("downgrade");
     lock.share();
-    terms.home.queue.share(terms);
+    terms.home.lines.share(terms);
   }
+
+  // The holder
 
   /** The lease for a caller that must release it. */
   handOut(): Lease {
@@ -105,174 +373,66 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.#handle?.warnIfDropped(this.asked.keys, this.terms.home);
   }
 
-  /** After the lease's end: settles once no round is in flight, which could put the lock back after its release (K5). */
-  lastRound(): Promise<unknown> | undefined {
-    return this.#extender?.isInFlight === true ? this.#extender.pursue("end") : undefined;
-  }
+  // The end
 
-  /** The votes on the acquire, or on the holder's last `extend`. */
-  reports(tally: Grant["tally"] = this.grant.tally): NodeReport[] {
-    return tally ? reportsOfTally(tally, this.lock.nodeKeys) : reportsForAll(this.lock.nodes, GRANTED);
-  }
-
-  /** The same, once all nodes have voted. */
-  async allReports(): Promise<NodeReport[]> {
-    const { tally } = this.grant;
-    await tally?.complete();
-    return this.reports(tally);
-  }
-
-  /** Throws if the lease is lost or released. */
-  throwIfEnded(): void {
-    const loss = this.loss();
-    this.isTold ||= loss !== undefined;
-    if (loss !== undefined) throw withCallersStack(loss);
-    if (this.isReleased) throw new LeaseLostError(this.lease, "released");
-  }
-
-  /** Whether the lease is held, or may be again once it is confirmed (E6). */
-  get isLive(): boolean {
-    return this.isHeld() || this.isInDoubt;
-  }
-
-  /** The time until the lease ends if the servers keep their data. */
-  lastsMs(): number {
-    return this.isLive ? Math.max(0, this.endsAt - this.clock.now()) : 0;
-  }
-
-  /** For a lease in doubt: settles once the nodes have confirmed it, or have failed to (E6). Undefined for any other lease. */
-  resolveDoubt(): Promise<unknown> | undefined {
-    if (!this.isInDoubt) return undefined;
-    return this.isOpen ? this.extender.pursue("confirm") : this.lock.extend(0);
-  }
-
-  /** Call before a check. It fails for a lease that another client may have interrupted, and a holder that is told keeps no lease (E5, E6). */
-  loseIfInDoubt(): void {
-    if (this.lock.isExposed) this.lose("gone");
-    else if (this.isInDoubt) this.lose("expired");
-  }
-
-  /** The loss that invalidates work which ends now, if any. A closing locker is no such loss while validity is left (K10). */
-  lossOfWork(): LeaseLostError | undefined {
-    this.loseIfInDoubt();
-    const loss = this.loss();
-    return loss?.lossCause === "closed" && this.isHeld() && !this.lock.isExposed ? undefined : loss;
-  }
-
-  /**
-   * Checks for a loss before the work starts, since the process may have paused after the grant (K8). The coarse clock is enough, since
-   * `lossOfWork` checks again afterwards.
-   */
-  lossSinceGrant(): LeaseLostError | undefined {
-    return this.isOpen && this.clock.coarseNow() < this.validUntil ? undefined : this.lossOfWork();
-  }
-
-  noteWaiters(): void {
-    const { keys, fence, waiters } = this.lease;
-    if (waiters > 0 && !this.isWanted)
-      this.terms.home.events.emit(() => ({ type: "wanted", keys, fence, waiters }));
-    this.isWanted = waiters > 0;
-  }
-
-  /** Without `said`, the work is done unless its holder was told to stop: it may then have returned early (K10). */
+  /** Without `said`, the work is done unless its holder was told to stop: it may then have returned early. */
   release(said?: Work): Promise<ReleaseReport> {
-    // This check also keeps a release from hiding an expiry from the signal (K2).
-    const known = this.hasSignal || this.isTold ? this.loss() : undefined;
+    // This check also keeps a release from hiding an expiry from the signal.
+    const known = this.#abort !== undefined || this.isTold ? this.loss() : undefined;
     if (this.#report !== undefined) return this.#report;
     if (this.isTold && said !== "done") this.stoppedBy = known;
     const work = (this.work = said ?? (this.stoppedBy === undefined ? "done" : "undone"));
     this.isReleased = true;
-    this.#report = this.resolveDoubt()?.then(() => this.#endAndRelease(work)) ?? this.#endAndRelease(work);
+    this.#report =
+      this.resolveDoubt()?.then(this.#endAndRelease.bind(this, work)) ?? this.#endAndRelease(work);
     this.#stopNestedBodies();
     return this.#report;
   }
 
   async detach(): Promise<LeaseToken> {
-    const { extender, terms } = this;
-    if (this.isInDoubt) await this.resolveDoubt();
-    // Waits for the round in flight: the adopter assumes that this client restores the lock nowhere once the token exists (H1).
-    if (extender.isInFlight) await extender.pursue("end");
-    extender.end();
+    const { lock, terms } = this;
+    await this.resolveDoubt();
+    // An extension on its way could put the lock back after the adopter's release.
+    while (lock.round?.isDecided === false) await lock.round.decided;
     this.loseIfInDoubt();
     this.throwIfEnded();
     this.onYield?.("release");
-    this.end();
-    this.lock.end("detached");
+    this.#end();
     this.isReleased = true;
     this.#report = Promise.resolve({ outcome: "detached", uncertain: [] });
-    this.#emitReleased("detached", terms.home.clock.coarseNow(), this.validUntil);
+    emitReleased(this, "detached", this.clock.coarseNow(), this.validUntil);
     this.#stopNestedBodies();
-    this.onAborted();
-    return this.token(extender.ttlMs);
+    this.#leave();
+    return tokenOf(lock, terms.call.asked, this.renewal.ttlMs);
   }
 
-  protected token(ttlMs: number): LeaseToken {
-    const { keys, holder, fence, shared } = this.lease;
-    const proposal = Math.max(this.lock.largestProposal, this.lock.provenFence);
-    const token = { keys, holder, fence, proposal, ttlMs };
-    return shared.length > 0 ? { ...token, shared } : token;
-  }
-
-  /** Aborts the signal, and leaves the holder the rest of the validity (K7). Resolves after the release. */
+  /** Aborts the signal, and leaves the holder the rest of the validity. Resolves after the release. */
   close(): Promise<unknown> {
     this.lose("closed");
     if (this.#report !== undefined) return this.#report; // A listener of the signal has released it.
-    this.atExpiry(() => void this.release("undone"));
-    return new Promise((resolve) => (this.#onRelease = resolve));
-  }
-
-  onLateExtension(tally: Tally): void {
-    this.extender.noteWonLate(tally);
-  }
-
-  /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */
-  explain(cause: DetectedLoss): Explanation {
-    const { failure, nodeKeys, validUntil, confirmedAt, horizonMs, ttlMs } = this.lock;
-    const nodes = reportsOfTally(failure, nodeKeys);
-    if (cause !== "expired") return { nodes };
-    const isUnconfirmed = validUntil < this.endsAt && this.clock.now() < this.endsAt;
-    const renews = isUnconfirmed || this.terms.call.autoExtend;
-    const stallsMs = renews ? (this.terms.home.clock.stallsAfter?.(confirmedAt) ?? []) : [];
-    const what = isUnconfirmed ? unconfirmedFor(this.clock.now() - confirmedAt, horizonMs) : undefined;
-    const isStalled = stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs);
-    return isStalled ? withStalls({ nodes, what }, stallsMs) : { nodes, what };
-  }
-
-  protected reasonFor(cause: DetectedLoss | "released"): LeaseLostError {
-    if (cause === "released") return new LeaseLostError(this.lease, cause);
-    const { nodes, what } = this.explain(cause);
-    return new LeaseLostError(this.lease, cause, nodes, undefined, what);
+    return new Promise((resolve) => {
+      this.#onRelease = resolve;
+      this.#atExpiry(() =>
+        this.terms.call.cannotBeTold === true ? resolve(undefined) : void this.release("undone"),
+      );
+    });
   }
 
   /** Never rejects. */
   protected releaseLock(work: Work): Promise<ReleaseReport> {
-    return this.terms.home.held.release(this.terms, this, work);
+    return this.terms.home.held.release(this, work);
   }
 
-  protected onWatched(): void {
-    const { call, home } = this.terms;
-    if (call.inThread) return;
-    if (call.autoExtend || this.lock.validUntil < this.endsAt) this.extender.schedule();
-    // A grant leaves out the nodes in quarantine, and the next restart may come before an extension (K4).
-    if (this.lock.needsRestoring && this.lock.nodes.some(({ isQuarantined }) => isQuarantined))
-      home.restoration.add(this.extender);
+  /** If it is still valid, a closing locker no longer counts as a loss. */
+  #end(): void {
+    if (this.#loss?.cause === "closed" && this.isHeld()) this.#loss = undefined;
+    this.#hasEnded = true;
+    this.#timer.cancel();
+    this.#renewal?.stop();
   }
 
-  protected onLost(cause: DetectedLoss): void {
-    const { keys, fence } = this.lease;
-    this.#extender?.end();
-    // Releases at the limit, or a hung holder would block the key for the rest of the ttl (K9, K14).
-    if (cause === "max-hold" || (cause === "expired" && this.isShort))
-      this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
-    this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
-  }
-
-  protected afterRunningFor(ms: number, run: () => void): Timer {
-    return afterRunning(this.clock, ms, run);
-  }
-
-  protected onAborted(): void {
-    this.terms.home.queue.leave(this.terms);
+  #leave(): void {
+    this.terms.home.lines.leave(this.terms);
     this.terms.home.held.remove(this.terms);
     this.onEnding?.();
   }
@@ -283,46 +443,41 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   }
 
   #endAndRelease(work: Work): Promise<ReleaseReport> {
-    const { terms, validUntil } = this;
-    const { clock, events } = terms.home;
+    const { clock, terms, validUntil } = this;
     this.onEnding?.();
     this.onYield?.("release");
-    const beganAt = events.isHeard ? clock.coarseNow() : undefined;
-    const hasExpired = this.#hasExpiredBeforeLock(validUntil);
-    this.end();
-    this.#extender?.end();
+    const beganAt = (this.endedAt = clock.now());
+    this.#end();
     terms.home.held.remove(terms);
     const reply = this.releaseLock(work);
-    const given = hasExpired || this.lock.isExposed ? reply.then(asExpired) : reply;
+    const given = reply.then((report): ReleaseReport => {
+      if (report.outcome === "detached") return report;
+      if (beganAt >= validUntil) return { ...report, outcome: "expired" };
+      return clock.coarseNow() < validUntil ? report : { ...report, outcome: "uncertain" };
+    });
     this.#onRelease?.(given);
-    if (beganAt !== undefined)
-      void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
+    if (terms.home.events.isHeard)
+      void given.then(({ outcome }) => emitReleased(this, outcome, beganAt, validUntil));
     return given;
   }
+}
 
-  /** The lock reports by its own validity, which may be longer than that of the lease (K8). */
-  #hasExpiredBeforeLock(validUntil: Instant): boolean {
-    const { maxHoldMs, shortTtlMs } = this.terms.call;
-    const mayEndFirst = maxHoldMs < Infinity || shortTtlMs !== undefined || !this.isOpen;
-    return mayEndFirst && validUntil > -Infinity && this.clock.now() >= validUntil;
-  }
-
-  #emitReleased(outcome: ReleaseReport["outcome"], beganAt: Instant, validUntil: Instant): void {
-    const { clock, events } = this.terms.home;
-    const { keys, fence } = this.lease;
-    const heldMs = beganAt - this.acquiredAt;
-    const durationMs = clock.coarseNow() - beganAt;
-    const remainingMs = Math.max(0, validUntil - beganAt);
-    events.emit(() => ({ type: "released", keys, fence, outcome, heldMs, durationMs, remainingMs }));
-  }
+export function tokenOf(lock: HeldLock, { keys, nodeKeys }: LockKeys, ttlMs: number): LeaseToken {
+  const { holder, fence, keeper, sharedKeys } = lock;
+  const token = {
+    keys,
+    holder,
+    fence,
+    ttlMs,
+    keeper,
+    stamps: Array.from(lock.stamps, (stamp) => stamp ?? null),
+  };
+  const shared = keys.filter((_, index) => sharedKeys?.includes(nodeKeys[index] ?? ""));
+  return shared.length > 0 ? { ...token, shared } : token;
 }
 
 /** A timer or a reply made the error, so its stack names no caller. It stays the same object, since programs compare it with `signal.reason`. */
 export function withCallersStack(loss: LeaseLostError): LeaseLostError {
   if (Object.isExtensible(loss)) Error.captureStackTrace(loss, withCallersStack);
   return loss;
-}
-
-function asExpired(report: ReleaseReport): ReleaseReport {
-  return report.outcome === "released" ? { ...report, outcome: "expired" } : report;
 }

@@ -1,22 +1,21 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * The lock as its user sees it.
- * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (spec/audit.md).
+ * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged.
  */
 import { assert } from "../support/assert.ts";
 import { OwnAbort } from "../support/callbacks.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
-import type { ReleaseReport } from "../quorum/held-lock.ts";
+import type { ReleaseReport } from "../quorum/lock.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import type { LeaseLimits } from "./lease-state.ts";
-import type { LeaseToken, ReleaseOptions } from "./terms.ts";
+import type { LeaseRequest, LeaseToken, ReleaseOptions } from "./terms.ts";
 
 /** @internal The library's side of a lease. */
 export let controlOf: (lease: Lease) => LeaseControl;
 
 /** @internal Returns the caller's lease. It must be the one made for this call: two callers with one lease would both hold the lock. */
-export function ownLease(lease: Lease, call: Pick<LeaseLimits, "asked">): Lease {
+export function ownLease(lease: Lease, call: Pick<LeaseRequest, "asked">): Lease {
   assert(controlOf(lease).asked === call.asked, "a call would get the lease of another call");
   return controlOf(lease).handOut();
 }
@@ -48,7 +47,9 @@ export class Lease implements AsyncDisposable {
   constructor(control: LeaseControl) {
     this.#control = control;
     // For `const { release } = lease`. `bind` is slow for a method whose name was redefined.
-    this.release = (...given) => Lease.prototype.release.apply(this, given);
+    // V8 would make a function that is assigned directly in its old space, where it keeps the whole lock until a full garbage collection.
+    const release: Lease["release"] = (...given) => Lease.prototype.release.apply(this, given);
+    this.release = release;
   }
 
   /** The key, or the first of several. */
@@ -67,7 +68,7 @@ export class Lease implements AsyncDisposable {
     return asked.keys.filter((_, index) => lock.sharedKeys?.includes(asked.nodeKeys[index] ?? ""));
   }
 
-  /** The value of the lock key on the nodes: `<owner>#<fence>.<unique>`. A key that is shared has this value among its readers. */
+  /** The value of the lock key on the nodes: `<owner>#<unique>`. A key that is shared has this value among its readers. */
   get holder(): string {
     return this.#control.lock.holder;
   }
@@ -90,7 +91,7 @@ export class Lease implements AsyncDisposable {
    */
   get waiters(): number {
     const { lock, terms } = this.#control;
-    return lock.waiting + terms.home.queue.waitingFor(terms);
+    return lock.waiters + terms.home.lines.waitingFor(terms);
   }
 
   /**
@@ -163,21 +164,8 @@ export class Lease implements AsyncDisposable {
   }
 
   /** Asks the nodes: a quorum of them (or the clock) proves `held` and `lost`; any other outcome is `unknown`. Changes nothing. */
-  async verify(): Promise<"held" | "lost" | "unknown"> {
-    const isValid = () => {
-      this.#control.isTold ||= !this.#control.isOpen;
-      return this.#control.isOpen && this.isHeld() && !this.#control.lock.isExposed;
-    };
-    if (this.#control.isOpen && this.#control.isInDoubt) await this.#control.resolveDoubt();
-    if (!isValid()) return "lost";
-    const { grantedUntil, lock, terms } = this.#control;
-    const finding = await terms.home.despitePauses({
-      nodeKeys: lock.nodeKeys,
-      withinMs: grantedUntil - terms.home.clock.now(),
-      ask: () => lock.verify(),
-      isDecided: (found) => found !== "unknown" || !isValid(),
-    });
-    return isValid() ? finding : "lost"; // The lease may have expired while the nodes replied (K8).
+  verify(): Promise<"held" | "lost" | "unknown"> {
+    return this.#control.verify();
   }
 
   /**
@@ -199,7 +187,6 @@ export class Lease implements AsyncDisposable {
    * await lease.downgrade(); // The index is written, and readers may share it now.
    */
   downgrade(): Promise<void> {
-    this.#control.allowReaders();
     return this.#control.downgrade();
   }
 

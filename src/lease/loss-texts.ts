@@ -1,5 +1,9 @@
 /** Why a lease has expired, where its process or its horizon is the cause, and which option helps. */
 import type { NodeReport } from "../errors.ts";
+import { reportsOf } from "../quorum/reports.ts";
+import type { LeaseControl } from "./lease-control.ts";
+import { BEAT_FRACTION } from "./renewal.ts";
+import type { DetectedLoss } from "./terms.ts";
 
 /** What a `LeaseLostError` says beyond its cause. */
 export interface Explanation {
@@ -7,7 +11,24 @@ export interface Explanation {
   readonly what?: string | undefined;
 }
 
-export function unconfirmedFor(ageMs: number, horizonMs: number): string {
+/** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */
+export function explanationOf(
+  { clock, endsAt, lock, terms }: LeaseControl,
+  cause: DetectedLoss,
+): Explanation {
+  const { fleet, round, validUntil, confirmedAt, ttlMs } = lock;
+  const { horizonMs } = fleet.terms;
+  const nodes = round?.win === undefined ? reportsOf(fleet, round, lock.claim()) : [];
+  if (cause !== "expired") return { nodes };
+  const isUnconfirmed = validUntil < endsAt && clock.now() < endsAt;
+  const renews = isUnconfirmed || terms.call.autoExtend;
+  const stallsMs = renews ? terms.home.clock.stallsAfter(confirmedAt) : [];
+  const what = isUnconfirmed ? unconfirmedFor(clock.now() - confirmedAt, horizonMs) : undefined;
+  const isStalled = stallsMs.reduce((sum, ms) => sum + ms, 0) >= BEAT_FRACTION * Math.min(ttlMs, horizonMs);
+  return isStalled ? withStalls({ nodes, what }, stallsMs) : { nodes, what };
+}
+
+function unconfirmedFor(ageMs: number, horizonMs: number): string {
   return (
     `lost: the servers last confirmed it ${Math.round(ageMs)} ms ago, and one that loses its data grants the key again after ${horizonMs} ms. ` +
     "To outlast a longer pause or outage, raise quarantineTtlMs in all clients"
@@ -15,7 +36,7 @@ export function unconfirmedFor(ageMs: number, horizonMs: number): string {
 }
 
 /** Adds the stalls to an explanation. A server that seemed silent or late to a stalled process may have been neither. */
-export function withStalls({ nodes, what }: Explanation, stallsMs: readonly number[]): Explanation {
+function withStalls({ nodes, what }: Explanation, stallsMs: readonly number[]): Explanation {
   const times = stallsMs.length > 1 ? ` ${stallsMs.length} times, once` : "";
   const stall = `stood still${times} for at least ${Math.floor(Math.max(...stallsMs))} ms`;
   const advice = "For synchronous work, set the call's maxBlockMs";

@@ -1,59 +1,36 @@
 /** What a lease needs from the rest of the library, and its public types. */
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { ValidityRules } from "../clock/validity.ts";
-import type { Events } from "../events.ts";
-import type { Fleet } from "../node/fleet.ts";
-import type { Question, Timeouts } from "../node/patience.ts";
-import type { ReleaseReport } from "../quorum/held-lock.ts";
-import type { Beats } from "./beats.ts";
-import type { LeaseControl } from "./lease-control.ts";
-import type { LeaseLimits } from "./lease-state.ts";
-import type { Restoration } from "./restoration.ts";
+import type { Stamp } from "../rules.ts";
+import type { LockKeys } from "./lock-keys.ts";
 
-export interface LeaseRequest extends LeaseLimits {
+export type DetectedLoss = "expired" | "gone" | "max-hold" | "closed";
+
+/** The keys that the caller asked for, and the limits that end a lease before its lock. */
+export interface LeaseRequest {
+  readonly asked: LockKeys;
+  /** Infinity for no limit. */
+  readonly maxHoldMs: number;
+  /** The part of the ttl that is reserved for the last writes of a lost holder. */
+  readonly lockDelayMs: number;
+  /** The same, as a part of the validity. */
+  readonly reserveMs: number;
+  /** The caller's ttl, if it is shorter than the lock's and nothing extends it by itself. */
+  readonly shortTtlMs?: number | undefined;
+  /** The holder of a plain lock of holdfast/redlock has no signal, and works on whatever happens. */
+  readonly cannotBeTold?: boolean;
+  /** The lease renews although its call didn't ask for that. */
+  readonly mayBeDropped?: boolean;
   readonly owner: string;
   readonly autoExtend: boolean;
   /** How long the work may block the event loop; 0 if the call doesn't say. */
   readonly maxBlockMs: number;
-  /** A thread renews the lease (H2). */
+  /** A thread renews the lease. */
   readonly inThread: boolean;
   /** The caller's ttl, before `maxHoldMs` and `lockDelayMs` changed it. */
   readonly askedTtlMs?: number | undefined;
 }
 
-/** What became of the work under a lease (K10). `unused`: no caller ever got the lease. */
+/** What became of the work under a lease. `unused`: no caller ever got the lease. */
 export type Work = "done" | "undone" | "unused";
-
-/** The call that acquired a lease, and its locker. */
-export interface LeaseTerms {
-  readonly call: LeaseRequest;
-  /** `holdfast chaos` reads `home.clock` in programs with another version of this package, so these names must stay. */
-  readonly home: LeaseServices<this>;
-  /** Set before the release by a caller that does not wait for its confirmation (K5). */
-  onReleaseWritten?: (() => void) | undefined;
-  /** Set before the release: if the work is done, the nodes keep the lock until then (O1). */
-  doneUntil?: Instant | undefined;
-}
-
-export interface LeaseServices<Call> {
-  readonly clock: Clock & { stallsAfter?(since: Instant): number[] };
-  readonly settings: Timeouts & ValidityRules;
-  readonly fleet: Pick<Fleet, "nodes" | "outlook" | "partFor">;
-  readonly events: Events;
-  readonly beats: Beats;
-  readonly restoration: Restoration;
-  readonly quorum: number;
-  readonly ignoresGarbage?: boolean;
-  readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
-  checkTtl(ttlMs: number): void;
-  despitePauses<T>(question: Question<T>): Promise<T>;
-  readonly held: {
-    /** Never rejects. */
-    release(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
-    /** From `locker.leases()`; idempotent. */
-    remove(call: Call): void;
-  };
-}
 
 /**
  * A lock on its way to another process: plain data, to be sent as JSON. Any process with the token can adopt the lock, so keep the token as
@@ -66,8 +43,10 @@ export interface LeaseToken {
   readonly holder: string;
   /** The fence, which the adopter gets, too. */
   readonly fence: number;
-  /** The largest proposal made for this lock, a fence or more. */
-  readonly proposal: number;
+  /** Who had the lock last. Default: the process that acquired it. */
+  readonly keeper?: string | undefined;
+  /** What its lease knew of the servers. Without them, the lock must still be where it was first granted. */
+  readonly stamps?: readonly (Stamp | null)[] | undefined;
   /** The ttl of the lock, in ms; `adopt` extends the lock by it. */
   readonly ttlMs: number;
   /** Those of the keys that the lease shares; undefined if there are none. */
@@ -84,5 +63,5 @@ export interface ReleaseOptions {
   readonly done?: boolean | undefined;
 }
 
-/** Marks the token of a lease that goes on in another thread (H2). */
+/** Marks the token of a lease that goes on, as in another thread. Its adoption leaves the lock to that lease too, unless the mark is "release". */
 export const IN_USE: unique symbol = Symbol("holdfast.in-use");

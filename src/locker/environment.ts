@@ -1,8 +1,8 @@
 /**
  * The process around a locker: this machine, or a simulated one (lab/sim).
- * Trusted: the kernel relies on this file to pass on the user's options, the machine's clocks and unique names (spec/audit.md).
+ * Trusted: the kernel relies on this file to pass on the user's options, the machine's clocks and unique names.
  */
-import { type CallKind, type CallKinds, callKindsOf } from "../acquire/call.ts";
+import { type CallKind, type CallKinds, callKindsOf } from "./call.ts";
 import { outside } from "../support/callbacks.ts";
 import type { Clock, Entropy } from "../clock/clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
@@ -12,8 +12,7 @@ import { SystemClock } from "../clock/system-clock.ts";
 import { keepAliveDuring, unrefed } from "../clock/unref.ts";
 import { ConfigError } from "../errors.ts";
 import { Events, type Observer } from "../events.ts";
-import { sharedMemory } from "../node/memory/memory-fleet.ts";
-import type { Memory } from "../node/memory/memory-node.ts";
+import { type Memory, sharedMemory } from "../single/memory.ts";
 import { debugObserver } from "../observe/log.ts";
 import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../options/default-guard.ts";
 import type { LockerOptions } from "../options/options.ts";
@@ -23,15 +22,17 @@ import { Servers } from "../redis/servers.ts";
 import { isWorkerd } from "../redis/workerd.ts";
 import { variable } from "../support/variables.ts";
 import { warnOnce } from "../support/warn-once.ts";
-import type { FleetTerms } from "../fleet/fleet.ts";
-import type { ShardContext } from "./build.ts";
-import { type Embedding, LockerConfiguration } from "./configuration.ts";
-import { FirstUseShards } from "./first-use.ts";
+import type { ShardContext } from "./shard.ts";
 import { Shards } from "./shards.ts";
-import type { ThreadPort } from "./thread/messages.ts";
-import { ThreadLink } from "./thread/thread-link.ts";
+import type { ThreadPort } from "../recipes/thread/messages.ts";
+import { ThreadLink } from "../recipes/thread/thread-link.ts";
 
-export interface Environment extends Embedding {
+export interface Environment extends Pick<
+  ShardContext,
+  "databases" | "notesWholeTtl" | "isOnlooker" | "ignoresGarbage" | "areServersNew" | "onInitDeclined"
+> {
+  /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
+  readonly horizonMs?: number;
   /** Makes the clocks of the machine; the locker closes them. */
   readonly clocks: () => ClockSource;
   readonly entropy: Entropy;
@@ -42,17 +43,9 @@ export interface Environment extends Embedding {
   readonly warn: (code: string, message: string) => void;
   /** Replaces the default of `restartGuard`, if it gives a value. */
   readonly defaultGuard?: () => string | undefined;
-  /** How long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour (N11). */
-  readonly forgetAfterMs?: number;
-  /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients (G16). */
-  readonly areServersNew?: () => boolean;
-  /** For the simulation, whose runs must not depend on the garbage collector: no lease counts as dropped (K15). */
-  readonly ignoresGarbage?: boolean;
-  /** For tests of the schedule: called for each fleet. */
-  readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
   readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;
-  /** False if `nodeTimeoutMs` is a default of holdfast/redlock, and so ends no call sooner (L10). */
+  /** False if `nodeTimeoutMs` is a default of holdfast/redlock, and so ends no call sooner. */
   readonly hasNodeTimeout?: boolean;
   /** Hears every event beside the locker's own observer. */
   readonly debugging?: () => Observer | undefined;
@@ -62,7 +55,7 @@ export interface Environment extends Embedding {
 
 export const machine: Environment = {
   openThread: async (options, shards) =>
-    isWorkerd() ? refuseThread() : (await import("./thread/worker.ts")).openThread(options, shards),
+    isWorkerd() ? refuseThread() : (await import("../recipes/thread/worker.ts")).openThread(options, shards),
   clocks: () => new MachineClocks(),
   entropy: systemEntropy,
   memory: sharedMemory,
@@ -84,7 +77,6 @@ function machineServers(): Servers {
 
 /** What the calls of one locker share. */
 export interface LockerParts extends ShardContext {
-  readonly settings: Settings & { readonly configuration: LockerConfiguration };
   readonly shards: Shards;
   readonly kinds: CallKinds;
   readonly thread: ThreadLink;
@@ -96,21 +88,18 @@ export interface LockerParts extends ShardContext {
 export function partsOf(given: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
   const options = withDefaultGuard(given, environment.defaultGuard?.());
   const resolved = resolveOptions(options);
-  const configuration = new LockerConfiguration(options, environment);
   const settings = {
     ...resolved,
+    horizonMs: Math.min(resolved.horizonMs, environment.horizonMs ?? Infinity),
     ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
-    horizonMs: configuration.terms.horizonMs,
-    configuration,
+    ...(environment.isOnlooker === true && { needsIds: resolved.isGuarded }),
   };
   const events = new Events(settings.observer, environment.debugging?.());
   const clock = clockOf(environment.clocks(), settings, events);
   const background = settings.unref ? unrefed(clock) : undefined;
-  const safety = settings.configuration.terms;
   const context = {
     ...environment,
     settings,
-    safety,
     clock,
     background: background ?? clock,
     events,
@@ -121,16 +110,13 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
       events,
     ),
   };
-  const mayInit = settings.initsIfUnused && settings.mode !== "memory" && safety.access !== "reader";
   const closeClocks = (): void => clock.close();
   try {
     const kinds = (environment.callKinds ?? callKindsOf)(settings, clock);
     return {
       ...context,
       // Programs often make their locker in the first request that needs one.
-      shards: outside(() =>
-        mayInit ? new FirstUseShards(context, settings.configuration) : new Shards(context),
-      ),
+      shards: outside(() => new Shards(context)),
       kinds: isWorkerd() && settings.mode !== "memory" ? onlyInThisRequest(kinds) : kinds,
       awake: (work) => (background === undefined ? work : keepAliveDuring(clock, work)),
       closeClocks,

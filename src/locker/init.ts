@@ -1,138 +1,250 @@
-/** `init` declares the servers of all shards new (G4), unless one of them shows that locks are in use (G16). */
+/** `init` declares the servers of all shards new, unless one of them shows that locks are in use (C13). */
 import type { Clock } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
-import { notedTtlMs, type NoteRules } from "../clock/validity.ts";
-import { readUse } from "../fleet/guard/signs-of-use.ts";
-import { controlOf } from "../lease/lease.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
-import type { Link } from "../redis/link.ts";
+import { PrimaryVoter } from "../cluster/primary-voter.ts";
+import type { SlotHead } from "../cluster/slot-tables.ts";
+import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
+import { isSnapshot } from "../quorum/reads.ts";
+import { REDIAL_MS_MAX } from "../redis/session/dialled-connection.ts";
+import { leadUs } from "../rules.ts";
+import { readStatistics, wasPromoted } from "../single/reading.ts";
+import type { RedisVoter } from "../single/redis-voter.ts";
+import type { Scan } from "../single/voter.ts";
 import { printable } from "../support/text.ts";
-import type { ShardContext } from "./build.ts";
-import type { Shard } from "./shard.ts";
+import { newHead } from "../table/calls.ts";
+import { FIELDS } from "../table/names.ts";
+import type { Shard, ShardContext } from "./shard.ts";
 
 export interface InitTerms {
   readonly resetsFences: boolean;
   readonly isForced: boolean;
 }
 
-export interface Use {
-  /** As a clause; undefined if nothing shows that locks are in use. */
-  readonly sign: string | undefined;
-  readonly hasQuarantine: boolean;
-  /** The longest of the servers: see `ServerUse`. */
-  readonly reconnectMs: number;
-  /** Likewise. */
-  readonly knownForMs: number;
-}
-
-/** Part of the environment of `holdfast init`, which reports what the states alone don't show. */
-export interface InitWatcher {
-  /** Called if no server is declared, with the sign of use as a clause. */
-  readonly onInitDeclined?: (sign: string) => void;
-}
-
-/** A few seconds of scanning. A larger server counts as in use until its noted ttls have aged (N3). */
-const SCANNED_KEYS_MAX = 1_000_000;
-/** Without a quarantine, a declaration gains too little to delay an application's start. */
-const ROUTINE_KEYS_MAX = 10_000;
-/** A server that is silent for longer counts as down, but not before `ROUNDS_MIN`: this process may have been paused. */
+/** A client dials at least once a second, and then needs a few round trips. A longer time delays `init` on new servers. */
+const RECONNECT_MS = REDIAL_MS_MAX + 500;
+/** Lockers that start within this time take each other's tables for their own. It outlasts the wait for reconnects. */
+const TOGETHER_MS = 3_000;
+/** A server that is silent for longer counts as down. */
 const SILENCE_MS = 5_000;
-const ROUNDS_MIN = 3;
 const PAUSE_MS = 250;
+/** A new table's mark may be this far ahead. */
+const AHEAD_US = 1_000_000;
+/** A server whose clock is far ahead refuses every sweep. */
+const SWEEP_MS_MAX = 30_000;
+
+const FLUSHED = /^cmdstat_(?:flushall|flushdb|swapdb):calls=[1-9]/m;
+/** A process that restarts finds its peers and slots in nodes.conf. A cluster of one server has met no peer. */
+const JOINED =
+  /^(?:cluster_stats_messages_meet_(?:sent|received):|cmdstat_cluster\|addslots(?:range)?:calls=)[1-9]/m;
 
 export async function init(
   shards: readonly Shard[],
   { resetsFences, isForced }: InitTerms,
-  context: ShardContext & InitWatcher,
+  context: ShardContext,
 ): Promise<readonly FleetNodeState[]> {
-  const use = isForced ? undefined : await findUse(shards, context);
-  if (use === undefined || !declines(use, resetsFences))
-    return (await Promise.all(shards.map(({ fleet }) => fleet.init(resetsFences)))).flat();
-  context.onInitDeclined?.(use.sign);
-  if (use.hasQuarantine)
+  const voters = await examined(shards, context, !isForced);
+  const [young, slots] = [seenYoung(voters), await slotsOn(voters)];
+  const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences, slots);
+  if (sign === undefined) await declare(shards, young, slots, resetsFences, context);
+  else context.onInitDeclined?.(sign);
+  if (sign !== undefined && (young.length > 0 || resetsFences))
     context.warn(
       "HOLDFAST_INIT",
-      `init has ended no quarantine${resetsFences ? " and reset no fence" : ""}, since locks may be in use: ${use.sign}. ` +
+      `init has ended no quarantine${resetsFences ? " and reset no fence" : ""}, since locks may be in use: ${sign}. ` +
         "The quarantine keeps a held lock from getting a second holder, and ends by itself",
     );
-  return shards.flatMap(({ fleet }) => fleet.state());
+  return shards.flatMap(({ fleets }) => fleets.state());
 }
 
-/** Fences are reset while locks are in use, unless that would also end a quarantine. */
-export function declines(use: Use, resetsFences: boolean): use is Use & { sign: string } {
-  return use.sign !== undefined && (use.hasQuarantine || !resetsFences);
+/** `restartGuard: "first-use"`: an `init` at the locker's start, if every server is there and unused. */
+export async function initIfUnused(shards: readonly Shard[], context: ShardContext): Promise<void> {
+  const { clock, closing } = context;
+  const began = clock.now();
+  await Promise.all(shards.map(({ fleets }) => fleets.opened()));
+  if (closing.aborted || fleetsOf(shards).every((fleet) => fleet.outlook === "votes")) return;
+  // A date is by the clocks of a quorum.
+  const isNew = (voter: RedisVoter, fleet: Fleet) => {
+    const { past, dateUs = 0 } = voter.table.head ?? {};
+    return past === "new" && (dateUs === 0 || dateUs > fleet.timeUs(began - TOGETHER_MS));
+  };
+  const areNew = (voters: readonly RedisVoter[]) =>
+    voters.length === votersOf(shards).length &&
+    fleetsOf(shards).every((fleet) => fleet.upkeep?.voters.every((voter) => isNew(voter, fleet)));
+  if (!areNew(await examined(shards, context, false))) return;
+  const voters = await examined(shards, context, true);
+  const [young, slots] = [seenYoung(voters), await slotsOn(voters)];
+  if (areNew(voters) && (await signOfUse(shards, voters, slots)) === undefined)
+    await declare(shards, young, slots, false, context);
 }
 
-/** Servers that have just restarted look new, so they are read again once their clients have had the time to reconnect. */
-export async function findUse(shards: readonly Shard[], context: ShardContext): Promise<Use> {
-  const use = await readUntilComplete(shards, context);
-  if (use.sign !== undefined || use.reconnectMs === 0 || context.areServersNew?.() === true) return use;
-  await sleep(context.clock, use.reconnectMs, [context.closing]);
-  return readUntilComplete(shards, context);
+export function fleetsOf(shards: readonly Shard[]): Fleet[] {
+  return shards.flatMap(({ fleets }) => fleets.all);
 }
 
-/** A server that stops replying may be the only one with a sign, so all are read again until it is back or counts as down. */
-export async function readUntilComplete(
+export function votersOf(shards: readonly Shard[]): RedisVoter[] {
+  return fleetsOf(shards).flatMap((fleet) => fleet.upkeep?.voters ?? []);
+}
+
+/** The servers that have been read just now. Those that have just restarted look new, so their clients get the time to reconnect. */
+async function examined(
   shards: readonly Shard[],
-  { clock, closing, safety }: ShardContext,
-): Promise<Use> {
-  const awaited = new Set<Link>();
-  const deadline = clock.now() + SILENCE_MS;
-  for (let round = 1; ; round++) {
-    await Promise.all(shards.flatMap(({ fleet }) => fleet.examined?.() ?? []));
-    const asked = shards.flatMap(serversOf).filter(({ link }) => link.isReady);
-    for (const { link } of asked) awaited.add(link);
-    const { read, ...use } = await readAll(asked, clock);
-    if (shards.some((shard) => heldTtlMs(shard, safety) > 0))
-      return { ...use, sign: "this locker holds a lease" };
-    const unread = shards.flatMap(serversOf).filter(({ link, state }) => {
-      const isSilent = awaited.has(link) && state.cause !== "nothing-listens";
-      return !read.has(link) && state.state !== "excluded" && (link.isReady || isSilent);
-    });
-    if (use.sign !== undefined || unread.length === 0 || closing.aborted) return use;
-    if (round >= ROUNDS_MIN && clock.now() > deadline) {
-      const node = unread.find(({ link }) => link.isReady)?.state.node;
-      return node === undefined
-        ? use
-        : { ...use, sign: `${printable(node)} could not be read`, hasQuarantine: true };
+  context: ShardContext,
+  awaitsClients: boolean,
+): Promise<RedisVoter[]> {
+  const { clock, closing, settings } = context;
+  const readAll = async (): Promise<RedisVoter[]> => {
+    // A cluster has yet to name its primaries.
+    if (fleetsOf(shards).length === 0) await shards[0]?.opened();
+    await Promise.all(fleetsOf(shards).map((fleet) => fleet.settled(2 * settings.connectTimeoutMs)));
+    const reached = votersOf(shards).filter(({ link }) => link.isReady);
+    // A server that stops replying may be the only one with a sign.
+    const isAwaited = ({ isFit, isExamining, standing }: RedisVoter) =>
+      (!isFit || isExamining) && standing.state !== "excluded" && standing.cause !== "nothing-listens";
+    for (const deadline = clock.now() + SILENCE_MS; ; await sleep(clock, PAUSE_MS, [closing])) {
+      await Promise.all(fleetsOf(shards).map(async (fleet) => fleet.upkeep?.examineAll()));
+      if (!reached.some(isAwaited) || clock.now() >= deadline || closing.aborted)
+        return votersOf(shards).filter(({ isFit }) => isFit);
     }
-    await sleep(clock, PAUSE_MS, [closing]);
-  }
+  };
+  const voters = await readAll();
+  // Redis subtracts two times in whole seconds, so it can overstate its uptime by 1 s.
+  const upMs = seenYoung(voters).map(
+    ({ voter }) => Math.max(0, Number(voter.info?.get("uptime_in_seconds") ?? Infinity) - 1) * 1_000,
+  );
+  const waitMs = RECONNECT_MS - Math.min(...upMs);
+  if (!awaitsClients || waitMs <= 0 || context.areServersNew?.() === true) return voters;
+  await sleep(clock, waitMs, [closing]);
+  return readAll();
 }
 
-async function readAll(servers: readonly Server[], clock: Clock): Promise<Use & { read: ReadonlySet<Link> }> {
-  const readings = servers.map(({ link, state, markerKeys }) =>
-    readUse(link, state, clock, markerKeys()).then(
-      (use) => [{ link, node: printable(state.node), use }],
-      () => [],
+interface Seen {
+  readonly voter: RedisVoter;
+  readonly name: string;
+}
+
+/** Young for any client with a guard, which this one need not have. */
+function seenYoung(voters: readonly RedisVoter[]): Seen[] {
+  return voters.flatMap((voter) => {
+    const { head, isYoung } = voter.table;
+    return head !== undefined && head.dateUs > 0 && (isYoung || !head.isUsed)
+      ? { voter, name: head.name }
+      : [];
+  });
+}
+
+/** By primary of a cluster. */
+type Slots = ReadonlyMap<RedisVoter, readonly SlotHead[]>;
+
+async function slotsOn(voters: readonly RedisVoter[]): Promise<Slots> {
+  const primaries = voters.filter((voter) => voter instanceof PrimaryVoter);
+  return new Map(
+    await Promise.all(primaries.map(async (voter) => [voter, await voter.tables.readAll()] as const)),
+  );
+}
+
+/** As a clause. */
+export async function objectionToInit(
+  shards: readonly Shard[],
+  voters: readonly RedisVoter[],
+  resetsFences: boolean,
+  slots?: Slots,
+): Promise<string | undefined> {
+  const areOld = seenYoung(voters).length === 0 && voters.every(({ due }) => due === undefined);
+  return resetsFences && areOld
+    ? signOfHolder(voters)
+    : signOfUse(shards, voters, slots ?? (await slotsOn(voters)));
+}
+
+/** A server's statistics outlive its data, and need no client to notice the loss. */
+async function signOfUse(
+  shards: readonly Shard[],
+  voters: readonly RedisVoter[],
+  slots: Slots,
+): Promise<string | undefined> {
+  if (shards.some(({ acquirer }) => acquirer.home.held.all.some(({ isLive }) => isLive)))
+    return "this locker holds a lease";
+  const signs = await Promise.all(
+    voters.map((voter) =>
+      signOn(voter, slots.get(voter)).then((sign) => sign && `${printable(voter.name)} ${sign}`),
     ),
   );
-  const found = (await Promise.all(readings)).flat();
-  const hasQuarantine = found.some(({ use }) => use.isQuarantined);
-  const keysMax = hasQuarantine ? SCANNED_KEYS_MAX : ROUTINE_KEYS_MAX;
-  const signs = found.map(({ node, use }) => use.sign(keysMax).then((sign) => sign && `${node} ${sign}`));
-  const sign = (await Promise.all(signs)).find((each) => each !== undefined);
-  const reconnectMs = Math.max(0, ...found.map(({ use }) => use.reconnectMs));
-  const knownForMs = Math.max(0, ...found.map(({ use }) => use.knownForMs));
-  return { sign, hasQuarantine, reconnectMs, knownForMs, read: new Set(found.map(({ link }) => link)) };
+  return signs.find((sign) => sign !== undefined);
 }
 
-/** The longest ttl of the shard's valid leases; 0 without one. */
-export function heldTtlMs({ acquirer }: Shard, terms: NoteRules): number {
-  const held = acquirer.held.leases().filter((lease) => controlOf(lease).isLive);
-  return held.reduce((ms, lease) => Math.max(ms, notedTtlMs(controlOf(lease).lock.ttlMs, terms)), 0);
+/** Old servers have granted locks. Their fences may still be reset, unless that would meet a held lock. */
+async function signOfHolder(voters: readonly RedisVoter[]): Promise<string | undefined> {
+  const scans = await Promise.all(voters.map((voter) => voter.scan("")));
+  const mayHinder = ({ mark, keys }: Scan) =>
+    keys
+      .values()
+      .some(({ entries, nowUs }) => entries.some(({ bound }) => Math.max(mark, bound) > nowUs + AHEAD_US));
+  const at = scans.findIndex((scan) => scan.reason !== undefined || mayHinder(scan));
+  return at < 0 ? undefined : `${printable(voters[at]?.name ?? "")} may have a lock that is held`;
 }
 
-interface Server {
-  readonly link: Link;
-  readonly state: FleetNodeState;
-  readonly markerKeys: () => readonly string[] | undefined;
+async function signOn(
+  { table, due, info = new Map(), link }: RedisVoter,
+  slots?: readonly SlotHead[],
+): Promise<string | undefined> {
+  const heads = [due ?? table.head, ...(slots ?? []).map(({ head }) => head)];
+  if (heads.some((head) => head?.isUsed === true)) return "has granted locks";
+  if (!table.isYoung && heads[0]?.dateUs !== Infinity) return undefined;
+  const hasLost = heads.some((head) => head !== undefined && head.past !== "new");
+  if (wasPromoted(info) && (hasLost || slots !== undefined))
+    return "has replaced a primary that may have granted locks";
+  if (hasLost) return "lost its data while a client was using locks";
+  if (Number(info.get("evicted_keys")) > 0) return "has evicted keys, and may have lost locks";
+  const statistics = await readStatistics(link, info);
+  if (FLUSHED.test(statistics)) return "has been flushed, and may have lost locks";
+  if (slots === undefined || JOINED.test(statistics)) return undefined;
+  return "has restarted since it joined its cluster, and may have lost locks";
 }
 
-function serversOf({ fleet, backend }: Shard): Server[] {
-  const links = backend.links();
-  return fleet.state().flatMap((state, index) => {
-    const link = links[index];
-    return link ? [{ link, state, markerKeys: () => fleet.markerKeysOf?.(index) }] : [];
-  });
+/** Only the incarnations that were seen before the search for signs. A later one may have lost a lock that was granted meanwhile. */
+async function declare(
+  shards: readonly Shard[],
+  young: readonly Seen[],
+  slots: Slots,
+  resetsFences: boolean,
+  context: ShardContext,
+): Promise<void> {
+  const { clock, closing } = context;
+  await Promise.all([...slots].map(([voter, heads]) => (voter as PrimaryVoter).tables.declare(heads)));
+  const open = () =>
+    young.filter(({ voter: { table }, name }) => table.head?.name === name && table.head.dateUs > 0);
+  for (
+    const deadline = clock.now() + SILENCE_MS;
+    open().length > 0 && clock.now() < deadline && !closing.aborted;
+  ) {
+    await Promise.allSettled(open().map(({ voter }) => voter.setDate(0)));
+    for (const fleet of fleetsOf(shards)) fleet.upkeep?.onChange();
+    if (open().some(({ voter }) => !voter.isFit)) await sleep(clock, PAUSE_MS, [closing]);
+  }
+  if (resetsFences) await Promise.all(fleetsOf(shards).map(resetFences));
+}
+
+/** A mark never falls within an incarnation, so one that is ahead of its clock ends with its own. */
+async function resetFences(fleet: Fleet): Promise<void> {
+  const reset = async (voter: RedisVoter): Promise<void> => {
+    await sweepAll(voter, fleet.clock);
+    const found = await voter.read([]);
+    if (
+      !isSnapshot(found) ||
+      found.head === undefined ||
+      found.mark <= found.nowUs + (leadUs(fleet.terms) || AHEAD_US)
+    )
+      return;
+    await voter.amend({ ...newHead(fleet.shared.unique(), { ...found.head, past: "new" }), dateUs: 0 }, true);
+  };
+  await Promise.allSettled(fleet.upkeep?.voters.filter(({ isFit }) => isFit).map(reset) ?? []);
+  fleet.upkeep?.onChange();
+}
+
+/** An entry that has ended would raise the new mark when it is removed. The first pass may begin in the middle. */
+async function sweepAll(voter: RedisVoter, clock: Clock): Promise<void> {
+  const deadline = clock.now() + SWEEP_MS_MAX;
+  for (let passes = 0; passes < 2 && clock.now() < deadline;) {
+    await voter.sweep(0);
+    if ((await voter.link.call("HGET", voter.tableOf(undefined), FIELDS.cursor)) === null) passes++;
+  }
 }

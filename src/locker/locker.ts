@@ -1,21 +1,20 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * The public calls. Each is checked here and passed to the shard of its keys; CONTRIBUTING.md shows the rest of the path.
- * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (spec/audit.md).
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged.
  */
 import { setMaxListeners } from "node:events";
 
-import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf, renewalOf } from "../acquire/call.ts";
-import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
-import { assert } from "../support/assert.ts";
+import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf, renewalOf } from "./call.ts";
+import type { AcquireFailure, Attempt } from "../waiting/failures.ts";
 import { checkCalls, warnOfSurplus } from "../call-forms.ts";
 import { Latch } from "../clock/latch.ts";
-import { controlOf, Lease, ownLease } from "../lease/lease.ts";
-import { IN_USE, type LeaseToken } from "../lease/terms.ts";
-import type { ListOptions } from "../listing/lock-filter.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
-import { ownerIn } from "../node/holder-parts.ts";
-import type { Inspection } from "../node/inspection.ts";
+import { Lease, ownLease } from "../lease/lease.ts";
+import type { LeaseToken } from "../lease/terms.ts";
+import type { ListOptions } from "../recipes/lock-filter.ts";
+import type { FleetNodeState } from "../quorum/fleet.ts";
+import { ownerIn } from "../table/holder.ts";
+import type { Inspection } from "../recipes/inspection.ts";
 import { checkCallOptions, closeWithinMs, readyTerms } from "../options/call-options.ts";
 import { flag, namedOptions } from "../options/checks.ts";
 import type {
@@ -33,21 +32,21 @@ import type {
   UsingOptions,
   WatchOptions,
 } from "../options/options.ts";
-import { Computations } from "./compute-once.ts";
+import { Computations } from "../recipes/compute-once.ts";
 import { type Environment, type LockerParts, machine, partsOf } from "./environment.ts";
-import { forceRelease, type HeldBy } from "./force-release.ts";
+import { forceRelease, type HeldBy } from "../recipes/force-release.ts";
 import { LOCKER_FORMS } from "./forms.ts";
-import { lead, type Term } from "./leader/lead.ts";
-import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
-import { type ListedLock, listLocks } from "./list.ts";
+import { lead, type Term } from "../recipes/leader/lead.ts";
+import { changesOf, type Leader, leaderIn } from "../recipes/leader/leader-of.ts";
+import { type ListedLock, listLocks } from "../recipes/list.ts";
 import { checkLockCall, NamedLock } from "./named-lock.ts";
-import { oncePer, type OncePer, type OncePerOptions } from "./periods/once-per.ts";
-import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
+import { oncePer, type OncePer, type OncePerOptions } from "../recipes/periods/once-per.ts";
+import { permitsOf, Semaphore } from "../recipes/semaphore/semaphore.ts";
 import type { Shards } from "./shards.ts";
 import { type RunResult, skipIfHeld, tryUsingArguments } from "./try-using.ts";
 import { type Body, endingOf, outerLeaseOf, scopesOf, usingArguments, workUnder } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
-import { FreeWaits } from "./when-free.ts";
+import { FreeWaits } from "../recipes/when-free.ts";
 import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
 
 /** @internal For `holdfast run`. */
@@ -184,7 +183,7 @@ export class Locker implements AsyncDisposable {
    */
   using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   async using<T>(keys: Keys, first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
-    const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);
+    const { 0: options, 1: body } = usingArguments<UsingOptions, Body<T>>(first, second);
     const { kinds, settings } = this.#parts;
     const call = kinds.using(keys, options);
     const outer = outerLeaseOf(call, options, this.#parts);
@@ -243,24 +242,14 @@ export class Locker implements AsyncDisposable {
    * you can then retry until the lock expires. As with `acquire`, the lease is extended unless `options` names a `ttlMs`.
    */
   async adopt(token: LeaseToken, options: AcquireOptions = NO_OPTIONS): Promise<Lease> {
-    const { keys, holder, fence, proposal, ttlMs, shared } = checkToken(token);
+    const { keys, holder, ttlMs, shared } = checkToken(token);
     const given = checkCallOptions(options);
     const owner = ownerIn(holder) ?? given.owner;
     // The token's ttl is no time limit that this call has chosen.
     const { autoExtend, mayBeDropped } = renewalOf(given, false);
     const terms = { ...given, ttlMs: given.ttlMs ?? ttlMs, autoExtend, owner, shared };
     const call = { ...this.#parts.kinds.attempt(keys, terms), mayBeDropped };
-    const { nodeKeys, sharedKeys } = call;
-    const lease = await this.#shards.adopt(call, {
-      nodeKeys,
-      sharedKeys,
-      holder,
-      fence,
-      largestProposal: proposal,
-      isInUse: IN_USE in token,
-    });
-    assert(lease.holder === holder && lease.fence === fence, "an adopted lease would differ from its token");
-    return ownLease(lease, call);
+    return ownLease(await this.#shards.adopt(call, token), call);
   }
 
   /**
@@ -434,11 +423,11 @@ export class Locker implements AsyncDisposable {
 
   /** The leases that this locker currently holds. */
   leases(): readonly Lease[] {
-    // A paused process may still list a lease that has expired, so each one reads the clock (K8).
+    // A paused process may still list a lease that has expired, so each one reads the clock.
     return this.#shards.all
-      .flatMap(({ acquirer }) => acquirer.held.leases())
-      .filter((lease) => controlOf(lease).isLive)
-      .map((lease) => controlOf(lease).callersLease);
+      .flatMap(({ acquirer }) => acquirer.home.held.all)
+      .filter(({ isLive }) => isLive)
+      .map(({ callersLease }) => callersLease);
   }
 
   /** Each node's state and its holder of the key. For diagnosis, never for decisions. */
@@ -448,7 +437,7 @@ export class Locker implements AsyncDisposable {
 
   /**
    * The locks of all clients under this locker's `keyPrefix`, by key, as `holdfast list` finds them. Each reader and each permit has its own
-   * entry. It scans the whole database in small steps, so it is for diagnosis, never for decisions. Works with `readOnly`. Rejects with
+   * entry. It scans all locks in small steps, so it is for diagnosis, never for decisions. Works with `readOnly`. Rejects with
    * `QuorumUnreachableError` if too few nodes reply to rule out a missing lock.
    *
    * @example
@@ -495,8 +484,7 @@ export class Locker implements AsyncDisposable {
       resetsFences: flag("resetFences", resetFences, false),
       isForced: flag("force", force, false),
     };
-    const { awake, settings } = this.#parts;
-    return awake(settings.configuration.duringInit(terms.resetsFences, () => this.#shards.init(terms)));
+    return this.#parts.awake(this.#shards.init(terms));
   }
 
   /**
@@ -511,8 +499,8 @@ export class Locker implements AsyncDisposable {
 
   /** The last known state of each node. An idle locker checks its servers rarely, but every 5 s for five minutes after this call. */
   nodes(): readonly FleetNodeState[] {
-    for (const { fleet } of this.#shards.all) fleet.activity?.watch();
-    return this.#shards.all.flatMap(({ fleet }) => fleet.state());
+    for (const { fleets } of this.#shards.all) for (const { upkeep } of fleets.all) upkeep?.watch();
+    return this.#shards.all.flatMap(({ fleets }) => fleets.state());
   }
 
   /**

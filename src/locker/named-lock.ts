@@ -1,12 +1,12 @@
 /**
  * A locker's calls, bound to one key.
- * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (spec/audit.md).
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged.
  */
-import type { Attempt } from "../acquire/failures.ts";
+import type { Attempt } from "../waiting/failures.ts";
 import { checkCalls, surplusOf, warnOfArgument } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
-import type { Inspection } from "../node/inspection.ts";
+import type { Inspection } from "../recipes/inspection.ts";
 import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { NAMED_LOCK_FORMS } from "./forms.ts";

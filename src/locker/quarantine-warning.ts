@@ -1,7 +1,7 @@
 /** The line that explains why a locker's first calls wait for a free lock. */
 import { adviceOnQuarantined } from "../errors.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
-import { reportsOfStates } from "../quorum/report.ts";
+import type { FleetNodeState } from "../quorum/fleet.ts";
+import { reportsOfStates } from "../quorum/reports.ts";
 import { printable, TESTS_ADVICE } from "../support/text.ts";
 
 /** Undefined unless quarantines are all that keeps a quorum from voting. */

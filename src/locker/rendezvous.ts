@@ -1,6 +1,6 @@
 /**
  * Rendezvous hashing: a key lives on the shard that scores it highest. All releases must agree, so a test pins the numbers.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, which gives each key one shard (spec/audit.md).
+ * Kernel: one holder and rising fences depend on this file, which gives each key one shard.
  */
 
 /** The returned function gives undefined for keys of different shards: two quorums cannot grant atomically. */

@@ -1,30 +1,37 @@
-/** One fleet with its acquirer, and the wait for its first connections. */
-import { Acquirer } from "../acquire/acquirer.ts";
-import { Failures } from "../acquire/failures.ts";
+/** One shard's fleets with their acquirer, and the wait for its first connections. */
+import { Acquirer, type AcquirerContext } from "../waiting/acquirer.ts";
+import { Failures } from "../waiting/failures.ts";
 import type { Instant } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
 import { doesRedisRun, QuorumUnreachableError } from "../errors.ts";
-import type { Fleet, FleetNodeState } from "../node/fleet.ts";
-import { contactMsOf, startOf, type Wait } from "../node/patience.ts";
+import type { FleetNodeState, Fleets } from "../quorum/fleet.ts";
+import { contactMsOf, startOf, type Wait } from "../waiting/patience.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
-import { reportsOfStates } from "../quorum/report.ts";
+import { reportsOfStates } from "../quorum/reports.ts";
 import { printable } from "../support/text.ts";
-import { type Backend, createBackend, type ShardContext } from "./build.ts";
+import { openFleets } from "./fleets.ts";
 import { quarantineWarning } from "./quarantine-warning.ts";
 import { leasesAround } from "./using.ts";
 
 /** A shorter time would warn of an ordinary failover; a longer one would let the default wait end first. */
 const EXCLUDED_MS = 8_000;
 
+/** The parts that all shards of a locker share. */
+export interface ShardContext extends AcquirerContext {
+  /** For the simulation, whose servers start with the run: none has restarted, so `init` need not wait for their clients. */
+  readonly areServersNew?: () => boolean;
+  /** For `holdfast init`. `sign` is a clause. */
+  readonly onInitDeclined?: (sign: string) => void;
+}
+
 export class Shard {
   /** Empty if the locker has no named shards. */
   readonly name: string;
-  readonly fleet: Fleet;
+  readonly fleets: Fleets;
   readonly acquirer: Acquirer;
   readonly failures: Failures;
-  readonly backend: Backend;
   /** Every first connection has succeeded or failed. */
   isOpen = false;
   readonly #context: ShardContext;
@@ -35,17 +42,9 @@ export class Shard {
     this.name = name;
     this.#context = context;
     this.#contactMs = contactMsOf(context.settings);
-    this.backend = createBackend({ name, nodes }, context);
-    this.fleet = this.backend.fleet;
-    this.acquirer = new Acquirer({ ...context, ...this.backend });
-    this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
-    this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
-    this.fleet.onNodeReturn = () => this.acquirer.held.restoreAll();
-  }
-
-  /** Otherwise a call that cannot retry must await `opened`, which also ends a quiet time (G13). */
-  get isAwake(): boolean {
-    return this.isOpen && this.fleet.activity?.phase !== "quiet";
+    this.fleets = openFleets({ name, nodes }, context);
+    this.acquirer = new Acquirer(this.fleets, context);
+    this.failures = new Failures({ ...context, fleets: this.fleets, enclosingLeases: leasesAround });
   }
 
   /** Waits for the first connections, even past a short deadline: no attempt is possible without them. */
@@ -54,10 +53,15 @@ export class Shard {
     const until = Math.max(clock.now() + this.#contactMs, deadline);
     await this.#contact(signal);
     if (this.isOpen) return;
-    await within(clock, Math.max(0, until - clock.now()), this.fleet.opened(), [signal, closing]);
-    const fault = this.fleet.misconfigured();
+    await within(clock, Math.max(0, until - clock.now()), this.fleets.opened(), [signal, closing]);
+    const fault = this.fleets.fault;
     if (fault !== undefined) throw fault;
     this.#checkStates();
+  }
+
+  /** How many of its servers must vote. In a cluster, each decides alone. */
+  get #quorum(): number {
+    return this.#context.settings.mode === "cluster" ? this.fleets.state().length : this.fleets.of([]).quorum;
   }
 
   #contact(signal: AbortSignal | undefined): Promise<unknown> {
@@ -70,19 +74,19 @@ export class Shard {
   /** One wait for all callers, of which there may be 100,000; they resume in order. */
   async #awaitContact(): Promise<void> {
     const { clock, settings, closing } = this.#context;
-    const opened = this.fleet.opened();
+    const opened = this.fleets.opened();
     const contact = new Latch(clock, Infinity, [closing]);
     const timeout = afterRunning(clock, this.#contactMs, () => contact.settle());
     void (settings.unref ? keepAliveDuring(clock, opened) : opened).then(() => contact.settle());
     await contact.settled;
     timeout.cancel();
-    if (this.fleet.misconfigured() === undefined) this.#checkStates();
+    if (this.fleets.fault === undefined) this.#checkStates();
     for (const caller of this.#callers.splice(0)) caller.settle();
     void this.#warnIfStillExcluded();
   }
 
   #checkStates(): void {
-    const states = this.fleet.state();
+    const states = this.fleets.state();
     this.isOpen = states.every(({ state }) => state !== "connecting");
     this.#warnOfQuarantine(states);
     this.#warnIfUnreachable(states);
@@ -93,12 +97,12 @@ export class Shard {
     const { clock, settings } = this.#context;
     const wait = { ...limit, began: clock.now() };
     // It is how a program waits for its servers, so it goes on however old an outage is.
-    const deadlineNow = () => startOf(wait, this.fleet.pause, settings) + wait.waitMs;
+    const deadlineNow = () => startOf(wait, this.fleets.pause, settings) + wait.waitMs;
     let deadline = -Infinity;
     if (!this.isOpen) void this.#contact(signal); // Warns of what it waits for, as a call does.
     while (deadlineNow() > deadline) {
       deadline = deadlineNow();
-      if (await this.fleet.ready(deadline, signal)) return this.opened(deadline, signal);
+      if (await this.fleets.ready(deadline, signal)) return this.opened(deadline, signal);
     }
     const isGivenUp = signal?.aborted === true;
     if (isGivenUp && !isTimeLimit(signal.reason)) throw signal.reason;
@@ -107,13 +111,13 @@ export class Shard {
     else if (clock.now() >= deadline)
       what = `the locker was not ready within ${Math.round(deadline - wait.began)} ms`;
     const cause = isGivenUp ? { cause: signal.reason as unknown } : undefined;
-    const reports = reportsOfStates(this.fleet.state());
-    throw new QuorumUnreachableError(what, this.backend.quorum, reports, cause);
+    const reports = reportsOfStates(this.fleets.state());
+    throw new QuorumUnreachableError(what, this.#quorum, reports, cause);
   }
 
   /** Otherwise a wait for a free lock would have no visible cause. */
   #warnOfQuarantine(states: readonly FleetNodeState[]): void {
-    const warning = quarantineWarning(states, this.backend.quorum);
+    const warning = quarantineWarning(states, this.#quorum);
     if (warning !== undefined && !this.#context.settings.readOnly)
       this.#context.warn("HOLDFAST_QUARANTINE", warning);
   }
@@ -134,11 +138,11 @@ export class Shard {
   /** Calls wait for a replica, since a failover may promote it. At a wrong address, `lead` would wait in silence for ever. */
   async #warnIfStillExcluded(): Promise<void> {
     const { background, closing, settings, warn } = this.#context;
-    const excluded = () => this.fleet.state().filter(({ state }) => state === "excluded");
-    const isOut = () => (this.fleet.outlook ?? "votes") !== "votes";
+    const excluded = () => this.fleets.state().filter(({ state }) => state === "excluded");
+    const isOut = () => this.fleets.all.some(({ outlook }) => outlook !== "votes");
     if (settings.readOnly || !isOut() || excluded().length === 0) return;
     await sleep(background, EXCLUDED_MS, [closing]);
-    if (closing.aborted || !isOut() || !this.acquirer.isBusy) return;
+    if (closing.aborted || !isOut() || !this.fleets.shared.isBusy()) return;
     const details = excluded().map(({ node, detail }) => printable(`${node} cannot vote: ${detail}`));
     if (details.length > 0)
       warn("HOLDFAST_UNREACHABLE", `no lock can be acquired yet: ${details.join("; ")}`);
@@ -146,7 +150,7 @@ export class Shard {
 
   async close(deadline: AbortSignal): Promise<void> {
     await this.acquirer.close(deadline);
-    await this.fleet.close();
+    await this.fleets.close();
   }
 }
 

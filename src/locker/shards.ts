@@ -1,24 +1,20 @@
 /** Routes each call to the shard of its keys. Most lockers have one shard. */
-import { type AcquireCall, checkKeys, nodeKeyOf } from "../acquire/call.ts";
-import type { AcquireFailure } from "../acquire/failures.ts";
+import { type AcquireCall, checkKeys, nodeKeyOf } from "./call.ts";
+import type { AcquireFailure } from "../waiting/failures.ts";
 import type { Instant } from "../clock/clock.ts";
 import { within } from "../clock/latch.ts";
 import { ConfigError, LockerClosedError, OptionRangeError } from "../errors.ts";
 import { Lease, ownLease } from "../lease/lease.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseToken } from "../lease/terms.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
-import { deadlineOf, despitePauses, type Question, type Wait } from "../node/patience.ts";
-import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
-import type { LockNode, NodeSnapshot } from "../node/lock-node.ts";
-import { isHeldBy } from "../node/format/readers.ts";
-import { quorumOf } from "../node/majority.ts";
-import type { DetachedLock } from "../quorum/contract.ts";
+import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
+import { deadlineOf, despitePauses, type Question, type Wait } from "../waiting/patience.ts";
 import { shownName } from "../support/text.ts";
-import type { ShardContext } from "./build.ts";
-import { heldTtlMs, init, type InitTerms } from "./init.ts";
+import { inspectAll, type Inspection } from "../recipes/inspection.ts";
+import { verify } from "../quorum/reads.ts";
+import { init, initIfUnused, type InitTerms } from "./init.ts";
 import { rendezvous } from "./rendezvous.ts";
-import { Shard } from "./shard.ts";
+import { Shard, type ShardContext } from "./shard.ts";
 
 type Verified = "held" | "gone" | "unknown";
 
@@ -29,6 +25,8 @@ export class Shards {
   readonly all: Shard[] = [];
   readonly #context: ShardContext;
   readonly #shardOf: (nodeKeys: readonly string[]) => Shard | undefined;
+  /** The `init` of `first-use`. Calls wait for it as they do for the first connections. */
+  #starting: Promise<void> | undefined;
 
   constructor(context: ShardContext) {
     this.#context = context;
@@ -40,19 +38,28 @@ export class Shards {
       throw error;
     }
     this.#shardOf = rendezvous(this.all);
-    for (const shard of this.all)
-      if (shard.fleet.notes) shard.fleet.notes.heldTtlMs = () => heldTtlMs(shard, context.safety);
+    const { initsIfUnused, mode, readOnly } = context.settings;
+    if (initsIfUnused && mode !== "memory" && !readOnly)
+      this.#starting = initIfUnused(this.all, context).finally(() => (this.#starting = undefined));
   }
 
   of(nodeKeys: readonly string[]): Shard {
     return this.#shardOf(nodeKeys) ?? this.#throwKeysSpanShards(nodeKeys);
   }
 
+  fleetOf(nodeKeys: readonly string[]): Fleet {
+    return this.of(nodeKeys).fleets.of(nodeKeys);
+  }
+
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const shard = this.#shardFor(call);
+    const isReady = shard.isOpen && this.#starting === undefined && !call.inThread;
+    return isReady ? shard.acquirer.acquire(call) : this.#acquireLater(call, shard);
+  }
+
+  #acquireLater(call: AcquireCall, shard: Shard): Promise<Lease | AcquireFailure> {
     if (call.inThread) return this.#withThread(call, shard, (later) => shard.acquirer.acquire(later));
-    if (shard.isOpen) return shard.acquirer.acquire(call);
     return this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
   }
 
@@ -65,14 +72,14 @@ export class Shards {
     throw tried.error;
   }
 
-  async adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
+  async adopt(call: AcquireCall, token: LeaseToken): Promise<Lease> {
     const shard = this.#shardFor(call);
-    const adopt = () => shard.acquirer.adopt(call, lock);
+    const adopt = () => shard.acquirer.adopt(call, token);
     return call.inThread ? this.#withThread(call, shard, adopt) : this.#whenOpen(call, shard, adopt);
   }
 
-  deadlineOf(wait: Wait): Instant {
-    return deadlineOf(wait, this.of(wait.nodeKeys).fleet, this.#context);
+  deadlineOf(wait: Wait & Pick<AcquireCall, "nodeKeys">): Instant {
+    return deadlineOf(wait, this.fleetOf(wait.nodeKeys), this.#context);
   }
 
   error(failure: AcquireFailure, call: AcquireCall): Promise<unknown> {
@@ -86,6 +93,7 @@ export class Shards {
   async opened(nodeKeys: readonly string[]): Promise<Shard> {
     this.throwIfClosed();
     const shard = this.of(nodeKeys);
+    await this.#started();
     await shard.opened();
     this.throwIfClosed();
     return shard;
@@ -96,14 +104,11 @@ export class Shards {
     limits: Pick<Question<never>, "withinMs" | "signal"> = DIAGNOSIS,
   ): Promise<Inspection> {
     this.throwIfClosed();
-    const { clock, settings } = this.#context;
-    const nodeKey = nodeKeyOf(key, settings);
-    const { quorum, fleetOf } = (await this.opened([nodeKey])).backend;
-    const fleet = await fleetOf(nodeKey);
-    const found = await despitePauses(this.#context, fleet, {
+    const nodeKey = nodeKeyOf(key, this.#context.settings);
+    const shard = await this.opened([nodeKey]);
+    const found = await despitePauses(this.#context, () => this.fleetOf([nodeKey]), {
       ...limits,
-      nodeKeys: [nodeKey],
-      ask: () => inspectAll(key, nodeKey, fleet, quorum, settings.nodeTimeoutMs, clock),
+      ask: () => inspectAll(key, nodeKey, shard),
       isDecided: ({ state }) => state !== "unknown",
     });
     if (found.state === "unknown") this.throwIfClosed();
@@ -117,32 +122,10 @@ export class Shards {
       throw new OptionRangeError("token", "have the keys and the holder of a lease", token);
     checkKeys(keys, settings.nodePrefixes);
     const { nodeKeys } = new LockKeys(keys, {}, settings);
-    const fleet = await (await this.opened(nodeKeys)).backend.fleetOf(nodeKeys[0] ?? "");
-    const ask = () => this.#readHolder(fleet.nodes, nodeKeys, holder);
-    return despitePauses(this.#context, fleet, { nodeKeys, ask, isDecided: (found) => found !== "unknown" });
-  }
-
-  /** `held` and `gone` need a quorum. A reply counts only until its lock would expire (K8). */
-  async #readHolder(
-    nodes: readonly LockNode[],
-    nodeKeys: readonly string[],
-    holder: string,
-  ): Promise<Verified> {
-    const { clock, settings } = this.#context;
-    const quorum = quorumOf(nodes.length);
-    const askedAt = clock.now();
-    const heldUntil: Instant[] = [];
-    let gone = 0;
-    await readAll(nodes, nodeKeys, clock, settings.nodeTimeoutMs, (answer) => {
-      if ("kind" in answer) return false;
-      if (answer.keys.every((key) => isHeldBy(key, holder)))
-        heldUntil.push(askedAt + Math.min(...answer.keys.map((key) => leftMs(key, holder))));
-      else gone++;
-      return Math.max(heldUntil.length, gone) >= quorum;
-    });
-    if (gone >= quorum) return "gone";
-    const now = clock.now();
-    return heldUntil.filter((until) => until > now).length >= quorum ? "held" : "unknown";
+    await this.opened(nodeKeys);
+    const fleetOf = () => this.fleetOf(nodeKeys);
+    const ask = () => verify(fleetOf(), nodeKeys, holder, "token");
+    return despitePauses(this.#context, fleetOf, { ask, isDecided: (found) => found !== "unknown" });
   }
 
   async init(terms: InitTerms): Promise<readonly FleetNodeState[]> {
@@ -150,16 +133,14 @@ export class Shards {
     if (this.#context.settings.readOnly)
       throw new ConfigError("init needs a locker without the option readOnly");
     const states = await init(this.all, terms, this.#context);
-    for (const { fleet } of this.all) {
-      const fault = fleet.misconfigured();
-      if (fault !== undefined) throw fault;
-    }
+    for (const { fleets } of this.all) if (fleets.fault !== undefined) throw fleets.fault;
     return states;
   }
 
   async ready(wait: Pick<Wait, "waitMs" | "isBounded">, signal: AbortSignal | undefined): Promise<void> {
     this.throwIfClosed();
     const { clock, closing } = this.#context;
+    await this.#started(signal);
     const ready = this.all.map((shard) => shard.ready(wait, signal));
     await within(clock, Infinity, Promise.all(ready), [closing]);
     this.throwIfClosed();
@@ -167,6 +148,11 @@ export class Shards {
 
   throwIfClosed(): void {
     if (this.#context.closing.aborted) throw new LockerClosedError();
+  }
+
+  async #started(signal?: AbortSignal): Promise<void> {
+    const { clock, closing } = this.#context;
+    if (this.#starting !== undefined) await within(clock, Infinity, this.#starting, [signal, closing]);
   }
 
   /** Throws if the call must not start. */
@@ -195,7 +181,8 @@ export class Shards {
 
   async #whenOpen<T>(call: AcquireCall, shard: Shard, make: () => Promise<T>): Promise<T> {
     const { began, waitMs, signal } = call;
-    if (!shard.isAwake) await shard.opened(began + waitMs, signal);
+    await this.#started(signal);
+    if (!shard.isOpen) await shard.opened(began + waitMs, signal);
     const isClosing = this.#context.closing.aborted;
     if (!isClosing && signal?.aborted !== true) return make();
     const error: unknown = isClosing ? new LockerClosedError() : signal?.reason;
@@ -203,16 +190,10 @@ export class Shards {
   }
 }
 
-/** Another program may have set a lock without a ttl. */
-function leftMs({ remainingMs, readers }: NodeSnapshot["keys"][number], holder: string): number {
-  const ownMs = readers?.find((reader) => reader.holder === holder)?.remainingMs ?? remainingMs;
-  return ownMs < 0 ? Infinity : ownMs;
-}
-
 function refuseSharedServers(shards: readonly Shard[]): void {
   const homes = new Map<string, string>();
-  for (const { name, fleet } of shards) {
-    for (const node of fleet.nodes) {
+  for (const { name, fleets } of shards) {
+    for (const node of fleets.all.flatMap(({ voters }) => voters)) {
       const other = homes.get(node.name);
       if (other !== undefined)
         throw new ConfigError(

@@ -1,6 +1,6 @@
 /** What `tryUsing` adds to `using`, for locks and permits: its arguments, and its result without a lease. */
-import type { AcquireCall } from "../acquire/call.ts";
-import type { AcquireFailure } from "../acquire/failures.ts";
+import type { AcquireCall } from "./call.ts";
+import type { AcquireFailure } from "../waiting/failures.ts";
 import { OptionRangeError } from "../errors.ts";
 import { isObject } from "../options/checks.ts";
 import type { Shard } from "./shard.ts";

@@ -6,13 +6,12 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
-import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
+import { type AcquireCall, NO_OPTIONS } from "./call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
 import { type LeaseControl, withCallersStack } from "../lease/lease-control.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
-import { assertCovers } from "../lease/lock-keys.ts";
-import { isShared } from "../node/format/readers.ts";
+import { isShared } from "../lease/lock-keys.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { checkBody, workIn } from "./deferred-work.ts";
@@ -33,10 +32,8 @@ interface Scope {
 /** Shared by all lockers, so that messages can name the enclosing leases of any of them. */
 const contexts = new AsyncLocalStorage<Scope>();
 
-/** What follows a body: a release that it waits for, one that it only writes (K5), or none, since an outer `using` owns the lease. */
+/** What follows a body: a release that it waits for, one that it only writes, or none, since an outer `using` owns the lease. */
 export type Ending = "confirmed" | "written" | "nested";
-
-type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /** Resolves the overloads `using(body)` and `using(options, body)`. */
 export function usingArguments<Options, Run>(
@@ -65,31 +62,31 @@ export async function workUnder<T, Held extends Lease>(
   if (isNested) (control.nestedBodies ??= new OpenCalls()).begin();
   if (control.isInDoubt) await control.resolveDoubt();
   const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.getStore()) };
-  let outcome: Outcome<T>;
+  let result: unknown;
+  let hasThrown = false;
   try {
-    const value = await contexts.run(scope, () => start(body, lease, control, isNested));
-    const work = workIn(value, lease, isNested);
+    result = await contexts.run(scope, start<T, Held>, body, lease, control, isNested);
+    const work = workIn(result, lease, isNested);
     if (work !== undefined) await work;
-    outcome = { value };
   } catch (error) {
-    outcome = { error };
+    [result, hasThrown] = [error, true];
   }
   scope.lease = undefined;
   if (control.isInDoubt) await control.resolveDoubt();
-  if (isNested) return resultOrThrow(outcome, endNested(control));
+  if (isNested) return resultOrThrow(result as T, hasThrown, endNested(control));
   // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
   while (control.nestedBodies?.count) await control.nestedBodies.allEnded();
   const loss = control.lossOfWork();
-  await release(control, outcome, ending);
-  return resultOrThrow(outcome, loss);
+  await release(control, hasThrown, ending);
+  return resultOrThrow(result as T, hasThrown, loss);
 }
 
-/** Skips the body if the lease has expired since the vote (K8). */
+/** Skips the body if the lease has expired since the vote. */
 function start<T, Held>(body: Body<T, Held>, lease: Held, control: LeaseControl, isNested: boolean) {
   const loss = control.lossSinceGrant();
   if (loss !== undefined) throw loss;
   const { watchBody } = control;
-  return watchBody === undefined || isNested ? body(lease) : watchBody(() => body(lease));
+  return watchBody === undefined || isNested ? body(lease) : watchBody(body.bind(undefined, lease));
 }
 
 /** An early release aborts the signal of a nested body, and counts as a loss. */
@@ -99,10 +96,13 @@ function endNested(control: LeaseControl): LeaseLostError | undefined {
   return loss ?? (control.isReleased ? new LeaseLostError(control.lease, "released") : undefined);
 }
 
-function release(control: LeaseControl, outcome: Outcome<unknown>, ending: Ending): Promise<unknown> {
-  // A body that fails while its locker closes was interrupted, so its work does not count as done (K10).
-  const work = "error" in outcome && !control.isOpen ? "undone" : undefined;
-  if (ending === "confirmed") return control.release(work);
+function release(control: LeaseControl, hasThrown: boolean, ending: Ending): Promise<unknown> {
+  // A body that fails while its locker closes was interrupted, so its work does not count as done.
+  const work = hasThrown && !control.isOpen ? "undone" : undefined;
+  return ending === "confirmed" ? control.release(work) : writeRelease(control, work);
+}
+
+function writeRelease(control: LeaseControl, work: "undone" | undefined): Promise<void> {
   // If the release cannot be written to a quorum's sockets, its report ends the wait.
   return new Promise<void>((resolve) => {
     control.terms.onReleaseWritten = resolve;
@@ -110,24 +110,33 @@ function release(control: LeaseControl, outcome: Outcome<unknown>, ending: Endin
   });
 }
 
-function resultOrThrow<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {
+function resultOrThrow<T>(result: T, hasThrown: boolean, loss: LeaseLostError | undefined): T {
   if (loss !== undefined) {
-    if ("error" in outcome && outcome.error !== loss)
-      throw new LeaseLostError(loss, loss.lossCause, loss.nodes, { cause: outcome.error });
+    if (hasThrown && result !== loss)
+      throw new LeaseLostError(loss, loss.lossCause, loss.nodes, { cause: result });
     throw withCallersStack(loss);
   }
-  if ("error" in outcome) throw outcome.error;
-  return outcome.value;
+  if (hasThrown) throw result as Error;
+  return result;
 }
 
 /** The lease that the call re-enters; undefined if it must acquire its own. */
 export function outerLeaseOf(
   call: AcquireCall,
   options: UsingOptions,
-  { settings, shards }: LockerParts,
+  parts: LockerParts,
 ): Lease | undefined {
   const { within, reentrant } = options;
-  if (within === undefined && !(reentrant ?? settings.reentrant)) return undefined;
+  return within === undefined && !(reentrant ?? parts.settings.reentrant)
+    ? undefined
+    : reenteredBy(call, within, parts);
+}
+
+function reenteredBy(
+  call: AcquireCall,
+  within: Lease | undefined,
+  { settings, shards }: LockerParts,
+): Lease | undefined {
   const { keys, nodeKeys } = call;
   const scopes = within === undefined ? scopesOf(shards) : [scopeOf(within, shards)];
   const outer = scopes.find(({ nodeKeys: held }) => nodeKeys.every((key) => held.includes(key)))?.lease;
@@ -149,7 +158,6 @@ export function outerLeaseOf(
       `be at most that of the outer lease (${maxBlockMs})`,
       call.maxBlockMs,
     );
-  assertCovers(controlOf(outer), call, options, settings);
   call.signal?.throwIfAborted();
   return outer;
 }

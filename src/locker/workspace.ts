@@ -1,9 +1,9 @@
 /** A workspace forwards calls to its locker with a tenant's prefix on every key. Only `Locker` declares their signatures. */
-import { checkKey } from "../acquire/call.ts";
+import { checkKey } from "./call.ts";
 import { checkCalls } from "../call-forms.ts";
 import { isObject } from "../options/checks.ts";
 import { LOCKER_FORMS } from "./forms.ts";
-import { listTerms } from "./list.ts";
+import { listTerms } from "../recipes/list.ts";
 import type { Locker } from "./locker.ts";
 import { checkLockCall, NamedLock } from "./named-lock.ts";
 import { WeakCache } from "./weak-cache.ts";

@@ -61,7 +61,7 @@ const TABLE = {
 };
 
 /** By their Prometheus names. */
-export const METRICS: Readonly<Record<string, Metric>> = TABLE;
+const METRICS: Readonly<Record<string, Metric>> = TABLE;
 
 function metricFactory(type: Metric["type"]) {
   return (help: string, labels: readonly string[] = [], known: readonly string[] = []): Metric => {
@@ -103,7 +103,7 @@ export function measured(
   };
 }
 
-/** An idle locker checks its servers rarely, unless their states are being read (G13). Keeps no closed locker in memory. */
+/** An idle locker checks its servers rarely, unless their states are being read. Keeps no closed locker in memory. */
 class WatchedLockers {
   readonly #known = new WeakSet<Watchable>();
   readonly #all = new Set<WeakRef<Watchable>>();

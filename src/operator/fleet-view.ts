@@ -1,7 +1,12 @@
 /** A snapshot of a fleet for `list`, `top` and `serve`: its nodes, its locks, and whether a lock can be acquired. Pure. */
-import { isInEveryQuorum, type LockView, lowerMedian } from "../listing/lock-view.ts";
-import { mergeWaiters, type Waiter } from "../listing/waiters.ts";
-import { semaphoreOf } from "../node/slot-names.ts";
+import {
+  isInEveryQuorum,
+  type LockView,
+  lowerMedian,
+  mergeWaiters,
+  type Waiter,
+} from "../recipes/lock-view.ts";
+import { semaphoreOf } from "../table/names.ts";
 import {
   describeFailover,
   type FleetVerdict,
@@ -27,7 +32,7 @@ export interface NodeView extends NodeHealth {
   readonly latencyMs: number | undefined;
   /** The node's clock minus the median clock of its shard. */
   readonly skewMs: number | undefined;
-  /** Whether a SCAN of all its keys has finished. */
+  /** Whether all its locks were read. */
   readonly isScanned: boolean;
 }
 

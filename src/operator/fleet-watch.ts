@@ -1,43 +1,50 @@
-/**
- * Polls a fleet for `top` and `serve`. Each poll reads the nodes and the known locks. New locks come from the fence feed and from
- * a background scan, which pauses to limit the load on servers with millions of keys.
- */
+/** Polls a fleet for `top` and `serve`. Each poll reads the nodes and scans their tables. Whether a node votes comes from test locks. */
 import { monotonicMs } from "../clock/machine-time.ts";
-import { isInEveryQuorum, lockView } from "../listing/lock-view.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { FleetReader } from "./fleet-reader.ts";
-import type { FleetView } from "./fleet-view.ts";
+import { isInEveryQuorum, isScan, lockView, readingsOf, stateOfHolder } from "../recipes/lock-view.ts";
+import { TEST_LOCK_PREFIX } from "../table/names.ts";
+import { type Scanned, scanAll, viewOf } from "./fleet-reader.ts";
+import type { FleetView, SeenLock } from "./fleet-view.ts";
 import { type LastHolder, lastHolderOf } from "./last-holder.ts";
-import { LastKnown } from "./last-known.ts";
+import { type Group, Onlooker } from "./onlooker.ts";
 import { sleep } from "./time.ts";
-import { TrialRounds } from "./trial-rounds.ts";
+import { tryGroup } from "./trial.ts";
 
 /** A slower node is shown as silent, and does not delay the next poll. */
 const TIMEOUT_MS = 500;
+/** Between two rounds of test locks, unless a node's state changes. */
+const TRIAL_PAUSE_MS = 3_000;
+/** The pause after a poll is at least this many times its duration, which limits the load on a server with many locks. */
+const PAUSE_FACTOR = 2;
 
-/** The first view waits up to this time for the first scan. */
-const FIRST_VIEW_MS = 200;
-
-/** Its node states come from repeated test locks. */
 export class FleetWatch implements AsyncDisposable {
-  readonly #rounds: TrialRounds;
-  readonly #reader: FleetReader;
+  readonly #onlooker: Onlooker;
   readonly #everyMs: number;
-  readonly #stopped = new AbortController();
+  #isStopped = false;
   #wake = new AbortController();
+  #trial = { groups: [] as readonly Group[], states: "", dueAt: 0 };
+  #scanned: readonly Scanned[] = [];
+  #last: FleetView | undefined;
 
   constructor(options: LockerOptions, everyMs: number) {
-    this.#rounds = new TrialRounds(options);
-    this.#reader = new FleetReader(this.#rounds);
+    this.#onlooker = new Onlooker(options);
     this.#everyMs = everyMs;
   }
 
-  /** Runs until `stop`. Rejects only on a bug in the reader. */
+  /** Runs until `stop`. */
   async run(onView: (view: FleetView) => void): Promise<void> {
-    await this.#reader.opened();
-    const firstScan = this.#scan();
-    await Promise.race([firstScan, this.#pause(FIRST_VIEW_MS, this.#stopped.signal)]);
-    await Promise.all([firstScan.then((tookMs) => this.#scanLoop(tookMs)), this.#pollLoop(onView)]);
+    const { keyPrefix } = this.#onlooker.settings;
+    while (!this.#isStopped) {
+      this.#wake = new AbortController();
+      const groups = await this.#tried(
+        await this.#onlooker.read(this.#last === undefined ? 4 * TIMEOUT_MS : TIMEOUT_MS),
+      );
+      const began = monotonicMs();
+      this.#scanned = await scanAll(groups, keyPrefix);
+      this.#last = this.#withLastKnown(viewOf(this.#scanned, keyPrefix));
+      if (!this.#isStopped) onView(this.#last);
+      await sleep(Math.max(this.#everyMs, PAUSE_FACTOR * (monotonicMs() - began)), this.#wake.signal);
+    }
   }
 
   /** Polls at once. */
@@ -46,57 +53,84 @@ export class FleetWatch implements AsyncDisposable {
   }
 
   stop(): void {
-    this.#stopped.abort();
+    this.#isStopped = true;
     this.#wake.abort();
   }
 
-  /** For each key: null unless it is free, and the nodes remember its last lock. It never returns another program's value. */
-  async lastHolders(keys: readonly string[], shardName: string): Promise<(LastHolder | null)[]> {
-    return (await this.#reader.readKeys(keys, shardName)).map(({ key, shard, states, readings }) => {
+  /** By the last poll, for each key: null unless it is free, and the nodes remember its last lock. */
+  lastHolders(keys: readonly string[], shard: string): Promise<(LastHolder | null)[]> {
+    const lastHolder = (key: string) => {
+      const { states, readings } = this.#about(key, shard);
       const { state = "minority" } = lockView(key, shard, states, readings) ?? {};
       return state === "minority" && isInEveryQuorum(readings, Boolean) ? lastHolderOf(readings) : null;
-    });
+    };
+    return Promise.resolve(keys.map(lastHolder));
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#reader[Symbol.asyncDispose]();
-    await this.#rounds[Symbol.asyncDispose]();
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#onlooker[Symbol.asyncDispose]();
   }
 
-  async #scanLoop(firstTookMs: number): Promise<void> {
-    // Show the result of the first scan without waiting for the next poll.
-    this.refresh();
-    let tookMs = firstTookMs;
-    let ended = monotonicMs();
-    while (await this.#pause(this.#everyMs, this.#stopped.signal)) {
-      // Checked at every poll, since the pause shrinks if a feed closes.
-      if (monotonicMs() - ended < this.#reader.pauseMs(tookMs)) continue;
-      tookMs = await this.#scan();
-      ended = monotonicMs();
+  /** A quarantine counts down between two trials. */
+  async #tried(groups: readonly Group[]): Promise<readonly Group[]> {
+    const states = groups.flatMap(({ members }) => members.map(({ health }) => health.state)).join();
+    if (states !== this.#trial.states || monotonicMs() >= this.#trial.dueAt) {
+      const tried = await Promise.all(groups.map((group) => tryGroup(group, TEST_LOCK_PREFIX, true)));
+      this.#trial = { groups: tried, states, dueAt: monotonicMs() + TRIAL_PAUSE_MS };
     }
+    return this.#trial.groups.map((group, at) => ({
+      ...group,
+      members: group.members.map(
+        (member, server) => (member.health.state === "quarantined" && groups[at]?.members[server]) || member,
+      ),
+    }));
   }
 
-  /** Resolves to the duration of the scan in ms. */
-  async #scan(): Promise<number> {
-    const began = monotonicMs();
-    await this.#reader.scan({ signal: this.#stopped.signal, opensFeed: true });
-    return monotonicMs() - began;
+  #about(key: string, shard: string) {
+    const { members = [], scans = [] } = this.#scanned.find((group) => group.shard === shard) ?? {};
+    return {
+      states: members.map(({ health }) => health),
+      readings: readingsOf(this.#onlooker.settings.keyPrefix + key, scans),
+    };
   }
 
-  async #pollLoop(onView: (view: FleetView) => void): Promise<void> {
-    const lastKnown = new LastKnown(this.#reader);
-    do {
-      this.#wake = new AbortController();
-      const view = await lastKnown.completed(await this.#reader.poll(TIMEOUT_MS));
-      if (this.#stopped.signal.aborted) return;
-      onView(view);
-      await this.#pause(this.#everyMs, this.#wake.signal);
-    } while (!this.#stopped.signal.aborted);
+  /** A lock stays in the view until the nodes show that it has ended. Silence shows nothing. */
+  #withLastKnown(view: FleetView): FleetView {
+    const last = this.#last ?? {
+      ...view,
+      locks: [],
+      silentShards: new Map(view.nodes.map(({ shard }) => [shard, undefined])),
+    };
+    const locks = new Map(view.locks.map((lock) => [idOf(lock), lock]));
+    for (const before of last.locks.filter(({ state }) => state !== "minority")) {
+      const [now, lock] = [locks.get(idOf(before)), { lastSeenMs: last.atMs, ...before }];
+      if (now?.state !== "held" && now?.holder !== lock.holder && this.#mayStillBeHeld(lock, view.atMs))
+        locks.set(idOf(lock), { ...lock, state: "unknown" });
+    }
+    const silent = this.#scanned.filter(({ scans }) => !isInEveryQuorum(scans, isScan));
+    const readAt = (shard: string) =>
+      last.silentShards?.has(shard) === true ? last.silentShards.get(shard) : last.atMs;
+    return {
+      ...view,
+      locks: [...locks.values()],
+      silentShards: new Map(silent.map(({ shard }) => [shard, readAt(shard)])),
+    };
   }
 
-  /** Resolves to false after `stop`. */
-  async #pause(ms: number, signal: AbortSignal): Promise<boolean> {
-    await sleep(ms, signal);
-    return !this.#stopped.signal.aborted;
+  /** Its holder may go on extending it on silent nodes, but not on those that have lost it. */
+  #mayStillBeHeld({ key, shard, holder, lastSeenMs, remainingMs }: SeenLock, nowMs: number): boolean {
+    const { states, readings } = this.#about(key, shard);
+    const hasExpired = nowMs > Number(lastSeenMs) + remainingMs;
+    return (
+      stateOfHolder(
+        holder,
+        hasExpired ? states.map(({ node }) => ({ node, state: "admitted" })) : states,
+        readings,
+      ) !== "minority"
+    );
   }
+}
+
+function idOf({ shard, key }: SeenLock): string {
+  return `${shard}\n${key}`;
 }

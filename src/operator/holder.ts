@@ -1,7 +1,7 @@
 /** What a holder value tells people. */
-import { OTHER_TYPE } from "../node/format/lock-record.ts";
-import { READERS } from "../node/format/readers.ts";
-import { fenceIn, noteIn, ownerIn, withoutNote } from "../node/holder-parts.ts";
+import { isLease, noteIn, ownerIn, withoutNote } from "../table/holder.ts";
+import { READERS } from "../table/names.ts";
+import { OTHER_TYPE } from "../table/snapshot.ts";
 
 export interface HolderParts {
   /**
@@ -11,8 +11,6 @@ export interface HolderParts {
   readonly kind: "lease" | "readers" | "foreign" | "not-a-string";
   readonly owner: string | undefined;
   readonly note: string | undefined;
-  /** Undefined unless the value has it. */
-  readonly fence: number | undefined;
   readonly withoutNote: string;
 }
 
@@ -21,7 +19,6 @@ export function holderParts(holder: string): HolderParts {
     kind: kindOf(holder),
     owner: ownerIn(holder),
     note: noteIn(holder),
-    fence: fenceIn(holder),
     withoutNote: withoutNote(holder),
   };
 }
@@ -29,5 +26,5 @@ export function holderParts(holder: string): HolderParts {
 function kindOf(holder: string): HolderParts["kind"] {
   if (holder === READERS) return "readers";
   if (holder === OTHER_TYPE) return "not-a-string";
-  return fenceIn(holder) === undefined ? "foreign" : "lease";
+  return isLease(holder) ? "lease" : "foreign";
 }

@@ -1,19 +1,12 @@
 /** `holdfast init`: `locker.init`, with the risks that a locker can't see, and its dry run. */
-import { declines, type Use } from "../locker/init.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { DryLocker } from "./dry-locker.ts";
-import { failoversIn } from "./failovers.ts";
-import { scanFleet } from "./fleet-reader.ts";
-import type { FleetView, NodeView, Progress } from "./fleet-view.ts";
-import { confirmNodes, missingNodes } from "./missing-nodes.ts";
+import type { FleetNodeState } from "../quorum/fleet.ts";
+import { scanAll, viewOf } from "./fleet-reader.ts";
+import type { FleetView, NodeView } from "./fleet-view.ts";
+import { type Group, Onlooker } from "./onlooker.ts";
 import { lockerWith } from "./open-locker.ts";
-import { sleep } from "./time.ts";
-import { isRefusedAdmission } from "./verdict.ts";
-
-/** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
-const POLLS_MAX = 40;
-const POLL_MS = 5;
+import { forgetLists, widerLists } from "./other-lists.ts";
+import { describeFailover, isRefusedAdmission } from "./verdict.ts";
 
 export interface InitTerms {
   readonly force: boolean;
@@ -32,7 +25,7 @@ export interface InitRisks {
 
 export interface InitOutcome {
   readonly nodes: readonly FleetNodeState[];
-  /** Why no node was declared, as a clause (G16). */
+  /** Why no node was declared, as a clause. */
   readonly declined: string | undefined;
 }
 
@@ -50,47 +43,38 @@ export async function initFleet(
   { force, resetFences, areAllNodes }: InitTerms,
   confirm: (risks: InitRisks) => Promise<boolean>,
 ): Promise<InitOutcome | undefined> {
-  const [missing, failovers] = await Promise.all([
-    areAllNodes ? [] : missingNodes(options),
-    options.mode === "memory" ? [] : failoversIn(options),
-  ]);
-  // Asked before the locker exists, which would admit the nodes with this list.
-  if (!(await confirm({ missing: missing.map(({ text }) => text), failovers }))) return undefined;
-  if (areAllNodes) await confirmNodes(options);
+  {
+    await using onlooker = new Onlooker(options);
+    const groups = await onlooker.read();
+    const missing = areAllNodes ? [] : groups.flatMap(widerLists).map(({ text }) => text);
+    if (!(await confirm({ missing, failovers: failoversIn(groups) }))) return undefined;
+    if (areAllNodes) await Promise.all(groups.map(forgetLists));
+  }
   let declined: string | undefined;
   await using locker = lockerWith(options, { onInitDeclined: (sign) => (declined = sign) });
-  let nodes = await locker.init({ resetFences, force });
-  const awaited = declined === undefined ? "quarantined" : "unadmitted";
-  for (let i = 0; i < POLLS_MAX && nodes.some(({ state }) => state === awaited); i++) {
-    await sleep(POLL_MS);
-    nodes = locker.nodes();
-  }
-  return { nodes, declined };
+  return { nodes: await locker.init({ resetFences, force }), declined };
 }
 
 /** What `initFleet` would do. Changes nothing. */
 export async function planInit(
   options: LockerOptions,
   { force, resetFences, areAllNodes }: InitTerms,
-  progress: (progress: Progress) => void,
 ): Promise<InitPlan> {
-  const [view, otherLists, failovers, use] = await Promise.all([
-    scanFleet(options, {}, progress),
-    missingNodes(options),
-    failoversIn(options),
-    useIn(options),
-  ]);
+  await using onlooker = new Onlooker(options);
+  const [groups, { keyPrefix }] = [await onlooker.read(), onlooker.settings];
+  const view = viewOf(await scanAll(groups, keyPrefix), keyPrefix);
   // A list with one extra node is no risk while all our nodes vote: its quorums overlap ours, and init ends no quarantine.
   const allVote = view.nodes.every(({ state }) => state === "admitted");
-  const risks = areAllNodes ? [] : otherLists.filter(({ mayBeStep }) => !(mayBeStep && allVote));
-  const missing = risks.map(({ text }) => text);
-  const declined = !force && declines(use, resetFences) ? use.sign : undefined;
-  const leavesQuarantine = declined !== undefined && use.hasQuarantine;
-  const seesAll =
-    missing.length + failovers.length === 0 &&
-    view.nodes.every((node) => node.isScanned && !mayBeReplaced(node));
+  const risks = areAllNodes
+    ? []
+    : groups.flatMap(widerLists).filter(({ mayBeStep }) => !(mayBeStep && allVote));
+  const [missing, failovers] = [risks.map(({ text }) => text), failoversIn(groups)];
+  const hasQuarantine = view.nodes.some(({ state }) => state === "quarantined" || state === "unadmitted");
+  const declined =
+    force || !(hasQuarantine || resetFences) ? undefined : await onlooker.objectionToInit(resetFences);
+  const seesAll = missing.length + failovers.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
   const effects = view.nodes.map((node) =>
-    declined !== undefined && node.answered ? "change nothing" : describeEffect(node),
+    declined !== undefined && node.answered ? "change nothing" : describeEffect(node, resetFences),
   );
   return {
     view,
@@ -98,28 +82,26 @@ export async function planInit(
     failovers,
     declined,
     effects,
-    isClear: seesAll && !leavesQuarantine && view.locks.length === 0,
+    isClear: seesAll && declined === undefined && view.locks.length === 0,
   };
 }
 
-async function useIn(options: LockerOptions): Promise<Use> {
-  await using locker = new DryLocker(options);
-  return await locker.findUse();
+function failoversIn(groups: readonly Group[]): string[] {
+  return groups
+    .flatMap(({ members }) => members.flatMap(({ health }) => describeFailover(health) ?? []))
+    .map((text) => `${text}, since it has replaced a primary that may have granted locks`);
 }
 
-/** Too few Sentinels confirm it, so the locks may be on another primary. */
-function mayBeReplaced(node: NodeView): boolean {
-  return node.address !== undefined && isRefusedAdmission(node);
-}
-
-function describeEffect(node: NodeView): string {
+function describeEffect(node: NodeView, resetsFences: boolean): string {
   const { answered, state, trouble, detail, quarantine } = node;
   if (!answered) return `not reach it: ${trouble ?? detail}`;
   if (quarantine?.cause === "failover") return "endanger the locks of the old primary";
   if (isRefusedAdmission(node)) return `not let it vote: ${detail}`;
   switch (state) {
     case "admitted":
-      return "declare it new; it votes already";
+      return resetsFences
+        ? "declare it new if its fences are ahead of its clock"
+        : "leave it; it votes already";
     case "quarantined":
       return "end its quarantine";
     case "unadmitted":

@@ -1,19 +1,19 @@
-/** What `holdfast inspect` shows beyond `locker.inspect`: the queue, the last holder, and whether each node may vote. */
-import { waitersIn } from "../listing/lock-view.ts";
-import type { Waiter } from "../listing/waiters.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
-import { gateKey } from "../node/slot-names.ts";
+/** What `holdfast inspect` shows beyond `locker.inspect`: the line, the last holder, and whether each node may vote. */
 import type { LockerOptions } from "../options/options.ts";
-import { DryLocker } from "./dry-locker.ts";
-import { FleetReader } from "./fleet-reader.ts";
+import type { FleetNodeState } from "../quorum/fleet.ts";
+import { isSnapshot } from "../quorum/reads.ts";
+import { type Readings, type Waiter, waitersIn } from "../recipes/lock-view.ts";
+import { listenersOn } from "../single/scan.ts";
+import { gateKey } from "../table/names.ts";
 import { type LastHolder, lastHolderOf } from "./last-holder.ts";
+import { type Member, Onlooker } from "./onlooker.ts";
 
 export interface KeyDetails {
   /** For any of the keys, longest wait first. */
   readonly waiters: readonly Waiter[];
   /** One for each key, null if the nodes remember none. It applies only if the key is free. */
   readonly lastHolders: readonly (LastHolder | null)[];
-  /** The nodes on which a new process would get no vote. A read-only locker asks for no mandate, and so misses a failover. */
+  /** The nodes on which a new process would get no vote. */
   readonly nonVoters: readonly FleetNodeState[];
 }
 
@@ -21,23 +21,28 @@ export interface KeyDetails {
 export async function keyDetails(
   options: LockerOptions,
   keys: readonly string[],
-  shard: string | undefined,
+  shard: string = "",
   semaphore?: string,
 ): Promise<KeyDetails> {
   if (options.mode === "memory") return { waiters: [], lastHolders: keys.map(() => null), nonVoters: [] };
-  await using locker = new DryLocker(options);
-  await using reader = new FleetReader(locker);
-  await reader.opened();
-  await reader.ping();
-  const reports = await reader.readKeys(
-    semaphore === undefined ? keys : [...keys, gateKey(semaphore)],
-    shard,
+  await using onlooker = new Onlooker(options);
+  const groups = await onlooker.read();
+  const nodeKeys = [...keys, ...(semaphore === undefined ? [] : [gateKey(semaphore)])].map(
+    (key) => onlooker.settings.keyPrefix + key,
   );
-  // In a cluster, the state that counts is that of the key's own slot.
-  const healths = options.mode === "cluster" ? [] : locker.members().map(({ health }) => health);
+  const readOn = async ({ voter }: Member): Promise<Readings> => {
+    const found = await voter.read(nodeKeys);
+    if (!isSnapshot(found)) return [];
+    const listeners = await listenersOn(voter.link);
+    return found.keys.map((key) => ({ ...key, mark: found.mark, listeners }));
+  };
+  const byServer = await Promise.all(
+    groups.find((group) => group.shard === shard)?.members.map(readOn) ?? [],
+  );
+  const healths = groups.flatMap(({ members }) => members.map(({ health }) => health));
   return {
-    waiters: waitersIn(reports.flatMap(({ readings }) => readings)),
-    lastHolders: keys.map((_, index) => lastHolderOf(reports[index]?.readings ?? [])),
+    waiters: waitersIn(byServer.flat()),
+    lastHolders: keys.map((_, at) => lastHolderOf(byServer.map((readings) => readings[at]))),
     nonVoters: healths.flatMap(({ votes, cause: _, ...state }) => (votes === false ? [state] : [])),
   };
 }

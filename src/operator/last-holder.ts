@@ -1,8 +1,7 @@
-/** Who held a free key last, by its records on the nodes. A node also records an attempt that it granted and that then missed the quorum. */
-import { type KeyReading, lowerMedian, mostCommonHolder } from "../listing/lock-view.ts";
-import { READERS } from "../node/format/readers.ts";
-import { fenceIn, noteIn, ownerIn } from "../node/holder-parts.ts";
-import { quorumOf } from "../node/majority.ts";
+/** Who held a free key last, if its lock expired. A release leaves nothing. A server also has an attempt that it granted, and that died. */
+import { lowerMedian, mostCommon, type Readings } from "../recipes/lock-view.ts";
+import { quorumOf } from "../rules.ts";
+import { noteIn, ownerIn } from "../table/holder.ts";
 import { isoTime } from "./time.ts";
 
 /** As in the JSON form, where an unknown value is null. Times are ISO 8601, by the nodes' clocks. */
@@ -18,30 +17,22 @@ export interface LastHolder {
   readonly isConfirmed: boolean;
 }
 
-/** For a free key, with a reading for each node. Null unless a node remembers a lock. */
-export function lastHolderOf(
-  readings: readonly (Pick<KeyReading, "holder" | "lastLock"> | undefined)[],
-): LastHolder | null {
-  const locks = readings
-    .flatMap((reading) =>
-      reading?.lastLock ? [{ ...reading.lastLock, hasEnded: reading.holder === undefined }] : [],
-    )
-    // The newest wins a tie.
-    .sort((a, b) => b.untilMs - a.untilMs);
-  const holder = mostCommonHolder(locks.map((lock) => lock.holder));
+/** Null unless a server remembers a lock. The newest wins a tie. */
+export function lastHolderOf(readings: Readings): LastHolder | null {
+  const entries = readings.flatMap((reading) => reading?.expired ?? []).sort((a, b) => b.endsUs - a.endsUs);
+  const holder = mostCommon(entries.map((entry) => entry.holder));
   if (holder === undefined) return null;
-  const quorum = quorumOf(readings.length);
-  const own = locks.filter((lock) => lock.holder === holder);
-  const expiries = own.filter(({ isStored, hasEnded }) => isStored && hasEnded).map(({ untilMs }) => untilMs);
-  const fence = fenceIn(holder);
+  const own = entries.filter((entry) => entry.holder === holder);
+  const timeOf = (name: "firstUs" | "endsUs") =>
+    isoTime(Number(lowerMedian(own.map((entry) => entry[name]))) / 1_000);
+  const isConfirmed = own.length >= quorumOf(readings.length);
   return {
     holder,
-    owner: holder === READERS ? null : (ownerIn(holder) ?? null),
+    owner: ownerIn(holder) ?? null,
     note: noteIn(holder) ?? null,
-    fence: fence ?? null,
-    // A fence is the node time of its attempt, in µs.
-    acquiredAt: isoTime(Number(fence) / 1_000),
-    expiredAt: expiries.length >= quorum ? isoTime(Number(lowerMedian(expiries))) : null,
-    isConfirmed: own.length >= quorum,
+    fence: own.find(({ fence }) => fence > 0)?.fence ?? null,
+    acquiredAt: timeOf("firstUs"),
+    expiredAt: isConfirmed ? timeOf("endsUs") : null,
+    isConfirmed,
   };
 }

@@ -1,12 +1,13 @@
 /** The options of a command, and the times that follow from them. */
-import { guardMs, QUARANTINE_TTL_MS_MAX, storedTtlMs, validityMs } from "../clock/validity.ts";
+import { guardMs, storedTtlMs } from "../clock/validity.ts";
 import { DEFAULT_GUARD_VARIABLE, withDefaultGuard } from "../options/default-guard.ts";
 import { loadConfig } from "../options/load-config.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { leastFenceTtlMs } from "../options/safety-terms.ts";
+import { DAY_MS } from "../options/safety-terms.ts";
 import { checkTtl, resolveOptions, type Settings } from "../options/settings.ts";
 import { checkNames } from "../options/variable-names.ts";
 import { addressesIn } from "../redis/address/redis-url.ts";
+import { lastingMs } from "../rules.ts";
 import { variable, type Variables } from "../support/variables.ts";
 
 /** These override the environment, which overrides the config file. */
@@ -53,12 +54,9 @@ function loadConfigForTtl(
   }
 }
 
-/** --ttl may ask for more than the configured limits allow, and raises them for this process. */
+/** --ttl may ask for more than `maxTtlMs` allows, and raises that for this process. */
 function withTtl(configured: LockerOptions, ttlMs: number): LockerOptions {
-  const minimums = { maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: leastFenceTtlMs(ttlMs) };
-  const given: Partial<Record<string, unknown>> = { ...configured };
-  const raised = Object.entries(minimums).filter(([name, ms]) => Number(given[name]) < ms);
-  const options = { ...configured, ...Object.fromEntries(raised), ttlMs };
+  const options = { ...configured, ttlMs, ...(Number(configured.maxTtlMs) < ttlMs && { maxTtlMs: ttlMs }) };
   resolveOptions(options);
   return options;
 }
@@ -80,15 +78,15 @@ export interface Terms {
   readonly quarantineTtlMs: number;
   /** The largest `quarantineTtlMs` that any options may have. */
   readonly quarantineTtlMsMax: number;
-  /** The longest ttl on which one extension lets a client rely (K13); Infinity without a guard. */
+  /** The longest ttl on which one extension lets a client rely; Infinity without a guard. */
   readonly horizonMs: number;
   /** By then, each server has been reached and judged, or has failed. */
   readonly openingMs: number;
   /** How long a new lease with this ttl is valid. */
   readonly validityMs: (ttlMs: number) => number;
-  /** How long before the end of its validity a lease stops extending, and signals the loss (K2). */
+  /** How long before the end of its validity a lease stops extending, and signals the loss. */
   readonly guardMs: (ttlMs: number) => number;
-  /** The ttl of the lock for such a lease, which has a lower bound (K14). */
+  /** The ttl of the lock for such a lease, which has a lower bound. */
   readonly storedTtlMs: (ttlMs: number) => number;
   /** Throws `OptionRangeError` if a call with this ttl would. */
   readonly checkTtl: (ttlMs: number) => void;
@@ -100,10 +98,10 @@ export function termsOf(options: LockerOptions): Terms {
     ttlMs: settings.ttlMs,
     maxTtlMs: settings.maxTtlMs,
     quarantineTtlMs: settings.quarantineTtlMs,
-    quarantineTtlMsMax: QUARANTINE_TTL_MS_MAX,
-    horizonMs: settings.horizonMs,
+    quarantineTtlMsMax: DAY_MS,
+    horizonMs: settings.isGuarded ? settings.horizonMs : Infinity,
     openingMs: openingMs(settings),
-    validityMs: (ttlMs) => validityMs(ttlMs, settings),
+    validityMs: (ttlMs) => lastingMs(ttlMs, settings),
     guardMs,
     storedTtlMs: (ttlMs) => storedTtlMs(ttlMs, settings),
     checkTtl: (ttlMs) => checkTtl(settings, ttlMs),

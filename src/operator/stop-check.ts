@@ -1,8 +1,7 @@
 /** Answers `holdfast ok-to-stop`. */
-import { TEST_LOCK_PREFIX } from "../node/key-scan.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { Admitter } from "./admitter.ts";
-import { type CheckedNode, examine } from "./examination.ts";
+import { TEST_LOCK_PREFIX } from "../table/names.ts";
+import { Onlooker } from "./onlooker.ts";
 import {
   type Assumptions,
   readinessOf,
@@ -10,6 +9,7 @@ import {
   type StopVerdict,
   stopVerdict,
 } from "./stop-verdict.ts";
+import { tryGroup } from "./trial.ts";
 
 export interface StopQuestion extends Assumptions {
   /** Of the servers that would stop together, as host:port or host. Without any: any one server. */
@@ -21,8 +21,6 @@ export interface StopAnswer extends StopVerdict {
     readonly node: string;
     readonly shard: string;
   })[];
-  /** The longest `quarantineTtlMs` that was guessed, if any was. */
-  readonly guessedTtlMs: number | undefined;
   /** A name that matches no server. The verdict then means nothing. */
   readonly unknownName: string | undefined;
 }
@@ -30,17 +28,43 @@ export interface StopAnswer extends StopVerdict {
 /** For a quorum. It begins the quarantine of a restarted server, in case no client runs. */
 export class StopCheck implements AsyncDisposable {
   readonly #options: LockerOptions;
-  readonly #admitter: Admitter;
+  readonly #admitter: Onlooker;
 
   constructor(options: LockerOptions) {
     this.#options = options;
-    this.#admitter = new Admitter(options);
+    this.#admitter = new Onlooker(options, { admits: true });
   }
 
-  /** Takes test locks on new connections. Undefined if `signal` aborts before that. */
-  async ask(question: StopQuestion, signal: AbortSignal): Promise<StopAnswer | undefined> {
-    await this.#admitter.admitAll();
-    return signal.aborted ? undefined : answer(this.#options, question);
+  /** Undefined if `signal` aborts before the test locks. */
+  async ask({ names, ...assumptions }: StopQuestion, signal: AbortSignal): Promise<StopAnswer | undefined> {
+    const admitted = await this.#admitter.read();
+    await Promise.all(admitted.map(async ({ fleet }) => fleet.upkeep?.lists.spreadRuns()));
+    if (signal.aborted) return undefined;
+    await using onlooker = new Onlooker(this.#options);
+    const groups = await Promise.all(
+      (await onlooker.read()).map((group) => tryGroup(group, TEST_LOCK_PREFIX)),
+    );
+    const judged = groups.map((group) => ({ shard: group.shard, ...readinessOf(group, assumptions) }));
+    const verdicts = judged.flatMap((readiness) => {
+      const named = readiness.servers.filter(({ server }) =>
+        names.some((name) => isNamed(server.node, name)),
+      );
+      const verdict = stopVerdict(readiness, named);
+      return names.length > 0 && named.length === 0
+        ? []
+        : { ...verdict, reason: (readiness.shard && `shard ${readiness.shard}: `) + verdict.reason };
+    });
+    const isOk = verdicts.every((verdict) => verdict.isOk);
+    const servers = judged.flatMap(({ shard, servers: own }) =>
+      own.map(({ server: { node }, ...standing }) => ({ ...standing, node, shard })),
+    );
+    return {
+      isOk,
+      reason: verdicts.flatMap((verdict) => (verdict.isOk === isOk ? verdict.reason : [])).join("; "),
+      hasQuorum: verdicts.every(({ hasQuorum }) => hasQuorum),
+      servers,
+      unknownName: names.find((name) => !servers.some(({ node }) => isNamed(node, name))),
+    };
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -48,37 +72,9 @@ export class StopCheck implements AsyncDisposable {
   }
 }
 
-async function answer(options: LockerOptions, { names, ...assumptions }: StopQuestion): Promise<StopAnswer> {
-  // With a hash tag, all keys of a test lock match the ACL pattern `~holdfast:*`.
-  const { settings, shards } = await examine({ ...options, notify: false }, `${TEST_LOCK_PREFIX}{0}`);
-  const all = shards.flatMap(({ checked }) => checked);
-  const judged = shards.map(({ shard, checked }) => {
-    const readiness = readinessOf(checked, settings, assumptions);
-    const isAsked = checked.map((node) => names.some((name) => isNamed(node, name)));
-    const named = readiness.servers.filter((_, index) => isAsked[index]);
-    const verdicts = names.length > 0 && named.length === 0 ? [] : [stopVerdict(readiness, named)];
-    const label = shard === "" ? "" : `shard ${shard}: `;
-    return {
-      ...readiness,
-      shard,
-      verdicts: verdicts.map((each) => ({ ...each, reason: label + each.reason })),
-    };
-  });
-  const verdicts = judged.flatMap((shard) => shard.verdicts);
-  const isOk = verdicts.every((verdict) => verdict.isOk);
-  const guesses = judged.flatMap(({ guessedTtlMs }) => guessedTtlMs ?? []);
-  return {
-    isOk,
-    reason: verdicts.flatMap((verdict) => (verdict.isOk === isOk ? verdict.reason : [])).join("; "),
-    hasQuorum: verdicts.every(({ hasQuorum }) => hasQuorum),
-    servers: judged.flatMap(({ shard, servers }) =>
-      servers.map(({ server: { node }, ...standing }) => ({ ...standing, node, shard })),
-    ),
-    guessedTtlMs: guesses.length === 0 ? undefined : Math.max(...guesses),
-    unknownName: names.find((name) => !all.some((node) => isNamed(node, name))),
-  };
-}
-
-function isNamed({ server: { node, host, listed } }: CheckedNode, name: string): boolean {
-  return [node, host, listed.name].some((each) => each.toLowerCase() === name.toLowerCase());
+/** With or without its port and its database. */
+function isNamed(node: string, name: string): boolean {
+  return [node, node.replace(/^([^/]+)\/\d+$/, "$1"), node.replace(/:\d+(?:\/\d+)?$/, "")].some(
+    (each) => each?.toLowerCase() === name.toLowerCase(),
+  );
 }

@@ -1,27 +1,17 @@
 /** Decides whether a server of a quorum may stop without costing any client a call or a lease. Pure. Used by `ok-to-stop` and `doctor`. */
-import type { ClientGuard } from "../fleet/lists/client-notes.ts";
-import { KEPT_MS } from "../fleet/lists/list-record.ts";
-import { quorumOf } from "../node/majority.ts";
+import type { ServerClock } from "../clock/server-clock.ts";
+import { fits, quorumOf, type Terms } from "../rules.ts";
 import { isUnreachable } from "../redis/trouble.ts";
 import { counted } from "../support/text.ts";
-import { DEFAULT_GUARD, guardsSeen, quarantineLeft, type SeenGuard } from "./client-guards.ts";
 import { formatDuration } from "./duration.ts";
-import type { CheckedNode } from "./examination.ts";
-import type { ServerReport } from "./server-report.ts";
-import { bestReason } from "./verdict.ts";
+import type { Group, Member } from "./onlooker.ts";
+import type { NodeHealth } from "./verdict.ts";
 
-/** After a quarantine, a client may still have to reconnect, which it tries every second, or to read the marker. */
+/** After a quarantine, a client may still have to reconnect, which it tries every second. */
 const SETTLE_MS = 1_000;
 
-export interface Assumptions {
-  /** Replaces the guesses about clients that have left no note. */
-  readonly quarantineTtlMs?: number | undefined;
-  /** A client that has not run for longer is gone. */
-  readonly seenWithinMs?: number | undefined;
-}
-
 export interface ServerReadiness {
-  readonly server: Pick<ServerReport, "node" | "offsetMs" | "uncertaintyMs">;
+  readonly server: { readonly node: string; readonly clock: ServerClock };
   /** `votes` for every client. `stopped`: nothing listens at its address. `silent`: it doesn't reply. `unfit`: it replies, and needs an operator. */
   readonly state: "votes" | "quarantined" | "unadmitted" | "unfit" | "silent" | "stopped";
   readonly detail: string;
@@ -31,10 +21,7 @@ export interface ServerReadiness {
 
 export interface Readiness {
   readonly servers: readonly ServerReadiness[];
-  /** The narrowest window of any client; Infinity if none has one. */
-  readonly clockWindowMs: number;
-  /** The longest `quarantineTtlMs` that was guessed, if any was. */
-  readonly guessedTtlMs: number | undefined;
+  readonly terms: Terms;
 }
 
 export interface StopVerdict {
@@ -44,86 +31,73 @@ export interface StopVerdict {
   readonly hasQuorum: boolean;
 }
 
-type Guard = ClientGuard & Partial<SeenGuard>;
+export interface Assumptions {
+  /** Of a client that the servers don't know. */
+  readonly quarantineTtlMs?: number | undefined;
+  /** Clients that last ran longer ago are gone for good. */
+  readonly seenWithinMs?: number | undefined;
+}
 
-/** How each server of one quorum stands with the clients that the servers have seen, and with `own`. */
+/** The quarantine of some clients. `ranMsAgo` is set if a server has recorded their last run. */
+interface Clients {
+  readonly quarantineMs: number;
+  readonly ranMsAgo?: number;
+}
+
+/** How each server of one quorum stands with the clients that have the longest quarantine. */
 export function readinessOf(
-  checked: readonly CheckedNode[],
-  own: ClientGuard,
-  { quarantineTtlMs, seenWithinMs = KEPT_MS }: Assumptions = {},
+  { fleet, members }: Group,
+  { quarantineTtlMs = 0, seenWithinMs = Infinity }: Assumptions = {},
 ): Readiness {
-  const seen = guardsSeen(checked.flatMap(({ server }) => server.listed.sighting ?? [])).filter(
-    ({ isGuess, seenMsAgo }) => seenMsAgo <= seenWithinMs && !(isGuess && quarantineTtlMs !== undefined),
-  );
-  const given =
-    quarantineTtlMs === undefined ? [] : [{ ...DEFAULT_GUARD, quarantineTtlMs, maxTtlMs: quarantineTtlMs }];
-  const guesses = seen.filter(({ isGuess }) => isGuess).map((guard) => guard.quarantineTtlMs);
-  return {
-    servers: checked.map((each) => ({
-      server: each.server,
-      ...standingOf(each, checked, [own, ...given, ...seen]),
-    })),
-    clockWindowMs: Math.min(...[own, ...seen].map(({ clockWindowMs }) => clockWindowMs || Infinity)),
-    guessedTtlMs: guesses.length === 0 ? undefined : Math.max(...guesses),
-  };
+  const nowUs = fleet.timeUs(fleet.clock.coarseNow());
+  const seen = (fleet.upkeep?.lists.runs ?? [])
+    .map(({ quarantineMs, atUs }) => ({ quarantineMs, ranMsAgo: Math.max(0, nowUs - atUs) / 1_000 }))
+    .filter(({ ranMsAgo }) => ranMsAgo <= seenWithinMs)
+    .sort((a, b) => a.ranMsAgo - b.ranMsAgo);
+  const servers = members.map((member) => {
+    const { name: node, clock, table } = member.voter;
+    const own = { quarantineMs: Math.max(quarantineTtlMs, fleet.upkeep?.horizonMs(table.head?.dateUs) ?? 0) };
+    const longest = [...seen, own].reduce((one, other) =>
+      other.quarantineMs > one.quarantineMs ? other : one,
+    );
+    return { server: { node, clock }, ...standingOf(member, longest) };
+  });
+  return { servers, terms: fleet.terms };
 }
 
 function standingOf(
-  node: CheckedNode,
-  all: readonly CheckedNode[],
-  guards: readonly Guard[],
+  { voter: { table, found }, health }: Member,
+  { quarantineMs, ranMsAgo }: Clients,
 ): Omit<ServerReadiness, "server"> {
-  const { server, trial, incarnation, failoverMs } = node;
-  if (isOut(node)) return outOf(node);
-  const { sighting } = server.listed;
-  const marker = sighting?.marker;
-  if (trial.state === "unadmitted" || !sighting || marker === undefined || marker.incarnation !== incarnation)
-    return { state: "unadmitted", detail: "waits for a client to begin its quarantine", readyInMs: Infinity };
-  const admitted = { ...sighting, marker, failoverMs };
-  const others = all.flatMap((other) => (other === node ? [] : (other.server.listed.sighting ?? [])));
-  const { leftMs: seenLeftMs, guard } = quarantineLeft(admitted, others, guards);
-  const leftMs = Math.max(seenLeftMs, trial.quarantine?.remainingMs ?? -Infinity);
-  const restoredInMs = quarantineLeft(admitted, others, guards.map(asGuarded)).leftMs;
-  const readyInMs = Math.max(0, Math.max(leftMs, restoredInMs) + SETTLE_MS);
-  if (leftMs > 0)
+  const { state } = health;
+  if (state === "unadmitted")
+    return { state, detail: "waits for a client to begin its quarantine", readyInMs: Infinity };
+  if (state === "admitted" || state === "quarantined") {
+    const ran = ranMsAgo === undefined ? "" : ` that last ran ${formatDuration(ranMsAgo)} ago`;
+    const leftMs = quarantineMs - (Number(found?.nowUs) - Number(table.head?.dateUs)) / 1_000;
+    const readyInMs = Math.max(0, leftMs + SETTLE_MS);
+    if (leftMs > 0)
+      return {
+        state: "quarantined",
+        detail: `is in quarantine for ${formatDuration(leftMs)} more, for clients with quarantineTtlMs ${quarantineMs}${ran}`,
+        readyInMs,
+      };
     return {
-      state: "quarantined",
-      detail: `is in quarantine for ${formatDuration(leftMs)} more${forWhom(guard)}`,
+      state: "votes",
+      detail:
+        readyInMs > 0
+          ? `votes, and clients need ${formatDuration(readyInMs)} more to restore their locks on it`
+          : "votes for every client",
       readyInMs,
     };
-  return {
-    state: "votes",
-    detail:
-      readyInMs > 0
-        ? `votes, and clients need ${formatDuration(readyInMs)} more to restore their locks on it`
-        : "votes for every client",
-    readyInMs,
-  };
+  }
+  return outOf(health);
 }
 
-/** A `trust` client has no quarantine, but its leases need as long to get back onto an empty server (K4). */
-function asGuarded(guard: Guard): Guard {
-  return guard.restartGuard === "trust"
-    ? { ...guard, restartGuard: "strict", maxTtlMs: guard.quarantineTtlMs }
-    : guard;
-}
-
-function forWhom(guard: Guard | undefined): string {
-  if (guard === undefined) return ", because of a longer lock or a failover";
-  const { quarantineTtlMs, seenMsAgo, isGuess } = guard;
-  const seen =
-    isGuess === false && seenMsAgo !== undefined ? ` that last ran ${formatDuration(seenMsAgo)} ago` : "";
-  return `, for clients with quarantineTtlMs ${quarantineTtlMs}${isGuess ? " (a guess)" : seen}`;
-}
-
-function isOut({ server, trial }: CheckedNode): boolean {
-  return server.trouble !== undefined || (trial.votes !== true && trial.quarantine === undefined);
-}
-
-function outOf({ server: { trouble }, trial }: CheckedNode): Omit<ServerReadiness, "server"> {
-  const { cause, detail } = trouble ? bestReason(trouble, trial) : { ...trial, cause: undefined };
+function outOf({ state, cause, detail }: NodeHealth): Omit<ServerReadiness, "server"> {
   const isSilent =
-    cause !== undefined && (isUnreachable(cause) || cause === "dial-given-up" || cause === "other");
+    state !== "excluded" &&
+    (cause === undefined || isUnreachable(cause) || cause === "dial-given-up" || cause === "other");
   if (!isSilent) return { state: "unfit", detail: `does not vote: ${detail}`, readyInMs: undefined };
   return {
     state: cause === "nothing-listens" ? "stopped" : "silent",
@@ -134,7 +108,7 @@ function outOf({ server: { trouble }, trial }: CheckedNode): Omit<ServerReadines
 
 /** Whether the `named` servers may stop together. Without any: whether any one server may. */
 export function stopVerdict(
-  { servers, clockWindowMs }: Readiness,
+  { servers, terms }: Readiness,
   named: readonly ServerReadiness[] = [],
 ): StopVerdict {
   const quorum = quorumOf(servers.length);
@@ -160,17 +134,19 @@ export function stopVerdict(
   if (obstacles.length > 0)
     return refusal(obstacles.map(({ server, detail }) => `${server.node} ${detail}`).join("; "));
   if (left < quorum) return refusal(`only ${count}`);
-  if (!rests.every((rest) => agreeing(rest, clockWindowMs) >= quorum))
-    return refusal(`fewer than ${quorum} of the remaining clocks would agree within ${clockWindowMs} ms`);
+  const clocks = rests.map((rest) => rest.map(({ server }) => server.clock));
+  if (clocks.some((each) => agreeing(each, terms) < quorum))
+    return refusal(
+      `fewer than ${quorum} of the remaining clocks would agree within ${terms.clockWindowMs} ms`,
+    );
   return { isOk: true, reason: `${who} may stop: ${count}`, hasQuorum };
 }
 
-/** C4: the largest number of these servers whose votes can count together. */
-function agreeing(servers: readonly ServerReadiness[], windowMs: number): number {
-  const near = ({ server: first }: ServerReadiness) =>
-    servers.filter(({ server }) => {
-      const aheadMs = server.offsetMs - first.offsetMs;
-      return aheadMs >= 0 && aheadMs - server.uncertaintyMs - first.uncertaintyMs <= windowMs;
-    });
-  return Math.max(0, ...servers.map((first) => near(first).length));
+/** C2: the largest number of these clocks whose votes may count together. */
+export function agreeing(clocks: readonly Pick<ServerClock, "low" | "high">[], terms: Terms): number {
+  const near = (first: (typeof clocks)[number]) =>
+    clocks.filter(
+      ({ low, high }) => high >= first.low && fits(Math.max(low, first.high), -Infinity, first.high, terms),
+    );
+  return Math.max(0, ...clocks.map((first) => near(first).length));
 }

@@ -1,217 +1,193 @@
-/**
- * Proves what a `DryLocker` says by taking a test lock on each node that votes. A node that awaits its admission or is in quarantine is
- * only checked for what a lock will need. A trial writes its own key, a fence that expires within 2 s, and the ttl that every grant
- * records in the marker (N3).
- */
-import { monotonicMs } from "../clock/machine-time.ts";
-import { validityMs } from "../clock/validity.ts";
-import type { NodeReport } from "../errors.ts";
-import { machine } from "../locker/environment.ts";
-import { TEST_LOCK_OWNER } from "../node/client-name.ts";
-import { NEUTRAL_ADMISSION } from "../node/format/admission.ts";
-import { fenceKey } from "../node/key-names.ts";
-import type { Faulted, NodeSnapshot, Vote } from "../node/lock-node.ts";
-import { quorumOf } from "../node/majority.ts";
-import type { LockerOptions } from "../options/options.ts";
-import { leastFenceTtlMs } from "../options/safety-terms.ts";
-import { resolveOptions } from "../options/settings.ts";
-import type { AttemptRequest, Denial, Grant, LockProtocol, ReleaseReport } from "../quorum/contract.ts";
-import { DryLocker, type Member, type Voter } from "./dry-locker.ts";
-import type { NoticeTrial } from "./notice-trial.ts";
-import { TIMEOUT_MS } from "./server-link.ts";
+/** Proves what an `Onlooker` says, by a test lock on each server that votes. The others are only checked for what a lock will need. */
+import { attempt, HeldLock } from "../quorum/lock.ts";
+import { describedRival } from "../quorum/lists.ts";
+import type { Fleet } from "../quorum/fleet.ts";
+import { clockDetail, reportsOf } from "../quorum/reports.ts";
+import { distanceText } from "../single/silence.ts";
+import type { RedisVoter } from "../single/redis-voter.ts";
+import type { Answer, Fault, Receipt } from "../single/voter.ts";
+import { troubleOf } from "../redis/trouble.ts";
+import { ttlThatLastsMs } from "../clock/validity.ts";
+import { FIRST_KEEPER, type Request } from "../table/calls.ts";
+import { holderOf } from "../table/holder.ts";
+import type { Group, Member } from "./onlooker.ts";
+import { agreeing } from "./stop-verdict.ts";
 import { within } from "./time.ts";
-import { groupByShard, lockVerdict, type NodeHealth } from "./verdict.ts";
+import type { NodeHealth } from "./verdict.ts";
 
-/** Short, so that a trial leaves nothing behind. */
-const FENCE_TTL_MS = 1_000;
-const TRIAL_TTL_MS = 1_000;
+/** A server that is silent for longer counts as unreachable. */
+const TIMEOUT_MS = 2_000;
+const OWNER = "holdfast-cli/doctor";
+const SILENT: Fault = { reason: "timeout", detail: `no answer within ${TIMEOUT_MS} ms` };
 
-/** Has both ids but the wrong separator, so the script admits nothing, even on a server without INFO in scripts. */
-const NO_INCARNATION = `${"0".repeat(40)}-${"0".repeat(40)}`;
-
-type Fault = Pick<Faulted, "detail" | "cause">;
-
-const SILENT: Fault = { detail: `no answer within ${TIMEOUT_MS} ms` };
-
-/** A locker for trials. Its options differ only in how long the server keeps what an interrupted trial leaves. */
-export function trialLocker(options: LockerOptions): DryLocker {
-  const fenceTtlMs = leastFenceTtlMs(resolveOptions(options).namedTtlMs);
-  return new DryLocker({ ...options, fenceTtlMs, redlockClients: true } as LockerOptions, TEST_LOCK_OWNER);
+/** The group with the results in its health. With `sparesReaders`, a read-only user takes no test lock, since others can lock. */
+export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = false): Promise<Group> {
+  const { fleet } = group;
+  const tryOne = async ({ voter, health }: Member): Promise<NodeHealth> => {
+    const key = keyPrefix + fleet.shared.unique();
+    if (health.votes !== true && health.quarantine === undefined) return health;
+    if (sparesReaders && (await hasReadOnlyUser(voter, key))) return { ...health, isUntested: true };
+    return mayLock({ voter, health }, fleet)
+      ? lockOn(voter, key, fleet, health)
+      : writeOn(voter, key, health);
+  };
+  const members = await Promise.all(
+    group.members.map(async (member) => ({ ...member, health: await tryOne(member) })),
+  );
+  return { ...group, members: besideRival(await tryTogether(members, keyPrefix, fleet), fleet) };
 }
 
-export interface TrialTerms {
-  /** Of the test locks' keys. */
-  readonly keyPrefix: string;
-  readonly noticeTrialOf?: (member: Member) => Promise<NoticeTrial | undefined>;
-  /** Such a user takes no test lock: it would fail although other clients can lock. */
-  readonly hasReadOnlyUser?: (member: Member) => Promise<boolean>;
+/** Without a guard, a test lock would pass a quarantine that other clients wait for. */
+function mayLock({ voter, health }: Member, { terms }: Fleet): boolean {
+  return (
+    health.state === "admitted" &&
+    !health.isUntested &&
+    (terms.isGuarded || voter.table.head?.isUsed === true)
+  );
 }
 
-/** One round of test locks. */
-export class Trial {
-  readonly #locker: DryLocker;
-  readonly #terms: TrialTerms;
+async function writeOn(voter: RedisVoter, key: string, health: NodeHealth): Promise<NodeHealth> {
+  const fault = await lastWord<Fault | undefined>(
+    (hear) => void voter.order({ op: "note", key, text: "", ttlMs: 1 }).then((found) => hear(0, found)),
+  );
+  const refusal =
+    fault ??
+    (await within(
+      TIMEOUT_MS,
+      voter.awaitReplicas().catch(() => undefined),
+    ));
+  return refusal === undefined ? health : refused(health, refusal);
+}
 
-  constructor(locker: DryLocker, terms: TrialTerms) {
-    this.#locker = locker;
-    this.#terms = terms;
-  }
-
-  /** The members with the results in their health. Tries them in parallel, so that the timeouts of dead nodes do not add up. */
-  async run(members: readonly Member[]): Promise<readonly Member[]> {
-    const shards = [...groupByShard(members).values()].map(async (shard) => {
-      // The locker's estimate of the time follows the far majority, so a near server would be blamed for its clock.
-      const near = shard.filter(({ health }) => health.votes === true || health.cause !== "too-far");
-      if (near.length < quorumOf(shard.length)) return shard;
-      const tried = shard.map(async (member) => ({ ...member, health: await this.#tryNode(member) }));
-      return this.#tryTogether(await Promise.all(tried));
+async function lockOn(voter: RedisVoter, key: string, fleet: Fleet, health: NodeHealth): Promise<NodeHealth> {
+  const lock = {
+    keys: [key],
+    holder: holderOf(OWNER, fleet.shared.unique()),
+    fence: 0,
+    keeper: FIRST_KEEPER,
+    from: FIRST_KEEPER,
+  };
+  const request: Request = { ...lock, kind: "lock", shape: "p", ttlMs: 2 * TIMEOUT_MS };
+  const askedAt = fleet.clock.now();
+  const answer = await lastWord<Answer>((hear) => fleet.outbox.take({ ...request, hear }, 1 << voter.index));
+  const tookMs = fleet.clock.now() - askedAt;
+  const releasing = lastWord<Receipt>((hear) =>
+    fleet.outbox.give({ ...lock, wakes: false, until: 0, hear }, 1 << voter.index),
+  );
+  if (answer.reason !== undefined)
+    return refused(
+      health,
+      "detail" in answer
+        ? answer
+        : { reason: "error", detail: `it refused the test lock as ${answer.reason}` },
+    );
+  const receipt = await releasing;
+  if (typeof receipt === "object")
+    return refused(health, {
+      ...receipt,
+      detail: `granted a lock, and did not release it in time: ${receipt.detail}`,
     });
-    return (await Promise.all(shards)).flat();
-  }
-
-  async #tryNode(member: Member): Promise<NodeHealth> {
-    const { health, voter } = member;
-    // A locker refuses every call then, whatever its other nodes could do.
-    const misconfigured = voter?.home.fleet.misconfigured();
-    if (misconfigured !== undefined) return excluded(member, { detail: misconfigured.message });
-    if (voter === undefined || (health.votes !== true && health.quarantine === undefined)) return health;
-    if ((await this.#terms.hasReadOnlyUser?.(member)) === true) return { ...health, isUntested: true };
-    const key = this.#keyFor(voter);
-    if (health.state === "admitted") {
-      const tried = await this.#takeTestLock(member, voter, key);
-      expireFence(member, key);
-      return tried;
-    }
-    // A server that has paused writes would block the round.
-    const fault = await orSilent(admissionFault(voter, key));
-    return fault === undefined ? health : excluded(member, fault);
-  }
-
-  /** Acquires and releases a lock. With a notice trial, also queues its waiter. */
-  async #takeTestLock(member: Member, voter: Voter, key: string): Promise<NodeHealth> {
-    const { health } = member;
-    const notice = await this.#terms.noticeTrialOf?.(member);
-    const protocol = voter.home.backend.protocolThrough(voter.node);
-    const asked = monotonicMs();
-    const first = await this.#attempt(protocol, key);
-    const tookMs = monotonicMs() - asked;
-    if (first.kind === "denied") return denied(member, first.reports()[0]);
-    if (notice?.isListening === true) {
-      const queuePlace = { id: notice.waiter, since: this.#locker.clock.now(), leavesOthers: false };
-      const second = await protocol.attempt(this.#request(key), { queuePlace: () => queuePlace });
-      if (second.kind === "granted") await second.lock.release();
-    }
-    const { outcome } = await first.lock.release();
-    notice?.expectNotice();
-    if (outcome === "released")
-      return { ...health, votes: true, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
-    const fault = await orSilent(releaseFault(voter, key, first.lock.holder));
-    // One late reply stops no client from locking. But the release of an expired lock deletes nothing, so it proves nothing.
-    if (fault === undefined && (await this.#lockAndRelease(voter, protocol, [member])) === "released")
-      return {
-        ...health,
-        votes: true,
-        detail: `granted a lock in ${tookMs.toFixed(1)} ms, and released it late`,
-      };
-    const detail = `granted a lock, and did not release it in time${fault ? `: ${fault.detail}` : ""}`;
-    return excluded(member, { detail, cause: fault?.cause });
-  }
-
-  /** On a new key. `reached`: the members that may keep its fence. */
-  async #lockAndRelease(
-    voter: Voter,
-    protocol: LockProtocol,
-    reached: readonly Member[],
-  ): Promise<Denial | ReleaseReport["outcome"]> {
-    const key = this.#keyFor(voter);
-    const attempt = await this.#attempt(protocol, key);
-    const result = attempt.kind === "granted" ? (await attempt.lock.release()).outcome : attempt;
-    for (const member of reached) expireFence(member, key);
-    return result;
-  }
-
-  /** C4: votes that each count alone may not count together, if the nodes' clocks disagree. */
-  async #tryTogether(shard: readonly Member[]): Promise<readonly Member[]> {
-    const proven = shard.filter(
-      ({ health }) => health.votes && health.state === "admitted" && !health.isUntested,
-    );
-    const voter = proven[0]?.voter;
-    const { quorum } = lockVerdict(shard.map(({ health }) => health));
-    if (voter === undefined || shard.length === 1 || proven.length < quorum) return shard;
-    const reached = shard.filter(({ health }) => health.state !== "unreachable");
-    const outcome = await this.#lockAndRelease(voter, voter.home.backend.protocol, reached);
-    if (typeof outcome === "string") return shard;
-    const reports = outcome.reports();
-    return shard.map((member, index) =>
-      proven.includes(member) && reports[index]?.detail !== "granted"
-        ? { ...member, health: denied(member, reports[index]) }
-        : member,
-    );
-  }
-
-  async #attempt(protocol: LockProtocol, key: string): Promise<Grant | Denial> {
-    const first = await protocol.attempt(this.#request(key));
-    // Retry with a longer timeout, as a real acquire does. A request that comes late is refused like one with a wrong clock.
-    const mayBeLate =
-      first.kind === "denied" &&
-      (first.isSilent === true || first.reports().some(({ reason }) => reason === "clock"));
-    return mayBeLate ? protocol.attempt(this.#request(key), { timeoutsInARow: 2 }) : first;
-  }
-
-  #request(key: string): AttemptRequest {
-    const { settings } = this.#locker;
-    // Keep it short: the marker records this ttl, which sets the quarantine after a data loss.
-    const isLongEnough = validityMs(TRIAL_TTL_MS, settings) >= settings.nodeTimeoutMs;
-    const ttlMs = isLongEnough ? Math.min(TRIAL_TTL_MS, settings.namedTtlMs) : settings.ttlMs;
-    return { nodeKeys: [key], owner: settings.owner, ttlMs, minValidityMs: 0 };
-  }
-
-  #keyFor({ home, node }: Voter): string {
-    return this.#terms.keyPrefix + home.backend.tagFor(node) + machine.entropy.unique();
-  }
+  const distance = distanceText(fleet.upkeep?.settings.nodeTimeoutMs ?? Infinity, voter.link);
+  if (distance !== undefined) return refused(health, { reason: "excluded", detail: distance });
+  return { ...health, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
 }
 
-/** The locker cannot be given so short a `fenceTtlMs`. If the server refuses, that option applies. */
-function expireFence({ link }: Member, key: string): void {
-  link.call("PEXPIRE", fenceKey(link.keyPrefix + key), FENCE_TTL_MS).catch(() => {});
+/** The answer that follows a timeout counts too, as it does for a real call. */
+async function lastWord<T extends Answer | Receipt>(
+  ask: (hear: (server: number, answer: T) => void) => void,
+): Promise<T | Fault> {
+  const { promise, resolve } = Promise.withResolvers<{ answer: T }>();
+  ask((_, answer) => {
+    if (typeof answer !== "object" || answer.reason !== "timeout") resolve({ answer });
+  });
+  return ((await within(TIMEOUT_MS, promise)) ?? { answer: SILENT }).answer;
 }
 
-async function orSilent(fault: Promise<Fault | undefined>): Promise<Fault | undefined> {
-  const answered = fault.then((found) => ({ found }));
-  return ((await within(TIMEOUT_MS, answered)) ?? { found: SILENT }).found;
-}
-
-async function releaseFault({ node }: Voter, key: string, holder: string): Promise<Fault | undefined> {
-  const request = { op: "release", keys: [key], holder, proposal: 1, wakes: false } as const;
-  const vote = await new Promise<Vote>((resolve) => node.ask(request, resolve));
-  return vote.kind === "faulted" ? vote : undefined;
-}
-
-/** Why a client could not admit the node or lock on it afterwards. */
-async function admissionFault({ server }: Voter, key: string): Promise<Fault | undefined> {
-  const answer = await server.scripts.admit({ ...NEUTRAL_ADMISSION, incarnation: NO_INCARNATION });
-  if (answer.kind === "faulted") return answer;
-  // Like a vote, an inspection names the marker and a lock, which a sharded service refuses with CROSSSLOT.
-  const snapshot = await new Promise<NodeSnapshot | Faulted>((resolve) => server.inspect([key], resolve));
-  if ("kind" in snapshot) return snapshot;
-  return server.writeFault(key, TRIAL_TTL_MS);
-}
-
-function denied(member: Member, report: NodeReport | undefined): NodeHealth {
-  const refused = excluded(member, report ?? { detail: "the node did not grant the test lock" });
-  if (report?.reason === "fence-ahead") return { ...refused, cause: report.reason };
-  return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
-}
-
-function excluded({ health: { node, address }, link }: Member, { detail, cause }: Fault): NodeHealth {
-  const health = { node, ...(address !== undefined && { address }), votes: false };
-  // Only the link knows why its connection ended.
-  if (cause === "session-ended")
-    return {
-      ...health,
-      state: "unreachable",
-      ...link.lastError,
-      detail: `${detail}: ${link.lastError.detail}`,
+/** Votes that each count alone may not count together (C2). One stall of this process must not decide that. */
+async function tryTogether(
+  members: readonly Member[],
+  keyPrefix: string,
+  fleet: Fleet,
+  tries = 2,
+): Promise<readonly Member[]> {
+  if (members.length === 1) return members;
+  if (members.filter((member) => mayLock(member, fleet)).length < fleet.quorum)
+    return withClocks(members, fleet);
+  const ttlMs = ttlThatLastsMs(TIMEOUT_MS, fleet.terms);
+  const wish = {
+    nodeKeys: [keyPrefix + fleet.shared.unique()],
+    sharedKeys: undefined,
+    owner: OWNER,
+    note: undefined,
+    ttlMs,
+    minValidityMs: 0,
+    isProbe: true,
+  };
+  const outcome = await attempt(fleet, wish);
+  if (outcome instanceof HeldLock) return outcome.release().decided.then(() => members);
+  if (tries > 1) return tryTogether(members, keyPrefix, fleet, tries - 1);
+  const reports = reportsOf(fleet, outcome);
+  return members.map((member, server) => {
+    const { reason = "granted", detail = "", cause } = reports[server] ?? {};
+    if (!mayLock(member, fleet) || reason === "granted") return member;
+    const fault: Fault = {
+      reason: reason === "timeout" ? reason : "error",
+      detail,
+      cause: reason === "fence-ahead" ? reason : cause,
     };
-  return { ...health, state: "excluded", detail, cause };
+    return { ...member, health: refused(member.health, fault) };
+  });
+}
+
+/** Without test locks, the readings of the clocks must do. */
+function withClocks(members: readonly Member[], fleet: Fleet): readonly Member[] {
+  const { quorum, terms } = fleet;
+  const clocks = members.filter(({ health }) => health.votes === true).map(({ voter }) => voter.clock);
+  if (clocks.length < quorum || agreeing(clocks, terms) >= quorum) return members;
+  return members.map(({ voter, health }) => {
+    const aheadMs = (voter.clock.estimateUs(0) - fleet.timeUs(0)) / 1_000;
+    const isWrong = health.votes === true && Math.abs(aheadMs) > terms.clockWindowMs / 2;
+    return {
+      voter,
+      health: isWrong
+        ? refused(health, { reason: "error", detail: clockDetail(aheadMs, terms.clockWindowMs) })
+        : health,
+    };
+  });
+}
+
+/** A test lock passes beside a rival list, where a process would be refused. */
+function besideRival(members: readonly Member[], { upkeep }: Fleet): readonly Member[] {
+  const rival = upkeep?.lists.rival;
+  if (rival === undefined) return members;
+  const detail = describedRival(rival);
+  return members.map(({ voter, health }) => ({
+    voter,
+    health: rival.prevails
+      ? refused(health, { reason: "excluded", detail })
+      : { ...health, ...(voter === rival.voter && { warning: detail }) },
+  }));
+}
+
+function refused({ node }: NodeHealth, { reason, detail, cause }: Fault): NodeHealth {
+  return {
+    node,
+    state: reason === "timeout" || reason === "unreachable" ? "unreachable" : "excluded",
+    detail,
+    cause,
+    votes: false,
+  };
+}
+
+/** A user that may run only one of these is a misconfigured client, which the test lock should report. The key doesn't exist. */
+async function hasReadOnlyUser({ link }: RedisVoter, key: string): Promise<boolean> {
+  const isDenied = (reply: Promise<unknown>) =>
+    reply.then(
+      () => false,
+      (error: unknown) => troubleOf(error).cause === "no-permission",
+    );
+  const both = Promise.all(
+    [link.call("SET", link.keyPrefix + key, "", "XX"), link.call("DEL", link.keyPrefix + key)].map(isDenied),
+  );
+  return (await within(TIMEOUT_MS, both))?.every(Boolean) === true;
 }

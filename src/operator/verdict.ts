@@ -1,7 +1,7 @@
 /** Decides from the test locks (trial.ts) whether a lock can be acquired now. Pure. Used by `doctor`, `top`, `serve` and its metrics. */
-import type { FleetNodeState } from "../node/fleet.ts";
-import { quorumOf } from "../node/majority.ts";
+import type { FleetNodeState } from "../quorum/fleet.ts";
 import { isReply, type Trouble } from "../redis/trouble.ts";
+import { quorumOf } from "../rules.ts";
 import { formatDuration } from "./duration.ts";
 
 /** A locker's view of a node. `votes`: whether it would grant a free lock now, after a trial also whether it did. `detail` explains a refusal. */
@@ -11,8 +11,6 @@ export interface NodeHealth extends FleetNodeState {
   readonly isUntested?: boolean | undefined;
   /** A risk to exclusion that does not stop the node from voting. */
   readonly warning?: string | undefined;
-  /** Set if the server is too far for the options. */
-  readonly tooFar?: string | undefined;
 }
 
 export interface LockVerdict {
@@ -32,7 +30,7 @@ export function lockVerdict(nodes: readonly NodeHealth[]): LockVerdict {
   return { canLock, voters, quorum, recoversByWaiting: !canLock && voters + later >= quorum };
 }
 
-/** The node replies, but has no mandate or a wrong clock, so that no quarantine is in sight. */
+/** The node replies, but no quarantine is in sight. */
 export function isRefusedAdmission({ state, votes, quarantine }: NodeHealth): boolean {
   return state === "unadmitted" && votes !== true && quarantine === undefined;
 }

@@ -1,11 +1,11 @@
 /**
  * Each check returns the value or its default, or throws an error that names the option, the rule and the value.
- * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (spec/audit.md).
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together.
  */
 import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { mayBeNote, mayBeOwner } from "../node/holder-parts.ts";
+import { mayBeNote, mayBeOwner } from "../table/holder.ts";
 import { shown } from "../support/text.ts";
 import { didYouMean } from "./suggestion.ts";
 
@@ -108,7 +108,7 @@ export function oneOf<T extends string>(option: string, value: unknown, allowed:
 }
 
 const OWNER_LENGTH_MAX = 128;
-export const NOTE_LENGTH_MAX = 200;
+const NOTE_LENGTH_MAX = 200;
 
 export function checkOwner(owner: unknown, option = "owner"): string {
   const value = text(option, owner, "");

@@ -1,7 +1,7 @@
 /**
  * HOLDFAST_DEFAULT_GUARD replaces the default of `restartGuard` in a whole process, for tests that don't own the locker's options. It is not
  * HOLDFAST_RESTART_GUARD, which is set for the command line on hosts whose programs must stay strict.
- * Trusted: the kernel relies on this file to leave a guard that the user has chosen as it is (spec/audit.md).
+ * Trusted: the kernel relies on this file to leave a guard that the user has chosen as it is.
  */
 import { isObject, oneOf } from "./checks.ts";
 import type { LockerOptions } from "./options.ts";
@@ -15,6 +15,5 @@ export function withDefaultGuard(options: LockerOptions, value: string | undefin
   // Memory has no guard.
   if (!isObject(options) || Array.isArray(options) || options.mode === "memory") return options;
   if (options.restartGuard !== undefined) return options;
-  // Only a guard can apply `staleAfterMs`, and a test must accept the options of production.
-  return { ...options, restartGuard, ...(restartGuard === "trust" && { staleAfterMs: undefined }) };
+  return { ...options, restartGuard };
 }

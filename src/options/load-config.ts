@@ -38,7 +38,7 @@ export function loadConfig(sources: ConfigSources = {}): LockerOptions {
 }
 
 /** `loadConfig`, with its warnings passed to `onWarning`. */
-export function configOf(
+function configOf(
   { file, env = process.env }: ConfigSources,
   onWarning: (message: string) => void,
 ): LockerOptions {

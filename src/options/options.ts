@@ -1,16 +1,18 @@
 import type { Observer } from "../events.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { ClusterInput, NodeInput } from "../redis/connection.ts";
-import type { RestartGuard } from "../node/configuration.ts";
 import type { RetryStrategy } from "./retry-strategies.ts";
+
+/** How a client treats a node that lost its data; see the locker's option. */
+export type RestartGuard = "strict" | "first-use" | "trust";
 
 /** The options of all modes. Times are in milliseconds. */
 interface CommonOptions {
   /** Prepended to every key, after the Redis client's own `keyPrefix`. Default none. */
   readonly keyPrefix?: string | undefined;
   /**
-   * How long a crashed holder blocks its key, and how long new locks pause after a server has lost its data. It doesn't limit your work,
-   * because leases are extended. Integer, 1 … 86 400 000; default 10 000.
+   * How long a crashed holder blocks its key. It doesn't limit your work, because leases are extended. Integer, 1 … 86 400 000; default
+   * 10 000.
    */
   readonly ttlMs?: number | undefined;
   /**
@@ -35,10 +37,7 @@ interface CommonOptions {
   readonly owner?: string | undefined;
   /** Whether the process may exit without `close()` while no lease is held and no call is pending. Default false. */
   readonly unref?: boolean | undefined;
-  /**
-   * Rarely needed. Refuses calls that request a longer ttl. Integer, `ttlMs` … 2^52; default 2^52. If you set it, it is also the default of
-   * `quarantineTtlMs`.
-   */
+  /** Rarely needed. Refuses calls that request a longer ttl. Integer, `ttlMs` … 2^52; default 2^52. */
   readonly maxTtlMs?: number | undefined;
   /**
    * Rarely needed. How much slower this client's clock may run than the nodes' clocks. Every validity is shortened by this fraction of the
@@ -67,12 +66,6 @@ interface CommonOptions {
    * tasks run by one queue, event emitter or batch loader may then fail to exclude each other. Default false.
    */
   readonly reentrant?: boolean | undefined;
-  /**
-   * Rarely needed. How long a node keeps an unused key's last fence. Integer, from twice `quarantineTtlMs` (2 days always suffice) to 366
-   * days. Default an hour after a release; otherwise 24 h, or the lower bound if that is longer. Unless it is set, a server forgets ended
-   * locks sooner once they take about 16 MB.
-   */
-  readonly fenceTtlMs?: number | undefined;
 }
 
 /** The options of the modes with Redis servers. */
@@ -103,28 +96,20 @@ interface RedisModeOptions extends CommonOptions {
    */
   readonly waitReplicas?: number | undefined;
   /**
-   * Set this if other Redlock libraries lock the same keys; otherwise a dead holder blocks them for `fenceTtlMs`. Redis then deletes locks
-   * when they expire, so a node's clock that jumps ahead and back can end a lock early, and a lease ends if a quorum loses its data. Default false.
+   * Set this if other Redlock libraries lock the same keys. They leave no trace of their locks, so a lease then ends if a quorum loses its
+   * key. Default false.
    */
   readonly redlockClients?: boolean | undefined;
   /**
-   * Whether to go on granting locks after a node has evicted keys, although an evicted lock then gets a second holder. Otherwise each
-   * eviction starts a quarantine. Redis then deletes expired locks, as with `redlockClients`. Default false.
+   * With `restartGuard: "trust"`: whether to use a server that may evict any key, although an evicted lock then gets a second holder.
+   * Default false.
    */
   readonly allowEviction?: boolean | undefined;
   /**
    * Rarely needed. How long a node that lost its data grants no lock, and so how long a lease is relied on after the nodes last confirmed
-   * it, whatever its ttl. Raise it in all clients to outlast longer pauses and outages. Integer, 500 … `maxTtlMs`, at most a day; default
-   * `maxTtlMs` if you set that, and otherwise `ttlMs`.
+   * it, whatever its ttl. Raise it in all clients to outlast longer pauses and outages. Integer, 500 … 86 400 000; default 10 000.
    */
   readonly quarantineTtlMs?: number | undefined;
-  /**
-   * Rarely needed. Quarantines a node that no client has written to for this long, even if it was merely idle. This guards against a host
-   * name that moves to another server and back, which otherwise only clients that saw both servers detect. Not with `trust`. 0 for never,
-   * or 1 000 … the quarantine for `quarantineTtlMs`; default 0. Above 0, no lease goes on through a failover or a restart of its only
-   * server.
-   */
-  readonly staleAfterMs?: number | undefined;
   /**
    * Rarely needed. Whether scripts call INFO. They stop by themselves on a server that refuses it, such as Redis Enterprise. With false,
    * the restart guard needs one more round trip for each lock. Default true.

@@ -1,67 +1,53 @@
 /**
  * Checks a locker's options and fills in defaults. Every accepted configuration leaves at least half the ttl as validity.
- * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (spec/audit.md).
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together.
  */
 import { hostname } from "node:os";
 
-import {
-  QUARANTINE_TTL_MS_MAX,
-  quarantineMs,
-  STORED_TTL_MS,
-  storedTtlMs,
-  validityMs,
-} from "../clock/validity.ts";
+import { STORED_TTL_MS, storedTtlMs, TTL_MS_MAX } from "../clock/validity.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../support/text.ts";
 import type { Observer } from "../events.ts";
-import { MANDATE_MS } from "../redis/mandate/authority.ts";
-import type { Configured, SafetyValues } from "../node/configuration.ts";
-import { CONNECT_TIMEOUT_MS } from "../node/patience.ts";
+import { lastingMs } from "../rules.ts";
+import { CONNECT_TIMEOUT_MS } from "../waiting/patience.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";
 import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
-import {
-  DAY_MS,
-  leastFenceTtlMs,
-  type SafetyOptions,
-  safetyValuesOf,
-  TTL_MS,
-  TTL_MS_MAX,
-} from "./safety-terms.ts";
+import { DAY_MS, type SafetyValues, safetyValuesOf, TTL_MS } from "./safety-terms.ts";
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
 /** Options that have no default, or another form in the settings. */
-type Other = "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "restartGuard" | "retry";
+type Other =
+  "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "restartGuard" | "retry" | "redlockClients";
 type Filled = { readonly [Name in Exclude<keyof QuorumOptions, Other>]-?: NonNullable<QuorumOptions[Name]> };
 
-/** For validation, messages and waiting. The kernel makes its own `SafetyTerms` from the options. */
-export interface Settings extends Filled, SafetyValues, Configured {
+export interface Settings extends Filled, SafetyValues {
   readonly mode: LockerOptions["mode"];
   /** At least one. */
   readonly shards: readonly ShardSettings[];
   readonly minValidityMs: number | undefined;
-  /** Whether the user set `fenceTtlMs`, which then applies to every record, however many there are (N11). */
-  readonly hasFenceTtl: boolean;
   /** Whether the user set `waitMs`. */
   readonly hasWait: boolean;
-  /** The default of `waitMs`, and the age at which an outage fails calls (L10). */
+  /** The default of `waitMs`, and the age at which an outage fails calls. */
   readonly defaultWaitMs: number;
-  /** Whether the user set `nodeTimeoutMs`, which is then also how long a single try waits for silent nodes (L10). */
+  /** Whether the user set `nodeTimeoutMs`, which is then also how long a single try waits for silent nodes. */
   readonly hasNodeTimeout: boolean;
-  /** The option `ttlMs`, which may be shorter than a lock on the nodes can be (K14). */
+  /** The option `ttlMs`, which may be shorter than a lock on the nodes can be. */
   readonly askedTtlMs: number;
   /** The longest ttl that the options name: `maxTtlMs`, or without it `ttlMs`. */
   readonly namedTtlMs: number;
-  /** `restartGuard: "first-use"`: the locker calls `init` at its start if every server is there and unused (G4). */
+  /** `restartGuard: "first-use"`: the locker calls `init` at its start if every server is there and unused. */
   readonly initsIfUnused: boolean;
+  /** Whether the user set `addressMoveMs`, and so says that the address follows failovers. */
+  readonly isAddressMovable: boolean;
+  /** Whether a server must show what tells a failover or a restart. */
+  readonly needsIds: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
   readonly nodePrefixes: readonly string[];
   readonly observer: Observer | undefined;
   readonly retry: (() => RetryFunction) | undefined;
 }
 
-/** Clients write three heartbeats in this time. */
-const STALE_AFTER_MS_MIN = 1_000;
 const WAIT_MS = 10_000;
 /** Time to connect to a new fleet and compare its clocks before the quarantine starts. */
 const WAIT_MARGIN_MS = 2_500;
@@ -82,7 +68,6 @@ export const OPTIONS: Readonly<Record<OptionName, OptionKind>> = {
   waitMs: "number",
   keyPrefix: "text",
   owner: "text",
-  fenceTtlMs: "number",
   observer: "code",
   notify: "flag",
   retry: "code",
@@ -92,7 +77,6 @@ export const OPTIONS: Readonly<Record<OptionName, OptionKind>> = {
   clockWindowMs: "number",
   restartGuard: "word",
   quarantineTtlMs: "number",
-  staleAfterMs: "number",
   addressMoveMs: "number",
   readOnly: "flag",
   allowEviction: "flag",
@@ -114,8 +98,11 @@ export function resolveOptions(options: LockerOptions): Settings {
   const askedTtlMs = integer("ttlMs", given.ttlMs, TTL_MS, { least: 1, most: DAY_MS });
   const shards = checkShards(mode, given);
   const keyPrefix = text("keyPrefix", given.keyPrefix, "");
-  const guard = checkedSafetyValues(given);
-  const quorumWaitMs = Math.max(WAIT_MS, imposedQuarantineMs({ mode, ...guard }) + WAIT_MARGIN_MS);
+  const guard = checkedSafetyValues(mode, given);
+  const quorumWaitMs = Math.max(
+    WAIT_MS,
+    imposedQuarantineMs(guard) + 3 * guard.clockWindowMs + WAIT_MARGIN_MS,
+  );
   const waitMs = mode === "quorum" ? quorumWaitMs : WAIT_MS;
   const settings: Settings = {
     mode,
@@ -130,13 +117,19 @@ export function resolveOptions(options: LockerOptions): Settings {
     keyPrefix,
     nodePrefixes: nodePrefixesOf(shards, keyPrefix),
     owner: checkOwner(given.owner ?? `${hostname()}:${process.pid}`),
-    hasFenceTtl: given.fenceTtlMs !== undefined,
     defaultWaitMs: waitMs,
     hasWait: given.waitMs !== undefined,
     hasNodeTimeout: given.nodeTimeoutMs !== undefined,
     askedTtlMs,
     namedTtlMs: given.maxTtlMs === undefined ? guard.ttlMs : guard.maxTtlMs,
     initsIfUnused: given.restartGuard === "first-use",
+    needsIds: guard.isGuarded && given.readOnly !== true,
+    waitReplicas: integer("waitReplicas", given.waitReplicas, 0, { least: 0, most: REPLICAS_MAX }),
+    addressMoveMs: integer("addressMoveMs", given.addressMoveMs, 5_000, { least: 0, most: DAY_MS }),
+    isAddressMovable: given.addressMoveMs !== undefined,
+    allowEviction: flag("allowEviction", given.allowEviction, false),
+    infoInScripts: flag("infoInScripts", given.infoInScripts, true),
+    reentrant: flag("reentrant", given.reentrant, false),
     unref: flag("unref", given.unref, false),
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, CONNECT_TIMEOUT_MS, {
       least: 1,
@@ -150,60 +143,28 @@ export function resolveOptions(options: LockerOptions): Settings {
   };
   checkTtl(settings, askedTtlMs);
   checkValidity("quarantineTtlMs", settings.quarantineTtlMs, settings);
-  checkStaleAfter(settings);
   return settings;
 }
 
 /** How long a new fleet waits before it grants its first lock. */
-export function imposedQuarantineMs(guard: SafetyValues & Pick<Settings, "mode">): number {
-  if (guard.mode === "memory" || guard.restartGuard === "trust") return 0;
-  // In a cluster, any new incarnation may have replaced a primary (P4).
-  return quarantineMs(guard.quarantineTtlMs, guard) + (guard.mode === "cluster" ? MANDATE_MS : 0);
+export function imposedQuarantineMs({ isGuarded, quarantineTtlMs }: SafetyValues): number {
+  return isGuarded ? quarantineTtlMs : 0;
 }
 
-function checkedSafetyValues(given: Given): SafetyValues {
+function checkedSafetyValues(mode: string, given: Given): SafetyValues {
   number("driftFactor", given.driftFactor, 0, { least: 0, most: 0.25 });
   number("clockWindowMs", given.clockWindowMs, 0, { least: 0, most: DAY_MS });
-  const terms = safetyValuesOf(given as SafetyOptions);
-  const { ttlMs, maxTtlMs, quarantineTtlMs } = terms;
+  const terms = safetyValuesOf(mode, given as QuorumOptions);
+  const { ttlMs } = terms;
   integer("maxTtlMs", given.maxTtlMs, ttlMs, { least: ttlMs, most: TTL_MS_MAX, leastName: "ttlMs" });
-  const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
-  integer("quarantineTtlMs", given.quarantineTtlMs, longestMs, {
-    least: STORED_TTL_MS.least,
-    most: longestMs,
-    mostName: longestMs === maxTtlMs ? "maxTtlMs" : undefined,
-  });
+  integer("quarantineTtlMs", given.quarantineTtlMs, TTL_MS, { least: STORED_TTL_MS.least, most: DAY_MS });
   number("nodeTimeoutMs", given.nodeTimeoutMs, 1, AT_LEAST_1);
-  const [limit, limitMs] = ttlMs <= quarantineTtlMs ? ["ttlMs", ttlMs] : ["quarantineTtlMs", quarantineTtlMs];
-  if (terms.nodeTimeoutMs >= limitMs)
-    throw new OptionRangeError("nodeTimeoutMs", `be less than ${limit} (${limitMs})`, given.nodeTimeoutMs);
+  if (terms.nodeTimeoutMs >= ttlMs)
+    throw new OptionRangeError("nodeTimeoutMs", `be less than ttlMs (${ttlMs})`, given.nodeTimeoutMs);
   if (given.restartGuard !== undefined)
     oneOf("restartGuard", given.restartGuard, ["strict", "first-use", "trust"]);
-  number("staleAfterMs", terms.staleAfterMs, 0, { least: 0, most: DAY_MS });
-  integer("addressMoveMs", terms.addressMoveMs, 0, { least: 0, most: DAY_MS });
-  integer("fenceTtlMs", terms.fenceTtlMs, 0, {
-    least: leastFenceTtlMs(quarantineTtlMs),
-    most: 366 * DAY_MS,
-  });
-  integer("waitReplicas", terms.waitReplicas, 0, { least: 0, most: REPLICAS_MAX });
-  for (const name of ["redlockClients", "allowEviction", "infoInScripts", "reentrant"] as const)
-    flag(name, given[name], false);
+  flag("redlockClients", given.redlockClients, false);
   return terms;
-}
-
-/** Within one quarantine, a server that replaced the node cannot have granted a lock yet; hence the upper bound. */
-function checkStaleAfter(settings: Settings): void {
-  const { staleAfterMs, quarantineTtlMs, restartGuard } = settings;
-  if (staleAfterMs === 0) return;
-  const most = Math.max(quarantineMs(quarantineTtlMs, settings), imposedQuarantineMs(settings));
-  if (staleAfterMs < STALE_AFTER_MS_MIN || staleAfterMs > most) {
-    const rule = `be 0, or ${STALE_AFTER_MS_MIN} to ${most}, the quarantine for quarantineTtlMs ${quarantineTtlMs}`;
-    throw new OptionRangeError("staleAfterMs", rule, staleAfterMs);
-  }
-  if (restartGuard === "trust")
-    throw new ConfigError(
-      `staleAfterMs ${staleAfterMs} needs restartGuard "strict" or "first-use", got "trust"`,
-    );
 }
 
 export function checkTtl(settings: Settings, ttlMs: number): void {
@@ -215,9 +176,9 @@ export function checkTtl(settings: Settings, ttlMs: number): void {
 }
 
 function checkValidity(option: string, ttlMs: number, settings: Settings, lockMs = ttlMs): void {
-  const validity = validityMs(lockMs, settings);
+  const validity = lastingMs(lockMs, settings);
   if (validity >= lockMs / 2) return;
   const { clockWindowMs, driftFactor } = settings;
-  const rule = `leave at least half of itself as validity with clockWindowMs ${clockWindowMs} and driftFactor ${driftFactor} (leaves ${validityMs(ttlMs, settings)} ms)`;
+  const rule = `leave at least half of itself as validity with clockWindowMs ${clockWindowMs} and driftFactor ${driftFactor} (leaves ${lastingMs(ttlMs, settings)} ms)`;
   throw new OptionRangeError(option, rule, ttlMs);
 }

@@ -1,6 +1,6 @@
 /**
  * Checks the options `nodes` and `shards`.
- * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (spec/audit.md).
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together.
  */
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../support/text.ts";
@@ -8,7 +8,7 @@ import { addressOf } from "../redis/ioredis/client-options.ts";
 import { isSentinelUrl, SENTINEL_ADVICE, suggestsSentinel } from "../redis/address/sentinel-url.ts";
 import { seedsOf } from "../redis/ioredis/cluster-client.ts";
 import type { ClusterInput, NodeInput } from "../redis/connection.ts";
-import { KEY_BYTES_MAX } from "../node/reserved-names.ts";
+import { KEY_BYTES_MAX } from "../table/names.ts";
 import { keyPrefixOf, optionsIn } from "../redis/ioredis/ioredis-dialler.ts";
 import { text } from "./checks.ts";
 import { faultOfNode, faultOfSeed } from "./node-input.ts";

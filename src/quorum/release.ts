@@ -1,56 +1,77 @@
-/** Releases a lock and counts the confirmations (K5). Nodes that miss it are retried in the background. */
-import { assert } from "../support/assert.ts";
+/** The release of one lock, on every server that may have it. */
 import type { Instant } from "../clock/clock.ts";
-import type { Vote } from "../node/lock-node.ts";
-import type { ClientContext } from "./context.ts";
-import type { HeldLock, ReleaseReport } from "./held-lock.ts";
-import { type Count, Round } from "./round.ts";
+import type { Receipt, Releaser } from "../single/voter.ts";
+import type { Lock } from "../table/calls.ts";
+import type { Fleet } from "./fleet.ts";
 
-export class Release implements Count<ReleaseReport> {
-  readonly t0: Instant;
-  /** Never rejects. */
-  readonly report: Promise<ReleaseReport>;
-  missing: number;
-  readonly #lock: HeldLock;
-  readonly #beganAt: Instant;
-  readonly #silent: number[];
-  /** How many of the missing confirmations a quorum can do without. */
-  readonly #spare: number;
-  readonly #round: Round<ReleaseReport>;
+export class Releasing implements Releaser {
+  readonly keys: readonly string[];
+  readonly holder: string;
+  readonly fence: number;
+  readonly keeper: string;
+  readonly from: string;
+  readonly wakes: boolean;
+  readonly until: Instant;
+  /** Resolves once a quorum has confirmed it, or every server has answered or is silent. The others are asked again later. */
+  readonly decided: Promise<void>;
+  /** Whether a waiter has heard of it. */
+  hasTold = false;
+  readonly #fleet: Fleet;
+  /** One bit for each server. */
+  #unconfirmed: number;
+  #unanswered: number;
+  #confirmations = 0;
+  #repeated = 0;
+  #resolve: (() => void) | undefined;
 
-  /** `beganAt`: when the lease ended. Waits for silent nodes until `endsAt`, and longer for busy ones. */
-  constructor({ clock, rules, voters }: ClientContext, lock: HeldLock, beganAt?: Instant, endsAt?: Instant) {
-    const silent = lock.releaseEverywhere(true, (vote, index) => this.#onVote(vote, index));
-    const { nodes, quorum } = voters;
-    const timeoutMs = rules.nodeTimeoutMs;
-    this.t0 = endsAt === undefined ? clock.coarseNow() : endsAt - timeoutMs;
-    this.#lock = lock;
-    this.#beganAt = beganAt ?? clock.coarseNow();
-    this.#silent = silent;
-    // Nodes that never had the lock may be dead: they count for the outcome, but do not shorten the wait.
-    this.missing = Math.min(quorum, silent.length);
-    this.#spare = this.missing + (nodes.length - silent.length) - quorum;
-    this.#round = new Round(clock, this);
-    if (silent.length === 0) this.#round.end();
-    this.report = this.#round.wait(nodes, { timeoutMs, longestMs: Infinity });
+  constructor(fleet: Fleet, lock: Lock, wakes: boolean, servers: number, until: Instant) {
+    this.keys = lock.keys;
+    this.holder = lock.holder;
+    this.fence = lock.fence;
+    this.keeper = lock.keeper;
+    this.from = lock.from;
+    this.wakes = wakes;
+    this.until = until;
+    this.decided = new Promise((resolve) => (this.#resolve = resolve));
+    this.#fleet = fleet;
+    this.#unconfirmed = this.#unanswered = servers;
+    this.#send(servers);
+    if (servers === 0) this.#resolve?.();
   }
 
-  silentNodes(): number[] {
-    return this.#silent;
+  get isConfirmed(): boolean {
+    return this.#unconfirmed === 0 || this.#confirmations >= this.#fleet.quorum;
   }
 
-  close(): ReleaseReport {
-    return this.#lock.report(this.#beganAt, this.missing <= this.#spare);
+  /** The names of the servers that may still have the lock. */
+  get uncertain(): string[] {
+    return this.#unconfirmed === 0 ? [] : this.#fleet.namesOf(this.#unconfirmed);
   }
 
-  #onVote(vote: Vote, index: number): void {
-    const silent = this.#silent;
-    const place = silent.indexOf(index);
-    assert(place >= 0, "a node replied twice to one release");
-    // The order does not matter, so the last entry fills the gap.
-    silent[place] = silent.at(-1) ?? index;
-    silent.pop();
-    if (vote.kind === "granted") this.missing--;
-    if (this.missing === 0 || silent.length === 0) this.#round.end();
+  /** A request that has died with its connection may yet arrive, until its deadline. So these servers are asked again then. */
+  repeatOn(servers: number): void {
+    const due = servers & ~this.#repeated;
+    this.#repeated |= due;
+    if (due !== 0) this.#fleet.afterDeadline(this.#send.bind(this, due));
+  }
+
+  /** Call when an earlier request is answered. */
+  repeatIfOvertaken(server: number): void {
+    if ((this.#unconfirmed & (1 << server)) === 0) this.#send(1 << server);
+  }
+
+  hear(server: number, receipt: Receipt): void {
+    if (typeof receipt === "object" && receipt.reason === "unreachable") this.repeatOn(1 << server);
+    this.#unanswered &= ~(1 << server);
+    if (typeof receipt !== "object" && this.#unconfirmed & (1 << server)) {
+      this.#unconfirmed &= ~(1 << server);
+      this.#confirmations++;
+      this.hasTold ||= receipt === "told";
+    }
+    if (this.#unanswered === 0 || this.isConfirmed) this.#resolve?.();
+  }
+
+  #send(servers: number): void {
+    if (servers !== 0) this.#fleet.of(this.keys).outbox.give(this, servers);
   }
 }

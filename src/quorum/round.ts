@@ -1,77 +1,232 @@
-/** One request to the nodes, from its sending until its verdict, or until the nodes that could change that have timed out (C3, K5). */
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
+/**
+ * One request to every voter, and the count of their answers. It is decided as soon as more answers could change nothing.
+ * Kernel: one holder and rising fences depend on this file, which gives `count` each server's own vote, once.
+ */
+import type { Instant, Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/running-time.ts";
-import type { Faulted, LockNode } from "../node/lock-node.ts";
-import type { Poll } from "./context.ts";
-import { silenceEnds } from "./silence.ts";
+import {
+  type Claim,
+  count,
+  fits,
+  isKnown,
+  mayHaveHadRival,
+  validityMs,
+  type Vote,
+  type Win,
+} from "../rules.ts";
+import type { Standing } from "../single/standing.ts";
+import type { Answer, Ballot, Voter } from "../single/voter.ts";
+import type { Grant, Kind, Place, Refusal, Request } from "../table/calls.ts";
+import type { Fleet } from "./fleet.ts";
 
-/** The votes on an acquire or extension (tally.ts), or the confirmations of a release (release.ts). */
-export interface Count<Result> {
-  /** When the nodes were asked. */
+/** The lock of a lease, for which a round is an extension or an adoption. */
+export interface Claimant {
+  claim(): Claim;
+  /** Called after each answer, also once the round is decided. */
+  onAnswer(round: Round): void;
+}
+
+/** Once a quorum has answered without a winner, a server that has been quiet for this many round trips may hang. */
+const PATIENT_TRIPS = 4;
+const PATIENT_MS_MIN = 2;
+
+/**
+ * What lasts for a round trip is no literal, here and elsewhere on a lock's way. With many in flight, V8 would make those in its old space,
+ * where they keep all that they refer to until a full garbage collection. So a round copies its request.
+ */
+export class Round implements Ballot {
+  readonly kind: Kind;
+  readonly keys: readonly string[];
+  readonly shape: string;
+  readonly holder: string;
+  readonly ttlMs: number;
+  readonly fence: number;
+  readonly keeper: string;
+  readonly from: string;
+  readonly place: Place | undefined;
+  /** Read before anything is sent. */
   readonly t0: Instant;
-  /** How many more votes it takes to be worth the wait. Default 1. */
-  readonly missing?: number;
-  silentNodes(): number[];
-  /** Called once. `timeout`: what the silent nodes count as, if the round has timed out. */
-  close(timeout?: Faulted): Result;
-}
-
-export class Round<Result = void> {
-  hasEnded = false;
-  protected readonly clock: Clock;
-  readonly #count: Count<Result>;
-  #resolve!: (result: Result) => void;
-  readonly #result = new Promise<Result>((resolve) => (this.#resolve = resolve));
+  /** Until when it makes a lease valid, if it wins (C1). */
+  readonly validUntil: Instant;
+  /** By server. */
+  readonly answers: (Answer | undefined)[];
+  readonly tookMs: (number | undefined)[];
+  /** One bit for each server that it was sent to. */
+  readonly sentTo: number = 0;
+  /** And for each whose connection has ended before its answer. */
+  diedOn = 0;
+  /** The first count that has won a new lock, and the last one of any other round. */
+  win: Win | undefined;
+  /** The lease can never again have a quorum. */
+  isGone = false;
+  isDecided = false;
+  /** For a round that is decided. */
+  onLateAnswer: ((server: number, answer: Answer) => void) | undefined;
+  readonly decided: Promise<void>;
+  readonly #fleet: Fleet;
+  readonly #claimant: Claimant | undefined;
+  #grants = 0;
+  /** How many of the servers that it was sent to have not even timed out. */
+  #missing = 0;
+  #resolve: (() => void) | undefined;
+  #complete: PromiseWithResolvers<void> | undefined;
   #timer: Timer | undefined;
-  #endsAt: Instant = Infinity;
 
-  constructor(clock: Clock, count: Count<Result>) {
-    this.clock = clock;
-    this.#count = count;
+  constructor(fleet: Fleet, request: Request, claimant?: Claimant) {
+    const { voters, clock, terms } = fleet;
+    const isNew = request.kind === "lock";
+    this.kind = request.kind;
+    this.keys = request.keys;
+    this.shape = request.shape;
+    this.holder = request.holder;
+    this.ttlMs = request.ttlMs;
+    this.fence = request.fence;
+    this.keeper = request.keeper;
+    this.from = request.from;
+    this.place = request.place;
+    this.t0 = clock.now();
+    this.answers = fleet.unanswered.slice();
+    this.#fleet = fleet;
+    this.#claimant = claimant;
+    // Votes that can make no quorum would only be in the way of others.
+    const canWin = isNew ? fleet.canLock : fleet.canRenew;
+    for (let server = 0; server < voters.length; server++) {
+      const voter = voters[server] as Voter;
+      const standing = fleet.standings[server] as Standing;
+      if (!canWin || standing.takes === "none" || (isNew && standing.takes === "leases"))
+        this.answers[server] = { reason: "withheld", detail: standing.detail, standing };
+      else if (isNew) this.answers[server] = voter.backlog;
+      if (this.answers[server] !== undefined) continue;
+      this.sentTo |= 1 << server;
+      this.#missing++;
+    }
+    if (this.sentTo !== 0) fleet.outbox.take(this, this.sentTo);
+    this.validUntil = this.t0 + validityMs(this.ttlMs, terms);
+    this.tookMs = fleet.unanswered.slice();
+    this.decided = new Promise((resolve) => (this.#resolve = resolve));
+    if (this.sentTo === 0) this.#decideLater();
   }
 
-  /** Call once the request is on its way, so that the nodes work meanwhile. Never rejects. */
-  wait(nodes: readonly LockNode[], poll: Poll): Promise<Result> {
-    this.waitUntil(this.#count.t0 + poll.timeoutMs, () => {
-      // A timer this late means that the process was paused, and may only just have written its request.
-      const now = this.clock.coarseNow();
-      this.#waitForBusy(nodes, poll, now - this.#endsAt > poll.timeoutMs / 4 ? now : -Infinity);
-    });
-    return this.#result;
+  /** Whether a server that has timed out, or was not waited for, may still answer. */
+  get isPending(): boolean {
+    return this.#missing > 0 || (this.#isOpposed && this.answers.some(hasTimedOut));
   }
 
-  /** Can only bring the end forward. */
-  waitUntil(instant: Instant, onTimeout: () => void): void {
-    if (this.hasEnded || instant >= this.#endsAt) return;
-    this.#endsAt = instant;
+  /** Whether any answer is no grant. */
+  get #isOpposed(): boolean {
+    return this.#grants + this.#missing < this.answers.length;
+  }
+
+  get votes(): readonly Grant[] {
+    return this.#grants === this.answers.length ? (this.answers as Grant[]) : this.answers.filter(isGrant);
+  }
+
+  /** The votes whose stamps its lease keeps, late ones included. Few locks need them, so a new lock's are counted only here. */
+  get counted(): readonly Vote[] {
+    const win = this.#claimant === undefined ? this.win && count(this.votes, this.#fleet.terms) : this.win;
+    return win?.votes ?? [];
+  }
+
+  /** A quorum has granted it, but at times too far apart, as after a late request (C2). */
+  get isMisfit(): boolean {
+    const { quorum, terms } = this.#fleet;
+    const times = this.votes.map(({ nowUs }) => nowUs);
+    return times.length >= quorum && !fits(Math.max(...times), 0, Math.min(...times), terms);
+  }
+
+  /** The refusals that name another client. */
+  get rivals(): Refusal[] {
+    return this.answers.filter(isByRival);
+  }
+
+  /** How many servers can't have the lock any more. */
+  get refusals(): number {
+    return this.answers.filter(endsLease).length;
+  }
+
+  /** Resolves once every server has answered or is silent. */
+  complete(): Promise<void> {
+    return this.#missing > 0 ? (this.#complete ??= Promise.withResolvers()).promise : Promise.resolve();
+  }
+
+  hear(server: number, answer: Answer, at: Instant): void {
+    if (this.answers[server] === undefined) this.#missing--;
+    this.answers[server] = answer;
+    this.tookMs[server] = answer.reason === "timeout" ? undefined : at - this.t0;
+    if (answer.reason === "unreachable") this.diedOn |= 1 << server;
+    this.#count(answer);
+    this.#claimant?.onAnswer(this);
+    this.onLateAnswer?.(server, answer);
+    if (this.#missing === 0) this.#complete?.resolve();
+    if (!this.isDecided) this.#decideIfClear(at);
+  }
+
+  #count(answer: Answer): void {
+    const { quorum, terms } = this.#fleet;
+    const claim = this.#claimant?.claim();
+    const isEnough = answer.reason === undefined && ++this.#grants >= quorum;
+    if (isEnough && (claim !== undefined || this.win === undefined))
+      this.win = count(this.votes, terms, claim) ?? this.win;
+    if (claim !== undefined && this.win === undefined) this.isGone = this.#isGone(claim);
+  }
+
+  #decideIfClear(at: Instant): void {
+    if (this.win !== undefined || this.isGone || this.#missing === 0) this.#decide();
+    else if (this.kind === "keep" && this.#grants >= this.#fleet.quorum) this.#decide();
+    else if (this.kind === "lock" && (this.#grants >= this.#fleet.quorum || this.#isOpposed))
+      this.#giveUpIfLost(at);
+  }
+
+  /** A valid lease is gone if a quorum may have had another holder. Any other needs a quorum that has kept its entries (C5, C6). */
+  #isGone(claim: Claim): boolean {
+    const { quorum, terms } = this.#fleet;
+    const lacks = (answer: Answer | undefined): boolean => {
+      if (answer === undefined || answer.reason !== undefined) return endsLease(answer);
+      return claim.isValid ? mayHaveHadRival(answer, claim, terms) : !isKnown(answer, claim);
+    };
+    return this.answers.filter(lacks).length >= (claim.isValid ? quorum : terms.servers - quorum + 1);
+  }
+
+  /** An attempt that can't win still listens while the missing answers could show a holder. */
+  #giveUpIfLost(at: Instant): void {
+    const { clock, quorum, voters } = this.#fleet;
+    const { rivals, votes } = this;
+    const missing = voters.filter((_, server) => this.answers[server] === undefined);
+    const most = Math.max(
+      0,
+      ...rivals.map(({ holder }) => rivals.filter((each) => each.holder === holder).length),
+    );
+    if (most >= quorum || Math.max(most, votes.length) + missing.length < quorum) return this.#decide();
+    if (rivals.length + votes.length < quorum) return;
+    const tripMs = Math.max(at - this.t0, ...missing.map(({ roundTripMs }) => roundTripMs));
+    const quietMs = Math.min(...missing.map(({ quietForMs }) => quietForMs));
+    const leftMs = Math.max(PATIENT_MS_MIN, PATIENT_TRIPS * tripMs) - quietMs;
+    if (leftMs <= 0) this.#decide();
+    else this.#timer ??= deadline(clock, at + leftMs, () => this.#decide());
+  }
+
+  /** A loop of calls that need no reply must let the process read its sockets, or it would never reconnect. */
+  #decideLater(): void {
+    this.#fleet.clock.whenRead(() => this.#decide());
+  }
+
+  #decide(): void {
+    this.isDecided = true;
     this.#timer?.cancel();
-    this.#timer = deadline(this.clock, instant, onTimeout);
-  }
-
-  end(timeout?: Faulted): void {
-    if (this.hasEnded) return;
-    this.hasEnded = true;
-    this.#timer?.cancel();
-    this.#resolve(this.#count.close(timeout));
-  }
-
-  /** A node that replies to other requests is busy, not dead. Waits while enough of them are left to supply the missing votes. */
-  #waitForBusy(nodes: readonly LockNode[], poll: Poll, writtenAt: Instant): void {
-    const { t0, missing = 1 } = this.#count;
-    const now = this.clock.coarseNow();
-    const heard = this.#count.silentNodes().map((index) => nodes[index]?.heardAt ?? -Infinity);
-    const ends = heard.map((at) => silenceEnds(Math.max(at, writtenAt), poll, t0));
-    const endsAt = ends.sort((a, b) => b - a)[missing - 1] ?? -Infinity;
-    this.#endsAt = Infinity;
-    if (endsAt > now) this.waitUntil(endsAt, () => this.#waitForBusy(nodes, poll, -Infinity));
-    else this.end(timedOut(poll.timeoutMs, Math.min(...heard) > now - poll.timeoutMs));
+    this.#resolve?.();
   }
 }
 
-/** The node may have executed the request, or may still do so. `isReplying`: to other requests, or its vote waits for a mandate. */
-function timedOut(timeoutMs: number, isReplying: boolean): Faulted {
-  const detail = isReplying
-    ? "no vote in time, although it is replying: this process or the server is busy, or its mandate is slow"
-    : `no answer within ${Math.round(timeoutMs)} ms`;
-  return { kind: "faulted", reason: "timeout", detail, sent: true };
+const isGrant = (answer: Answer | undefined): answer is Grant =>
+  answer !== undefined && answer.reason === undefined;
+const hasTimedOut = (answer: Answer | undefined): boolean => answer?.reason === "timeout";
+
+const ENDS_LEASE: ReadonlySet<Answer["reason"]> = new Set(["held", "foreign", "missing", "kept", "revoked"]);
+
+export function endsLease(answer: Answer | undefined): boolean {
+  return ENDS_LEASE.has(answer?.reason);
+}
+
+export function isByRival(answer: Answer | undefined): answer is Refusal {
+  return answer?.reason === "held" || answer?.reason === "foreign" || answer?.reason === "reserved";
 }

@@ -1,17 +1,14 @@
 /**
  * The types between lockers, connections and client libraries.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (spec/audit.md).
+ * reconnect.
  */
 import type { RedisOptions } from "ioredis";
 
+import type { Clock, Instant } from "../clock/clock.ts";
 import type { Cause } from "../support/cause.ts";
-import type { Clock } from "../clock/clock.ts";
-import type { Wire } from "../node/wire/wire.ts";
-import type { Authority, Confirmation } from "./mandate/authority.ts";
+import type { Words } from "../table/words.ts";
 import type { Reader } from "./reader.ts";
-import type { Address } from "./mandate/sentinel.ts";
-import type { Server } from "./server.ts";
 import { otherTrouble, type Trouble, TroubleError } from "./trouble.ts";
 
 /**
@@ -103,21 +100,30 @@ export interface RedisClusterClient {
 export type ClusterInput = NodeInput | RedisClusterClient;
 
 export type Answered = (answer: unknown) => void;
+/** `at` is when the answer was read. */
+export type AnsweredAt = (answer: unknown, at: Instant) => void;
 export type Failed = (error: unknown) => void;
 
 export interface DialTerms extends SessionTerms {
   /** Also takes the error itself, whose code says more than its text. */
   readonly ended: (reason: unknown) => void;
-  /** The caller sends only queries until it has a reply, so `open` need not wait for the login (login.ts). */
-  readonly beginsWithQueries?: boolean;
   /** Ends the session like `ended`, because another server has become the right one. That is no failure, and needs no backoff. */
   readonly moved?: (reason: string) => void;
+  /** The caller sends only queries until it has a reply, so `open` need not wait for the login (login.ts). */
+  readonly beginsWithQueries?: boolean;
   /** The dial is a probe or a retry, and calls the user's function for credentials only if the last ones are refused (credentials.ts). */
   readonly reusesCredentials?: boolean;
   /** For an adapter, which has no clock of its own. */
   readonly clock?: Clock;
   /** The dialler says where it connects over TCP, so that a failure can be examined (diagnosis.ts). */
   readonly connectsTo?: (endpoint: Endpoint) => void;
+  /** The two ends of its socket, in the words of CLIENT INFO. */
+  readonly connected?: (ends: string) => void;
+}
+
+export interface Address {
+  readonly host: string;
+  readonly port: number;
 }
 
 export interface Endpoint extends Address {
@@ -126,13 +132,22 @@ export interface Endpoint extends Address {
   readonly socketOptions?: object | undefined;
 }
 
+/**
+ * What lies between a client and its server (M5).
+ * - `fixed`: nothing, not even a host name. Such an address can't move without ending its connections.
+ * - `direct`: no proxy and no NAT, as far as the client can tell.
+ */
+export type Route = "fixed" | "direct" | "forwarded";
+
 /** Opens the sessions of a connection: an adapter, or ioredis, which can do more. */
 export interface Dialler extends Omit<ClientAdapter, "at"> {
   open(terms: DialTerms): Promise<Session>;
-  /** Knocks without a socket, as the simulation must (P6). By default, the client knocks where `connectsTo` says. */
-  readonly knock?: (terms: Omit<SessionTerms, "ended">) => Promise<Cause>;
   /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
   readonly sharesChannels?: boolean;
+  /** Knocks without a socket, as the simulation must (M6). By default, the client knocks where `connectsTo` says. */
+  readonly knock?: (terms: Omit<SessionTerms, "ended">) => Promise<Cause>;
+  /** Set where no socket can show the route, as in the simulation. */
+  readonly route?: Route;
   /** Set if Sentinels name the server. Sessions are then opened through this, and not by `open`. */
   readonly sentinels?: SentinelAccess | undefined;
 }
@@ -150,19 +165,9 @@ export interface SentinelAccess {
   open(role: "sentinel" | "primary", address: Address, terms: DialTerms): Promise<Session>;
 }
 
-/** What a script call's sender knows that makes the call cheaper: see direct-socket.ts. */
-export interface Sending {
-  /** More commands follow in this turn. */
-  readonly mayWait: boolean;
-  /** The reply decides a lock without other servers. */
-  readonly isOnly: boolean;
-}
-
-export const PLAINLY: Sending = { mayWait: false, isOnly: false };
-
 export interface Session extends ClientSession {
-  /** EVALSHA without a promise and an array of arguments: see direct-socket.ts. */
-  sendScript?(sha: string, call: Wire, answered: Answered, failed: Failed, sending: Sending): void;
+  /** `send` without a promise: see direct-socket.ts. */
+  sendDirectly?(command: readonly Words[], answered: Answered, failed: Failed): void;
   unsubscribe?(channel: string): Promise<unknown>;
 }
 
@@ -198,8 +203,7 @@ export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" |
   readonly clientName?: string;
   /** Not shared with other lockers, since WAIT blocks its connection. */
   readonly isExclusive?: boolean;
-  /** The address must lead to one server (G18), unlike that of a cluster. */
-  readonly isOneServer?: boolean;
+  readonly isOfCluster?: boolean;
 }
 
 /** The connection ended after a request was sent: the server may have executed the request, or not. */
@@ -211,64 +215,11 @@ export class ConnectionEndedError extends TroubleError {
   }
 }
 
-/** A cluster server executed nothing of a call, because it does not serve the slot. */
-export class NotServedError extends TroubleError {
-  override readonly name = "NotServedError";
-
-  constructor(detail: string) {
-    super(otherTrouble(detail));
-  }
-}
-
 /** The abort reason of an orderly end: written commands may still arrive. */
 export const SESSION_DONE: Error = new Error("the session is not needed any more");
 
-export interface Script {
-  readonly lua: string;
-  readonly sha: string;
-}
-
 /** The `lastError` of a connection before its first session. */
 export const NOT_CONNECTED_YET: Trouble = otherTrouble("not connected yet");
-
-/** A question whose reply serves every locker that asks it under the same name. */
-export interface Reading<T> {
-  readonly name: string;
-  readonly ask: (connection: Pick<Connection, "call" | "run">) => Promise<T>;
-}
-
-/** `cause`: that of its fault, whose text has the remedy already. */
-export type AuthorityReply = Confirmation & { readonly cause?: Cause };
-
-/** A node's way to its server: a `Link`, or a hash slot, whose server can change. */
-export interface Connection {
-  /** The address without credentials. */
-  readonly name: string;
-  readonly keyPrefix: string;
-  readonly server: Server | undefined;
-  readonly isReady: boolean;
-  readonly phase: ConnectionPhase;
-  readonly lastError: Trouble;
-  /** Changes with every session, which may reach another server. */
-  readonly session: number;
-  /** Whether it is a hash slot whose master or replica has accepted the credentials, if only for other slots. */
-  readonly hasInheritedLogin?: boolean;
-  /** For a hash slot: how many slots its master serves, and the key that lists the crowded ones (N11). */
-  readonly slotsOfServer?: { readonly count: number; readonly crowdedKey: string } | undefined;
-  /** Who names the primary (P1). */
-  readonly authority: Authority;
-  /** Why the authority confirmed nothing when it was last asked. */
-  readonly denialCause?: Cause | undefined;
-  open(events: ConnectionEvents): void;
-  /** Asks for a new session, which may reach the new master or pass the login. */
-  redial(cause?: Cause): void;
-  /** Calls exactly one of `answered` and `failed`, never synchronously. */
-  run(script: Script, call: Wire, answered: Answered, failed: Failed): void;
-  /** Rejects with the server's error, or with a `ConnectionEndedError`. */
-  call(command: string, ...args: (string | number)[]): Promise<unknown>;
-  read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T>;
-  close(): Promise<void>;
-}
 
 /** How long `close` waits for outstanding replies. */
 export const CLOSE_GRACE_MS = 100;

@@ -1,6 +1,6 @@
 /**
  * When two node inputs are equal, so that their lockers may share connections.
- * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login (spec/audit.md).
+ * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login.
  */
 const origins = new WeakMap<object, readonly unknown[]>();
 const serials = new WeakMap<object, number>();

@@ -1,18 +1,18 @@
 /**
  * One locker's use of a shared `Server`. A closed link sends and reports nothing, whatever the other lockers do.
- * Trusted: the kernel relies on this file to pass on the client's key prefix, and whether the server is behind Sentinel
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to pass on the client's key prefix.
  */
+import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import type { Cause } from "../support/cause.ts";
-import { nextMicrotask } from "../clock/clock.ts";
-import { noticeChannel } from "../node/key-names.ts";
-import type { Wire } from "../node/wire/wire.ts";
+import { noticeChannel } from "../table/names.ts";
+import type { Words } from "../table/words.ts";
+import type { AddressProbe } from "./address/address-probe.ts";
 import { hostIn, severalAddressesOf } from "./address/name-lookups.ts";
 import { atAddress } from "./address/other-address.ts";
+import { plainUrlIn } from "./address/redis-url.ts";
+import type { Confirmation } from "./authority.ts";
 import {
-  type Answered,
-  type AuthorityReply,
-  type Connection,
+  type AnsweredAt,
   ConnectionEndedError,
   type ConnectionEvents,
   type ConnectionPhase,
@@ -22,21 +22,18 @@ import {
   isAdapter,
   type NodeInput,
   NOT_CONNECTED_YET,
-  type Reading,
-  type Script,
 } from "./connection.ts";
-import type { Reader } from "./reader.ts";
+import type { Query, Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis/ioredis-dialler.ts";
-import type { Authority } from "./mandate/authority.ts";
-import type { Channel } from "./requests/notices.ts";
+import type { Channel } from "./notices.ts";
+import type { Sentinels } from "./sentinel/sentinels.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";
 import { otherTrouble, type Trouble } from "./trouble.ts";
+import { UrlDialler } from "./url-dialler.ts";
 
-const NOT_CONNECTED: AuthorityReply = { fault: "not connected" };
-
-export class Link implements Connection, ServerUser {
+export class Link implements Reader, ServerUser {
   readonly name: string;
   readonly keyPrefix: string;
   readonly input: NodeInput;
@@ -44,15 +41,11 @@ export class Link implements Connection, ServerUser {
   readonly times: ConnectionTimes;
   readonly identity: () => string;
   readonly probeIdentity: string | undefined;
-  readonly authority: Authority;
   /** Undefined before `open` and after `close`. */
   server: Server | undefined;
   isReady = false;
   lastError: Trouble = NOT_CONNECTED_YET;
-  denialCause: Cause | undefined;
   session = 0;
-  /** Called after `rejoin` has changed the server. */
-  moved?: () => void;
   readonly #servers: Servers;
   #events: ConnectionEvents | undefined;
   #channel: Channel | undefined;
@@ -66,14 +59,8 @@ export class Link implements Connection, ServerUser {
     this.keyPrefix = this.dialler.keyPrefix ?? "";
     const fixed = identityOf([this.name, times, times.isExclusive === true && this]);
     this.identity = () => fixed + identityOf(input);
-    if (typeof input === "string")
-      this.probeIdentity = identityOf([input, times.connectTimeoutMs, times.unref]);
-    this.authority = {
-      kind: this.dialler.sentinels === undefined ? "address" : "sentinel",
-      confirm: (runId, knocks = false) => this.#confirm(runId, knocks),
-      reachedAgoMs: () =>
-        this.server?.authority.kind === "address" ? this.server.authority.reachedAgoMs() : Infinity,
-    };
+    this.probeIdentity =
+      typeof input === "string" ? identityOf([input, times.connectTimeoutMs, times.unref]) : undefined;
   }
 
   /** That of the shared connection, except that a link which joins inherits neither its session nor its failures unchecked. */
@@ -83,6 +70,21 @@ export class Link implements Connection, ServerUser {
     if (this.isReady) return shared;
     if (this.lastError === NOT_CONNECTED_YET) return "connecting";
     return shared === "down" ? "down" : "reconnecting";
+  }
+
+  /** Infinity without a session. */
+  get quietForMs(): number {
+    return this.server?.connection.health?.quietForMs ?? Infinity;
+  }
+
+  get sentinels(): Sentinels | undefined {
+    const authority = this.server?.authority;
+    return authority?.kind === "sentinel" ? authority : undefined;
+  }
+
+  get probe(): AddressProbe | undefined {
+    const authority = this.server?.authority;
+    return authority?.kind === "address" ? authority : undefined;
   }
 
   get isListening(): boolean {
@@ -102,7 +104,10 @@ export class Link implements Connection, ServerUser {
   }
 
   #diallerOf(input: NodeInput): Dialler {
-    return isAdapter(input) ? input : new IoredisDialler(input, this.#servers.clock(this.times.unref));
+    if (isAdapter(input)) return input;
+    const clock = this.#servers.clock(this.times.unref);
+    const url = typeof input === "string" ? plainUrlIn(input) : undefined;
+    return url === undefined ? new IoredisDialler(input, clock) : new UrlDialler(url, clock);
   }
 
   greet(greeting: Reader): void {
@@ -128,40 +133,38 @@ export class Link implements Connection, ServerUser {
     void this.close();
     this.server = this.#servers.join(this);
     if (this.#channel !== undefined) this.server.notices.add(this.#channel);
-    this.moved?.();
     if (wasReady) this.down(otherTrouble("its options have changed, connecting again"));
   }
 
+  /** Asks for a new session, which may reach a new primary or pass the login. */
   redial(cause?: Cause): void {
-    this.server?.redial(cause);
+    if (cause === "replica") this.sentinels?.noteFailure();
+    this.server?.connection.redial();
   }
 
-  run(script: Script, call: Wire, answered: Answered, failed: Failed): void {
+  /** Calls exactly one of `answered` and `failed`, never synchronously. */
+  run(command: readonly Words[], now: Instant, answered: AnsweredAt, failed: Failed): void {
     if (this.server === undefined) nextMicrotask(() => failed(new ConnectionEndedError()));
-    else this.server.connection.run(script, call, answered, failed, this.server.queue.sending);
+    else this.server.connection.run(command, now, answered, failed);
+  }
+
+  /** `run` with a promise. */
+  ask(command: readonly Words[]): Promise<unknown> {
+    const now = this.#servers.clock().coarseNow();
+    return new Promise((answered, failed) => this.run(command, now, answered, failed));
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {
     return this.server?.connection.call(command, ...args) ?? Promise.reject(new ConnectionEndedError());
   }
 
-  read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T> {
-    return this.server?.read(reading, maxAgeMs) ?? Promise.reject(new ConnectionEndedError());
+  read<T>(query: Query<T>): Promise<T> {
+    return this.server?.read(query) ?? Promise.reject(new ConnectionEndedError());
   }
 
-  /** The lockers that ask in one turn share the question. */
-  async #confirm(runId: string, knocks: boolean): Promise<AuthorityReply> {
-    const { server } = this;
-    const ask = (): Promise<AuthorityReply> =>
-      server?.connection.isReady === true
-        ? server.authority.confirm(runId, knocks)
-        : Promise.resolve(NOT_CONNECTED);
-    const own = server?.probeIfEdited(runId, knocks, this);
-    if (own !== undefined) return own;
-    const reply = await (server?.read({ name: `mandate ${runId} ${knocks}`, ask }) ?? ask());
-    this.denialCause = reply.cause;
-    // The edit may have come before the dial read the options.
-    return server?.probeIfEdited(runId, knocks, this) ?? reply;
+  /** Asks the Sentinels, or else the address, whether this process is still the primary. Never rejects. */
+  async confirm(runId: string, knocks = false): Promise<Confirmation> {
+    return this.server?.confirm(runId, knocks, this) ?? { fault: "not connected" };
   }
 
   /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */
@@ -171,14 +174,6 @@ export class Link implements Connection, ServerUser {
     const unprefixed = (key: string) => heard(key.startsWith(keyPrefix) ? key.slice(keyPrefix.length) : key);
     this.#channel = { name: noticeChannel(waiter), heard: unprefixed, ready };
     this.server?.notices.add(this.#channel);
-  }
-
-  /** Does nothing if the subscription would need a connection of its own. */
-  label(text: string): () => void {
-    const notices = this.dialler.sharesChannels === true ? this.server?.notices : undefined;
-    const channel = { name: noticeChannel(text), heard: () => {}, ready: () => {} };
-    notices?.add(channel);
-    return () => notices?.remove(channel);
   }
 
   stopListening(): void {

@@ -1,6 +1,6 @@
 /**
  * How the restart guard reads a server. Types only.
- * Kernel: mutual exclusion and growing fences (S1, S2) depend on this file, which says how old a reply may be (spec/audit.md).
+ * Kernel: one holder and rising fences depend on this file, which says how old a reply may be.
  */
 
 /** A reading that runs no script. */
@@ -13,6 +13,6 @@ export interface Query<T> {
 
 /** A connection, or the greeting of a session that is not up yet. */
 export interface Reader {
-  /** Lockers share a query by its name. Without `maxAgeMs`, it is sent after this call. */
-  read<T>(query: Query<T>, maxAgeMs?: number): Promise<T>;
+  /** Lockers share a query by its name. It is sent after this call. */
+  read<T>(query: Query<T>): Promise<T>;
 }

@@ -1,27 +1,18 @@
 /**
  * One Redis server, as all lockers of a process with equal inputs share it: a connection for requests, one for notices while a call
- * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
- * Trusted: the kernel relies on this file to give no older reading than was asked for (spec/audit.md).
+ * waits, and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
+ * Trusted: the kernel relies on this file to give no older reading than was asked for.
  */
-import type { Cause } from "../support/cause.ts";
-import type { Clock, Instant } from "../clock/clock.ts";
-import { Latch } from "../clock/latch.ts";
+import type { Words } from "../table/words.ts";
+import type { Clock } from "../clock/clock.ts";
 import { AddressProbe, type UnsentProbes } from "./address/address-probe.ts";
 import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
-import {
-  type AuthorityReply,
-  ConnectionEndedError,
-  type ConnectionEvents,
-  type Dialler,
-  type Reading,
-} from "./connection.ts";
-import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
-import { LeftReleases } from "./requests/left-releases.ts";
-import { createLimit, type Limit } from "./requests/limit.ts";
-import { Notices } from "./requests/notices.ts";
-import { ReplicaWaits } from "./requests/replica-waits.ts";
-import { RequestQueue } from "./requests/request-queue.ts";
+import type { Confirmation } from "./authority.ts";
+import { ConnectionEndedError, type ConnectionEvents, type Dialler } from "./connection.ts";
+import { Notices } from "./notices.ts";
+import type { Query } from "./reader.ts";
 import { Sentinels } from "./sentinel/sentinels.ts";
+import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
 import { Refusals } from "./session/refusals.ts";
 
 export interface ServerUser extends ConnectionEvents, AddressOwner {
@@ -31,47 +22,39 @@ export interface ServerUser extends ConnectionEvents, AddressOwner {
   rejoin(): void;
 }
 
-/** How long `close` waits for a new session that can take the releases which were lost with the last one (K7). */
-const LAST_DIAL_MS = 2_000;
+/** Bounds the memory for closed lockers. Further locks expire by themselves. */
+const OWED_MAX = 4_096;
+const ROLE: Query<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
 
-const ROLE: Reading<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
+const NOT_CONNECTED: Confirmation = { fault: "not connected" };
+const ignore = (): void => {};
 
 export class Server {
   readonly connection: DialledConnection;
   readonly authority: Sentinels | AddressProbe;
   readonly notices: Notices;
-  readonly queue: RequestQueue = new RequestQueue();
-  readonly limit: Limit;
-  readonly replicas: ReplicaWaits;
-  readonly leftReleases: LeftReleases;
   readonly users: Set<ServerUser> = new Set();
   /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
   #identity: string | undefined;
   /** Of the first user, whose input every dial reads. */
   readonly #dialledIdentity: () => string;
-  readonly #clock: Clock;
-  readonly #readings = new Map<string, { sentAt: Instant; readonly result: Promise<unknown> }>();
+  readonly #readings = new Map<string, Promise<unknown>>();
   /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #joining = new Set<ServerUser>();
+  readonly #owed: (readonly Words[])[] = [];
   /** Undefined where Sentinels or a cluster name the server. */
   readonly #several: SeveralServers | undefined;
   #runId: string | undefined;
-  #lastDial: Latch | undefined;
 
   constructor(first: ServerUser, clock: Clock, chance: () => number, probes: UnsentProbes) {
     const { dialler, times, identity } = first;
     this.#identity = identity();
     this.#dialledIdentity = identity;
-    this.#clock = clock;
-    this.limit = createLimit(clock);
-    const skipBackoff = () => {
-      if (!this.connection.isReady) this.connection.open();
-    };
+    const skipBackoff = () => this.connection.isReady || this.connection.open();
     const sentinels =
       dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock, skipBackoff);
-    const leave = (runId: string, reason: string) => runId === this.#runId && this.connection.break(reason);
-    this.authority = sentinels ?? new AddressProbe(first, probes, clock, leave);
-    this.#several = times.isOneServer === true && !sentinels ? new SeveralServers(first, clock) : undefined;
+    this.authority = sentinels ?? new AddressProbe(first, probes, clock, (...why) => this.#leave(...why));
+    this.#several = sentinels || times.isOfCluster ? undefined : new SeveralServers(first, clock);
     const toPrimary = sentinels ? through(sentinels, dialler) : dialler;
     const connect = (events: DialEvents) =>
       new DialledConnection(toPrimary, { ...times, chance }, clock, events);
@@ -88,61 +71,59 @@ export class Server {
       },
       up: (greeting) => {
         if (this.authority.kind === "address") this.authority.noteSession(dialledAt);
-        this.#readings.clear();
         this.#joining.clear();
-        this.leftReleases.send();
-        this.#lastDial?.settle();
+        for (const command of this.#owed.splice(0))
+          this.connection.run(command, clock.coarseNow(), ignore, ignore);
         if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up(greeting);
       },
       down: (found) => {
         const named = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
         const trouble = refusals.dated(named, dialledAt);
-        if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
         this.#several?.noteFailure();
         for (const user of Array.from(this.users)) if (!this.#joining.delete(user)) user.down(trouble);
       },
     });
-    this.leftReleases = new LeftReleases(this.connection);
-    this.replicas = new ReplicaWaits(this.connection, clock);
-  }
-
-  /** Where the Sentinels have led the connection; undefined without Sentinels. */
-  get primaryAddress(): string | undefined {
-    return this.authority.kind === "sentinel" ? this.authority.address : undefined;
   }
 
   async close(): Promise<void> {
-    const { connection } = this;
     this.#several?.close();
-    if (connection.isReady) await connection.drained();
-    if (this.leftReleases.hasUnsent && ["doubted", "reconnecting"].includes(connection.phase)) {
-      this.#lastDial = new Latch(this.#clock, LAST_DIAL_MS);
-      await this.#lastDial.settled;
-      await connection.drained();
-    }
-    await Promise.all([connection.close(true), this.authority.close()]);
+    await Promise.all([this.connection.close(), this.authority.close()]);
   }
 
-  redial(cause: Cause | undefined): void {
-    if (cause === "replica" && this.authority.kind === "sentinel") this.authority.noteFailure();
-    this.connection.redial();
+  /** Asks whether the process of this session is still the primary. Lockers that ask in one turn share the question. */
+  async confirm(runId: string, knocks: boolean, user: ServerUser): Promise<Confirmation> {
+    const ask = async () => (this.connection.isReady ? this.authority.confirm(runId, knocks) : NOT_CONNECTED);
+    const shared = this.#isEditedFor(user)
+      ? undefined
+      : await this.read({ name: `mandate ${runId} ${knocks}`, ask });
+    // The edit may have come before the dial read the options.
+    return shared === undefined || this.#isEditedFor(user)
+      ? this.authority.confirm(runId, knocks, user)
+      : shared;
+  }
+
+  /** Whether the options that a dial reads have changed, and are no longer this user's. A probe through them says nothing of its address. */
+  #isEditedFor(user: ServerUser): boolean {
+    if (this.authority.kind !== "address" || !this.users.has(user)) return false;
+    const dialled = this.#dialledIdentity();
+    return dialled !== this.#identity && dialled !== user.identity();
+  }
+
+  #leave(runId: string, reason: string): boolean {
+    const isOpen = runId === this.#runId;
+    if (isOpen) this.connection.break(reason);
+    return isOpen;
+  }
+
+  /** For a user that has left: runs the script once, in the next session. */
+  runOnReturn(command: readonly Words[]): void {
+    if (this.#owed.length < OWED_MAX) this.#owed.push(command);
   }
 
   accepts(identity: string): boolean {
     return identity === this.#identity && identity === this.#dialledIdentity();
-  }
-
-  /**
-   * A probe of `user`'s own, if the options that a dial reads have changed since the session was made, and are no longer its options.
-   * A probe through those says nothing about its address (P3), and the server might count that probe's refusal (P6).
-   */
-  probeIfEdited(runId: string, knocks: boolean, user: ServerUser): Promise<AuthorityReply> | undefined {
-    if (this.authority.kind !== "address" || !this.users.has(user)) return undefined;
-    const dialled = this.#dialledIdentity();
-    const isEdited = dialled !== this.#identity && dialled !== user.identity();
-    return isEdited ? this.authority.confirm(runId, knocks, user) : undefined;
   }
 
   /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */
@@ -178,23 +159,10 @@ export class Server {
     });
   }
 
-  /**
-   * Callers of one turn share a reading. It is sent after all of them have asked, so each can time it by its own clock (C2, G8).
-   * With `maxAgeMs`, an earlier reading of this session will do.
-   */
-  read<T>({ name, ask }: Reading<T>, maxAgeMs = 0): Promise<T> {
-    const known = this.#readings.get(name);
-    if (known !== undefined && this.#clock.coarseNow() - known.sentAt < maxAgeMs)
-      return known.result as Promise<T>;
-    const result = Promise.resolve().then(() => {
-      reading.sentAt = this.#clock.coarseNow();
-      if (maxAgeMs === 0) this.#readings.delete(name);
-      return ask(this.connection);
-    });
-    const reading = { sentAt: Infinity, result };
-    this.#readings.set(name, reading);
-    result.catch(() => this.#readings.delete(name));
-    return result;
+  /** Callers of one turn share a query. It is sent after all of them have asked, so each can time it by its own clock. */
+  read<T>({ name, ask }: Query<T>): Promise<T> {
+    const send = () => (this.#readings.delete(name), ask(this.connection));
+    return this.#readings.getOrInsertComputed(name, () => Promise.resolve().then(send)) as Promise<T>;
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * The registry of a process: one `Server` for all lockers with equal inputs.
- * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login (spec/audit.md).
+ * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login.
  */
-import type { Clock, Instant } from "../clock/clock.ts";
+import type { Clock } from "../clock/clock.ts";
 import { unrefed } from "../clock/unref.ts";
 import type { UnsentProbes } from "./address/address-probe.ts";
 import { Server, type ServerUser } from "./server.ts";
@@ -14,8 +14,6 @@ export class Servers {
   readonly #probes: UnsentProbes = new Map();
   readonly #clock: ProcessClock;
   readonly #chance: () => number;
-  #openedAt: Instant = 0;
-  #phase = 0;
 
   /** `clock` outlives every locker. It times connections and check-ups, never a validity. */
   constructor(clock: ProcessClock, chance: () => number) {
@@ -27,15 +25,7 @@ export class Servers {
     return unref ? unrefed(this.#clock) : this.#clock;
   }
 
-  /** The next beat of the process. Lockers that check their servers on it share the readings; processes differ at random. */
-  nextBeat(periodMs: number): Instant {
-    const origin = this.#openedAt - this.#phase * periodMs;
-    return origin + periodMs * Math.ceil((this.#clock.coarseNow() + 1 - origin) / periodMs);
-  }
-
   join(user: ServerUser): Server {
-    if (this.#open.size === 0)
-      [this.#openedAt, this.#phase] = [this.#clock.coarseNow(), 0.75 * this.#chance()];
     const identity = user.identity();
     const known = [...this.#open].find((each) => each.accepts(identity));
     const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance, this.#probes);

@@ -2,7 +2,7 @@
  * Gives an error its cause. Only this file reads an error's text, and only the text as a server, Node or a client library wrote it. Those
  * put hosts, paths, users and keys after their own first words, so every pattern here is anchored at the start.
  * Trusted: the kernel relies on this file to tell a refused request from one that may have run, since only the first lets `init`
- * repeat a declaration (spec/audit.md).
+ * repeat a declaration.
  */
 import type { Cause } from "../support/cause.ts";
 import { messageOf } from "../support/text.ts";
@@ -12,7 +12,7 @@ export interface Trouble {
   readonly cause: Cause;
   /** For people. Code may add to it, and never reads it. */
   readonly detail: string;
-  /** Whether it is too old to show that the cause remains (T1). Set if a server has refused a dial. */
+  /** Whether it is too old to show that the cause remains. Set if a server has refused a dial. */
   readonly isOutdated?: () => boolean;
 }
 
@@ -33,9 +33,9 @@ export function troubleOf(error: unknown): Trouble {
   return { cause: causeOfLibrary(detail) ?? causeOfCode(error) ?? causeOfReply(detail), detail };
 }
 
-/** Where a cluster's ASK points. An empty host is that of the server which replied. */
-export function askedAddressOf(error: unknown): { readonly host: string; readonly port: number } | undefined {
-  const [, host = "", port] = /^ASK \d+ (\S*):(\d+)$/.exec(messageOf(error)) ?? [];
+/** Where a cluster's MOVED or ASK points. An empty host is that of the server which replied. */
+export function redirectionIn(error: unknown): { readonly host: string; readonly port: number } | undefined {
+  const [, host = "", port] = /^(?:ASK|MOVED) \d+ (\S*):(\d+)$/.exec(messageOf(error)) ?? [];
   return port === undefined ? undefined : { host, port: Number(port) };
 }
 
@@ -58,19 +58,6 @@ export function isMendedByRedial(cause: Cause): boolean {
   return (
     refusesEntry(cause) || ["no-permission", "replica", "loading", "cluster-down", "moved"].includes(cause)
   );
-}
-
-/** A server gives these only before a script's first write. Any other error may come from a proxy, after the server has executed the request. */
-export function provesNoWrite(cause: Cause = "other"): boolean {
-  const refusals: readonly Cause[] = [
-    "loading",
-    "replica",
-    "out-of-memory",
-    "busy",
-    "cannot-save",
-    "lacks-replicas",
-  ];
-  return refusals.includes(cause) || NOT_EXECUTED.some(([, each]) => each === cause);
 }
 
 /** No connection came about. */
@@ -113,7 +100,7 @@ const LIBRARY_ERRORS: Patterns = [
   [/^(connect timed out|Connection timeout)/, "connect-timeout"],
   // OpenSSL's verdicts are a few plain words, such as "unable to verify the first certificate".
   [/^(([a-z-]+ |CA |EE ){0,6}certificate\b|Hostname\/IP does not match)/, "certificate"],
-  [/^(Unknown RESP type|Protocol error, got)/, "not-redis"],
+  [/^(Unknown RESP type|Protocol error, got|the server does not speak RESP)/, "not-redis"],
 ];
 
 function causeOfLibrary(text: string): Cause | undefined {
@@ -135,7 +122,7 @@ function causeOfCode(error: unknown): Cause | undefined {
     : SYSTEM_CODES.get(code);
 }
 
-/** These say that the server has executed nothing (D2), so they count only as the first word of a whole reply. */
+/** These say that the server has executed nothing, so they count only as the first word of a whole reply. */
 const NOT_EXECUTED: Patterns = [
   [/^NOSCRIPT\b/, "no-script"],
   [/^MOVED\b/, "moved"],
@@ -166,6 +153,7 @@ const REPLIES: Patterns = [
   [/^MISCONF\b/, "cannot-save"],
   [/^NOREPLICAS\b/, "lacks-replicas"],
   [/^WRONGTYPE\b/, "wrong-type"],
+  [/^(Lua s|S)cript attempted to access a non local key/, "migrating"],
   [/^CROSSSLOT\b/, "cross-slot"],
   [/^This instance has cluster support disabled/i, "no-cluster"],
   // Each proxy has its own words. Some begin with a few lowercase ones, such as "handle request, ".

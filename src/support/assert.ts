@@ -1,7 +1,6 @@
 /**
  * Assertions.
- * Kernel: mutual exclusion and growing, unique fences (S1–S3) depend on this file, since the kernel checks its input with it
- * (spec/audit.md).
+ * Kernel: one holder and rising fences depend on this file, since the kernel checks its input with it.
  */
 
 /** Stays on in production: a broken invariant must end in an error, not in a wrong lock. Pass a constant, which costs nothing to build. */

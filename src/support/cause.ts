@@ -1,7 +1,4 @@
-/**
- * Why a connection or a request failed. redis/trouble.ts gives each error its cause as it enters; no other code reads an error's text.
- * Kernel: mutual exclusion (S1) depends on this file only in that faults carry this type. No grant depends on a cause (spec/audit.md).
- */
+/** Why a connection or a request failed. redis/trouble.ts gives each error its cause as it enters; no other code reads an error's text. */
 export type Cause =
   // The network.
   | "nothing-listens"
@@ -61,3 +58,8 @@ export type Cause =
   | "other-reply"
   // No reply of a server, such as a timeout or an error of the user's function.
   | "other";
+
+/** Adds the cause so that JSON, logs and copies leave it out: users get these objects, and causes are no part of the API. */
+export function withCause<Shown extends object>(shown: Shown, cause: Cause | undefined): Shown {
+  return cause === undefined ? shown : Object.defineProperty(shown, "cause", { value: cause });
+}

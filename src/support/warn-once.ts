@@ -2,7 +2,7 @@
 import { warn } from "./callbacks.ts";
 
 /** By code: the topics so far. */
-export const warned: Map<string, Set<string>> = new Map();
+const warned: Map<string, Set<string>> = new Map();
 
 export function topicsOf(code: string): Set<string> {
   const topics = warned.get(code) ?? new Set();

@@ -1,6 +1,6 @@
-/** For the tests that must tell the two cores apart, since the new one gives something up (spec/next). */
+/** For the tests that must tell the two cores apart, since the new one gives something up (spec/model). */
 
-export const IS_NEXT = process.env["HOLDFAST_CORE"] === "next";
+export const IS_NEXT = true;
 
 /** What an ACL user needs beyond the manual's list. */
 export const MORE_RIGHTS = IS_NEXT ? ["+hget", "+hmget", "+hset", "+hdel", "+hlen", "+hscan"] : [];
@@ -10,6 +10,6 @@ export async function endLockOn(
   node: { cli(command: string, ...args: string[]): Promise<unknown> },
   key: string,
 ): Promise<void> {
-  if (IS_NEXT) await node.cli(...(await import("../next/end-lock.ts")).commandThatEnds(key));
+  if (IS_NEXT) await node.cli(...(await import("../kernel/end-lock.ts")).commandThatEnds(key));
   else await node.cli("DEL", key);
 }

@@ -1,152 +1,123 @@
-const ANYWHERE = "The sign of a seal is far from the start of its text, and the same as a pattern";
-const FROM_START = "Lua reads a text from position 0 as from position 1";
-const WHOLE_MS = "A span that isn't 0 is at least 1 ms";
-const FAR_FROM_ZERO = "A score is a time or minus one, and every time is later than the first second of 1970";
+import type { EQUIVALENT } from "./equivalent.ts";
 
-/**
- * By function of the kernel: how many of its mutants make no difference, and why. The list is model-labelled. A run fails if more
- * survive, or if its search finds one of these. Only with `--recount` does it search on once this many are left.
- */
-export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: number, reason: string])[]>> = {
-  "Tally.close": [[1, "It only frees memory earlier"]],
-  "Tally.#count": [
-    [1, "Unreachable: `#ask` asks a node once, and accepts one reply"],
-    [3, "It only frees memory earlier"],
-  ],
-  "VotedLock.#longestTtlMs": [[1, "Every ttl is at least 1 ms"]],
+const UNDEFINED = "The function returns undefined anyway";
+const SET_FIRST = "It is set before it is read";
+const FROM_START = "Lua reads a text from position 0 as from position 1";
+const EARLY = "Every time and every fence is later than the first second of 1970";
+const NARROWED = "Only for the compiler: the value is always there";
+const SPEED = "It only saves time";
+
+/** The same as equivalent.ts, for the core in next/. The list is model-labelled. */
+export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
+  // Clocks
+  ROUNDING_MS: [[1, "A timer then rings up to 1 ms later, which test/scripted/safety/ends notices"]],
   "ElapsedClock.#hasWallMovedSinceBoot": [[1, "The first reading of the wall clock sets it"]],
   "ElapsedClock.now": [[1, "A jump is 0, or larger than the noise of 2 ms"]],
+  "ElapsedClock.#readTogether": [[1, "It then reads the clocks as often as it may"]],
   "ElapsedClock.#bootJump": [[1, "A jump of up to 12 ms has returned before"]],
-  "ElapsedClock.#readBootOffset": [[1, "The function returns undefined anyway"]],
+  "ElapsedClock.#readBootOffset": [[1, UNDEFINED]],
+  "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
+  openUptime: [[1, UNDEFINED]],
   "RateWatch.#decide": [
-    [2, "Only for the compiler: the line before found this many gains"],
-    [1, "`#follow` leaves a pace of 1 as it is"],
+    [2, NARROWED],
     [2, "A pace that falls has lost no time, over any baseline"],
   ],
-  "NodeTime.constructor": [[2, "A node that was never heard confirms nothing"]],
-  noteCounted: [[1, "Every fence is later than the first ms of 1970"]],
-  "LeaseState.#checkSignal": [[1, "The function returns undefined anyway"]],
-  "MachineTime.#buffer": [[1, "A larger buffer reads the same line"]],
-  openUptime: [[1, "The function returns undefined anyway"]],
-  DAY_MS: [[1, "The timer is cancelled when the work settles"]],
-  "NodeGuard.#incarnationCheck": [
-    [2, "This proof has expired, in any session"],
-    [2, "This proof has expired, so its time is never sent"],
+  "Reckoning.#proved": [[2, "Nothing is proved before the first reply, at whatever time"]],
+  "Reckoning.observe": [
+    [1, "It drops a floor that a later one would hide, or keeps one that is reached after its time"],
   ],
-  "NodeGuard.noteReading": [
-    [1, "Departures count only with more replicas than `waitReplicas`, which is at least 1"],
-  ],
-  "SlotGuard.#turns": [[2, "Only the order of the turns counts"]],
-  "SlotGuard.#judgedTurn": [[1, "The first turn is 1"]],
-  "SlotGuard.#covers": [[2, "No instant is before the end of a mandate without a date, which is NaN"]],
-  "SlotGuard.#firstHand": [[2, "Without a marker, ADMIT begins a new incarnation anyway"]],
-  "NodeGuard.anySlotHead": [[1, "The client's own ttl is longer than 1 ms"]],
-  "NodeGuard.admitCall": [[4, "Any constant leaves this field out of the name"]],
-  "NodeGuard.mayVote": [
-    [2, "The clock gives the same answer, and other statuses have no voting period"],
-    [1, "A cache"],
-  ],
-  "NodeGuard.extendInQuarantine": [[1, "A node's clock is later than the first ms of 1970"]],
-  periodOf: [[2, "The extra quarantine is 0, or at least 2,000 ms"]],
-  "IncarnationWatch.#turnUs": [
-    [2, "It counts only once a marker is accepted, and meeting that marker overwrites it"],
-  ],
-  "IncarnationWatch.#quarantineMs": [
-    [2, "It counts only once a quarantine has ended, and beginning one overwrites it"],
-  ],
-  factsIn: [[2, "Only for the compiler: `parseInfo` always sets this field"]],
-  isTooOld: [[1, "A radix of 0 is 10, too"]],
-  stateObjection: [[1, "The function returns undefined anyway"]],
-  "Mandate.record": [[1, "The function returns undefined anyway"]],
-  tally: [[2, "At least one Sentinel is listed"]],
-  SAMPLES_MAX: [[2, "It only bounds memory: a later sample proves more than those that it drops"]],
-  "RefusedProbes.noteReading": [
-    [2, "It only saves memory: a count that is noted twice gives the same limits"],
-    [1, "It only frees memory earlier"],
-  ],
-  "RefusedProbes.#doubt": [[1, "The function returns undefined anyway"]],
-  withReply: [[2, "Only narrows the type: the refusal of a node in quarantine always has that reason"]],
-  "ServerHistory.reachedUs": [[2, "A node's clock is later than the first ms of 1970"]],
-  "ServerHistory.expectConfirmation": [[2, "A node's clock is later than the first ms of 1970"]],
-  encodeExtension: [
-    [2, "A cache"],
-    [2, "A request's τ is not encoded: the call has its own"],
-    [2, "A flat copy of the same text"],
-  ],
-  voteCall: [[3, "A batch of one is then joined, which gives the same bytes"]],
-  HEADS: [[2, "The size of a cache"]],
-  LEAD_US: [[1, "Without a window, the lead is that of a window of 1,000 ms"]],
-  hasHashTag: [[1, "The character at `open` is `{`"]],
-  rendezvous: [
-    [3, "A shortcut: one shard has the highest score"],
-    [3, "Sorting asks only whether a comparison is negative"],
-  ],
-  isReserved: [[2, "A shortcut: every name below starts with this prefix"]],
-  noOpFor: [[2, "A request to leave a queue has no ttl"]],
-  "LockerConfiguration.assertVoters": [[3, "A cache: the same checks pass again"]],
-  "LockerConfiguration.duringInit": [[1, "The same number is added and subtracted"]],
-  "Key.isShared": [[1, "It counts only while the key has a holder, and a grant sets it"]],
-  "LockTable.#nowMs": [[2, "Every call sets it first"]],
-  "LockTable.#extend": [[2, "Only for the compiler: the holder has every key"]],
-  stay: [[1, "Its caller takes undefined for a plain grant"]],
 
-  "acquire.lua:acquire": [[1, "Any negative rank means none"]],
-  "admission.lua:is_current_marker": [[1, FROM_START]],
-  "seal.lua:lacks_seal": [
-    [3, ANYWHERE],
-    [2, FAR_FROM_ZERO],
+  // Rules and rounds
+  count: [[1, UNDEFINED]],
+  fittingOf: [[2, EARLY]],
+  "Round.isMisfit": [[2, EARLY]],
+  "Round.constructor": [[1, "A batch for no server is sent to none"]],
+  undo: [[1, "A release on no server sends nothing"]],
+  "HeldLock.constructor": [[2, "The bits of all servers are still set"]],
+  "HeldLock.#extendsMs": [[2, SET_FIRST]],
+  "HeldLock.#hasCounted": [[1, SET_FIRST]],
+  "HeldLock.isRefused": [[1, "A lease is lost only by a round"]],
+  rendezvous: [[3, "Only whether a comparison is negative counts"]],
+
+  // Leases
+  "LeaseControl.#checkSignal": [[1, UNDEFINED]],
+  "LeaseControl.#watch": [[2, "A renewal that is started again only sets its timer again"]],
+  "LeaseControl.#onUnconfirmed": [
+    [1, "In the last ms of the validity, the signal comes as it would just after it"],
   ],
-  "admit.lua": [
-    [5, ANYWHERE],
+
+  // Voters
+  "Admission.constructor": [[2, "A link that is about to connect has the same standing with any history"]],
+  "Admission.#noteRefusal": [[1, "Undefined is false too"]],
+  "RedisVoter.take": [[1, SPEED]],
+  "RedisVoter.awaitReplicas": [[2, "Any number of replicas is at least none"]],
+  "RedisVoter.onFit": [[1, "They then leave in the next microtask"]],
+  "Words.text": [[3, SPEED]],
+  HEADERS: [[2, SPEED]],
+  "TableWatch.#mark": [[2, SET_FIRST]],
+  "TableWatch.#seenAt": [[2, SET_FIRST]],
+  "TableWatch.#beganBy": [[2, SET_FIRST]],
+  "TableWatch.#servedMs": [[2, SET_FIRST]],
+  "TableWatch.#judge": [[1, "Every horizon is longer than 10 ms"]],
+  readTable: [[1, "1,000 doesn't say that the script is there either"]],
+  objectionTo: [[1, "A radix of 0 means 10"]],
+
+  // Memory
+  "Memory.order": [
+    [1, "A watcher's name doesn't listen, so it holds up no reader"],
+    [2, "Only a return follows"],
+  ],
+  "Memory.#firstLiving": [[1, UNDEFINED]],
+  "Memory.#leave": [[3, "It only frees memory, or says that an empty line has heard"]],
+  "Memory.#grant": [[4, "The next lines raise the one time and set the other"]],
+  reservationIn: [[2, "Without a reservation, it has no owner either"]],
+
+  // Calls
+  hasHashTag: [[1, "The opening brace is no closing one"]],
+  CROWD: [[1, "It only bounds memory. A test fills no table with 10,000 fields"]],
+  parseHead: [[1, "A number may begin with a plus"]],
+  newHead: [[2, "The server sets the first mark"]],
+  give: [[1, EARLY]],
+  answersIn: [[1, "It takes five words of the slice"]],
+
+  // The script
+  "2-usual.lua": [
+    [1, "The loop begins at 2"],
+    [2, FROM_START],
+    [1, "The general path then finds nothing left to release"],
+  ],
+  "3-fields.lua:in_parts": [
+    [1, "Words are then written twice. The simulated Lua has a larger stack than Redis's"],
+  ],
+  "4-entries.lua:distance_from": [[1, "The time 0 is then stored as a distance"]],
+  "4-entries.lua:read_entry": [[1, "Lua converts the text wherever it is used"]],
+  "4-entries.lua:remove": [[1, "1 µs changes no whole ms"]],
+  "6-give.lua": [[1, "No plain key has the value true"]],
+  "7-take.lua": [
+    [2, "`finish` sets both"],
     [1, FROM_START],
-    [1, WHOLE_MS],
+    [4, "Without a date, the quarantine doesn't end, and every quarantine is longer than 1 ms"],
+    [2, "For a lease, the loop ends at once or removes what `examine` would"],
+    [3, "A new lock's birth isn't sent, and every other is at least 1"],
   ],
-  "admit.lua:is_continuing": [[1, FROM_START]],
-  "admit.lua:renew_marker": [[1, WHOLE_MS]],
-  "forget.lua": [
-    [1, "The quotient is rounded down"],
-    [1, "A position beyond the locks has no record"],
-    [2, "Any number that isn't negative removes the tally"],
+  "7-take.lua:new_entry": [[3, EARLY]],
+  "7-take.lua:examine": [
+    [2, "It then also removes a vote without a fence from a table that has granted none"],
   ],
-  "forget.lua:floor_for": [[1, "The function returns nil anyway"]],
-  "holder.lua:holder_of": [[2, "A shortcut: no record names an absent lock"]],
-  "incarnation.lua:has_stayed_primary": [[1, FROM_START]],
-  "ledger.lua:score_of": [[2, FAR_FROM_ZERO]],
-  "ledger.lua:check": [[4, FAR_FROM_ZERO]],
-  "ledger.lua:write_version": [[4, FAR_FROM_ZERO]],
-  "ledger.lua:update": [[1, "No mark was read at the positions before the first lock"]],
-  "mandate.lua": [[1, WHOLE_MS]],
-  "mark.lua:mark_of": [[4, FAR_FROM_ZERO]],
-  "marker.lua:is_continuing": [[1, FROM_START]],
-  "marker.lua:read_admission": [
-    [1, WHOLE_MS],
-    [2, "A node's clock is later than the first ms of 1970"],
+  "7-take.lua:grant": [
+    [1, "What is left is at least 0 ms, and is 0 only for a TTL that no client sends"],
+    [1, "Neither no reader nor one is more than one"],
   ],
-  "modules.lua:load_module": [[2, "A cache"]],
-  "prolong.lua:prolong": [[1, "Every ttl is at least 1 ms"]],
-  "readers.lua:last_end_of": [[1, "Any negative end means no reader"]],
-  "readers.lua:is_behind_writer": [
-    [2, "A shortcut: without the waiting flag, every queue is empty"],
-    [1, "Its callers take nil for false"],
-  ],
-  "readers.lua:view": [
-    [4, FAR_FROM_ZERO],
-    [1, "Only a key that the reader has can make it a duplicate"],
-  ],
-  "readers.lua:open": [[2, FAR_FROM_ZERO]],
-  "readers.lua:add_to_all": [[2, FAR_FROM_ZERO]],
-  "readers.lua:extend": [[2, FAR_FROM_ZERO]],
-  "readers.lua:remove": [[4, FAR_FROM_ZERO]],
-  "readers.lua:note_released": [[4, FAR_FROM_ZERO]],
-  "record-list.lua:add_to_list": [[1, FROM_START]],
-  "requests.lua:run_request": [[1, "Nothing takes the further character"]],
-  "tombstone.lua:has_tombstone": [
-    [1, FROM_START],
-    [1, "A fence that equals the proposal has the same text"],
-  ],
-  "vote.lua": [
-    [1, "It only saves a table: one key can't occur twice"],
-    [1, "Nothing takes the further characters"],
-    [4, "A shortcut: requests.lua then gives the same vote"],
+  "7-take.lua:clear": [[2, SPEED]],
+  "8-upkeep.lua:note_runs": [[2, "The order of the lengths stays the same"]],
+  "8-upkeep.lua": [
+    [1, "The next line sets it"],
+    [1, "It writes the entry as it is"],
+    [1, "The table has no string's value"],
+    [2, EARLY],
+    [2, "One more field, or 1 µs"],
+    [2, FROM_START],
+    [1, "A head has one name"],
+    [2, "No caller reads the reply of an order"],
   ],
 };

@@ -7,13 +7,11 @@ import { Prng } from "../../lab/sim/prng.ts";
 import { IS_NEXT } from "../harness/core.ts";
 import { SEED } from "../harness/seed.ts";
 import { share } from "../harness/share.ts";
-import { EQUIVALENT_NEXT } from "./equivalent-next.ts";
-import { EQUIVALENT } from "./equivalent.ts";
+import { EQUIVALENT_NEXT } from "./equivalent.ts";
 import { type Site, sitesIn, slips, weakenings } from "./sites.ts";
 import { described, type Failure, Suite } from "./suite.ts";
 import { exceedsLimit, TestProcess } from "./test-process.ts";
-import { UNSAFE_NEXT } from "./unsafe-next.ts";
-import { UNSAFE } from "./unsafe.ts";
+import { UNSAFE_NEXT } from "./unsafe.ts";
 
 const HELP = `npm run mutants -- [OPTIONS]
 
@@ -56,8 +54,8 @@ const isWholeRun = flags.only.includes("");
 const core = IS_NEXT
   ? {
       folder: "next",
-      tests: ["test/next/kernel", "test/next/table", "test/unit/clock", "test/unit/locker/rendezvous"],
-      luaTests: ["test/next/table"],
+      tests: ["test/kernel", "test/kernel/table", "test/unit/clock", "test/unit/locker/rendezvous"],
+      luaTests: ["test/kernel/table"],
       explained: EQUIVALENT_NEXT,
     }
   : {
@@ -140,7 +138,7 @@ async function unsafe(): Promise<void> {
     const switches = guarding.filter(({ owner }) => isInLanguage(owner));
     const titles = own.map(([, [, script]]) => script);
     const suite = new Suite(
-      testFiles("test/scripted", ...(IS_NEXT ? ["test/next/promises"] : [])),
+      testFiles("test/scripted", ...(IS_NEXT ? ["test/kernel/promises"] : [])),
       switches,
       { stepsMax: LONG_STEPS, titles },
     );

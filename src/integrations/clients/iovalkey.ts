@@ -1,7 +1,7 @@
 /**
  * `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (spec/audit.md).
+ * reconnect.
  */
 import { warnOfSurplus } from "../../call-forms.ts";
 import { ConfigError } from "../../errors.ts";

@@ -1,7 +1,7 @@
 /**
  * `holdfast/node-redis`. Each connection is a duplicate of the user's client that never queues or reconnects.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (spec/audit.md).
+ * reconnect.
  */
 import { warnOfSurplus } from "../../call-forms.ts";
 import { syncResult } from "../../support/callbacks.ts";
@@ -11,7 +11,7 @@ import { ConfigError } from "../../errors.ts";
 import type { ClientAdapter, Dialler, DialTerms, SentinelAccess, Session } from "../../redis/connection.ts";
 import { addressOf } from "../../redis/ioredis/client-options.ts";
 import { madeFrom } from "../../redis/identity.ts";
-import { type Login, sendLogin } from "../../redis/ioredis/login.ts";
+import { type Login, sendLogin } from "../../redis/session/login.ts";
 import { Credentials } from "../../redis/session/credentials.ts";
 import { resolvable } from "../../redis/address/name-lookups.ts";
 import { firstNameIn, naming } from "../../redis/address/server-name.ts";
@@ -299,7 +299,7 @@ interface Internals {
 
 /**
  * node-redis writes at the end of the event loop's turn. That is after a busy program's next step, so a quorum would refuse the request as
- * late (N8). It has no public way to flush, so this makes its own write sooner. The commands still pass through its queue, in order.
+ * late. It has no public way to flush, so this makes its own write sooner. The commands still pass through its queue, in order.
  */
 function promptSender(session: NodeRedisSession & Internals): Session["send"] {
   const queue = session._insertSocket && session._getQueue?.();

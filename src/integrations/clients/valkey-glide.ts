@@ -2,7 +2,7 @@
  * `holdfast/valkey-glide`. GLIDE reconnects silently, possibly to a new incarnation of the server. So each connection is a separate client
  * that cannot log in twice.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (spec/audit.md).
+ * reconnect.
  */
 import { warnOfSurplus } from "../../call-forms.ts";
 import type { ClientAdapter, ClientSession, DialTerms, SessionTerms } from "../../redis/connection.ts";

@@ -1,7 +1,7 @@
 /** Elects one process for each occurrence of a node-cron task, with one lock for the occurrence and one for the task. */
 import type { Lease } from "../../lease/lease.ts";
-import { NO_SCHEDULE, type OncePerOptions } from "../../locker/periods/once-per.ts";
-import { EARLY } from "../../locker/periods/period-rule.ts";
+import { NO_SCHEDULE, type OncePerOptions } from "../../recipes/periods/once-per.ts";
+import { EARLY } from "../../recipes/periods/period-rule.ts";
 import type { Locks } from "../../locker/workspace.ts";
 import { type ChildRun, claimChildRun } from "./cron-children.ts";
 

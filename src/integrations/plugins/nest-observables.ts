@@ -227,7 +227,7 @@ function endOf(progress: Observable<unknown>): Observable<unknown> {
   );
 }
 
-/** `lease.signal` would count as telling the job to stop (K10). */
+/** `lease.signal` would count as telling the job to stop. */
 function signalOf(lease: GivenLease): AbortSignal | undefined {
   return lease instanceof Lease ? controlOf(lease).signal(OwnAbort) : lease?.signal;
 }
@@ -238,7 +238,7 @@ function abortOf(lease: GivenLease): Observable<unknown> {
   return signal.aborted ? of(undefined) : fromEvent(signal, "abort");
 }
 
-/** Fails when the work must stop. After `close`, it may use the rest of the validity (K10). */
+/** Fails when the work must stop. After `close`, it may use the rest of the validity. */
 function lossOf(lease: GivenLease): Observable<never> {
   const reason = () => signalOf(lease)?.reason as LeaseLostError;
   return abortOf(lease).pipe(

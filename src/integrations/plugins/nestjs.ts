@@ -17,13 +17,13 @@ import {
 import { ApplicationConfig, BaseExceptionFilter, HttpAdapterHost, ModulesContainer } from "@nestjs/core";
 
 import { warnOfSurplus } from "../../call-forms.ts";
-import { checkKey } from "../../acquire/call.ts";
+import { checkKey } from "../../locker/call.ts";
 import { warn } from "../../support/callbacks.ts";
 import { ConfigError, HoldfastError } from "../../errors.ts";
 import type { Lease } from "../../lease/lease.ts";
 import { checkBody } from "../../locker/deferred-work.ts";
 import { Locker } from "../../locker/locker.ts";
-import { maxHoldMsOf, type OncePerOptions, periodMsOf } from "../../locker/periods/once-per.ts";
+import { maxHoldMsOf, type OncePerOptions, periodMsOf } from "../../recipes/periods/once-per.ts";
 import type { LockerOptions, Period, UsingOptions } from "../../options/options.ts";
 import { answerTo, applicationLocker } from "./application.ts";
 import { type Job, JobNames } from "./job-names.ts";

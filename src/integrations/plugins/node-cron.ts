@@ -5,7 +5,7 @@ import { join, resolve } from "node:path";
 
 import { warnOfSurplus } from "../../call-forms.ts";
 import { ConfigError } from "../../errors.ts";
-import { maxHoldMsOf, type OncePerOptions } from "../../locker/periods/once-per.ts";
+import { maxHoldMsOf, type OncePerOptions } from "../../recipes/periods/once-per.ts";
 import { checkFunction } from "../../options/checks.ts";
 import { watchChildren } from "./cron-children.ts";
 import { type CronLocks, Elections, PERIOD_MS_MIN } from "./cron-elections.ts";

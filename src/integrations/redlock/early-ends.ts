@@ -20,9 +20,8 @@ export function endAfter(lease: Lease, durationMs: number, isMock: boolean): voi
   if (terms.call.autoExtend || (!isMock && control.lastsMs() <= durationMs)) return;
   const end = (): void => {
     if (passedOn.has(lease) && !isMock) return;
-    const { isExtending, isInFlight } = control.extender;
     // The holder may have extended `lock.lease` directly.
-    if (control.extensions === extensions && !isExtending && !isInFlight) void lease.release();
+    if (control.extensions === extensions && control.renewal.calls === 0) void lease.release();
   };
   const { clock } = terms.home;
   // The keys of ioredis-mock expire by a test's fake timers, so its locks must too.

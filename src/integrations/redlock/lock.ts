@@ -1,6 +1,5 @@
 import { ConfigError } from "../../errors.ts";
 import type { Lease } from "../../lease/lease.ts";
-import { fenceIn } from "../../node/holder-parts.ts";
 import type { Callback } from "./callbacks.ts";
 import type { ExecutionResult, ExecutionStats, Version } from "./errors.ts";
 import type { Redlock } from "./redlock.ts";
@@ -73,9 +72,9 @@ export class Lock {
     return lease;
   }
 
-  /** The fencing token, larger than any earlier one for these resources; 0 for a lock that redlock itself acquired. */
+  /** The fencing token, larger than any earlier one for these resources; 0 for a rebuilt lock, until `extend` returns one with a lease. */
   get fence(): number {
-    return origins.get(this)?.lease.fence ?? fenceIn(this.value) ?? 0;
+    return origins.get(this)?.lease.fence ?? 0;
   }
 
   /** The name of `resources` in redlock 4: a string for one resource, otherwise an array. */

@@ -2,9 +2,8 @@
 import { hasAborted, sleep } from "../../clock/latch.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
 import { type Locker, partsIn } from "../../locker/locker.ts";
-import { votersOf } from "../../node/fleet.ts";
 import { isClusterClient } from "../../redis/ioredis/cluster-client.ts";
-import { reportsOfStates } from "../../quorum/report.ts";
+import { reportsOfStates } from "../../quorum/reports.ts";
 import { quoted } from "../../support/text.ts";
 import { type RedlockClient, statusOf } from "./clients.ts";
 
@@ -62,19 +61,15 @@ export class OfflineWatch {
   #outage(locker: Locker, keys: readonly string[]): QuorumUnreachableError | undefined {
     const { settings, shards } = partsIn(locker);
     const nodeKeys = keys.map((key) => settings.keyPrefix + key);
-    const { fleet, backend } = shards.of(nodeKeys);
-    const all = fleet.state();
-    // No slot has a primary in a cluster that has never been reached.
-    const states = all.every(({ state }) => state === "unreachable")
-      ? all
-      : votersOf(fleet, nodeKeys).state();
+    const fleet = shards.fleetOf(nodeKeys);
+    const states = fleet.state();
     const offline = states.filter(
       ({ state }, index) => state === "unreachable" && isOffline(this.#voters[index] ?? this.#voters[0]),
     );
-    if (states.length - offline.length >= backend.quorum) return undefined;
+    if (states.length - offline.length >= fleet.quorum) return undefined;
     return new QuorumUnreachableError(
       `a client that queues no commands is offline, so the call on ${quoted(keys)} did not wait`,
-      backend.quorum,
+      fleet.quorum,
       reportsOfStates(states),
     );
   }

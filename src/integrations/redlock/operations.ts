@@ -4,10 +4,11 @@ import { systemEntropy, wallMs } from "../../clock/machine-time.ts";
 import { LeaseLostError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../../errors.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
 import type { Locker } from "../../locker/locker.ts";
-import { fenceIn } from "../../node/holder-parts.ts";
-import { quorumOf } from "../../node/majority.ts";
+import { IN_USE } from "../../lease/terms.ts";
+import { despitePauses } from "../../waiting/patience.ts";
 import { isObject } from "../../options/checks.ts";
-import type { ReleaseReport } from "../../quorum/contract.ts";
+import type { ReleaseReport } from "../../quorum/lock.ts";
+import { reportsOf } from "../../quorum/reports.ts";
 import { emitTo } from "./callbacks.ts";
 import { type Client, isMock } from "./clients.ts";
 import { cancelEnd, endAfter, noteValueRead } from "./early-ends.ts";
@@ -118,7 +119,7 @@ export class Operations {
     const wasReleased = control.isReleased;
     const report = await this.#shared.keepOpenDuring(() => this.#releaseUnlessOffline(lease, call));
     const outcome = wasReleased ? "expired" : report.outcome;
-    const votes = votesOnRelease({ ...report, outcome }, control.lock.nodes, call.resources.length);
+    const votes = votesOnRelease({ ...report, outcome }, control.lock.fleet.voters, call.resources.length);
     const stats = statsOf(this.#voters, votes);
     if (outcome === "released") return { attempts: [Promise.resolve(stats)], start };
     const cause =
@@ -166,27 +167,26 @@ export class Operations {
     return this.#callOf(version, resources, settings);
   }
 
-  /** Adopts a rebuilt lock, or returns its lease if this process still holds it (H1). */
+  /** Adopts a rebuilt lock, or returns its lease if this process still holds it. */
   #adopt({ value: holder }: Lock, ttlMs: number, call: Call, step: Failure["step"]): Promise<Lease> {
-    const fence = fenceIn(holder) ?? 0;
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
-      const adopt = (signal?: AbortSignal) =>
-        locker.adopt({ keys, holder, fence, proposal: fence, ttlMs }, { ttlMs, signal });
+      const token = { keys, holder, fence: 0, ttlMs, [IN_USE]: step };
+      const adopt = (signal?: AbortSignal) => locker.adopt(token, { ttlMs, signal });
       return locker.leases().find(isSame) ?? this.#offline.during(locker, keys, retriesMsOf(call), adopt);
     };
     return this.#withLocker(call, step, find).then((lease) => (noteValueRead(lease), lease));
   }
 
   async #releaseUnlessOffline(lease: Lease, call: Call): Promise<ReleaseReport> {
-    const { lock, clock } = controlOf(lease);
+    const { lock } = controlOf(lease);
     try {
       return await this.#offline.during(this.#shared.openLocker, lease.keys, retriesMsOf(call), (signal) =>
         this.#release(lease, signal),
       );
     } catch (error) {
       if (!isLockFailure(error)) throw error;
-      return lock.report(clock.now(), false);
+      return { outcome: "uncertain", uncertain: lock.releasing?.uncertain ?? lock.fleet.namesOf(-1) };
     }
   }
 
@@ -196,17 +196,14 @@ export class Operations {
     const report = await lease.release();
     if (report.outcome !== "uncertain" || remainingMs === 0) return report;
     const { lock, terms } = controlOf(lease);
-    const isDecided = ({ uncertain }: ReleaseReport) =>
-      lock.nodes.length - uncertain.length >= quorumOf(lock.nodes.length);
-    const ask = async () => lock.report(-Infinity, true);
-    const last = await terms.home.despitePauses({
-      nodeKeys: lock.nodeKeys,
+    const ask = async () => lock.releasing?.isConfirmed === true;
+    const isConfirmed = await despitePauses(terms.home, () => lock.fleet, {
       withinMs: remainingMs,
       ask,
-      isDecided,
+      isDecided: Boolean,
       signal,
     });
-    return isDecided(last) ? last : report;
+    return isConfirmed ? { outcome: "released", uncertain: lock.releasing?.uncertain ?? [] } : report;
   }
 
   /** Returns the statistics of the failed attempts. */
@@ -270,16 +267,17 @@ export class Operations {
   #lockOf(lease: Lease, duration: number, call: Call, failed: readonly ExecutionStats[] = []): Lock {
     const { resources, version, driftFactor } = call;
     const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#voters, votes));
-    const last = controlOf(lease)
-      .allReports()
-      .then((reports) => statsBy(votesIn(reports, resources.length)));
+    const { fleet, round } = controlOf(lease).lock;
+    const last = Promise.resolve(round?.complete()).then(() =>
+      statsBy(votesIn(reportsOf(fleet, round), resources.length)),
+    );
     const drift = Math.round(driftFactor * duration) + TIMER_RESOLUTION_MS;
     const expiration = Math.floor(wallMs() + Math.min(controlOf(lease).lastsMs(), duration - drift));
     const attempts = [...failed.map(async (stats) => stats), last];
     const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);
     Object.defineProperty(lock, "value", { get: () => (noteValueRead(lease), lease.holder) });
     if (version === 4) {
-      const { attempts: count = 1 } = controlOf(lease).terms as { readonly attempts?: number };
+      const count = controlOf(lease).terms.attempts;
       Object.assign(lock, { attempts: count, attemptsRemaining: call.retryCount - count });
     }
     origins.set(lock, { lease, version });

@@ -2,7 +2,7 @@
 import { EventEmitter } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../../errors.ts";
-import { VOTE } from "../../fleet/scripts/node-scripts.ts";
+import { SCRIPT as TABLE_SCRIPT } from "../../table/calls.ts";
 import type { Keys } from "../../locker/workspace.ts";
 import { disposerOf, resultOf4 } from "./bluebird.ts";
 import type { Callback as AnyCallback } from "./callbacks.ts";
@@ -221,7 +221,7 @@ export declare namespace Redlock {
   type CompatibleRedisClient = RedlockClient;
 }
 
-const SCRIPT = Object.freeze({ value: VOTE.lua, hash: VOTE.sha });
+const SCRIPT = Object.freeze({ value: TABLE_SCRIPT.lua, hash: TABLE_SCRIPT.sha });
 const SCRIPTS = Object.freeze({ acquireScript: SCRIPT, extendScript: SCRIPT, releaseScript: SCRIPT });
 
 const NO_CLIENT = "Redlock must be instantiated with at least one redis client.";

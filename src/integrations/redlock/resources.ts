@@ -1,12 +1,12 @@
 /** redlock's resources as keys. They keep their exact names on the servers, so that both libraries contend for the same keys. */
+import { checkSlots } from "../../cluster/slots.ts";
 import { isUtf8 } from "node:buffer";
 
-import { type CallKind, type CallKinds, callKindsOf, withKeys } from "../../acquire/call.ts";
+import { type CallKind, type CallKinds, callKindsOf, withKeys } from "../../locker/call.ts";
 import type { Clock } from "../../clock/clock.ts";
-import { checkSlots } from "../../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../../errors.ts";
-import { outageMsOf } from "../../node/patience.ts";
-import { mayHoldOwnData } from "../../node/reserved-names.ts";
+import { outageMsOf } from "../../waiting/patience.ts";
+import { mayHoldOwnData } from "../../table/names.ts";
 import type { Settings } from "../../options/settings.ts";
 import { shownName } from "../../support/text.ts";
 
@@ -43,7 +43,7 @@ export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
       const keys = given as readonly string[];
       checkNames(keys, settings);
       const call = kind(PLACEHOLDER, options);
-      // redlock's retries concern holders, and only lengthen the wait for servers (L10).
+      // redlock's retries concern holders, and only lengthen the wait for servers.
       const outageMs = Math.max(call.waitMs, outageMsOf(settings));
       const plain = { leavesQueue: !call.autoExtend, cannotBeTold: !call.autoExtend };
       return withKeys({ ...call, isBounded: false, outageMs, ...plain }, keys, settings);

@@ -1,18 +1,18 @@
 /** Checks redlock's settings and durations, and translates them into locker options. */
-import { STORED_TTL_MS } from "../../clock/validity.ts";
+import { STORED_TTL_MS, TTL_MS_MAX } from "../../clock/validity.ts";
 import { ConfigError, OptionRangeError } from "../../errors.ts";
 import { shown } from "../../support/text.ts";
 import type { AcquireOptions, LockerOptions, QuorumOptions } from "../../options/options.ts";
-import { TTL_MS, TTL_MS_MAX } from "../../options/safety-terms.ts";
+import { TTL_MS } from "../../options/safety-terms.ts";
 import { nodesOf, type RedlockClient, serverCountOf } from "./clients.ts";
 import { reworded } from "./errors.ts";
 import { warnOf } from "./warnings.ts";
 
 /**
  * The duration that a restarted server sits out, unless `maxTtlMs` says otherwise. One of several also sits out any longer lock that the
- * others know, since the holder of a plain lock can't be told of its loss (K13).
+ * others know, since the holder of a plain lock can't be told of its loss.
  */
-export const QUARANTINE_TTL_MS: Readonly<Record<"oneServer" | "severalServers", number>> = {
+const QUARANTINE_TTL_MS: Readonly<Record<"oneServer" | "severalServers", number>> = {
   oneServer: TTL_MS,
   severalServers: 60_000,
 };
@@ -48,7 +48,6 @@ export type HoldfastSettings = Partial<
     QuorumOptions,
     | "allowEviction"
     | "clockWindowMs"
-    | "fenceTtlMs"
     | "infoInScripts"
     | "keyPrefix"
     | "maxTtlMs"
@@ -146,12 +145,12 @@ function isEndless(retryCount: number): boolean {
 
 /**
  * The slowest round trip that works without further settings. A longer one delays the recovery from a dead connection, which takes
- * four times as long. A call still waits for a server that stalls for longer (L10).
+ * four times as long. A call still waits for a server that stalls for longer.
  */
 const NODE_TIMEOUT_MS = 2_000;
 const CONNECT_TIMEOUT_MS_MIN = 1_000;
 
-/** On any number of servers, a lease is valid no longer than the quarantine of a default locker (K13). */
+/** On any number of servers, a lease is valid no longer than the quarantine of a default locker. */
 export function horizonOf({ maxTtlMs }: HoldfastSettings = {}): number {
   return maxTtlMs ?? TTL_MS;
 }

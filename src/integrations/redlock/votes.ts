@@ -2,8 +2,8 @@
 import { inspect } from "node:util";
 
 import { AcquireTimeoutError, LockerClosedError, type NodeReport } from "../../errors.ts";
-import type { ReleaseReport } from "../../quorum/contract.ts";
-import { quorumOf } from "../../node/majority.ts";
+import type { ReleaseReport } from "../../quorum/lock.ts";
+import { quorumOf } from "../../rules.ts";
 import type { Client } from "./clients.ts";
 import { type ExecutionStats, ResourceLockedError } from "./errors.ts";
 

@@ -1,7 +1,7 @@
 /** Process warnings for what redlock's results and messages cannot express. Each comes once per process. */
 import { type NodeReport, QuorumUnreachableError } from "../../errors.ts";
 import { respelled } from "../../options/respelled.ts";
-import { AWAITS_ADMISSION } from "../../quorum/report.ts";
+import { AWAITS_ADMISSION } from "../../quorum/reports.ts";
 import { counted } from "../../support/text.ts";
 import { topicsOf, warnOnce } from "../../support/warn-once.ts";
 import { type RedlockClient, serverCountOf } from "./clients.ts";

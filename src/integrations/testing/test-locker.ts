@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A real locker over a private in-memory node, with fault injection for users' tests. */
-import type { Attempt } from "../../acquire/failures.ts";
+import type { Attempt } from "../../waiting/failures.ts";
 import { checkCalls, warnOfSurplus } from "../../call-forms.ts";
 import { processMicros } from "../../clock/machine-time.ts";
 import {
@@ -14,13 +14,12 @@ import { controlOf, type Lease } from "../../lease/lease.ts";
 import { type Environment, machine } from "../../locker/environment.ts";
 import { LOCKER_FORMS } from "../../locker/forms.ts";
 import { Locker } from "../../locker/locker.ts";
-import type { OncePer, OncePerOptions } from "../../locker/periods/once-per.ts";
+import type { OncePer, OncePerOptions } from "../../recipes/periods/once-per.ts";
 import type { RunResult } from "../../locker/try-using.ts";
 import type { Keys } from "../../locker/workspace.ts";
-import { holderOf } from "../../node/holder.ts";
-import { scheduleKey } from "../../node/key-names.ts";
-import { MemoryNode } from "../../node/memory/memory-node.ts";
-import { slotIn } from "../../node/slot-names.ts";
+import { holderOf } from "../../table/holder.ts";
+import { scheduleKey, slotIn } from "../../table/names.ts";
+import { Memory } from "../../single/memory.ts";
 import { oneOf } from "../../options/checks.ts";
 import type {
   AcquireOptions,
@@ -61,7 +60,7 @@ export function createTestLocker(options: TestLockerOptions = {}): TestLocker {
 
 /** A locker whose locks a test can disturb. Made by `createTestLocker`. */
 export class TestLocker extends Locker {
-  readonly #memory: MemoryNode;
+  readonly #memory: Memory;
   readonly #rival: Locker;
   readonly #refusals: Refusal[] = [];
   readonly #keyPrefix: string;
@@ -80,7 +79,7 @@ export class TestLocker extends Locker {
 
   /** @internal */
   constructor(options: TestLockerOptions) {
-    const memory = new MemoryNode(processMicros);
+    const memory = new Memory(processMicros);
     const environment: Environment = { ...machine, memory: () => memory };
     super({ ...options, mode: "memory" }, environment);
     this.#memory = memory;
@@ -103,8 +102,8 @@ export class TestLocker extends Locker {
     const lease = this.leases().find((each) => each.keys.some(matchesKey));
     if (lease === undefined)
       throw new ConfigError(`key must be held by a lease of this locker to be lost, got ${shownName(key)}`);
-    const { nodeKeys: keys, holder, fence: proposal } = controlOf(lease).lock;
-    await this.#delete(keys, holder, proposal);
+    const { nodeKeys: keys, holder } = controlOf(lease).lock;
+    this.#memory.order({ op: "revoke", keys, holder }, "");
     await lease.refresh().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) throw error;
     });
@@ -139,12 +138,10 @@ export class TestLocker extends Locker {
     // The period of a job that is still running ends now.
     for (const { lock, terms } of leases.map(controlOf))
       if (nodeKeys.includes(lock.nodeKeys[0] ?? "")) terms.doneUntil = undefined;
-    const names = new Set([...nodeKeys, ...nodeKeys.map(scheduleKey)]);
-    for (const { name, snapshot } of this.#memory.list().keys) {
-      const { holder, fence } = snapshot;
-      if (names.has(name) && holder !== undefined && !leases.some((lease) => lease.holder === holder))
-        await this.#delete([name], holder, fence);
-    }
+    const names = [...nodeKeys, ...nodeKeys.map(scheduleKey)];
+    for (const [index, { holder }] of this.#memory.read(names).keys.entries())
+      if (holder !== undefined && !leases.some((lease) => lease.holder === holder))
+        this.#memory.order({ op: "revoke", keys: names.slice(index, index + 1), holder }, "");
   }
 
   override async acquire(keys: Keys, options?: AcquireOptions): Promise<Lease> {
@@ -203,12 +200,6 @@ export class TestLocker extends Locker {
     await Promise.all([super.close(options), this.#rival.close({ withinMs: 0 })]);
   }
 
-  #delete(keys: readonly string[], holder: string, proposal: number): Promise<unknown> {
-    return new Promise((resolve) =>
-      this.#memory.ask({ op: "release", keys, holder, proposal, wakes: true }, resolve),
-    );
-  }
-
   #skipIfRefused(keys: Keys): RunResult<never> | undefined {
     const refusal = this.#refusals.shift();
     if (refusal === "unreachable") throw unreachableError(keys);
@@ -234,7 +225,7 @@ const REPORTS: Readonly<Record<Refusal, NodeReport>> = {
     reason: "held",
     detail: `held by ${RIVAL} for ${REMAINING_MS} ms more (refuseNext)`,
     latencyMs: undefined,
-    holder: holderOf(RIVAL, 1, "refused"),
+    holder: holderOf(RIVAL, "refused"),
     remainingMs: REMAINING_MS,
   },
   unreachable: {

@@ -1,5 +1,5 @@
 /** Advises a database for the locks alone. Pure. */
-import type { KeySample } from "../other-keys.ts";
+import type { KeySample } from "./visit.ts";
 import type { Check } from "./finding.ts";
 
 export function checkDatabase(sample: KeySample | undefined, mode: string): Check | undefined {

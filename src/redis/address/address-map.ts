@@ -1,11 +1,10 @@
 /**
  * Translates an address that a cluster or a Sentinel announces into one that this client can reach.
- * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
 import { callGuarded, warn } from "../../support/callbacks.ts";
 import { messageOf } from "../../support/text.ts";
-import type { Address } from "../mandate/sentinel.ts";
+import type { Address } from "../connection.ts";
 
 export type { Address };
 

@@ -1,21 +1,20 @@
 /**
- * A host name, virtual address or proxy names the primary by where a new connection leads (P3). An open connection does not move.
+ * A host name, virtual address or proxy names the primary by where a new connection leads (M5). An open connection does not move.
  * Trusted: the kernel relies on this file to try the address again for each mandate, and to say when it last led to this server, and
- * what it refused (spec/audit.md).
+ * what it refused.
  */
 import { outside } from "../../support/callbacks.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { afterRunning } from "../../clock/running-time.ts";
 import {
-  type AuthorityReply,
   type ConnectionTimes,
   type Dialler,
   type DialTerms,
   type Endpoint,
   SESSION_DONE,
 } from "../connection.ts";
-import type { Authority, Refusal } from "../mandate/authority.ts";
+import type { Confirmation, Refusal } from "../authority.ts";
 import { withRemedy } from "../remedies.ts";
 import { processIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";
@@ -42,21 +41,23 @@ export interface Prober {
 /** The probes of a process whose dial has not begun, by `probeIdentity` and whether they knock. `closing` belongs to the one that dials. */
 export type UnsentProbes = Map<string, { readonly finding: Promise<Finding>; readonly closing: AbortSignal }>;
 
-export class AddressProbe implements Authority {
+export class AddressProbe {
   readonly kind = "address";
+  /** The last process that the address has left while its session was open. */
+  leftRunId: string | undefined;
   readonly #prober: Prober;
   readonly #unsent: UnsentProbes;
   readonly #clock: Clock;
-  readonly #leave: (runId: string, reason: string) => void;
+  readonly #leave: (runId: string, reason: string) => boolean;
   #reachedAt: Instant = -Infinity;
   readonly #closing = new AbortController();
 
-  /** `leave` ends the session to a process to which the address no longer leads. */
+  /** `leave` ends the session to a process to which the address no longer leads, and returns whether there was one. */
   constructor(
     prober: Prober,
     unsent: UnsentProbes,
     clock: Clock,
-    leave: (runId: string, reason: string) => void,
+    leave: (runId: string, reason: string) => boolean,
   ) {
     this.#prober = prober;
     this.#unsent = unsent;
@@ -73,7 +74,7 @@ export class AddressProbe implements Authority {
     return this.#clock.now() - this.#reachedAt;
   }
 
-  async confirm(runId: string, knocks = false, prober: Prober = this.#prober): Promise<AuthorityReply> {
+  async confirm(runId: string, knocks = false, prober: Prober = this.#prober): Promise<Confirmation> {
     const askedAt = this.#clock.now();
     const { probeIdentity } = prober;
     const found = await outside(() =>
@@ -86,11 +87,11 @@ export class AddressProbe implements Authority {
       return { fault, refusal: found.refusal };
     }
     if (processIdIn(found.info) !== runId) {
-      this.#leave(runId, MOVED);
-      return { fault: MOVED };
+      if (this.#leave(runId, MOVED)) this.leftRunId = runId;
+      return { fault: MOVED, hasMoved: true };
     }
     this.#reachedAt = Math.max(this.#reachedAt, askedAt);
-    return { epoch: 0 };
+    return {};
   }
 
   close(): Promise<void> {
@@ -100,7 +101,7 @@ export class AddressProbe implements Authority {
 
   /**
    * Callers of one pass of the event loop share a dial. It begins after all of them have asked, so each can time its mandate by its own
-   * question (P1). On a slow machine, 200 busy lockers with waits of 500 ms get about 1,000 leases a minute with this, and 20 without.
+   * question (M1). On a slow machine, 200 busy lockers with waits of 500 ms get about 1,000 leases a minute with this, and 20 without.
    */
   async #sharedProbe(prober: Prober, knocks: boolean, identity: string): Promise<Finding> {
     const closing = this.#closing.signal;

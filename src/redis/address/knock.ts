@@ -1,21 +1,21 @@
 /**
- * A refused probe must leave a trace on the server that it reached (P6). A failed login is a poor one, since any program with an old
+ * A refused probe must leave a trace on the server that it reached (M6). A failed login is a poor one, since any program with an old
  * password leaves the same. A knock is a connection without a login that asks for protocol version 0, which no other program does.
  * Trusted: the kernel relies on this file to try the address again for each mandate, and to say when it last led to this server, and
- * what it refused (spec/audit.md).
+ * what it refused.
  */
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 
 import type { Cause } from "../../support/cause.ts";
-import type { Refusal } from "../mandate/authority.ts";
-import { commandOf } from "../../node/wire/commands.ts";
+import type { Refusal } from "../authority.ts";
+import { commandText, Words } from "../../table/words.ts";
 import type { Endpoint } from "../connection.ts";
 import { replyTo } from "../session/diagnosis.ts";
 import { isReply, troubleOf } from "../trouble.ts";
 import { nameIn } from "./server-name.ts";
 
-const KNOCK = commandOf(["HELLO", "0"]);
+const KNOCK = commandText([new Words(["HELLO", "0"])]);
 
 const REFUSALS: Partial<Record<Cause, Refusal>> = {
   "no-protocol": "knock",

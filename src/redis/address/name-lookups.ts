@@ -1,8 +1,7 @@
 /**
  * One DNS lookup at a time for each name. Node has two lookup threads, and a silent resolver blocks one for 10 s or more:
  * if every dial started its own lookup, the process could soon resolve no name at all.
- * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
 import dns from "node:dns";
 import { isIP } from "node:net";

@@ -1,7 +1,6 @@
 /**
  * Derives the input for a server that a cluster names from the input that the user gave.
- * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
 import { type Address, mapped } from "./address-map.ts";
 import { isAdapter, type NodeInput, type RedisClient, type RedisNodeOptions } from "../connection.ts";

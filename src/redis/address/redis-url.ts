@@ -1,8 +1,7 @@
 /**
  * Redis URLs with unescaped passwords. A standard parser ends the host at `#`, `/` or `?`, which generated passwords contain.
  * Here the credentials end at the first `@` that is followed by a valid address and options.
- * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
 
 import { flagIn } from "../../support/variables.ts";
@@ -36,6 +35,29 @@ export function escapedUrl(text: string): string {
   const others = options.filter((option) => tlsIn(option) === undefined).map(escapedOption);
   const credentials = login === undefined ? "" : `${login.split(/:(.*)/s, 2).map(escaped).join(":")}@`;
   return `${hasTls ? "rediss" : "redis"}://${credentials}${address}${others.length > 0 ? "?" : ""}${others.join("&")}`;
+}
+
+export interface PlainUrl {
+  readonly host: string;
+  readonly port: number;
+  readonly isTls: boolean;
+  readonly db: number;
+  readonly username: string;
+  readonly password: string;
+}
+
+/** Undefined for a URL with options, which are those of ioredis, and for a Unix socket or Sentinels. */
+export function plainUrlIn(text: string): PlainUrl | undefined {
+  const url = partsOf(text) && new URL(escapedUrl(text));
+  if (url?.search !== "") return undefined;
+  return {
+    host: url.hostname.replace(/^\[(.*)\]$/, "$1"),
+    port: Number(url.port || 6379),
+    isTls: url.protocol === "rediss:",
+    db: Number(url.pathname.slice(1)),
+    username: decodeURIComponent(url.username),
+    password: decodeURIComponent(url.password),
+  };
 }
 
 /** In a query, a blank may be written as +, and URLSearchParams writes it so. */

@@ -1,6 +1,6 @@
 /**
  * `redis+sentinel://[user:password@]host:26379,host:26379/name[/db][?sentinelPassword=…]`, for places that take only text.
- * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named.
  */
 import type { RedisOptions } from "ioredis";
 

@@ -1,15 +1,14 @@
 /**
  * Refuses an address that leads to several independent primaries, as a load balancer or a Kubernetes Service does: each process would lock
- * on the one that it happened to reach (G18). A second connection shows that. Further ones tell it from a move, which never leads back.
+ * on the one that it happened to reach. A second connection shows that. Further ones tell it from a move, which never leads back.
  */
 import type { Clock } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { afterRunning } from "../../clock/running-time.ts";
-import { type Dialler, SESSION_DONE } from "../connection.ts";
+import { type ConnectionTimes, type Dialler, SESSION_DONE } from "../connection.ts";
 import type { Query, Reader } from "../reader.ts";
 import { otherTrouble, TroubleError } from "../trouble.ts";
 import { processIdIn } from "../run-id.ts";
-import { type Prober, reach } from "./address-probe.ts";
 
 /** A balancer that picks one of two servers at random passes fewer than one series in 10^8. Each move of an address costs as many. */
 const SERIES = 32;
@@ -22,7 +21,9 @@ const PRIMARY: Query<string | undefined> = {
   ask: (server) => server.call("INFO").then(primaryIn, () => undefined),
 };
 
-export interface AddressOwner extends Prober {
+export interface AddressOwner {
+  readonly dialler: Dialler;
+  readonly times: ConnectionTimes;
   /** One for each IP address of the host name, if it has several. */
   diallersByAddress(): readonly Dialler[];
 }
@@ -65,7 +66,7 @@ export class SeveralServers {
     throw new TroubleError((await this.#series) ? SEVERAL : MOVED);
   }
 
-  /** Call with the run id of each reading. After a change, true says to end the session. Its quarantine covers the time until then (G6). */
+  /** Call with the run id of each reading. After a change, true says to end the session. Its quarantine covers the time until then. */
   async isSuspectAfter(runId: string): Promise<boolean> {
     const former = this.#runId ?? runId;
     this.#runId = runId;
@@ -122,15 +123,23 @@ export class SeveralServers {
     const [life, clock, closing] = [new AbortController(), this.#clock, this.#closing.signal];
     if (closing.aborted) return undefined;
     const late = new Latch(clock, 2 * connectTimeoutMs, [closing], afterRunning);
-    const terms = { signal: life.signal, connectTimeoutMs, unref, clock };
-    const found = await Promise.race([late.settled, reach(dialler, terms, (info) => info())]);
+    const terms = {
+      signal: life.signal,
+      connectTimeoutMs,
+      unref,
+      clock,
+      beginsWithQueries: true,
+      reusesCredentials: true,
+    };
+    const ask = async () => (await dialler.open({ ...terms, ended: () => late.settle() })).send(["INFO"]);
+    const found = await Promise.race([late.settled, ask().then(primaryIn, () => undefined)]);
     late.settle();
     life.abort(SESSION_DONE);
-    return found !== undefined && "info" in found ? primaryIn(found.info) : undefined;
+    return found;
   }
 }
 
-/** Undefined for a server that hides its ids, and for a replica or a promoted one: failovers are left to the mandate (P3). */
+/** Undefined for a server that hides its ids, and for a replica or a promoted one, since an address moves in a failover. */
 function primaryIn(reply: unknown): string | undefined {
   const info = String(reply);
   if (/^(role:slave|master_replid2:0*[1-9a-f]|cluster_enabled:1)/m.test(info)) return undefined;

@@ -1,13 +1,13 @@
 /**
  * What the options of ioredis and of its fork iovalkey have in common.
- * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
 import type { ConnectionOptions } from "node:tls";
 
 import type { RedisOptions } from "ioredis";
 
 import type { DialTerms } from "../connection.ts";
+import { KEEP_ALIVE_MS } from "../session/sockets.ts";
 
 export type ServerOptions = { readonly [Name in keyof RedisOptions]?: RedisOptions[Name] | undefined };
 
@@ -30,9 +30,6 @@ export function reportEndpoint({ host, port, path, tls, Connector }: ServerOptio
 export function tlsOptionsIn(tls: ServerOptions["tls"]): ConnectionOptions | undefined {
   return typeof tls === "object" ? tls : undefined;
 }
-
-/** TCP keepalive keeps an idle connection in a NAT's table, without sending Redis a command (G13). */
-const KEEP_ALIVE_MS = 30_000;
 
 /** With 0, the default of ioredis 5 and iovalkey, the first probe would come after two hours. */
 export function keptAlive({ keepAlive }: ServerOptions): RedisOptions {

@@ -1,7 +1,6 @@
 /**
  * The addresses and options of a cluster client of ioredis, as nodes. The client itself is never used or changed.
- * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
 import type { RedisOptions } from "ioredis";
 

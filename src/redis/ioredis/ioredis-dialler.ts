@@ -1,7 +1,7 @@
 /**
  * Sessions over ioredis: a new client for each, made from the user's present options.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (spec/audit.md).
+ * reconnect.
  */
 import { Socket } from "node:net";
 
@@ -9,15 +9,12 @@ import type { Redis, RedisOptions } from "ioredis";
 
 import { syncResult } from "../../support/callbacks.ts";
 import type { Clock } from "../../clock/clock.ts";
-import { afterMicrotasks } from "../../clock/machine-clocks.ts";
 import { afterRunning } from "../../clock/running-time.ts";
 import { ConfigError } from "../../errors.ts";
-import { argumentsOf, commandOf, evalshaOf } from "../../node/wire/commands.ts";
-import type { Wire } from "../../node/wire/wire.ts";
 import { addressOf, keptAlive, profile, reportEndpoint } from "./client-options.ts";
 import {
-  type Answered,
   type ClientAdapter,
+  type Answered,
   ConnectionEndedError,
   type Dialler,
   type DialTerms,
@@ -28,15 +25,15 @@ import {
   type RedisClient,
   type RedisNodeOptions,
   type SentinelAccess,
-  type Sending,
   type Session,
-  SESSION_DONE,
 } from "../connection.ts";
 import { Credentials } from "../session/credentials.ts";
 import { TroubleError, troubleOf } from "../trouble.ts";
-import { DirectSocket } from "./direct-socket.ts";
+import { type Words, wordsOf } from "../../table/words.ts";
+import { DirectSocket } from "../session/direct-socket.ts";
+import { destroy as destroySocket, prepare } from "../session/sockets.ts";
 import { ioredis } from "./ioredis.ts";
-import { type Login, sendLogin } from "./login.ts";
+import { type Login, sendLogin } from "../session/login.ts";
 import { resolvableHost } from "../address/name-lookups.ts";
 import { escapedUrl } from "../address/redis-url.ts";
 import { type Route, sentinelAccess } from "./sentinel-options.ts";
@@ -84,7 +81,7 @@ export class IoredisDialler implements Dialler {
   }
 
   async #connect(credentials: NodeCredentials, terms: DialTerms, route: Route): Promise<Session> {
-    const { signal, connectTimeoutMs, unref } = terms;
+    const { signal, connectTimeoutMs } = terms;
     signal.throwIfAborted();
     const given = { ...optionsOf(this.#input), ...credentials };
     const routed = route(given);
@@ -101,7 +98,7 @@ export class IoredisDialler implements Dialler {
     } as OurOptions);
     reportEndpoint(redis.options, terms);
     const login = terms.beginsWithQueries === true ? takeLogin(redis) : {};
-    const destroy = (): void => destroySocket(redis, signal.reason);
+    const destroy = (): void => disconnect(redis, signal.reason);
     signal.addEventListener("abort", destroy, { once: true });
     const session = new IoredisSession(redis, terms);
     const timeout = afterRunning(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
@@ -112,10 +109,7 @@ export class IoredisDialler implements Dialler {
     });
     await redis.connect().finally(() => timeout.cancel());
     const socket = socketOf(redis);
-    if (unref === true) socket?.unref();
-    // One write for the first commands. A server that refuses the connection hangs up, and a second write would fail before its reason is read.
-    socket?.cork();
-    afterMicrotasks(() => socket?.uncork());
+    if (socket !== undefined) prepare(socket, terms);
     session.logIn(login);
     return session;
   }
@@ -159,16 +153,13 @@ class IoredisSession implements Session {
     if (this.#direct !== undefined) return this.#direct;
     const socket = socketOf(this.#redis);
     const isFree = this.#hasHadReply && this.#openCommands + this.#channels.size === 0;
-    if (isFree && socket instanceof Socket) this.#direct = new DirectSocket(socket);
+    if (isFree && socket instanceof Socket) this.#direct = takeOver(socket);
     return this.#direct;
   }
 
   async #write([command = "", ...args]: readonly string[]): Promise<unknown> {
     const direct = this.#directSocket();
-    if (direct !== undefined)
-      return new Promise((resolve, reject) =>
-        direct.send(commandOf([command, ...args]), resolve, reject, { mayWait: true, isOnly: false }),
-      );
+    if (direct !== undefined) return direct.ask([command, ...args]);
     this.#openCommands++;
     try {
       return await this.#redis.call(command, ...args);
@@ -191,10 +182,10 @@ class IoredisSession implements Session {
     return hasEnded ? new ConnectionEndedError() : error;
   }
 
-  sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, sending: Sending): void {
-    const direct = this.#direct ?? this.#directSocket();
-    if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
-    else direct.send(evalshaOf(sha, call), answered, failed, sending);
+  sendDirectly(command: readonly Words[], answered: Answered, failed: Failed): void {
+    const direct = this.#directSocket();
+    if (direct === undefined) this.send(wordsOf(command)).then(answered, failed);
+    else direct.send(command, answered, failed);
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {
@@ -217,17 +208,21 @@ function takeLogin({ options }: Redis): Login {
   return { username, password, db, name: connectionName };
 }
 
-/** Resets a failed socket before `disconnect`: after a plain close, the kernel would deliver unsent requests when a partition heals. */
-function destroySocket(redis: Redis, cause: unknown): void {
-  const stream = socketOf(redis);
-  try {
-    // Resetting a socket that is shutting down leaks it, and the process never exits.
-    if (cause === SESSION_DONE || stream?.writableEnded === true) stream?.destroy();
-    else stream?.resetAndDestroy();
-  } catch {
-    stream?.destroy(); // A TLS socket cannot be reset.
-  }
+function disconnect(redis: Redis, cause: unknown): void {
+  const socket = socketOf(redis);
+  if (socket !== undefined) destroySocket(socket, cause);
   redis.disconnect();
+}
+
+/** From now on, the client only reports the socket's errors. It must have no open command. */
+function takeOver(socket: Socket): DirectSocket {
+  const clients = socket.listeners("data");
+  const direct = new DirectSocket(socket);
+  for (const listener of clients) socket.removeListener("data", listener as () => void);
+  // The stream's buffer and its tick after each reply cost a seldom lock 6% of its CPU.
+  const push = socket.push.bind(socket);
+  socket.push = (piece: unknown) => (piece instanceof Buffer ? (direct.read(piece), true) : push(piece));
+  return direct;
 }
 
 function socketOf(redis: Redis): Socket | undefined {

@@ -1,11 +1,10 @@
 /**
  * The Sentinel options of ioredis and of its fork iovalkey, as options for plain connections to a Sentinel or to the primary.
- * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named (spec/audit.md).
+ * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named.
  */
 import { mapped } from "../address/address-map.ts";
 import type { ServerOptions } from "./client-options.ts";
-import type { DialTerms, SentinelAccess, Session } from "../connection.ts";
-import type { Address } from "../mandate/sentinel.ts";
+import type { Address, DialTerms, SentinelAccess, Session } from "../connection.ts";
 import { foundThrough } from "../address/server-name.ts";
 
 export const SENTINEL_PORT = 26_379;

@@ -1,8 +1,8 @@
 /**
  * Which primary a client connects to while its Sentinels disagree. No vote rests on this choice: under a guard, a majority must confirm the
- * primary (P2).
+ * primary (M4).
  */
-import { isSamePrimary, type Primary, type SentinelView, type Tally } from "../mandate/sentinel.ts";
+import { isSamePrimary, type Primary, type SentinelView, type Tally } from "./witnesses.ts";
 
 /** The reply at one address of a Sentinel. */
 export interface Claim {

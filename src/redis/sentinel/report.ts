@@ -1,6 +1,6 @@
 /** What operators are told about the Sentinels of a primary. */
 import type { Cause } from "../../support/cause.ts";
-import type { Primary } from "../mandate/sentinel.ts";
+import type { Primary } from "./witnesses.ts";
 import { hasRemedy, remedyFor } from "../remedies.ts";
 import { isUnreachable, type Trouble } from "../trouble.ts";
 
@@ -24,7 +24,7 @@ export interface SentinelReport {
   readonly primary: Primary | undefined;
   /** How many Sentinels name it. */
   readonly confirming: number;
-  /** The number of which `confirming` must be a majority (P2). */
+  /** The number of which `confirming` must be a majority (M4). */
   readonly setSize: number;
   /** The largest `down-after-milliseconds` of the Sentinels. */
   readonly downAfterMs: number | undefined;

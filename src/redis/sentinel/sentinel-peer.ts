@@ -1,7 +1,6 @@
 /**
  * One address of a Sentinel: a connection for questions, and one that hears of failovers.
- * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches.
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { messageOf } from "../../support/text.ts";
@@ -9,7 +8,7 @@ import { ConnectionEndedError, type ConnectionEvents } from "../connection.ts";
 import type { DialledConnection } from "../session/dialled-connection.ts";
 import { runIdIn } from "../run-id.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
-import { type Address, fieldsIn, isSamePrimary, type SentinelView, viewIn } from "../mandate/sentinel.ts";
+import { type Address, fieldsIn, isSamePrimary, type SentinelView, viewIn } from "./witnesses.ts";
 
 /**
  * The leader of a failover names the new primary from `+promoted-slave` on, which can be seconds before its `+switch-master`. `+sentinel`
@@ -22,9 +21,6 @@ const ANNOUNCEMENTS = ["+promoted-slave", "+switch-master", "+sentinel"];
  * A longer time would delay a running client's recovery after the reset of a smaller set.
  */
 const MEMORY_MS = 5_000;
-
-/** A Sentinel that has watched its primary for this long has had a hello message from every other that it can hear. */
-const NEW_MS = 3_000;
 
 /** More questions would only pile up on a Sentinel that hangs. */
 const IN_FLIGHT_MAX = 4;
@@ -58,8 +54,6 @@ export class SentinelPeer {
   others: readonly OtherSentinel[] = [];
   downAfterMs: number | undefined;
   reachesPrimary = false;
-  /** Whether it had only just begun to watch the primary when it last replied. */
-  isNew = false;
   /** The poll to which `view` replied; 0 once its session has ended. */
   viewPoll = 0;
   /** The last poll during which a dial or a question failed. The end of a session is no failure: an idle one may have been dropped. */
@@ -188,7 +182,6 @@ export class SentinelPeer {
     if (setSize === view.setSize) this.#countedAt = now;
     this.view = { ...view, setSize };
     this.downAfterMs = Number(details.get("down-after-milliseconds")) || undefined;
-    this.isNew = Number(details.get("role-reported-time")) < NEW_MS;
     this.reachesPrimary = isConnected(details);
     this.fault = view.id === undefined ? HIDES_ITSELF : undefined;
   }

@@ -1,17 +1,16 @@
 /**
- * The Sentinels of one primary (P2). Client libraries ask one Sentinel when they connect, and stay with its answer. This class asks all of
+ * The Sentinels of one primary (M4). Client libraries ask one Sentinel when they connect, and stay with its answer. This class asks all of
  * them, opens sessions to the primary with the highest epoch, and ends those sessions as soon as another one is named.
- * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches
- * (spec/audit.md).
+ * Trusted: the kernel relies on this file to ask the Sentinels again for each mandate, about the server that the connection reaches.
  */
 import type { Cause } from "../../support/cause.ts";
 import type { Clock, Timer } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { afterRunning } from "../../clock/running-time.ts";
-import type { AuthorityReply, Dialler, DialTerms, SentinelAccess, Session } from "../connection.ts";
+import type { Dialler, DialTerms, SentinelAccess, Session } from "../connection.ts";
 import { DialledConnection, type DialTimes } from "../session/dialled-connection.ts";
-import { quorumOf } from "../../node/majority.ts";
-import type { Authority } from "../mandate/authority.ts";
+import { quorumOf } from "../../rules.ts";
+import type { Confirmation } from "../authority.ts";
 import { withRemedy } from "../remedies.ts";
 import { otherTrouble, type Trouble, TroubleError } from "../trouble.ts";
 import {
@@ -34,7 +33,7 @@ import {
   type SentinelView,
   type Tally,
   tally,
-} from "../mandate/sentinel.ts";
+} from "./witnesses.ts";
 
 const REPLACED = "a Sentinel has found another server at the address of the primary";
 const ALL_UNREACHABLE = "All sentinels are unreachable";
@@ -44,7 +43,7 @@ const NO_PRIMARY = "no Sentinel has named a primary yet";
 /** How often Sentinels that disagree are asked again. Not every change is announced, and not every user may subscribe. */
 const REPOLL_MS = 100;
 
-export class Sentinels implements Authority {
+export class Sentinels {
   readonly kind = "sentinel";
   readonly #access: SentinelAccess;
   readonly #times: DialTimes;
@@ -85,9 +84,9 @@ export class Sentinels implements Authority {
     return Math.max(0, ...this.#repliedSince(1).map(({ downAfterMs }) => downAfterMs ?? 0)) || undefined;
   }
 
-  /** Whether none of those that reply is old enough to have heard from the rest of its set. */
-  get areAllNew(): boolean {
-    return this.#repliedSince(1).every(({ isNew }) => isNew);
+  /** It grows with each failover, and no session outlives it. */
+  get epoch(): number {
+    return this.#primary?.epoch ?? 0;
   }
 
   /** Opens a session to the primary, after at least one Sentinel has named it anew. */
@@ -137,7 +136,7 @@ export class Sentinels implements Authority {
     };
   }
 
-  async confirm(runId: string): Promise<AuthorityReply> {
+  async confirm(runId: string): Promise<Confirmation> {
     const primary = this.#primary;
     if (primary === undefined) return { fault: NO_PRIMARY };
     const poll = this.#pollAll();
@@ -154,7 +153,7 @@ export class Sentinels implements Authority {
       return { fault: REPLACED };
     }
     const found = count();
-    if (found.isMajority) return { epoch: primary.epoch };
+    if (found.isMajority) return {};
     const spare = found.setSize - quorumOf(found.setSize);
     const trouble = troubleOfSet(this.#whyNoMajority(found, poll), this.#causesSince(poll), spare);
     return { fault: withRemedy(trouble), cause: trouble.cause };

@@ -1,18 +1,19 @@
 /**
  * A connection that dials until it is closed. A client library (`Dialler`) opens each session; this file decides when.
  * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
- * reconnect (spec/audit.md).
+ * reconnect.
  */
 import { outside } from "../../support/callbacks.ts";
 import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { afterRunning } from "../../clock/running-time.ts";
-import { TIMED_OUT } from "../../node/patience.ts";
-import { argumentsOf } from "../../node/wire/commands.ts";
-import type { Wire } from "../../node/wire/wire.ts";
+import { IN_FULL } from "../../table/calls.ts";
+import { type Words, wordsOf } from "../../table/words.ts";
+import { TIMED_OUT } from "../../waiting/patience.ts";
 import {
   type Answered,
+  type AnsweredAt,
   CLOSE_GRACE_MS,
   ConnectionEndedError,
   type ConnectionEvents,
@@ -22,9 +23,6 @@ import {
   type DialTerms,
   type Endpoint,
   type Failed,
-  PLAINLY,
-  type Script,
-  type Sending,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -70,6 +68,7 @@ interface Dial {
   /** A request has found the socket closed. The client library reports that a moment later. */
   isBroken?: true;
   endpoint?: Endpoint;
+  ends?: string;
   /** It has failed, and its reason is being examined. */
   isExamined?: true;
   /** The stalled session for whose sake alone it was dialled. */
@@ -135,6 +134,11 @@ export class DialledConnection {
     return this.#current?.health;
   }
 
+  /** Where the session was dialled, and the ends of its socket, if its client library has said so. */
+  get way(): Pick<Dial, "endpoint" | "ends"> {
+    return this.#current ?? {};
+  }
+
   /** Dials now, unless a dial is under way. The socket must not keep the async context of the caller. */
   open(): void {
     this.#backoff?.cancel();
@@ -161,27 +165,21 @@ export class DialledConnection {
     return reply;
   }
 
-  /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
-  run(script: Script, call: Wire, answered: Answered, failed: Failed, sending: Sending = PLAINLY): void {
+  /** `command` begins with `BY_HASH`. After NOSCRIPT the server has executed nothing, so it gets the call again, behind later ones. */
+  run(command: readonly Words[], now: Instant, answered: AnsweredAt, failed: Failed): void {
     const dial = this.#current;
-    const refused: Failed = (error) => {
-      if (dial !== this.#current || troubleOf(error).cause !== "no-script") failed(error);
-      else askScript(dial, "EVAL", script.lua, call).then(answered, failed);
+    if (dial?.session === undefined) return nextMicrotask(() => failed(new ConnectionEndedError()));
+    const { health, session } = dial;
+    const heard: Answered = (answer) => answered(answer, health.replied());
+    const missed: Failed = (thrown) => {
+      const [at, error] = [health.replied(), errorOf(dial, thrown)];
+      if (command[0] === IN_FULL || dial !== this.#current || troubleOf(error).cause !== "no-script")
+        failed(error);
+      else this.run(command.with(0, IN_FULL), at, answered, failed);
     };
-    if (dial?.session?.sendScript === undefined)
-      return void askScript(dial, "EVALSHA", script.sha, call).then(answered, refused);
-    const { health } = dial;
-    const heard: Answered = (answer) => {
-      health.replied();
-      answered(answer);
-    };
-    const missed: Failed = (error) => {
-      health.replied();
-      refused(errorOf(dial, error));
-    };
-    const how = this.#times.isBusy === true ? { ...sending, mayWait: true } : sending;
-    dial.session.sendScript(script.sha, call, heard, missed, how);
-    health.sent();
+    if (session.sendDirectly !== undefined) session.sendDirectly(command, heard, missed);
+    else Promise.try(() => session.send(wordsOf(command))).then(heard, missed);
+    health.sent(now);
   }
 
   /** Lasts until the session ends. */
@@ -281,6 +279,7 @@ export class DialledConnection {
         dial.checks !== undefined || (fault !== undefined && (this.isReady || !refusesLogin(fault))),
       ended,
       moved: (reason) => this.#moved(dial, reason),
+      connected: (ends) => (dial.ends = ends),
       connectsTo: (endpoint) => {
         dial.endpoint = endpoint;
         this.#events.connects?.();
@@ -288,7 +287,7 @@ export class DialledConnection {
     };
   }
 
-  /** Sends the first queries together (G12). False if the server still loads its data. */
+  /** Sends the first queries together. False if the server still loads its data. */
   async #greet(dial: Dial, session: Session): Promise<boolean> {
     const askedAt = this.#clock.coarseNow();
     const loading = isLoading(session);
@@ -319,6 +318,13 @@ export class DialledConnection {
     this.#events.up(dial.greeting);
   }
 
+  /** A dial that is still under way starts over, and the phase stays as it is. */
+  #moved(dial: Dial, reason: string): void {
+    if (dial === this.#next) this.#giveUp(dial);
+    else this.#failed(dial, otherTrouble(reason));
+    this.open();
+  }
+
   /** Locks need no name, so a user without the right to CLIENT SETNAME tries only once. */
   async #setName({ session }: Dial): Promise<void> {
     const { clientName } = this.#times;
@@ -329,13 +335,6 @@ export class DialledConnection {
     } catch (error) {
       this.#isNamingRefused = NAMING_REFUSALS.includes(troubleOf(error).cause);
     }
-  }
-
-  /** A dial that is still under way starts over, and the phase stays as it is. */
-  #moved(dial: Dial, reason: string): void {
-    if (dial === this.#next) this.#giveUp(dial);
-    else this.#failed(dial, otherTrouble(reason));
-    this.open();
   }
 
   /** A wrong setting shows before the first session. Later failures are reported without delay. */
@@ -405,10 +404,6 @@ async function ask<T>(dial: Dial | undefined, send: (session: Session) => Promis
   } finally {
     dial.health.replied();
   }
-}
-
-function askScript(dial: Dial | undefined, command: string, script: string, call: Wire): Promise<unknown> {
-  return ask(dial, (session) => session.send([command, script, ...argumentsOf(call)]));
 }
 
 /** Client libraries differ in what they throw for the open requests of an ended session. */

@@ -1,7 +1,7 @@
 /**
- * The first queries on a new session (G12). They are sent right behind the login, before the session is known to work, so they must
+ * The first queries on a new session. They are sent right behind the login, before the session is known to work, so they must
  * change nothing on the server. Their replies count only if the session then comes up with this greeting.
- * Trusted: the kernel relies on this file to give no older reading than was asked for (spec/audit.md).
+ * Trusted: the kernel relies on this file to give no older reading than was asked for.
  */
 import type { Session } from "../connection.ts";
 import type { Query, Reader } from "../reader.ts";
@@ -15,7 +15,7 @@ export class Greeting implements Reader {
     this.#session = session;
   }
 
-  /** Lockers share a query. It is sent after all of them have asked, so each can time it by its own clock (C2, G8). */
+  /** Lockers share a query. It is sent after all of them have asked, so each can time it by its own clock. */
   read<T>({ name, ask }: Query<T>): Promise<T> {
     const call = (command: string, ...args: (string | number)[]) =>
       this.#session.send([command, ...args.map(String)]);

@@ -1,5 +1,5 @@
 /**
- * Is the server busy or dead? A server that replies to any request of this process is busy, however late its replies are (C3).
+ * Is the server busy or dead? A server that replies to any request of this process is busy, however late its replies are.
  * Only the time since its last reply counts against it.
  */
 import { assert } from "../../support/assert.ts";
@@ -73,11 +73,11 @@ export class Health {
     return this.#replies === 0 ? undefined : Math.min(this.#fastestMs, this.#formerFastestMs);
   }
 
-  sent(): void {
+  sent(now: Instant = this.#clock.coarseNow()): void {
     const isFirstOpen = this.#requests === this.#replies;
     this.#requests++;
     if (isFirstOpen) {
-      this.#heardAt = this.#clock.coarseNow();
+      this.#heardAt = now;
       this.#blocksUntil = -Infinity;
       this.#wasIdle = true;
       const watch = this.#stallWatch;
@@ -94,7 +94,7 @@ export class Health {
     this.replied();
   }
 
-  /** A locker uses the session again (G13). */
+  /** A locker uses the session again. */
   endQuietTime(): void {
     this.#followsQuietTime = true;
   }
@@ -105,7 +105,8 @@ export class Health {
     if (this.#requests === this.#replies + 1) this.#endStall();
   }
 
-  replied(): void {
+  /** Returns the time. */
+  replied(): Instant {
     assert(this.#replies < this.#requests, "more replies than requests on one session");
     this.#replies++;
     const now = this.#clock.coarseNow();
@@ -117,6 +118,7 @@ export class Health {
     this.#heardAt = this.#repliedAt = now;
     while (this.#drains.length > 0 && this.#drains[0]?.requests === this.#replies)
       this.#drains.shift()?.done();
+    return now;
   }
 
   /** Resolves when every request sent so far has its reply. */

@@ -1,4 +1,4 @@
-/** For how long a refused dial shows that waiting will not help (T1). It tried the credentials of its start, so it ages from then. */
+/** For how long a refused dial shows that waiting will not help. It tried the credentials of its start, so it ages from then. */
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { isReply, type Trouble } from "../trouble.ts";
 import { REDIAL_MS_MAX } from "./dialled-connection.ts";

@@ -1,0 +1,176 @@
+/** The real script on one simulated Redis, whose time a test moves. */
+import type { Surroundings } from "../../../lab/sim/redis/command.ts";
+import { Commands } from "../../../lab/sim/redis/commands.ts";
+import { Keyspace } from "../../../lab/sim/redis/keyspace.ts";
+import { isFailure } from "../../../lab/sim/redis/lua.ts";
+import type { Terms } from "../../../src/rules.ts";
+import * as calls from "../../../src/table/calls.ts";
+import { FIELDS, noticeChannel, OWN_PREFIX, TABLE } from "../../../src/table/names.ts";
+import { LUA } from "../../../src/table/script.ts";
+import { keysIn, snapshotIn } from "../../../src/table/snapshot.ts";
+
+/** The server's time after so many ms. */
+export const at = (ms: number): number => 1_800_000_000_000_000 + Math.round(1_000 * ms);
+
+export const LONE: Terms = {
+  servers: 1,
+  clockWindowMs: 0,
+  driftFactor: 0.085,
+  horizonMs: 10_000,
+  isGuarded: true,
+  hasForeignClients: false,
+};
+export const QUORUM: Terms = { ...LONE, servers: 3, clockWindowMs: 100 };
+
+const PROCESS = "master_replid:first";
+export const USED = `1|1|${PROCESS}|old@${at(-60_000)}+5|0|new||`;
+export const unused = (dateUs: number | "" = 0, beganUs = at(-60_000)): string =>
+  `1|0|${PROCESS}|young@${beganUs}+5|${dateUs}|new||`;
+
+export type Asked = Partial<calls.Request> & { readonly key?: string };
+
+export class Server {
+  nowUs = at(0);
+  process = PROCESS;
+  isFull = false;
+  script = LUA;
+  /** The waiters that listen, and what they have heard. */
+  readonly heard = new Map<string, string[]>();
+  /** Those of the last call. */
+  commands: string[] = [];
+  readonly #data = new Keyspace();
+  readonly #terms: Terms;
+
+  constructor(terms = LONE, head = USED) {
+    this.#terms = terms;
+    if (head !== "") this.run("HSET", TABLE, FIELDS.head, head, FIELDS.mark, "5");
+  }
+
+  to(ms: number): this {
+    this.nowUs = at(ms);
+    return this;
+  }
+
+  /** A command, or a call of the script. */
+  run(...words: string[]): unknown {
+    const publish = (channel: string, message: string) =>
+      this.heard.get(channel.slice(noticeChannel("").length))?.push(message) !== undefined;
+    const refuses = this.isFull ? "growth" : undefined;
+    const server: Surroundings = {
+      refuses,
+      isReplica: false,
+      info: () => this.process,
+      cluster: () => "",
+      publish,
+      random: () => 0,
+    };
+    const commands = new Commands(this.#data, server, this.nowUs);
+    const isScript = /^\d/.test(words[0] ?? "");
+    const reply = isScript ? commands.evaluate(this.script, words) : commands.run(words);
+    if (isScript)
+      this.commands = commands.calls.map(([name = ""]) => name).filter((name) => !/^\d/.test(name));
+    if (isFailure(reply)) throw new Error(reply.err);
+    return reply;
+  }
+
+  /** The raw reply. By default, alice takes a new lock on `k` for 1 s. */
+  ask(
+    asked: readonly Asked[],
+    {
+      terms = this.#terms,
+      waiter = "me",
+      head = this.head ?? "",
+      checksProcess = true,
+      ...caller
+    }: Partial<calls.Caller> & { waiter?: string; head?: string; checksProcess?: boolean } = {},
+  ) {
+    const requests = asked.map(({ key = "k", keys = [key], keeper = "-", ...rest }): calls.Request => ({
+      kind: "lock",
+      holder: "alice",
+      ttlMs: 1_000,
+      fence: 0,
+      from: keeper,
+      shape: "x".repeat(keys.length),
+      keys,
+      keeper,
+      ...rest,
+    }));
+    const own = { terms, self: calls.selfOf(terms, waiter), prefix: "", ...caller };
+    const known = new calls.Known(head, checksProcess ? (calls.parseHead(head)?.process ?? PROCESS) : "");
+    return this.run(...calls.take(requests as [calls.Request], own).list, ...known.list) as calls.Taken;
+  }
+
+  takeAll(...[asked, caller]: Parameters<Server["ask"]>) {
+    const reply = this.ask(asked, caller);
+    return calls.answersIn(reply, asked, 0, calls.parseHead(this.head));
+  }
+
+  take(asked: Asked = {}, caller?: Parameters<Server["ask"]>[1]) {
+    return this.takeAll([asked], caller)[0] as Partial<Omit<calls.Grant, "reason"> & calls.Refusal>;
+  }
+
+  /** "granted", or the reason. */
+  verdict(...given: Parameters<Server["take"]>): string {
+    return this.take(...given).reason ?? "granted";
+  }
+
+  give(...given: (Partial<calls.Release> & { key?: string })[]): unknown {
+    const releases = (given.length > 0 ? given : [{}]).map(({ key = "k", keeper = "-", ...rest }) => ({
+      keys: [key],
+      holder: "alice",
+      fence: 0,
+      keeper,
+      from: keeper,
+      wakes: true,
+      ...rest,
+    }));
+    return this.run(...calls.give(releases as [calls.Release]).list) || [];
+  }
+
+  order(order: calls.Order, waiter = "me"): unknown {
+    return this.run(...calls.order(order, { prefix: "", waiter }).list);
+  }
+
+  read(...keys: string[]) {
+    return snapshotIn(this.run(...calls.read(keys, "").list));
+  }
+
+  field(name: string): string | undefined {
+    return (this.run("HGET", TABLE, name) as string | null) ?? undefined;
+  }
+
+  get head(): string | undefined {
+    return this.field(FIELDS.head);
+  }
+
+  get mark(): number {
+    return Number(this.field(FIELDS.mark));
+  }
+
+  get fields(): Map<string, string> {
+    const words = this.run("HGETALL", TABLE) as string[];
+    return new Map(
+      words.flatMap((field, index) => (index % 2 === 0 ? [[field, words[index + 1] ?? ""] as const] : [])),
+    );
+  }
+
+  /** The fields other than the head and the mark. */
+  get rest(): string[] {
+    return [...this.fields.keys()]
+      .map((field) => field.replace(OWN_PREFIX, ""))
+      .filter((field) => field !== "head" && field !== "mark")
+      .sort();
+  }
+
+  /** Also one that has ended, but none that is revoked. */
+  entry(holder = "alice", key = "k") {
+    return new Map(keysIn(this.fields, 0)).get(key)?.entries.find((entry) => entry.holder === holder);
+  }
+
+  /** Its value and its TTL. */
+  plain(key = "k"): unknown[] {
+    return [this.run("GET", key), this.run("PTTL", key)];
+  }
+}
+
+export const NO_PLAIN_KEY = [null, -2];

@@ -1,9 +1,0 @@
-import { FIELDS, TABLE } from "../../next/table/names.ts";
-
-const LUA =
-  "redis.call('DEL', KEYS[2]) redis.call('HDEL', KEYS[1], KEYS[2]) redis.call('HINCRBY', KEYS[1], ARGV[1], 1)";
-
-/** The command that removes a writer's lock from one server, and leaves no revocation. */
-export function commandThatEnds(key: string): [string, ...string[]] {
-  return ["EVAL", LUA, "2", TABLE, key, FIELDS.mark];
-}
