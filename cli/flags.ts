@@ -80,7 +80,7 @@ export function requireNodes(options: LockerOptions): LockerOptions {
   return options;
 }
 
-/** For a command that holds a lock: --ttl is its call's. As the locker's, it would set a quarantine that other clients don't share (K13). */
+/** For a command that holds a lock: --ttl is its call's. */
 export function splitTtl(flags: NodeFlags): Configured {
   const { options: configured, ttlMs } = configuredBy(flags, "call");
   if (ttlMs === undefined) return { options: configured, ttlMs };

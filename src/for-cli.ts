@@ -13,7 +13,7 @@ export { scanFleet } from "./operator/fleet-reader.ts";
 export { FleetWatch } from "./operator/fleet-watch.ts";
 export { keyDetails } from "./operator/key-details.ts";
 export { holderParts } from "./operator/holder.ts";
-export type { FleetView, NodeView, Progress, SeenLock } from "./operator/fleet-view.ts";
+export type { FleetView, NodeView, SeenLock } from "./operator/fleet-view.ts";
 export type { LastHolder } from "./operator/last-holder.ts";
 export type { LockOnNode, LockView, Waiter } from "./recipes/lock-view.ts";
 

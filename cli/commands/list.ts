@@ -1,12 +1,5 @@
 /** `holdfast list`: every lock on the fleet. */
-import {
-  counted,
-  type FleetView,
-  printableJson,
-  type Progress,
-  scanFleet,
-  shown,
-} from "../../src/for-cli.ts";
+import { counted, type FleetView, printableJson, scanFleet, shown } from "../../src/for-cli.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { lockerOptions, NODE_FLAGS, parsedFlags, requireNodes } from "../flags.ts";
@@ -36,8 +29,7 @@ small steps, which do not block other clients.
   --json          one JSON object with all details
 
 Locks of other Redlock libraries look like any other data, and are not listed:
-use holdfast inspect KEY. The age is "?" if the holder's value has no time of
-acquisition.
+use holdfast inspect KEY.
 
 exit codes: 0 the list is complete; ${EXIT.unreachable} too few nodes answered, and locks may be
 missing; 2 wrong arguments`;
@@ -56,25 +48,12 @@ export const listCommand: Command = {
       throw new UsageError(`unexpected ${shown(positionals[0])}; one key is for inspect`);
     const order = parseOrder(values.sort);
     const options = requireNodes(lockerOptions(values));
-    const view = await withScanMeter(out, (progress) => scanFleet(options, values, progress));
+    const view = await scanFleet(options, values);
     if (values.json) out.line(printableJson(fleetToJson({ ...view, locks: sortLocks(view.locks, order) })));
     else print(view, order, out);
     return view.isComplete ? EXIT.ok : EXIT.unreachable;
   },
 };
-
-/** Shows the progress of a scan on stderr, if that is a terminal. */
-export async function withScanMeter<T>(
-  out: Terminal,
-  scan: (show: (progress: Progress) => void) => Promise<T>,
-): Promise<T> {
-  const meter = new ScanMeter(out);
-  try {
-    return await scan((progress) => meter.show(progress));
-  } finally {
-    meter.close();
-  }
-}
 
 function parseOrder(text: string): Order {
   const order = ORDERS.find((each) => each === text);
@@ -125,36 +104,4 @@ export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out
       }),
     ]),
   ];
-}
-
-/** A faster scan shows no progress. */
-const PROGRESS_DELAY_MS = 300;
-const REDRAW_MS = 100;
-
-class ScanMeter {
-  readonly #line: ReturnType<Terminal["progress"]>;
-  readonly #began = performance.now();
-  readonly #nodes = new Map<string, Progress>();
-  #drawnAt = 0;
-
-  constructor(out: Terminal) {
-    this.#line = out.progress();
-  }
-
-  show(progress: Progress): void {
-    this.#nodes.set(progress.node, progress);
-    const now = performance.now();
-    if (process.stderr.isTTY !== true || now - this.#began < PROGRESS_DELAY_MS) return;
-    if (now - this.#drawnAt < REDRAW_MS) return;
-    this.#drawnAt = now;
-    const all = [...this.#nodes.values()];
-    const scanned = all.reduce((sum, each) => sum + each.scanned, 0);
-    const total = all.reduce((sum, each) => sum + (each.total ?? each.scanned), 0);
-    const share = total === 0 ? 100 : Math.floor((100 * scanned) / total);
-    this.#line.update(`scanning ${total} keys on ${all.length} nodes: ${share} %, ${progress.found} locks`);
-  }
-
-  close(): void {
-    this.#line.close();
-  }
 }

@@ -33,8 +33,8 @@ longest time counts. If no client runs, this command begins the quarantine. It
 never ends one early.
 
   --wait 5m              wait up to this long for a yes
-  --quarantine-ttl 60s   the longest quarantineTtlMs of clients that leave no
-                         record, as some that exit at once; default a guess
+  --quarantine-ttl 60s   the longest quarantineTtlMs of clients that the
+                         servers have no record of
   --seen-within 24h      ignore clients that last ran longer ago; default 720h
 
 exit codes: 0 yes; ${EXIT.failed} no, or not within --wait; ${EXIT.unreachable} no, and too few servers reply`;
@@ -130,11 +130,7 @@ function progressOn(out: Terminal): Disposable & { show(answer: StopAnswer, lead
   };
 }
 
-function print({ isOk, reason, servers, guessedTtlMs }: StopAnswer, isJson: boolean, out: Terminal): void {
-  if (guessedTtlMs !== undefined)
-    out.error(
-      `holdfast: a client has left no record of its options, as some do that exit at once. Its quarantineTtlMs is guessed to be at most ${guessedTtlMs}. If one waits longer, pass --quarantine-ttl`,
-    );
+function print({ isOk, reason, servers }: StopAnswer, isJson: boolean, out: Terminal): void {
   const nodes = servers.map(({ node, shard, state, detail, readyInMs }) => ({
     node,
     shard: shard === "" ? null : shard,
@@ -142,7 +138,7 @@ function print({ isOk, reason, servers, guessedTtlMs }: StopAnswer, isJson: bool
     detail,
     readyInMs: Number.isFinite(readyInMs) ? readyInMs : null,
   }));
-  if (isJson) return out.line(printableJson({ ok: isOk, reason, guessedTtlMs: guessedTtlMs ?? null, nodes }));
+  if (isJson) return out.line(printableJson({ ok: isOk, reason, nodes }));
   out.line(table(nodes.map(({ node, detail }) => [printable(node), printable(detail)])));
   out.line(isOk ? out.paint.good(`yes, ${printable(reason)}`) : out.paint.bad(`no, ${printable(reason)}`));
 }

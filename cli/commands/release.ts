@@ -18,7 +18,7 @@ import { printableKey } from "../output/layout.ts";
 import { describeOwner, scanWarnings } from "../output/lock-rows.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { formatRemaining, whyUnknown } from "./inspect/inspect.ts";
-import { FILTER_FLAGS, lockTable, withScanMeter } from "./list.ts";
+import { FILTER_FLAGS, lockTable } from "./list.ts";
 
 const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]
        holdfast release --prefix TEXT --force ...
@@ -65,9 +65,7 @@ export const releaseCommand: Command = {
     const work = async (locker: Locker, options: LockerOptions) => {
       const releaseOptions: ReleaseOptions = { ...values, isDryRun, options, out };
       if (key !== undefined) return releaseOne(key, locker, releaseOptions);
-      const view = await withScanMeter(out, (progress) =>
-        scanFleet(requireNodes(options), { prefix, owner }, progress),
-      );
+      const view = await scanFleet(requireNodes(options), { prefix, owner });
       return releaseMany(view, locker, releaseOptions);
     };
     return withLocker(values, work, isDryRun ? { readOnly: true } : {});

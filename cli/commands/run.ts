@@ -150,7 +150,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   return await work(locker);
 }
 
-/** Releases the lease. Its lock stays for a command that is done (O1), and any other may be repeated at once. */
+/** Releases the lease. Its lock stays for a command that is done, and any other may be repeated at once. */
 async function runUnder(
   { lease, shouldStay }: JobLock,
   complain: Remarks["complain"],

@@ -66,7 +66,13 @@ function compareText(a: string, b: string): number {
 }
 
 /** The JSON form: unknown values are null rather than absent. */
-export function lockToJson({ lastSeenMs, otherReaders: _, permit, ...lock }: SeenLock): object {
+export function lockToJson({
+  lastSeenMs,
+  otherReaders: _,
+  readerFences: __,
+  permit,
+  ...lock
+}: SeenLock): object {
   return {
     ...lock,
     stale: lastSeenMs !== undefined,

@@ -1,6 +1,6 @@
 /**
- * The times of a command's lock (K16). One validity has to cover, in a row: the wait for the next extension, an outage, a grace
- * period, and a margin after SIGKILL. No flag makes it longer than a quarantine, which all clients share (K13).
+ * The times of a command's lock. One validity has to cover, in a row: the wait for the next extension, an outage, a grace
+ * period, and a margin after SIGKILL. No flag makes it longer than a quarantine, which all clients share (C1).
  */
 import { formatDuration, type Terms, termsOf } from "../../src/for-cli.ts";
 import type { LockerOptions } from "../../src/index.ts";
@@ -88,7 +88,7 @@ function remedy(fittingMs: number, { quarantineTtlMsMax }: Terms): string {
   return `raise quarantineTtlMs, and any maxTtlMs, to ${Math.ceil(fittingMs / 1_000) * 1_000} in all clients`;
 }
 
-/** The margin is never smaller than the lease's own guard, which ends the extensions (K2). */
+/** The margin is never smaller than the lease's own guard, which ends the extensions. */
 function overheadOf(ttlMs: number, { guardMs }: Terms): Pick<JobTimes, "extendEveryMs" | "marginMs"> {
   return {
     extendEveryMs: Math.max(EXTEND_EVERY_MS_MIN, ttlMs / EXTENSIONS_PER_TTL),

@@ -28,7 +28,7 @@ export interface JobEnd {
   readonly code: number;
   /** Whether the command was stopped because of the lock or of --max. */
   readonly isLost: boolean;
-  /** The command ended by itself, with any code: it started, and nothing told it to stop (O1). */
+  /** The command ended by itself, with any code: it started, and nothing told it to stop. */
   readonly isDone: boolean;
 }
 

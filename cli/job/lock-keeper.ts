@@ -1,6 +1,6 @@
 /**
  * Extends a command's lock, and reports two deadlines if that fails: the start of the grace period, and the time to kill the
- * command (K16). The lease's own signal (K2) only covers the second.
+ * command. The lease's own signal only covers the second.
  */
 import { formatDuration, messageOf, printableJson } from "../../src/for-cli.ts";
 import type { Lease } from "../../src/index.ts";

@@ -1,4 +1,4 @@
-/** Stops a command: always SIGTERM, and only then SIGKILL, which no program can pass on (K16). Used by `holdfast` and by its watchdog. */
+/** Stops a command: always SIGTERM, and only then SIGKILL, which no program can pass on. Used by `holdfast` and by its watchdog. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Graces } from "./grace.ts";

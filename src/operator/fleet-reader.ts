@@ -2,7 +2,7 @@
 import { wallMs } from "../clock/machine-time.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { hasOwner, hasPrefix, type ListOptions } from "../recipes/lock-filter.ts";
-import { isScan, keysOf, lockView, readingsOf } from "../recipes/lock-view.ts";
+import { holdingsOf, isScan, keysOf, lockView, readingsOf } from "../recipes/lock-view.ts";
 import type { Fault, Scan } from "../single/voter.ts";
 import {
   clockSkews,
@@ -21,7 +21,6 @@ export interface Scanned extends Group {
   readonly scans: readonly (Scan | Fault)[];
 }
 
-/** A table has only locks, so its scan is too short to show progress. */
 export async function scanFleet(
   options: LockerOptions,
   { prefix, owner = "*" }: ListOptions,
@@ -53,9 +52,13 @@ export function viewOf(groups: readonly Scanned[], keyPrefix: string): FleetView
   const nodes = groups.flatMap(nodesOf);
   const locksOf = ({ shard, members, scans }: Scanned) => {
     const states = members.map(({ health }) => health);
-    return keysOf(scans).flatMap(
-      (key) => lockView(key.slice(keyPrefix.length), shard, states, readingsOf(key, scans)) ?? [],
-    );
+    return keysOf(scans).flatMap((key): SeenLock | [] => {
+      const readings = readingsOf(key, scans);
+      const lock = lockView(key.slice(keyPrefix.length), shard, states, readings);
+      if (lock === undefined || lock.readers.length === 0) return lock ?? [];
+      const fences = holdingsOf(states, readings).map(({ holder, fence }) => [holder, fence] as const);
+      return { ...lock, readerFences: new Map(fences) };
+    });
   };
   return {
     atMs: wallMs(),

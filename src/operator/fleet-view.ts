@@ -19,6 +19,8 @@ import {
 export interface SeenLock extends LockView {
   /** Set if too few nodes can tell now, so that this is how the lock was last seen: when, by this machine's wall clock. */
   readonly lastSeenMs?: number | undefined;
+  /** Of a shared lock, by reader. */
+  readonly readerFences?: ReadonlyMap<string, number | undefined>;
   /** In a scan for one owner: the readers of other owners, if that owner is among the readers. */
   readonly otherReaders?: readonly string[];
 }
@@ -50,16 +52,6 @@ export interface FleetView {
   readonly failovers: readonly string[];
   /** In a live view, the shards of which too few nodes answer, each with the time of its last reading, if it had one. */
   readonly silentShards?: ReadonlyMap<string, number | undefined>;
-}
-
-/** How far the scan of one node has come. */
-export interface Progress {
-  readonly node: string;
-  readonly scanned: number;
-  /** DBSIZE; undefined if the server refuses it. */
-  readonly total: number | undefined;
-  /** Locks found so far on all nodes. */
-  readonly found: number;
 }
 
 /** What follows from the states of the nodes. */

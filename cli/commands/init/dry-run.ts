@@ -6,7 +6,7 @@ import { fleetToJson } from "../../fleet/fleet-view.ts";
 import { printable, tableLines } from "../../output/layout.ts";
 import { scanWarnings } from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { lockTable, withScanMeter } from "../list.ts";
+import { lockTable } from "../list.ts";
 
 export const FAILOVER_WARNING: string =
   "Do not run init now, unless all clients have been stopped for the longest ttl: a client may still hold a lock that " +
@@ -18,7 +18,7 @@ export async function dryRun(
   isJson: boolean,
   out: Terminal,
 ): Promise<number> {
-  const plan = await withScanMeter(out, (progress) => planInit(options, terms, progress));
+  const plan = await planInit(options, terms);
   const { view, missing, failovers, declined } = plan;
   if (isJson) out.line(printableJson({ dryRun: true, missing, failovers, declined, ...fleetToJson(view) }));
   else print(plan, out);

@@ -1,5 +1,5 @@
 /** What changed from one poll of `serve` to the next, so that the page still shows an incident after it has passed. */
-import { type FleetView, holderParts, type NodeView, type SeenLock } from "../../../src/for-cli.ts";
+import { type FleetView, type NodeView, type SeenLock } from "../../../src/for-cli.ts";
 import { holderName } from "../../output/lock-rows.ts";
 
 export interface RecentEvent {
@@ -86,9 +86,9 @@ function idOf({ key, holder }: Holding): string {
   return JSON.stringify([key, holder]);
 }
 
-function holdingsIn({ shard, key, holder, fence, readers }: SeenLock): Holding[] {
+function holdingsIn({ shard, key, holder, fence, readers, readerFences }: SeenLock): Holding[] {
   if (readers.length === 0) return [{ shard, key, holder, fence }];
-  return readers.map((reader) => ({ shard, key, holder: reader, fence: holderParts(reader).fence }));
+  return readers.map((reader) => ({ shard, key, holder: reader, fence: readerFences?.get(reader) }));
 }
 
 function describeEnd({ shard, key, holder, fence }: Holding): Change {
