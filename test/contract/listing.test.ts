@@ -7,7 +7,7 @@ import { inEachMode, MODES, TTL_MS } from "../harness/modes.ts";
 
 const MINORITY_DOWN = { name: "quorum of 3, one dead", servers: 3, mode: "quorum", dead: 1 } as const;
 
-/** An adoption may wait for 1.5 clock windows (K4), and that of the harness is a minute. */
+/** An adoption may wait for 1.5 clock windows, and that of the harness is a minute. */
 const modes = [...MODES, MINORITY_DOWN].map((each) =>
   each.mode === "quorum" ? { ...each, options: () => ({ clockWindowMs: 1_000 }) } : each,
 );

@@ -13,7 +13,7 @@ import type { Servers } from "../../lab/chaos/servers/server-node.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
 import { isWhole } from "../harness/extent.ts";
 import { failure } from "../harness/failure.ts";
-import { inEachMode, isTested, type Mode, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
+import { inEachMode, type Mode, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
 import { MORE_RIGHTS } from "../harness/core.ts";
 
 /** `npm run test:docker` runs this on servers in containers. */
@@ -55,7 +55,7 @@ function documentedRights(): string[] {
 }
 
 /** `npm test` has each mode; the others differ from them by the number of nodes. */
-const chosen = SETTINGS.filter(isTested).filter(
+const chosen = SETTINGS.filter(
   ({ name }) => isWhole || /^(?:memory|single|cluster.*|quorum of 3|.*dead)$/.test(name),
 );
 

@@ -45,7 +45,7 @@ test("tryUsing runs with one of three servers killed, and rejects instead of ski
   expect(await failure(locker.tryUsing("job", () => 2))).toBeInstanceOf(QuorumUnreachableError);
 });
 
-test("a server that restarts empty doesn't vote, for a locker that saw the restart or for a new one (G3)", async () => {
+test("a server that restarts empty doesn't vote, for a locker that saw the restart or for a new one (C3)", async () => {
   const { servers, client } = await start("quorum", 3);
   const [mine, bystander] = [await client(), await client()];
   const lease = await mine.acquire("job");

@@ -1,4 +1,4 @@
-/** O1, O2: the servers remember a finished job, in every mode. */
+/** The servers remember a finished job, in every mode. */
 import { expect } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";

@@ -9,7 +9,7 @@ import { SEED } from "./seed.ts";
 export interface Contest {
   /** Grants by key so far. */
   readonly turns: ReadonlyMap<string, number>;
-  /** Ends the contest, and returns each violation of exclusion (S1) or fence order (S2). */
+  /** Ends the contest, and returns each violation of exclusion or fence order. */
   stop(): Promise<readonly string[]>;
 }
 

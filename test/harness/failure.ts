@@ -26,7 +26,7 @@ export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
-/** Half of the least time by which a signal precedes the end of its lease (K2). */
+/** Half of the least time by which a signal precedes the end of its lease. */
 const LEAD_MS = 25;
 
 /** Whether the signal aborts before a timer that is due shortly before the lease expires. A busy machine delays both, but keeps their order. */

@@ -38,7 +38,7 @@ export async function typeCheck(modules: Readonly<Record<string, string>>): Prom
 const END = "\nsetTimeout(() => process.exit(), 0);\n";
 
 export async function startManualServers() {
-  // Clients of one server and of a quorum that includes it would refuse each other (G17).
+  // Clients of one server and of a quorum that includes it would refuse each other (C10).
   const [single, quorum, cluster] = await Promise.all([
     startFleet(1),
     startFleet(3),

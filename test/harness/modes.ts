@@ -18,17 +18,12 @@ export interface Mode {
   readonly options?: (urls: readonly string[]) => Partial<LockerOptions>;
 }
 
-/** For a core that lacks a mode: `HOLDFAST_TEST_WITHOUT=cluster`. */
-export const isTested = ({ mode }: Pick<Mode, "mode">): boolean =>
-  mode !== process.env["HOLDFAST_TEST_WITHOUT"];
-
-const ALL_MODES: readonly Mode[] = [
+export const MODES: readonly Mode[] = [
   { name: "memory", servers: 0, mode: "memory" },
   { name: "single", servers: 1, mode: "single" },
   { name: "quorum of 3", servers: 3, mode: "quorum" },
   { name: "cluster of 3", servers: 3, mode: "cluster" },
 ];
-export const MODES: readonly Mode[] = ALL_MODES.filter(isTested);
 
 /** Longer than any wait, so an expiry can neither fail a test nor stand in for a release. */
 export const TTL_MS = 600_000;
@@ -127,7 +122,7 @@ export function clientsOf(
   };
 }
 
-/** Resolves once this many calls wait for the lease's keys. Only the reply to an extension counts those of other lockers (Q7). */
+/** Resolves once this many calls wait for the lease's keys. Only the reply to an extension counts those of other lockers. */
 export async function untilWaitedFor(lease: Lease, waiters = 1): Promise<void> {
   const isWaitedFor = () => lease.extend().then(() => lease.waiters >= waiters);
   await waitFor(isWaitedFor, { what: `${waiters} calls wait for ${lease.key}` });

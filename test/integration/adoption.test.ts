@@ -1,4 +1,4 @@
-/** Adoption over a slow network: it gives the requested validity like an acquire (S6), and a token can be retried after a late reply. */
+/** Adoption over a slow network: it gives the requested validity like an acquire, and a token can be retried after a late reply. */
 import { expect, test } from "vitest";
 
 import { proxied } from "../../lab/chaos/network/proxy.ts";

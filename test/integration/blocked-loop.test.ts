@@ -1,4 +1,4 @@
-/** H2–H4 with a real thread. A program blocks its event loop until the test creates a file, so no step depends on timing. */
+/** `maxBlockMs` with a real thread. A program blocks its event loop until the test creates a file, so no step depends on timing. */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -139,7 +139,7 @@ test.concurrent(
   },
 );
 
-test.concurrent("H4: setImmediate ends a block, also one that began with a reply", async ({ expect }) => {
+test.concurrent("setImmediate ends a block, also one that began with a reply", async ({ expect }) => {
   await using servers = await startFleet(1);
   await using program = await start(
     { mode: "single", nodes: servers.urls },

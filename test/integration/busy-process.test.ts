@@ -1,4 +1,4 @@
-/** L12 on Node's own event loop, where a program's next step runs before the timers and immediates that were set meanwhile. */
+/** Pauses on Node's own event loop, where a program's next step runs before the timers and immediates that were set meanwhile. */
 import { type ChannelListener, subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { setImmediate as yieldOnce } from "node:timers/promises";

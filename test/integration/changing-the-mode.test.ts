@@ -1,4 +1,4 @@
-/** The steps of docs/operations.md between `single` and `quorum`, and the refusal of clients that skip them (G17). */
+/** The steps of docs/operations.md between `single` and `quorum`, and the refusal of clients that skip them (C10). */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, test } from "vitest";
@@ -53,7 +53,7 @@ async function doctorOnLists(nodes: readonly string[]): Promise<object[]> {
   return shards.flatMap(({ findings }) => findings.filter(({ check }) => check === "fleet"));
 }
 
-test("the documented migration from single to quorum and back keeps one holder and increasing fences, without warnings (S1, S2)", async () => {
+test("the documented migration from single to quorum and back keeps one holder and increasing fences, without warnings", async () => {
   const { urls } = await startServers(3);
   const [a, ab, abc] = [urls.slice(0, 1), urls.slice(0, 2), urls];
   const short = { quarantineTtlMs: TTL_MS };

@@ -205,7 +205,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
 /** Accepts connections and answers nothing. It sees connections that a client library makes outside of Node's event loop, too. */
 async function deafServer() {
-  /** The number of each one's dial. The first dial has two connections (G18). */
+  /** The number of each one's dial. The first dial has two connections. */
   const connections = new Map<Socket, number>();
   /** For each connection, how many dials had one open when it came. */
   const othersOpen: number[] = [];

@@ -138,7 +138,7 @@ async function stateAfterTry(locker: Locker, key = "k") {
 }
 
 test.each(["Dragonfly", "a service that reports all ids"] as const)(
-  "G19: %s grants nothing on an open connection after a failover and back that lost a lock",
+  "%s grants nothing on an open connection after a failover and back that lost a lock",
   async (dialect) => {
     const [{ node, locker }, { node: other }] = [await serverLike(dialect), await serverLike(dialect)];
     await follow(other, node);
@@ -157,7 +157,7 @@ test.each(["Dragonfly", "a service that reports all ids"] as const)(
 );
 
 test.each(["Dragonfly", "Azure Cache for Redis"] as const)(
-  "P3: a client leaves the old primary of %s when its address moves",
+  "M5: a client leaves the old primary of %s when its address moves",
   async (dialect) => {
     const [old, next] = [await serverLike(dialect), await serverLike(dialect)];
     const portOf = ({ url }: { url: string }) => Number(new URL(url).port);
@@ -198,14 +198,14 @@ describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) =>
   const args = ["--maxmemory", "3mb", "--maxmemory-policy", policy];
 
   test.each(["Redis 6.0", "Redis Cloud"] as const)(
-    "G19: a lock that %s evicts gets no second holder",
+    "a lock that %s evicts gets no second holder",
     async (dialect) => {
       const { node, locker } = await serverLike(dialect, ...args);
       const [mine, theirs] = [locker(STRICT), locker(STRICT)];
       await mine.init();
       await mine.acquire("k");
       await theirs.using("other", () => {});
-      // It doesn't linger, since its record may be evicted (N10).
+      // It doesn't linger, since its record may be evicted.
       expect(await node.cli("PTTL", "k")).toBeLessThanOrEqual(PATIENT.ttlMs);
       await evict(node, "k");
       await node.cli("CONFIG", "SET", "maxmemory", "100mb");
@@ -222,7 +222,7 @@ test("a service that has evicted keys before its admission grants locks", async 
   await node.cli("CONFIG", "SET", "maxmemory", "0");
   expect(await node.cli("INFO", "stats")).toContain("evicted_keys:1");
   const [mine, unguarded] = [locker(STRICT), locker()];
-  await mine.init({ force: true }); // An eviction may have hit a lock (G16).
+  await mine.init({ force: true }); // An eviction may have hit a lock (C13).
   await unguarded.using("k", () => {});
   expect(await mine.using("k", ({ fence }) => fence)).toBeGreaterThan(0);
 });
@@ -358,7 +358,7 @@ test.each(["Azure Managed Redis", "Redis Cloud"] as const)(
   },
 );
 
-test("D3: after an eviction in a cluster, a client also begins the quarantines of slots that it doesn't use", async () => {
+test("M8: after an eviction in a cluster, a client also begins the quarantines of slots that it doesn't use", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
   cleanUp(() => cluster.stop());
   const client = new Redis(cluster.urls[0] ?? "");

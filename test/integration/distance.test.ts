@@ -1,4 +1,4 @@
-/** L8, Q9: a distant client behind delaying proxies gets its turn on real servers. The tests count turns, not time. */
+/** W2: a distant client behind delaying proxies gets its turn on real servers. The tests count turns, not time. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
@@ -14,7 +14,7 @@ import { startFleet } from "../harness/fleet.ts";
 import { onNewServers } from "../harness/redlock.ts";
 import { untilWaitedFor } from "../harness/modes.ts";
 
-/** Without Q9, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */
+/** Without W2, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */
 const TURNS_MAX = 30;
 
 let fleet: Cluster;
@@ -73,7 +73,7 @@ test.each<[string, number[], Kind, Kind]>([
   ["a shared lock", [80, 80, 0], reader, lock],
   ["a permit", [80, 80, 0], permit, permit],
   ["a lock of holdfast/redlock", [80, 80, 0], redlock, redlock],
-])("L8: a distant client gets %s within a few turns", async (_, roundTripsMs, farKind, nearKind) => {
+])("a distant client gets %s within a few turns", async (_, roundTripsMs, farKind, nearKind) => {
   await start(roundTripsMs.length);
   const key = "busy";
   const far = farKind(
@@ -101,7 +101,7 @@ test.each<[string, number[], Kind, Kind]>([
   expect(Math.max(...(overtaken as number[]))).toBeLessThan(nearKind === permit ? 3 * TURNS_MAX : TURNS_MAX);
 });
 
-test("Q9: a hung waiter loses its turn, and gets the lock when it goes on", async () => {
+test("W2: a hung waiter loses its turn, and gets the lock when it goes on", async () => {
   await start(1);
   const [proxy] = await behind([80]);
   const [near, far] = [lockerOn(fleet.urls), lockerOn([proxy?.url ?? ""])];

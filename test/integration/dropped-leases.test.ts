@@ -1,4 +1,4 @@
-/** K15 with the real garbage collector, and K2 with the platform's own signals. */
+/** Dropped leases with the real garbage collector, and a lease's signal with the platform's own signals. */
 import { expect, test } from "vitest";
 
 import { startFleet } from "../harness/fleet.ts";

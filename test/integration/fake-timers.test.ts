@@ -82,7 +82,7 @@ test("memory mode acquires, hands over, waits, extends and signals loss under fa
   });
   expect(tookMs).toBeGreaterThanOrEqual(299);
   await everythingWorks(locker, "fake:b");
-  // The signal precedes the expiry (K2). A stall delays both timers, and the second sleep lets the overdue one run.
+  // The signal precedes the expiry. A stall delays both timers, and the second sleep lets the overdue one run.
   const { signal } = await locker.acquire("fake:c", { ttlMs: 500 });
   await realSleep(500);
   await realSleep(1);

@@ -1,4 +1,4 @@
-/** A new locker needs one round trip to read a known server, and one for its vote (G12). No test here depends on a time. */
+/** A new locker needs one round trip to read a known server, and one for its vote. No test here depends on a time. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 

@@ -1,5 +1,5 @@
 /**
- * The restart guard on real servers (N2, N3, G1 to G8). A lease granted before a data loss never gets a second holder, and an
+ * The restart guard on real servers (T2, C9). A lease granted before a data loss never gets a second holder, and an
  * event that loses no data costs no lock.
  */
 import { describe, expect, test } from "vitest";
@@ -86,7 +86,7 @@ async function isShutOut(contender: Locker, lease: Lease): Promise<void> {
   expect(lease.isHeld()).toBe(true);
 }
 
-describe("N2: clients with different restart guards", () => {
+describe("T2: clients with different restart guards", () => {
   test.each(["trust", "first-use"] as const)(
     "a %s client that sees a restarted node first doesn't lift the quarantine for a strict client",
     async (restartGuard) => {
@@ -144,7 +144,7 @@ describe("N2: clients with different restart guards", () => {
   });
 });
 
-describe("N3: the longest TTL in use", () => {
+describe("C9: the longest TTL in use", () => {
   test("after a data loss, a client can use a longer TTL than the first client recorded", async () => {
     const cluster = await servers(1);
     const [short, long] = [
@@ -177,7 +177,7 @@ describe("N3: the longest TTL in use", () => {
   });
 });
 
-describe("G1: detecting a data loss", () => {
+describe("T1: detecting a data loss", () => {
   async function heldThroughout(cluster: Cluster, disturb: () => Promise<void>): Promise<void> {
     const mine = quorum(cluster.urls);
     await mine.init();
@@ -265,7 +265,7 @@ describe("G1: detecting a data loss", () => {
   });
 });
 
-describe("G2: one server, one vote", () => {
+describe("one server, one vote", () => {
   test("excludes an address while it points to another listed node, and readmits it when it points back", async () => {
     const cluster = await servers(3);
     const proxy = await proxyTo(nth(cluster, 1));
@@ -317,7 +317,7 @@ describe("G2: one server, one vote", () => {
   });
 });
 
-describe("G6: an address that switches servers and back", () => {
+describe("an address that switches servers and back", () => {
   test("quarantines a server when its address switches to another server and back", async () => {
     const cluster = await servers(2);
     const [a, b] = [nth(cluster, 0), nth(cluster, 1)];
@@ -340,7 +340,7 @@ describe("G6: an address that switches servers and back", () => {
     await reaches(late, "quarantined");
   });
 
-  test("with staleAfterMs, even a new client quarantines a server whose address switched away and back (G7)", async () => {
+  test("with staleAfterMs, even a new client quarantines a server whose address switched away and back", async () => {
     const cluster = await servers(2);
     const [a, b] = [nth(cluster, 0), nth(cluster, 1)];
     const name = await proxyTo(a);
@@ -376,7 +376,7 @@ describe("G6: an address that switches servers and back", () => {
 describe.skipIf(clockShimUnavailable())("clock corrections", () => {
   const HOUR_MS = 3_600_000;
 
-  test("correcting a restarted server's clock forward by an hour doesn't end its quarantine early (G8)", async () => {
+  test("correcting a restarted server's clock forward by an hour doesn't end its quarantine early (C3)", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
     const [mine, theirs] = [single(node.url), single(node.url)];
@@ -414,7 +414,7 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
   test("a key whose fence came from a clock an hour ahead is blocked until init({ resetFences: true })", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
-    // G8: a client that has just begun the incarnation would correct the marker for the step, and so raise the floor of all keys.
+    // C3: a client that has just begun the incarnation would correct the marker for the step, and so raise the floor of all keys.
     const first = single(node.url, { restartGuard: "trust" });
     await first.ready();
     await first.close();

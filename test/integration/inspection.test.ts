@@ -13,7 +13,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { RunningCli, runCli } from "../harness/cli.ts";
 import { initialize, untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
-import { endLockOn, IS_NEXT } from "../harness/core.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -40,7 +40,7 @@ async function seen(
   await using watcher = createLocker({ mode: "quorum", nodes: urls, ...PATIENT, readOnly: true });
   await untilAllContacted(watcher);
   const isSettled = ({ state, fence }: Inspection) => state !== "held" || fence !== undefined;
-  if (IS_NEXT && hasFence)
+  if (hasFence)
     await waitFor(() => watcher.inspect(KEY).then(isSettled), { what: "the servers know the fence" });
   const { nodes, remainingMs, ...inspection } = await watcher.inspect(KEY);
   const { code, out } = await runCli(["inspect", KEY, "--json", "--nodes", urls.join(",")], PATIENT_ENV);
@@ -165,7 +165,7 @@ describe("lock states", () => {
       await holder.acquire(KEY);
       await untilOnAllNodes(cluster, KEY);
       // The request that brings the servers the fence would put the lock back.
-      if (IS_NEXT) await seen(cluster.urls);
+      await seen(cluster.urls);
       for (const [index, node] of cluster.nodes.entries())
         if (has[index] !== true) await endLockOn(node, KEY);
       for (const [index, node] of cluster.nodes.entries()) if (lives[index] !== true) await node.kill();
@@ -242,8 +242,8 @@ describe("lock states", () => {
     const lines = (await programs.end()).out.trim().split("\n");
     for (const line of lines) {
       const { state, holder: told, fence } = JSON.parse(line) as Record<string, unknown>;
-      // The new core tells a quorum its fence after the grant.
-      const known = IS_NEXT ? expect.toBeOneOf([null, lease.fence]) : lease.fence;
+      // A quorum learns the fence after the grant (C4).
+      const known = expect.toBeOneOf([null, lease.fence]);
       const expected = state === "held" ? [lease.holder, known] : [null, null];
       expect([told, fence]).toEqual(expected);
     }

@@ -1,4 +1,4 @@
-/** C6: a call survives one request that reaches the nodes more than `clockWindowMs` after it was written. */
+/** A call survives one request that reaches the nodes more than `clockWindowMs` after it was written. */
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Locker, LockerClosedError, QuorumUnreachableError } from "../../src/index.ts";
@@ -29,7 +29,7 @@ async function fleet(mode: "single" | "quorum") {
     mode,
     nodes: net.map(({ url }) => url),
     clockWindowMs: WINDOW_MS,
-    // Both outlast the delay, which would otherwise be an outage: it also holds the probes of a restarted server's address (P3).
+    // Both outlast the delay, which would otherwise be an outage: it also holds the probes of a restarted server's address (M5).
     nodeTimeoutMs: 30_000,
     connectTimeoutMs: 30_000,
     ttlMs: 120_000,
@@ -77,7 +77,7 @@ describe.each(["single", "quorum"] as const)("%s", (mode) => {
 });
 
 test.concurrent(
-  "extend succeeds after one late request while most servers are in quarantine (E4)",
+  "extend succeeds after one late request while most servers are in quarantine (C6)",
   async () => {
     const { cluster, locker, delay } = await fleet("quorum");
     const lease = await locker.acquire("late", OWNER);

@@ -1,5 +1,5 @@
 /**
- * N10 on real servers: a clock that jumps ahead and back ends no lock. Other Redlock clients and ours exclude each other as
+ * T3 on real servers: a clock that jumps ahead and back ends no lock. Other Redlock clients and ours exclude each other as
  * `redlockClients` specifies.
  */
 import { describe, expect, test } from "vitest";

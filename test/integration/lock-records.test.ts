@@ -1,4 +1,4 @@
-/** N10: how a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
+/** How a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
@@ -39,7 +39,7 @@ function pass({ nodes }: Cluster, ms: number): void {
   for (const { clock } of nodes) clock?.step(ms);
 }
 
-describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
+describe.skipIf(clockShimUnavailable())("T3 on real servers", () => {
   test("force-releasing another library's lock doesn't affect its next lock with the same value", async () => {
     const cluster = await servers(3, { clockShim: true });
     const locker = await client(cluster);

@@ -57,7 +57,7 @@ test.each([
   ["quorum", 3],
   ["single", 1],
 ] as const)(
-  "%s: init leaves the quarantine that protects a holder, unless it is forced (G16)",
+  "%s: init leaves the quarantine that protects a holder, unless it is forced (C13)",
   async (mode, size) => {
     const { nodes, open, areDeclared, flags } = await fleetOf(mode, size);
     const holder = open();
@@ -113,7 +113,7 @@ test("a start script goes on beside a quarantine that init leaves, and init says
 });
 
 test.each(["quorum", "cluster"] as const)(
-  "%s: a lock on another server stops init until it has expired (G16)",
+  "%s: a lock on another server stops init until it has expired (C13)",
   async (mode) => {
     skipFor(clockShimUnavailable());
     const { servers, nodes, open, flags } = await fleetOf(mode, 3, true);
@@ -147,7 +147,7 @@ test.each([
   [[], true],
   [["doctor"], false],
 ])(
-  "doctor's test lock is no sign of use, and hides none: after it and locks of %j, init declares: %s (G16)",
+  "doctor's test lock is no sign of use, and hides none: after it and locks of %j, init declares: %s (C13)",
   async (owners, declares) => {
     const { servers, nodes, open, areDeclared, flags } = await fleetOf("quorum", 3);
     const operator = open();
@@ -164,7 +164,7 @@ test.each([
   },
 );
 
-test("a client waits for the quarantine that a later client has recorded (G15)", async () => {
+test("a client waits for the quarantine that a later client has recorded (C9)", async () => {
   const { nodes, open } = await fleetOf("quorum", 3);
   for (const ttlMs of [600_000, 3_600_000]) {
     const earlier = open(ttlMs);
@@ -178,7 +178,7 @@ test("a client waits for the quarantine that a later client has recorded (G15)",
   for (const { quarantine } of short.nodes()) expect(quarantine?.remainingMs).toBeGreaterThan(3_000_000);
 });
 
-test("init leaves the quarantine of a promoted replica, which may lack the locks (G16)", async () => {
+test("init leaves the quarantine of a promoted replica, which may lack the locks (C13)", async () => {
   const [old, next] = [await fleetOf("single", 1), await fleetOf("single", 1)];
   const [replica] = next.nodes;
   await old.nodes[0].cli("CONFIG", "SET", "repl-diskless-sync-delay", "0");
@@ -206,7 +206,7 @@ test.each([
       await node.cli("CONFIG", "SET", "maxmemory", "0");
     },
   ],
-])("init leaves the quarantine after %s, although the holder is silent (G16)", async (_, loseLock) => {
+])("init leaves the quarantine after %s, although the holder is silent (C13)", async (_, loseLock) => {
   const { nodes, open } = await fleetOf("single", 1);
   const holder = open();
   await initialize(holder);

@@ -1,4 +1,4 @@
-/** The first lock on new servers: why it waits, how a test skips that, and which servers `init` takes for new (G4, G16). */
+/** The first lock on new servers: why it waits, how a test skips that, and which servers `init` takes for new (C13). */
 import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";

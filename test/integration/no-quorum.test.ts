@@ -64,7 +64,7 @@ async function declared(urls: readonly string[]): Promise<void> {
 const SEVERAL = /several servers.*list each server/;
 
 test.each(["single", "quorum"])(
-  "%s: a name with the addresses of several servers is refused (G18)",
+  "%s: a name with the addresses of several servers is refused",
   async (mode) => {
     const { open } = await pods();
     const locker = open({ "locks.test": () => ADDRESSES }, { mode: mode as "quorum" });
@@ -90,7 +90,7 @@ async function balancer(pick: Parameters<typeof balancedAddress>[0]) {
 }
 
 test.each([2, 3])(
-  "an address that leads to %i servers in turn is refused until it leads to one (G18)",
+  "an address that leads to %i servers in turn is refused until it leads to one",
   async (size) => {
     const { nodes } = await servers(size);
     let count = size;
@@ -103,7 +103,7 @@ test.each([2, 3])(
   },
 );
 
-test.each([2, 3])("doctor finds an address that leads to %i servers in turn (G18)", async (size) => {
+test.each([2, 3])("doctor finds an address that leads to %i servers in turn", async (size) => {
   const { nodes } = await servers(size);
   const { url } = await balancedAddress((n) => nodes[n % size]?.port);
   const { out } = await runCli(["doctor", "--nodes", url], { HOLDFAST_RESTART_GUARD: "trust" });
@@ -111,14 +111,14 @@ test.each([2, 3])("doctor finds an address that leads to %i servers in turn (G18
   expect(out).toContain("no lock can be taken now;");
 });
 
-test("an address that moves between the first two connections is used where it leads now (G18)", async () => {
+test("an address that moves between the first two connections is used where it leads now", async () => {
   const { nodes } = await servers(2);
   const { locker } = await balancer((n) => nodes[Math.min(n, 1)]?.port);
   const { holder } = await locker.acquire("k");
   expect(await nodes[1]?.cli("GET", "k")).toBe(holder);
 });
 
-test("an address that gains a second server is refused after the next change of server (G18)", async () => {
+test("an address that gains a second server is refused after the next change of server", async () => {
   const { nodes } = await servers(2);
   let first = Infinity;
   const { locker, connections } = await balancer((n) => nodes[n < first ? 0 : (n - first + 1) % 2]?.port);
@@ -129,7 +129,7 @@ test("an address that gains a second server is refused after the next change of 
   await waitFor(() => SEVERAL.test(locker.nodes()[0]?.detail ?? ""), { what: "it is refused" });
 });
 
-test("an address that also leads to a replica is not refused (G18)", async () => {
+test("an address that also leads to a replica is not refused", async () => {
   const { nodes } = await servers(2);
   await nodes[1]?.cli("REPLICAOF", "127.0.0.1", nodes[0]?.port ?? 0);
   const { locker } = await balancer((n) => nodes[n % 3 === 1 ? 1 : 0]?.port);

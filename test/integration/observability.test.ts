@@ -21,7 +21,7 @@ import { prometheusObserver } from "../../src/observe/prometheus.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
-import { endLockOn, IS_NEXT } from "../harness/core.ts";
+import { endLockOn } from "../harness/core.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -74,8 +74,8 @@ test("the Prometheus observer exports every metric, with values that match the e
   expect(value('acquire_duration_seconds_count{outcome="timeout"}')).toBe(1);
   expect(value('extensions_total{outcome="renewed"}')).toBeGreaterThanOrEqual(1);
   expect(value('losses_total{cause="gone"}')).toBe(1);
-  // The new core calls the release of a lease that was gone "expired".
-  expect(value('hold_duration_seconds_count{outcome="released"}')).toBe(IS_NEXT ? 1 : 2);
+  // The release of a lease that was gone counts as "expired".
+  expect(value('hold_duration_seconds_count{outcome="released"}')).toBe(1);
   expect(value("release_margin_seconds_count")).toBe(2);
   expect(value("leases")).toBe(0);
   const [first] = cluster.nodes;

@@ -1,4 +1,4 @@
-/** L10 on real servers that are stopped or restarted. scripted/patience.test.ts has the times and the bounds. */
+/** How calls wait for real servers that are stopped or restarted. scripted/patience.test.ts has the times and the bounds. */
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 

@@ -1,4 +1,4 @@
-/** O1: a finished job whose process has ended stays done through a failover. */
+/** A finished job whose process has ended stays done through a failover. */
 import { expect, test } from "vitest";
 
 import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";

@@ -114,7 +114,7 @@ test("with croner and oncePer, the job runs once per period despite clock skew a
   // The killed run didn't finish, so another machine may repeat it within its period.
   const finished = runs.toSpliced(2, 1);
   const fences = finished.map(([, , fence]) => Number(fence)).toSorted((one, other) => one - other);
-  // A late run may be close to the next. But the first run begins the first period, and none is shorter than 89% of its length (O2).
+  // A late run may be close to the next. But the first run begins the first period, and none is shorter than 89% of its length.
   for (const [index, fence] of fences.entries())
     expect(fence - (fences[0] ?? Infinity)).toBeGreaterThanOrEqual(index * 0.89 * 6_000_000);
   expect(runs.slice(3).filter(([machine]) => machine === killed)).toEqual([]);

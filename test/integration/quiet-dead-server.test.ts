@@ -1,4 +1,4 @@
-/** A dead server does not make a quiet locker talk to the others (G13). */
+/** A dead server does not make a quiet locker talk to the others. */
 import { expect, onTestFinished, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";

@@ -1,4 +1,4 @@
-/** Real servers are killed, flushed and failed over while a locker is quiet (G13, G14). The tests wait for that state side by side. */
+/** Real servers are killed, flushed and failed over while a locker is quiet. The tests wait for that state side by side. */
 import slotOf from "cluster-key-slot";
 import { describe, type TestContext, test } from "vitest";
 

@@ -13,7 +13,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
 import { ownKeyNames } from "../harness/own-keys.ts";
-import { endLockOn, IS_NEXT } from "../harness/core.ts";
+import { endLockOn } from "../harness/core.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];
@@ -234,7 +234,7 @@ describe("a lock that is rebuilt from its value", () => {
     const redlock = made(ours, await servers(1));
     const lock = await redlock.acquire(["a"], MINUTE);
     const rebuilt = new ours.Lock(redlock, ["a"], lock.value, [], lock.expiration);
-    expect(rebuilt.fence).toBe(IS_NEXT ? 0 : lock.fence);
+    expect(rebuilt.fence).toBe(0);
     await rebuilt.release();
     expect(lock.lease.isHeld()).toBe(false);
   });

@@ -1,4 +1,4 @@
-/** `holdfast/redlock` with default settings on servers that lose their data (E5, K13). */
+/** `holdfast/redlock` with default settings on servers that lose their data (C6, C1). */
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 

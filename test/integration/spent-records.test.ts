@@ -28,7 +28,7 @@ test.each([
   skipFor(clockShimUnavailable());
   const cluster = await servers(3, { clockShim: true });
   await use(cluster, "first", 1);
-  // The fences of a new node are ahead of its clock for a second (A2), and such records stay.
+  // The fences of a new node are ahead of its clock for a second, and such records stay.
   await sleep(1_100);
   await use(cluster, "once", 100);
   for (const node of cluster.nodes) node.clock?.step(3_700_000);

@@ -1,4 +1,4 @@
-/** H2: the thread for `maxBlockMs` connects as its process does, or the call is refused before its body runs. */
+/** The thread for `maxBlockMs` connects as its process does, or the call is refused before its body runs. */
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";

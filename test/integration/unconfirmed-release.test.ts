@@ -1,5 +1,5 @@
 /**
- * `awaitRelease: false` (K5). Proxies hold replies back and timeouts are longer than a test may take, so a call
+ * `awaitRelease: false`. Proxies hold replies back and timeouts are longer than a test may take, so a call
  * settles only if it needs no reply.
  */
 import "reflect-metadata";
@@ -36,7 +36,7 @@ import { fleetsFor } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
-import { endLockOn, IS_NEXT } from "../harness/core.ts";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -330,12 +330,9 @@ test("with awaitRelease: false, at most 1,024 calls return while their releases 
   workEnds.open();
   await waitFor(() => returned >= 1_024, { what: "the written releases have returned" });
 
-  await waitFor(
-    async () => (await nodes[0]?.cli("EXISTS", ...keys)) === (IS_NEXT ? 0 : keys.length - 1_024),
-    {
-      what: "the server has executed them",
-    },
-  );
+  await waitFor(async () => (await nodes[0]?.cli("EXISTS", ...keys)) === 0, {
+    what: "the server has executed them",
+  });
   expect(returned).toBe(1_024);
   deliverReplies();
   await Promise.all(calls);

@@ -1,5 +1,5 @@
 /**
- * R2: if a server cannot write, the release is retried, so that a late acquire leaves nothing behind (S9). The
+ * If a server cannot write, the release is retried, so that a late acquire leaves nothing behind. The
  * network holds the acquire back until the server can write again.
  */
 import { once } from "node:events";
@@ -17,7 +17,6 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { IS_NEXT } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = fleetsFor(cleanUp);
@@ -141,7 +140,8 @@ describe.each(Object.entries(TROUBLES))("write failure: %s", (_, { begin, end })
         notify: false,
         owner: "latecomer",
         // It releases again once a horizon has passed.
-        ...(IS_NEXT && { quarantineTtlMs: 10_000, nodeTimeoutMs: 5_000 }),
+        quarantineTtlMs: 10_000,
+        nodeTimeoutMs: 5_000,
       });
       cleanUp(() => locker.close({ withinMs: 0 }));
       await locker.ready();

@@ -1,4 +1,4 @@
-/** H1: a lease moves between processes while nodes die, hang or restart empty, and other clients contend for it. */
+/** T6: a lease moves between processes while nodes die, hang or restart empty, and other clients contend for it. */
 import { expect, test } from "vitest";
 
 import type { Lease, LeaseToken } from "../../src/index.ts";

@@ -53,7 +53,7 @@ async function expectExclusion(here: Here, held: Lease, acquiring: Promise<Lease
   expect(leftMs, `${got.owner} was granted while ${held.owner} had ${leftMs} ms left`).toBe(0);
 }
 
-describe("G2: one server gets one vote", () => {
+describe("one server gets one vote", () => {
   /** This locker is already past its initial check for duplicate servers. */
   async function open({ simulation }: Here, { locker }: Client): Promise<void> {
     await simulation.run((await simulation.run(locker.acquire("warm"))).release());
@@ -96,7 +96,7 @@ describe("G2: one server gets one vote", () => {
   });
 });
 
-describe("N2: no client shortens another client's quarantine", () => {
+describe("T2: no client shortens another client's quarantine", () => {
   /** a holds n1 and n2. n1 restarts empty, and at first only other clients can reach it. */
   async function emptied(seed: string): Promise<Here & { held: Lease }> {
     const here = await fleet(seed, 3, { ttlMs: 10_000 });
@@ -144,7 +144,7 @@ describe("N2: no client shortens another client's quarantine", () => {
   });
 });
 
-describe("G1: a node that lost no data is not quarantined", () => {
+describe("T1: a node that lost no data is not quarantined", () => {
   it("leases and new acquires are unaffected when a first replica attaches", async () => {
     const here = await fleet("backup");
     const { simulation, a, b } = here;
@@ -164,7 +164,7 @@ describe("G1: a node that lost no data is not quarantined", () => {
   });
 });
 
-describe("N3: the quarantine depends on the TTLs in use", () => {
+describe("C9: the quarantine depends on the TTLs in use", () => {
   it("one 61 s holdfast/redlock lock doesn't stretch later quarantines to its maxTtlMs", async () => {
     const here = await fleet("61 s");
     const { simulation, b } = here;
@@ -191,7 +191,7 @@ describe("N3: the quarantine depends on the TTLs in use", () => {
   });
 });
 
-describe("R2: a release leaves no lock behind", () => {
+describe("a release leaves no lock behind", () => {
   it.each(["growth", "everything"] as const)(
     "a late acquire leaves no lock, even if the server refused writes during its release (%s)",
     async (refusal) => {
@@ -216,15 +216,15 @@ describe("R2: a release leaves no lock behind", () => {
   );
 });
 
-describe("C3: a hung node doesn't delay contenders (L2)", () => {
+describe("a hung node doesn't delay contenders", () => {
   it("one of four contenders gets a free key within a few round trips while a node hangs", async () => {
     const tookMs: number[] = [];
     for (let seed = 1; seed <= 20; seed++) {
-      const here = await fleet(`L2 ${seed}`, 3, { ttlMs: 10_000 });
+      const here = await fleet(`split ${seed}`, 3, { ttlMs: 10_000 });
       const { simulation, a, b } = here;
       const others = ["c", "d"].map((name) => simulation.start(name, { ttlMs: 10_000 }));
       await simulation.run(Promise.all([a, b, ...others].map(({ locker }) => locker.ready())));
-      await simulation.pass(100); // Their list is in use by now, so no lock waits for its check (G17).
+      await simulation.pass(100); // Their list is in use by now, so no lock waits for its check (C10).
       server(here, "n3").pause();
       await simulation.pass(1000);
       const began = simulation.clock.now();
@@ -236,7 +236,7 @@ describe("C3: a hung node doesn't delay contenders (L2)", () => {
   });
 });
 
-describe("S2: clocks that run ahead until fences expire, and are then corrected", () => {
+describe("clocks that run ahead until fences expire, and are then corrected", () => {
   /** By how much the next fence of an idle key is larger than its last one, in µs. */
   async function grownUs(seed: string, aheadMs: number): Promise<number> {
     const terms = { ttlMs: TTL_MS, fenceTtlMs: FENCE_TTL_MS };
@@ -268,7 +268,7 @@ describe("S2: clocks that run ahead until fences expire, and are then corrected"
   });
 });
 
-describe("K6: a client whose clock is slewed", () => {
+describe("a client whose clock is slewed", () => {
   it.each([-0.083, 0.084])(
     "a lease ends no later than its lock on the servers at a client clock slew of %d",
     async (slew) => {
@@ -327,7 +327,7 @@ describe("key names, queues and requested validity", () => {
   });
 });
 
-describe("A1: a server clock that was ahead and is corrected", () => {
+describe("T1: a server clock that was ahead and is corrected", () => {
   async function wasAhead(seed: string): Promise<{ simulation: Simulation; a: Client; votes: () => number }> {
     const simulation = new Simulation({ seed, nodes: 1 });
     const traffic = new Traffic(simulation.servers);
@@ -353,7 +353,7 @@ describe("A1: a server clock that was ahead and is corrected", () => {
   });
 });
 
-describe("G6: an address that switches servers and back", () => {
+describe("an address that switches servers and back", () => {
   async function flapped(seed: string, whoSees: (here: Here) => readonly Client[]): Promise<void> {
     const simulation = new Simulation({ seed, nodes: 2 });
     const options = { mode: "single", restartGuard: "strict", ttlMs: 4_000, knows: ["n1"] } as const;
@@ -375,7 +375,7 @@ describe("G6: an address that switches servers and back", () => {
     flapped("unseen", ({ a }) => [a]));
 });
 
-describe("N2: a lock whose TTL exceeds quarantineTtlMs", () => {
+describe("T2: a lock whose TTL exceeds quarantineTtlMs", () => {
   const LONG_MS = 60_000;
   const TERMS = { ttlMs: TTL_MS, maxTtlMs: LONG_MS, quarantineTtlMs: TTL_MS } as const;
 
@@ -422,7 +422,7 @@ describe("N2: a lock whose TTL exceeds quarantineTtlMs", () => {
   });
 });
 
-describe("E3: late extensions", () => {
+describe("T3: late extensions", () => {
   const TERMS = { ttlMs: 2_000, maxTtlMs: 20_000, quarantineTtlMs: 20_000 } as const;
 
   /** Delays an extension with the default ttl on its way to `nodes`, then replaces those connections with fast ones. */
@@ -460,7 +460,7 @@ describe("E3: late extensions", () => {
   );
 });
 
-describe("S9: detaching during a lock repair", () => {
+describe("detaching during a lock repair", () => {
   it("no lock remains if a lease is detached, adopted and released while it is being restored on a node", async () => {
     const here = await fleet("orphan", 3, { ttlMs: 20_000 });
     const { simulation, a, b } = here;
@@ -484,7 +484,7 @@ describe("S9: detaching during a lock repair", () => {
   });
 });
 
-describe("S9: a multi-key lock that lost one key", () => {
+describe("a multi-key lock that lost one key", () => {
   it("a confirmed release frees the remaining keys of a lock that lost one key", async () => {
     const here = await fleet("one of two is gone", 3, { ttlMs: 20_000 });
     const { simulation, a } = here;
@@ -503,7 +503,7 @@ describe("S9: a multi-key lock that lost one key", () => {
   });
 });
 
-describe("S10: SWAPDB with a database that has a marker of its own", () => {
+describe("SWAPDB with a database that has a marker of its own", () => {
   /** `swapped`: exchanges the databases of n1 while a client has a lock. */
   async function expectNewIncarnation(
     swapped: (simulation: Simulation) => Promise<void>,
@@ -552,13 +552,13 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
         }
         return execute(command, ...rest);
       });
-      // A check-up may run one (N3). Otherwise it is the rival's.
+      // A check-up may run one (C9). Otherwise it is the rival's.
       for (let ms = 0; ms < 6_000 && !isSwapped; ms += 100) await simulation.pass(100);
       simulation.server("n3").resume();
     }, 6_000));
 });
 
-describe("S9: a pending release and a client clock step", () => {
+describe("a pending release and a client clock step", () => {
   it("a pending release is still retried after the client's wall clock steps forward", async () => {
     const here = await fleet("owed", 3, { ttlMs: 20_000 });
     const { simulation, a } = here;
@@ -577,7 +577,7 @@ describe("S9: a pending release and a client clock step", () => {
   });
 });
 
-describe("G3: the marker records the TTL that a node may have lost", () => {
+describe("C3: the marker records the TTL that a node may have lost", () => {
   const TERMS = { ttlMs: 2_000, maxTtlMs: 60_000, quarantineTtlMs: 2_000 } as const;
 
   it("a long lock stays exclusive after two nodes lose it one after the other", async () => {
@@ -637,7 +637,7 @@ describe("G3: the marker records the TTL that a node may have lost", () => {
     for (const each of simulation.servers) {
       each.kill();
       each.start("nothing");
-      // A simulated server dies without closing its connections, which a quiet client would not notice for minutes (G13).
+      // A simulated server dies without closing its connections, which a quiet client would not notice for minutes.
       for (let seconds = 0; seconds < 20; seconds += 5) {
         a.locker.nodes();
         await simulation.pass(5_000);
@@ -672,7 +672,7 @@ describe("G3: the marker records the TTL that a node may have lost", () => {
     const held = await simulation.run(a.locker.acquire("k", { ttlMs: 60_000, autoExtend: false }));
     await simulation.pass(500);
     simulation.server("n3").resume();
-    // The next check-up begins the next generation of the noted ttls (N3).
+    // The next check-up begins the next generation of the noted ttls (C9).
     await simulation.pass(6_000);
     return { here, held };
   }
@@ -724,7 +724,7 @@ describe("G3: the marker records the TTL that a node may have lost", () => {
   });
 });
 
-describe("N2: an acquire in flight while markers are read", () => {
+describe("T2: an acquire in flight while markers are read", () => {
   it("a quarantine covers a long lock whose acquire was still in flight when the markers were read", async () => {
     const terms = {
       ttlMs: 4_000,
@@ -792,7 +792,7 @@ describe("a client that reaches only one node, whose clock is wrong", () => {
     return simulation.start("lone", options);
   }
 
-  it("a client that reaches only a node with a wrong clock doesn't shorten that node's quarantine (G3)", async () => {
+  it("a client that reaches only a node with a wrong clock doesn't shorten that node's quarantine (C3)", async () => {
     const options = { ttlMs: 20_000 };
     const here = await fleet("young memory", 3, options);
     const { simulation, a, b } = here;
@@ -814,7 +814,7 @@ describe("a client that reaches only one node, whose clock is wrong", () => {
     await expectExclusion(here, lease, late.locker.acquire("k", { waitMs: 300 }));
   });
 
-  it("a client that reaches only a node with a wrong clock can't end another client's lock early (N4)", async () => {
+  it("a client that reaches only a node with a wrong clock can't end another client's lock early", async () => {
     const [windowMs, ttlMs] = [1_000, 10_000];
     const options = { ttlMs, clockWindowMs: windowMs };
     const here = await fleet("short fence", 3, options);
@@ -844,7 +844,7 @@ describe("a client that reaches only one node, whose clock is wrong", () => {
   });
 });
 
-it("a release reaches a node whose clock was ahead during an extension (C5)", async () => {
+it("a release reaches a node whose clock was ahead during an extension", async () => {
   const here = await fleet("ended briefly", 3, { ttlMs: 20_000 });
   const lease = await here.simulation.run(here.a.locker.acquire("k", { autoExtend: false }));
   for (const name of ["n1", "n2"]) {

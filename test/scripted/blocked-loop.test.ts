@@ -1,4 +1,4 @@
-/** H2–H4: with `maxBlockMs`, a thread renews a lease while the event loop is blocked. */
+/** With `maxBlockMs`, a thread renews a lease while the event loop is blocked. */
 import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 
@@ -57,7 +57,7 @@ describe.each([1, 3])("on %i servers", (nodes) => {
     expect((await simulation.run(rivalsTurn())) - killedAt).toBeLessThan(TTL_MS + 500);
   });
 
-  test("H4: an endless loop loses the key, however often it checks its lease, and is told first", async () => {
+  test("an endless loop loses the key, however often it checks its lease, and is told first", async () => {
     const { site, simulation, alice, rivalsTurn, take } = await scene(nodes);
     const lease = await take();
     const [began, turn] = [simulation.clock.now(), rivalsTurn()];
@@ -71,7 +71,7 @@ describe.each([1, 3])("on %i servers", (nodes) => {
   });
 });
 
-test("H4: renewal resumes if the lease has outlived a longer block", async () => {
+test("renewal resumes if the lease has outlived a longer block", async () => {
   const { simulation, alice, take } = await scene();
   const lease = await take();
   await alice.block(23_000);
@@ -79,7 +79,7 @@ test("H4: renewal resumes if the lease has outlived a longer block", async () =>
   expect(lease.isHeld()).toBe(true);
 });
 
-test("H4: a pause of the whole process is no block", async () => {
+test("a pause of the whole process is no block", async () => {
   const { simulation, alice, take } = await scene();
   const lease = await take({ maxBlockMs: 1_000 });
   await simulation.pass(100);
@@ -110,7 +110,7 @@ const WAYS: Record<string, (locker: Locker, body: () => void) => Promise<unknown
     locker.semaphore(KEY, { permits: 2 }).using({ ...BLOCKS, permits: 2 }, body),
 };
 
-describe("H2: no lease before the thread has extended its lock", () => {
+describe("no lease before the thread has extended its lock", () => {
   test.each(Object.entries(WAYS))(
     "%s is refused while the thread is cut off, and keeps no lock",
     async (_, call) => {
@@ -237,7 +237,7 @@ test("if the thread ends, the holder is told at once, and keeps the rest of its 
   expect(await simulation.run(lease.release())).toMatchObject({ outcome: "uncertain" });
 });
 
-test("S1: whatever stands still, dies or is cut off, the main thread knows before a rival has the key", async () => {
+test("whatever stands still, dies or is cut off, the main thread knows before a rival has the key", async () => {
   const ms = fc.integer({ min: 1, max: 240 }).map((steps) => 50 * steps);
   const kinds = [
     "block",

@@ -1,5 +1,5 @@
 /**
- * K7: close() ends the locker's timers, so no call of a lease may depend on one.
+ * Close() ends the locker's timers, so no call of a lease may depend on one.
  *
  * @module-tag slow
  */

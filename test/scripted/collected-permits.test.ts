@@ -5,7 +5,7 @@ import type { HoldfastEvent } from "../../src/index.ts";
 import { client, world } from "./support/sim-world.ts";
 
 test.each([{ permits: 2 }, { all: true }])(
-  "S6: a call with %j resolves at its grant, although the release of a collected slot waits for a paused server",
+  "a call with %j resolves at its grant, although the release of a collected slot waits for a paused server",
   async (wanted) => {
     const grantedAt = new Map<string, number>();
     const released: string[] = [];
@@ -13,7 +13,7 @@ test.each([{ permits: 2 }, { all: true }])(
       if (event.type === "released") released.push(...event.keys);
       if (event.type === "acquired") grantedAt.set(event.holder, here.now());
     };
-    // No lease is extended within this script, which would copy it to every server (K4).
+    // No lease is extended within this script, which would copy it to every server.
     const here = await world("alice bob", { ttlMs: 60_000, observer }, 3);
     const { simulation } = here;
     const [alice, bob] = [client(here, 0), client(here, 1)];

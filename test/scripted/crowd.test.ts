@@ -29,7 +29,7 @@ async function turns(here: World): Promise<number> {
   return here.now() - began;
 }
 
-test("400 contenders for one key all get it quickly, with a bounded number of refusals (C7)", async () => {
+test("400 contenders for one key all get it quickly, with a bounded number of refusals", async () => {
   const here = await crowd(400);
   // Takes 0.5 s and 4,000 refusals. If the losers at the probed node did not back off: 3 s and 40,000.
   expect(await turns(here)).toBeLessThan(1_500);

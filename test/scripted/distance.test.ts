@@ -1,4 +1,4 @@
-/** What a locker says of a server that is too far for its options, and that its advice works (T2). */
+/** What a locker says of a server that is too far for its options, and that its advice works. */
 import { expect, test } from "vitest";
 
 import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
@@ -118,7 +118,7 @@ test.each([
   { direction: "replies", ms: 130 },
   { direction: "replies", ms: 190 },
 ])(
-  "C2: a running client goes on when its $direction take $ms ms longer, and after that ends",
+  "a running client goes on when its $direction take $ms ms longer, and after that ends",
   async ({ direction, ms }) => {
     const { simulation, locker, said } = await quorumAt([1, 1, 1]);
     const lease = await simulation.run(locker.acquire("held", { autoExtend: true }));

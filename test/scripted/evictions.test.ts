@@ -1,4 +1,4 @@
-/** A server that may evict keys votes until it does, and is then quarantined as after any data loss (G2, G19). */
+/** A server that may evict keys votes until it does, and is then quarantined as after any data loss. */
 import { describe, expect, test } from "vitest";
 
 import type { SimLockerOptions } from "../../lab/sim/index.ts";
@@ -41,7 +41,7 @@ describe.each([1, 3])("on %i servers", (nodes) => {
     });
   });
 
-  test("S8: a lease is lost if a client with allowEviction may have held its evicted lock", async () => {
+  test("a lease is lost if a client with allowEviction may have held its evicted lock", async () => {
     const { simulation, lease, evict } = await held(nodes);
     const careless = simulation.start("careless", {
       ttlMs: TTL_MS,
@@ -53,7 +53,7 @@ describe.each([1, 3])("on %i servers", (nodes) => {
     expect(await simulation.run(reasonOf(lease.extend()))).toMatchObject({ code: "LEASE_LOST" });
   });
 
-  test("E4: a lease outlives the eviction of another key", async () => {
+  test("C6: a lease outlives the eviction of another key", async () => {
     const { simulation, holder, rival } = await held(nodes);
     const kept = await simulation.run(holder.acquire("kept", { autoExtend: true }));
     for (const server of simulation.servers) {

@@ -1,4 +1,4 @@
-/** `restartGuard: "first-use"` (rule G4): a new fleet votes at once, and a node that lost its data later does not. */
+/** `restartGuard: "first-use"`: a new fleet votes at once, and a node that lost its data later does not. */
 import { describe, expect, test } from "vitest";
 
 import { Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
@@ -95,7 +95,7 @@ describe("first-use on nodes that were never admitted", () => {
   });
 
   test.each([500, 21_000])(
-    "a client that has waited %i ms for two servers doesn't go by its old reading of the third (S1)",
+    "a client that has waited %i ms for two servers doesn't go by its old reading of the third",
     async (waitedMs) => {
       const simulation = new Simulation({ seed: 1, nodes: 3 });
       const [late, options] = [
@@ -114,22 +114,19 @@ describe("first-use on nodes that were never admitted", () => {
     },
   );
 
-  test.each([20, 900])(
-    "nor does a client whose connections to those two hung for %i ms (S1)",
-    async (hungMs) => {
-      const simulation = new Simulation({ seed: 1, nodes: 3 });
-      const [late, options] = [
-        simulation.servers.slice(1),
-        { ...OPTIONS, ttlMs: 30_000, quarantineTtlMs: 30_000 },
-      ];
-      for (const { name } of late) simulation.network.cut("bob", name);
-      const asked = simulation.start("bob", options).locker.attempt("k", { waitMs: 15_000 });
-      await simulation.pass(hungMs);
-      const lease = await forgottenLease(simulation, late, options);
-      expect((await simulation.run(asked)).outcome).not.toBe("acquired");
-      expect(lease.isHeld()).toBe(true);
-    },
-  );
+  test.each([20, 900])("nor does a client whose connections to those two hung for %i ms", async (hungMs) => {
+    const simulation = new Simulation({ seed: 1, nodes: 3 });
+    const [late, options] = [
+      simulation.servers.slice(1),
+      { ...OPTIONS, ttlMs: 30_000, quarantineTtlMs: 30_000 },
+    ];
+    for (const { name } of late) simulation.network.cut("bob", name);
+    const asked = simulation.start("bob", options).locker.attempt("k", { waitMs: 15_000 });
+    await simulation.pass(hungMs);
+    const lease = await forgottenLease(simulation, late, options);
+    expect((await simulation.run(asked)).outcome).not.toBe("acquired");
+    expect(lease.isHeld()).toBe(true);
+  });
 
   test("init declares the servers that a first-use client has reached", async () => {
     const simulation = new Simulation({ seed: "init", nodes: 3 });

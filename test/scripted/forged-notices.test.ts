@@ -1,4 +1,4 @@
-/** C9: whoever may publish on a server can wake a waiter, but not make it flood the servers. */
+/** Whoever may publish on a server can wake a waiter, but not make it flood the servers. */
 import { expect, test } from "vitest";
 
 import { client, reasonOf, world } from "./support/sim-world.ts";

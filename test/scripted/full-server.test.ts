@@ -1,9 +1,9 @@
-/** T2: a server at `maxmemory` is reported as one that can't vote, and returns by itself. */
+/** A server at `maxmemory` is reported as one that can't vote, and returns by itself. */
 import { expect, test } from "vitest";
 
 import { client, reasonOf, world } from "./support/sim-world.ts";
 
-/** G13: how often a locker checks its servers, and how often once it is quiet. */
+/** How often a locker checks its servers, and how often once it is quiet. */
 const [CHECK_UP_MS, QUIET_CHECK_MS] = [5_000, 285_000];
 
 async function quorum() {

@@ -1,4 +1,4 @@
-/** Locks of any ttl behind the usual quarantine (K13, K14), their reclaim (E5), and leases in doubt (E6). */
+/** Locks of any ttl behind the usual quarantine (C1), their reclaim (C6), and leases in doubt (C5). */
 import { describe, expect, test } from "vitest";
 
 import type { Client } from "../../lab/sim/index.ts";
@@ -46,7 +46,7 @@ describe.each([
     return { site, simulation: site.simulation, alice, lease: await site.take(alice, options) };
   }
 
-  describe("K13: a ten-minute lock", () => {
+  describe("C1: a ten-minute lock", () => {
     test("is valid for less than a quarantine at a time, and ends when its ttl does", async () => {
       const { site, lease } = await holding(TEN_MINUTES);
       const told = toldOf(site, lease);
@@ -62,14 +62,14 @@ describe.each([
       expect((await holdersOf(site.simulation, KEY))[0]).toBeUndefined();
     });
 
-    test("K2: is released in time by a holder that stops between the signal and the end", async () => {
+    test("is released in time by a holder that stops between the signal and the end", async () => {
       const { simulation, lease } = await holding(TEN_MINUTES);
       await simulation.pass(545_000);
       expect(lease.signal.aborted).toBe(true);
       expect(await simulation.run(lease.release())).toMatchObject({ outcome: "released" });
     });
 
-    test("K9: keeps its key until maxHoldMs, although the signal comes 16 s before", async () => {
+    test("keeps its key until maxHoldMs, although the signal comes 16 s before", async () => {
       const { site, lease } = await holding({ ...TEN_MINUTES, maxHoldMs: 300_000 });
       await site.simulation.pass(299_000);
       expect([lease.signal.aborted, site.servers[0].get(KEY)]).toEqual([true, lease.holder]);
@@ -97,7 +97,7 @@ describe.each([
       expect([lease.isHeld(), lease.signal.aborted]).toEqual([true, false]);
     });
 
-    test("S1: tells a holder that is cut off before the next one gets the key", async () => {
+    test("tells a holder that is cut off before the next one gets the key", async () => {
       const { site, lease } = await holding(TEN_MINUTES);
       const told = toldOf(site, lease);
       site.cut("alice", ...site.servers);
@@ -122,7 +122,7 @@ describe.each([
   });
 
   test.each([{}, { autoExtend: true }])(
-    "K13: many long locks %j share their confirmations",
+    "C1: many long locks %j share their confirmations",
     async (options) => {
       const { site, simulation, alice } = await holding();
       const calls = Array.from({ length: 50 }, (_, key) =>
@@ -139,7 +139,7 @@ describe.each([
     },
   );
 
-  describe("E5: a valid lease", () => {
+  describe("C6: a valid lease", () => {
     test.each([
       ["an empty restart", (site: Site) => restart(site, "nothing", 3_000)],
       ["a flush", async (site: Site) => site.servers.forEach((server) => server.flush())],
@@ -165,7 +165,7 @@ describe.each([
       expect([lease.isHeld(), other.isHeld()]).toEqual([true, true]);
     });
 
-    test("S8: is lost if a client without a guard has had the key meanwhile", async () => {
+    test("is lost if a client without a guard has had the key meanwhile", async () => {
       const { site, simulation, lease } = await holding({ autoExtend: true });
       for (const server of site.servers) server.flush();
       await simulation.run(site.start("bob", { restartGuard: "trust" }).locker.using(KEY, () => {}));
@@ -173,7 +173,7 @@ describe.each([
       expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
     });
 
-    test("S8: with redlockClients, gets its lock back but is lost, since another library leaves no trace", async () => {
+    test("with redlockClients, gets its lock back but is lost, since another library leaves no trace", async () => {
       const { site, simulation, lease } = await holding({ autoExtend: true }, { redlockClients: true });
       await restart(site, "nothing");
       await simulation.pass(5_000);
@@ -181,7 +181,7 @@ describe.each([
       expect(site.servers[0].get(KEY)).toBe(lease.holder);
     });
 
-    test("S8: with redlockClients, passes no check once its lock is back", async () => {
+    test("with redlockClients, passes no check once its lock is back", async () => {
       const { site, simulation, lease } = await holding(TEN_MINUTES, { redlockClients: true });
       await restart(site, "nothing");
       await simulation.pass(5_000);
@@ -190,7 +190,7 @@ describe.each([
       await expect(simulation.run(lease.refresh())).rejects.toMatchObject({ lossCause: "gone" });
     });
 
-    test("S8: with redlockClients, fails its body even if the locker closes", async () => {
+    test("with redlockClients, fails its body even if the locker closes", async () => {
       const { site, simulation, alice } = await holding({}, { redlockClients: true });
       const work = alice.locker.using("other", { ...TEN_MINUTES, autoExtend: false }, async () => {
         await alice.process.sleep(6_000);
@@ -202,7 +202,7 @@ describe.each([
     });
   });
 
-  describe("E6: after a pause beyond a quarantine", () => {
+  describe("C5: after a pause beyond a quarantine", () => {
     test.each([8_700, 9_100, 15_000, 300_000])(
       "of %i ms, a lease goes on if no server has lost its data",
       async (ms) => {
@@ -241,7 +241,7 @@ describe.each([
         await simulation.run(lease.release());
         let isTold = false;
         const work = alice.locker.using(KEY, { ttlMs: 60_000 }, async ({ signal }) => {
-          // A check in doubt would end the lease (K2), and one after the release says nothing about the body.
+          // A check in doubt would end the lease, and one after the release says nothing about the body.
           signal.addEventListener("abort", () => (isTold = true));
           for (let step = 0; step < 20; step++) {
             if (step === 19 && isClosing) void alice.locker.close();
@@ -278,7 +278,7 @@ describe.each([
       await simulation.run(bob.locker.using("other", { waitMs: Infinity }, () => {}));
     }
 
-    test("S8: a lease is lost although its lock is back from an old disk", async () => {
+    test("a lease is lost although its lock is back from an old disk", async () => {
       const { site, alice, lease } = await holding(TEN_MINUTES);
       alice.process.stop(60_000);
       await interrupt(site);
@@ -292,7 +292,7 @@ describe.each([
       expect(lease.signal.aborted).toBe(true);
     });
 
-    test("S8: refresh fails although the lock is back from an old disk", async () => {
+    test("refresh fails although the lock is back from an old disk", async () => {
       const { site, alice, lease } = await holding(TEN_MINUTES);
       const resumed = new Promise<void>((resolve) => alice.process.after(0, resolve));
       alice.process.stop(50_000);
@@ -301,7 +301,7 @@ describe.each([
       await expect(site.simulation.run(refreshed)).rejects.toThrow(/lost|not confirmed/);
     });
 
-    test("H1: a token is adopted, also of a lease that has outlived a restart", async () => {
+    test("T6: a token is adopted, also of a lease that has outlived a restart", async () => {
       const { site, simulation, lease } = await holding(TEN_MINUTES);
       await restart(site, "everything");
       await simulation.pass(20_000);
@@ -312,7 +312,7 @@ describe.each([
       expect([adopted.isHeld(), adopted.fence]).toEqual([true, lease.fence]);
     });
 
-    test("S8, H1: a token is refused although its lock is back from an old disk", async () => {
+    test("T6: a token is refused although its lock is back from an old disk", async () => {
       const { site, simulation, lease } = await holding(TEN_MINUTES);
       await simulation.pass(10);
       const token = await simulation.run(lease.detach());
@@ -324,7 +324,7 @@ describe.each([
     });
   });
 
-  describe("K14: a ttl of 100 ms", () => {
+  describe("a ttl of 100 ms", () => {
     test("ends the lease and frees the key after that time", async () => {
       const { site, lease } = await holding({ ttlMs: 100 });
       const [began, told] = [site.simulation.clock.now(), toldOf(site, lease)];
@@ -356,7 +356,7 @@ describe.each([
   });
 });
 
-test("P1: behind Sentinel, a lease outlives synchronous steps that are longer than a mandate", async () => {
+test("M1: behind Sentinel, a lease outlives synchronous steps that are longer than a mandate", async () => {
   const site = new Site(3, { mode: "single", knows: [SimReplicaSet.BY_SENTINEL], ttlMs: 60_000 });
   const { simulation } = site;
   expect(new SimReplicaSet(simulation).sentinels).toHaveLength(3);

@@ -29,7 +29,7 @@ async function turns(here: World): Promise<{ readonly firstMs: number; readonly 
   return { firstMs: Math.min(...at), lastMs: Math.max(...at) };
 }
 
-/** Lets several check-ups measure the round trips. Without a call, the lockers would become quiet (G13). */
+/** Lets several check-ups measure the round trips. Without a call, the lockers would become quiet. */
 async function measureRoundTrips({ clients, simulation }: World): Promise<void> {
   for (let checkups = 0; checkups < 8; checkups++) {
     for (const { locker } of clients) locker.nodes();
@@ -69,7 +69,7 @@ describe("a node that has just hung", () => {
     },
   );
 
-  test("a release waits at most one node timeout for a hung node, even while other nodes keep replying (K5)", async () => {
+  test("a release waits at most one node timeout for a hung node, even while other nodes keep replying", async () => {
     const here = await world("a b", { ttlMs: 20_000 }, 5);
     const [first, second, third] = here.simulation.servers;
     const [{ locker }, other] = [client(here, 0), client(here, 1)];
@@ -94,7 +94,7 @@ describe("a node that has just hung", () => {
     expect(tookMs).toBeLessThan(1.1 * (10 * NODE_TIMEOUT_MS));
   });
 
-  test("with one node dead, another client can acquire immediately after a release returns (K5)", async () => {
+  test("with one node dead, another client can acquire immediately after a release returns", async () => {
     const here = await contenders(2, 3, 1);
     here.simulation.servers[0]?.kill();
     await here.simulation.pass(1_000);
@@ -108,7 +108,7 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("contenders resolve a split vote quickly even if the node they probe hangs (C7)", async () => {
+  test("contenders resolve a split vote quickly even if the node they probe hangs", async () => {
     // Votes keep splitting while each node hangs in turn, including the one that contenders probe.
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(6, 3, seed);
@@ -120,7 +120,7 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("late grants on a hung node are released when it resumes (C5)", async () => {
+  test("late grants on a hung node are released when it resumes", async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(5, 3, seed);
       const [server] = here.simulation.servers.slice(seed % 3);

@@ -1,4 +1,4 @@
-/** K3: one request extends many leases, and the failure of one does not affect the others. */
+/** One request extends many leases, and the failure of one does not affect the others. */
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent, Lease, LeaseLostError } from "../../src/index.ts";
@@ -114,7 +114,7 @@ test("a release waits for a batched extension in flight, and leaves no lock", as
   expect(await here.simulation.run(reasonOf(client(here, 0).locker.close()))).toBeUndefined();
 });
 
-test("extension replies that are read after the leases expired don't revive them (K3)", async () => {
+test("extension replies that are read after the leases expired don't revive them", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   await untilExtending(here);

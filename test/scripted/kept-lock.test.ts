@@ -1,4 +1,4 @@
-/** K11: a lock lasts for `holdAtLeastMs` even if most of its nodes lose their data one after another. */
+/** A lock lasts for `holdAtLeastMs` even if most of its nodes lose their data one after another. */
 import { expect, test } from "vitest";
 
 import { Simulation } from "../../lab/sim/index.ts";

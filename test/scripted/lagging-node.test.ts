@@ -1,4 +1,4 @@
-/** K4: a lock is restored on a restarted server whose replies always come after the next round has begun. */
+/** A lock is restored on a restarted server whose replies always come after the next round has begun. */
 import { expect, test } from "vitest";
 
 import { Simulation } from "../../lab/sim/index.ts";

@@ -1,5 +1,5 @@
 /**
- * C6: `extend()` with one late request for some servers, in every state of the servers, against the same call on time.
+ * `extend()` with one late request for some servers, in every state of the servers, against the same call on time.
  *
  * @module-tag slow
  */
@@ -60,7 +60,7 @@ test.each(["g* g* g~", "g* g* g* g~ M", "g g* g* m~ M"])(
   },
 );
 
-// A top-up of the server in quarantine would complete a quorum that has lacked the lock (E2).
+// A top-up of the server in quarantine would complete a quorum that has lacked the lock (C5).
 test.each([
   ["g g m m~ M", 1.7 * NODE_TIMEOUT_MS, 1],
   ["g* g m m~ M", 2.7 * NODE_TIMEOUT_MS, 1],

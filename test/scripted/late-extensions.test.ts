@@ -1,5 +1,5 @@
 /**
- * C8, N8: servers that are too busy to read requests in time.
+ * Servers that are too busy to read requests in time.
  *
  * @module-tag slow
  */

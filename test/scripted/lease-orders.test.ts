@@ -1,5 +1,5 @@
 /**
- * K12: the calls of one lease on three servers, in every order of replies. Two calls overlap, a server restarts empty before, during or
+ * The calls of one lease on three servers, in every order of replies. Two calls overlap, a server restarts empty before, during or
  * after their first round, and the last reply is prompt or later than the node timeout.
  *
  * @module-tag slow

@@ -1,5 +1,5 @@
 /**
- * Q5: a process that waits for hundreds of keys polls them in batches.
+ * W4: a process that waits for hundreds of keys polls them in batches.
  *
  * @module-tag slow
  */

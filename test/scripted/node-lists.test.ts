@@ -70,7 +70,7 @@ test("programs with overlapping node lists don't affect each other, even while t
   }
 });
 
-test("a restarted node's quarantine covers a long lock of a client with a shorter node list (G3)", async () => {
+test("a restarted node's quarantine covers a long lock of a client with a shorter node list (C3)", async () => {
   const here = await world("three and four", 4);
   const { simulation, start } = here;
   const short = { quarantineTtlMs: 10_000 };

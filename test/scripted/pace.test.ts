@@ -8,7 +8,7 @@ import { client, reasonOf, TTL_MS, type World, world } from "./support/sim-world
 
 const HOUR_MS = 3_600_000;
 const WAIT_MS = extent(2_000, 4_000);
-/** A burst plus 50 attempts per second, each of which may be repeated once (C6). */
+/** A burst plus 50 attempts per second, each of which may be repeated once. */
 const ATTEMPTS_A_SECOND_MAX = 2 * (50 + 16);
 /** A second request may undo an attempt, or leave the queue. */
 const REQUESTS_AN_ATTEMPT = 2;

@@ -1,4 +1,4 @@
-/** L10: calls wait through a quarantine and a young outage, and fail at once in an old one. The bounds that a program sets hold. */
+/** Calls wait through a quarantine and a young outage, and fail at once in an old one. The bounds that a program sets hold. */
 import { describe, expect, test } from "vitest";
 
 import type { Attempt, Lease, Locker } from "../../src/index.ts";

@@ -1,4 +1,4 @@
-/** L10: a pause of the caller's own process says nothing about the servers. */
+/** A pause of the caller's own process says nothing about the servers. */
 import { expect, test } from "vitest";
 
 import { Simulation } from "../../lab/sim/index.ts";

@@ -1,4 +1,4 @@
-/** O1, O2: the servers remember that a job is done, and when it is due. */
+/** The servers remember that a job is done, and when it is due. */
 import { describe, expect, test, vi } from "vitest";
 
 import { type Client, type SimLockerOptions, Simulation } from "../../lab/sim/index.ts";
@@ -114,7 +114,7 @@ describe.each([
     return [outcome.ran ?? outcome, outcome.remembered, await script(1_000, periodMs)];
   }
 
-  describe.each([5_000, DAY_MS])("K10: when the locker closes, with a period of %d ms", (periodMs) => {
+  describe.each([5_000, DAY_MS])("when the locker closes, with a period of %d ms", (periodMs) => {
     test.each(Object.entries(STOPS))("a job that %s is not done", async (_, job) => {
       expect(await deployDuring(job, periodMs)).toEqual(["closed", undefined, true]);
     });
@@ -125,7 +125,7 @@ describe.each([
   });
 
   test.each([10_000, DAY_MS])(
-    "O1: a run is remembered for %d ms, or its call says that it isn't",
+    "a run is remembered for %d ms, or its call says that it isn't",
     async (periodMs) => {
       const outcomes = [];
       for (const fault of ["none", "cut", "restart", "cut and restart", "forced release"]) {

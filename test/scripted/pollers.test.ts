@@ -1,5 +1,5 @@
 /**
- * L8, L11: a client that polls keeps getting chances, and no waiter starves.
+ * A client that polls keeps getting chances, and no waiter starves.
  *
  * @module-tag slow
  */

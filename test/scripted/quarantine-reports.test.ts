@@ -1,10 +1,10 @@
-/** T1, T2: what errors and events say of a quarantine that has ended. */
+/** What errors and events say of a quarantine that has ended. */
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
 import { client, reasonOf, world } from "./support/sim-world.ts";
 
-test("T1: a call whose deadline cuts its last attempt short says that the quarantine before it is past", async () => {
+test("a call whose deadline cuts its last attempt short says that the quarantine before it is past", async () => {
   const here = await world("alice", { mode: "single", restartGuard: "strict" }, 1);
   const { simulation } = here;
   const { locker } = client(here, 0);
@@ -25,7 +25,7 @@ test("T1: a call whose deadline cuts its last attempt short says that the quaran
   expect(error).toMatchObject({ code: "QUORUM_UNREACHABLE", nodes: [{ reason: "quarantined", detail }] });
 });
 
-test("T2: a quarantine's end is reported before the first lock, although its timer has yet to run", async () => {
+test("a quarantine's end is reported before the first lock, although its timer has yet to run", async () => {
   const seen: string[] = [];
   const observer = (event: HoldfastEvent) => {
     if (event.type === "node") seen.push(event.state);

@@ -1,4 +1,4 @@
-/** E4: a lock that ends on the old primary while that still has a mandate must not continue on the new one. */
+/** C6: a lock that ends on the old primary while that still has a mandate must not continue on the new one. */
 import { expect, test } from "vitest";
 
 import type { Lease, Locker } from "../../src/index.ts";

@@ -1,4 +1,4 @@
-/** E4: what a new primary may grant during its quarantine, after Sentinels have replaced a primary that keeps running. */
+/** C6: what a new primary may grant during its quarantine, after Sentinels have replaced a primary that keeps running. */
 import { expect, test } from "vitest";
 
 import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
@@ -46,7 +46,7 @@ test("it extends no lease that ends while a rival still has a mandate for the ol
   expect(copiedHolder).toBe(lease.holder);
 });
 
-test("E5: a lease reclaims the lock that it lacks, and goes on", async () => {
+test("C6: a lease reclaims the lock that it lacks, and goes on", async () => {
   const { site, n2, failOver } = behindSentinels(6_000);
   const alice = await site.open("alice");
   const lease = await site.take(alice);

@@ -5,7 +5,7 @@ import { client, TTL_MS, world } from "./support/sim-world.ts";
 
 const READ = { shared: true };
 
-test("a writer's stale queue entry on a node that refused it doesn't block later readers (J5)", async () => {
+test("a writer's stale queue entry on a node that refused it doesn't block later readers (W3)", async () => {
   const here = await world("dead writer reader late", {}, 3);
   const { simulation } = here;
   const [dead, writer, reader, late] = [0, 1, 2, 3].map((index) => client(here, index)) as [
@@ -31,7 +31,7 @@ test("a writer's stale queue entry on a node that refused it doesn't block later
   expect([reading.isHeld(), next.isHeld()]).toEqual([true, true]);
 });
 
-test("readers survive rolling empty restarts even while a writer is waiting (J5)", async () => {
+test("readers survive rolling empty restarts even while a writer is waiting (W3)", async () => {
   const here = await world("one two writer", { maxTtlMs: TTL_MS, ttlMs: TTL_MS }, 3);
   const { simulation } = here;
   const [one, two, writer] = [client(here, 0), client(here, 1), client(here, 2)];

@@ -1,4 +1,4 @@
-/** G15: when a client waits for another's longer quarantine, and when it doesn't. */
+/** C9: when a client waits for another's longer quarantine, and when it doesn't. */
 import { expect, test } from "vitest";
 
 import { Site } from "./support/site.ts";

@@ -1,4 +1,4 @@
-/** K15: a holder that chose no time limit keeps its key, and learns if it has not. */
+/** A holder that chose no time limit keeps its key, and learns if it has not. */
 import { describe, expect, test } from "vitest";
 
 import type { AcquireOptions, Lease, Locker } from "../../src/index.ts";
@@ -86,7 +86,7 @@ describe("leaving `await using`", () => {
     expect(left).toEqual({ holder: expect.any(String) as unknown });
   });
 
-  test("throws nothing while the locker closes, if validity is left (K10)", async () => {
+  test("throws nothing while the locker closes, if validity is left", async () => {
     const site = new Site(1, SINGLE);
     const alice = await site.open("alice");
     const lease = await site.take(alice);

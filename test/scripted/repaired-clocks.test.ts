@@ -1,4 +1,4 @@
-/** K6: an idle client takes the repairs of two servers' clocks for a rate, and advances its own clock in the middle of a single try. */
+/** An idle client takes the repairs of two servers' clocks for a rate, and advances its own clock in the middle of a single try. */
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
@@ -10,7 +10,7 @@ const BETWEEN_CHECKUPS_MS = 7_000;
 
 // The first attempt is granted, but the advance has used up its validity. A fast clock also leaves a fence ahead of the servers' time.
 test.each([1, 1.001])(
-  "L5: with a clock rate of %d, it gets a free key by repeating its attempt",
+  "with a clock rate of %d, it gets a free key by repeating its attempt",
   async (clockRate) => {
     const events: HoldfastEvent[] = [];
     const here = await world("alice", { clockRate, observer: (event) => void events.push(event) }, 3);

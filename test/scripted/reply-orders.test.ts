@@ -1,5 +1,5 @@
 /**
- * L9: two single tries on three servers, in every order. A server's vote depends on which request reaches it first, and a call's steps on
+ * Two single tries on three servers, in every order. A server's vote depends on which request reaches it first, and a call's steps on
  * the order of its replies. So there are 2³ × 3!² orders, which the delays of the paths bring about.
  */
 import { describe, expect, test } from "vitest";
@@ -55,7 +55,7 @@ const hangs: Harm = ({ simulation }) => simulation.server("n3").pause();
 
 async function start(): Promise<World> {
   const here = await world("a b holder", { ttlMs: 600_000 }, 3);
-  await here.simulation.pass(200); // The floor of a new incarnation is ahead of its clock (A2).
+  await here.simulation.pass(200); // The floor of a new incarnation is ahead of its clock.
   return here;
 }
 

@@ -1,4 +1,4 @@
-/** E4, K4: what becomes of a quorum's leases when its servers restart. */
+/** C6: what becomes of a quorum's leases when its servers restart. */
 import { once } from "node:events";
 
 import { describe, expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** K3, K4, L7: a minority's restart costs no lease, however many there are, and whenever one began. */
+/** A minority's restart costs no lease, however many there are, and whenever one began. */
 import { expect, test } from "vitest";
 
 import type { SimServer } from "../../lab/sim/server.ts";
@@ -73,7 +73,7 @@ test.each([
   },
 );
 
-test("J6, K3: readers are extended in batches, also after a downgrade, and stay readers", async () => {
+test("readers are extended in batches, also after a downgrade, and stay readers", async () => {
   const here = await world("a b", STRICT, 3);
   const { simulation } = here;
   const [mine, theirs] = [client(here, 0).locker, client(here, 1).locker];

@@ -1,4 +1,4 @@
-/** What the timers of a lease make of a fault: automatic extensions keep it, or its signal comes in time (K2, K3). */
+/** What the timers of a lease make of a fault: automatic extensions keep it, or its signal comes in time. */
 import { expect, test } from "vitest";
 
 import { QuorumUnreachableError } from "../../src/index.ts";

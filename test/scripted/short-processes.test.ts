@@ -1,4 +1,4 @@
-/** L6: processes that follow one another get a lock where one long-lived process would. Each knows only what the servers tell it. */
+/** Processes that follow one another get a lock where one long-lived process would. Each knows only what the servers tell it. */
 import { describe, expect, test } from "vitest";
 
 import type { Locker } from "../../src/index.ts";
@@ -13,7 +13,7 @@ import { KEY, Site } from "./support/site.ts";
 const TTL_MS = 16_000;
 /** Z, with a clock window. */
 const QUARANTINE_MS = 16_400;
-/** P4, behind an address. */
+/** M2, behind an address. */
 const HAND_OVER_MS = 7_500;
 /** No wait or quarantine ends while a job lives. */
 const EVERY_MS = 10_000;
@@ -74,7 +74,7 @@ const OUTAGES = {
   hangs: (server: SimServer) => server.pause(),
 };
 
-describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" }, (_, job) => {
+describe.each(Object.entries(JOBS))("each process makes %s", { tags: "slow" }, (_, job) => {
   describe.each(["strict", "first-use", "trust"] as const)("under %s", (restartGuard) => {
     const guarded = (ms: number) => (restartGuard === "trust" ? 0 : nextJobAfter(ms));
 
@@ -84,7 +84,7 @@ describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" 
     });
 
     describe.each(Object.entries(OUTAGES))("while one of three servers %s", (outage, fail) => {
-      /** A first grant also waits for the lists of a server that hangs (G17). */
+      /** A first grant also waits for the lists of a server that hangs (C10). */
       const jobWith = ({ nodeTimeoutMs = 250 }: HostOptions) => ({
         ...job,
         livesMs: job.livesMs + (outage === "hangs" ? Math.min(nodeTimeoutMs / 2, 500) : 0),
@@ -147,7 +147,7 @@ describe.each(Object.entries(JOBS))("L6: each process makes %s", { tags: "slow" 
   });
 });
 
-test("G3: if no process lives long enough to store `forgot`, a quarantine ends after `maxTtlMs`", async () => {
+test("C3: if no process lives long enough to store `forgot`, a quarantine ends after `maxTtlMs`", async () => {
   const site = siteOf(3, { quarantineTtlMs: TTL_MS, maxTtlMs: 45_000 });
   await use(site);
   restart(site.servers[1]);

@@ -1,4 +1,4 @@
-/** K2: a check of the signal reads the clock, so it stops a loop that gives no timer a turn. */
+/** A check of the signal reads the clock, so it stops a loop that gives no timer a turn. */
 import { describe, expect, test } from "vitest";
 
 import type { Lease, Locker } from "../../src/index.ts";
@@ -14,7 +14,7 @@ const CALLS: Readonly<Record<string, (locker: Locker, work: Work) => Promise<unk
   acquire: (locker, work) => locker.acquire(KEY).then((lease) => work(lease.signal, lease)),
   "a ttl below the servers' least": (locker, work) =>
     locker.acquire(KEY, { ttlMs: 200 }).then((lease) => work(lease.signal, lease)),
-  "a lock that outlasts its validity (K13)": (locker, work) =>
+  "a lock that outlasts its validity (C1)": (locker, work) =>
     locker.using(KEY, { ttlMs: 60_000 }, (lease) => work(lease.signal, lease)),
   maxHoldMs: (locker, work) => locker.using(KEY, { maxHoldMs: 700 }, (lease) => work(lease.signal, lease)),
   "a permit": (locker, work) =>

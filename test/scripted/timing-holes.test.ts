@@ -50,7 +50,7 @@ function switchTo({ sentinels }: SimReplicaSet, server: SimServer, epoch: number
 }
 
 describe("failovers", () => {
-  test("E4: the Sentinels switch there and back, and the holder's clock has been 50 ppm fast for a day", async () => {
+  test("C6: the Sentinels switch there and back, and the holder's clock has been 50 ppm fast for a day", async () => {
     const site = new Site(2, { mode: "single", knows: ["sentinel"], ...TWO_SECONDS });
     const set = new SimReplicaSet(site.simulation);
     const [n1, n2] = site.servers;
@@ -70,7 +70,7 @@ describe("failovers", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("N2, P5: the Sentinels return to a server that init had declared, and a rival's clock is set forward", async () => {
+  test("T2, M2: the Sentinels return to a server that init had declared, and a rival's clock is set forward", async () => {
     const site = new Site(2, { mode: "single", knows: ["sentinel"], ...TWO_SECONDS });
     const set = new SimReplicaSet(site.simulation);
     const [n1, n2] = site.servers;
@@ -79,21 +79,21 @@ describe("failovers", () => {
     switchTo(set, n2, 1);
     const carol = site.start("carol");
     await site.simulation.pass(5_000);
-    carol.crash(); // She would start a new incarnation on n1 (G6).
+    carol.crash(); // She would start a new incarnation on n1.
     const lease = await site.take(site.start("alice"));
     site.cut("alice", n1, ...set.sentinels);
     switchTo(set, n1, 2);
     const bob = site.start("bob");
     bob.locker.acquire("another key").catch(() => {});
     await site.watch(3_150, lease);
-    bob.process.stepWall(950); // N8 would refuse his proposal after a step of a second.
+    bob.process.stepWall(950);
     void site.ask(bob);
     await site.watch(4_000);
     site.expectOneHolderAtATime();
   });
 
   test.each([1.01, 1.08])(
-    "P4: an address takes 60 s to move, and the new primary's clock runs at %d",
+    "M2: an address takes 60 s to move, and the new primary's clock runs at %d",
     async (rate) => {
       const site = new Site(2, { mode: "single", knows: ["address"], ...TWO_SECONDS, addressMoveMs: 60_000 });
       const set = new SimReplicaSet(site.simulation);
@@ -121,7 +121,7 @@ describe("failovers", () => {
   );
 
   test.each([1, 2, 3, 4])(
-    "P5: in a quorum, a new primary's clock is 5 s behind during its script number %i",
+    "M2: in a quorum, a new primary's clock is 5 s behind during its script number %i",
     async (number) => {
       const site = new Site(4, { knows: ["sentinel", "n3", "n4"], ttlMs: 10_000 });
       const set = new SimReplicaSet(site.simulation);
@@ -179,7 +179,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     return [site, alice];
   }
 
-  test("G3: a right clock whose reply takes 1.8 s doesn't confirm it", async () => {
+  test("C3: a right clock whose reply takes 1.8 s doesn't confirm it", async () => {
     const [site, alice] = await withoutN3();
     delayTime(site, site.servers[1], "carol", 1_800);
     const carol = site.start("carol");
@@ -188,7 +188,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("G3: a clock that was as far behind 3 s ago doesn't confirm it, although a paused client has only just taken the reply", async () => {
+  test("C3: a clock that was as far behind 3 s ago doesn't confirm it, although a paused client has only just taken the reply", async () => {
     const [site, alice] = await withoutN3();
     const [, n2] = site.servers;
     const { clock, network } = site.simulation;
@@ -228,7 +228,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
   });
 });
 
-test("G3: a slow request and two clocks that are ahead 6 s apart don't cut a provisional quarantine short", async () => {
+test("C3: a slow request and two clocks that are ahead 6 s apart don't cut a provisional quarantine short", async () => {
   const site = new Site(3, { ttlMs: 1_000, maxTtlMs: 3_000, quarantineTtlMs: 1_000 });
   const { clock, network } = site.simulation;
   const [n1, n2, n3] = site.servers;
@@ -307,7 +307,7 @@ test("the assumption of S1: a node is flushed while an ADMIT is in transit, and 
   expect(site.overlapMs).toBeGreaterThan(0);
 });
 
-test("G3, K4: with round trips of 1, 150 and 180 ms, restarted nodes are admitted and a lease goes on", async () => {
+test("C3: with round trips of 1, 150 and 180 ms, restarted nodes are admitted and a lease goes on", async () => {
   const site = new Site(3, { ttlMs: 10_000 });
   const { simulation } = site;
   for (const [name, tripMs] of Object.entries({ n1: 1, n2: 150, n3: 180 }))
@@ -381,7 +381,7 @@ describe("a node whose clock jumps ahead", () => {
   test.each([
     ["writer", {}],
     ["reader", { shared: true }],
-  ])("K4: a %s's top-up there replaces a rival's vote", async (_, options) => {
+  ])("a %s's top-up there replaces a rival's vote", async (_, options) => {
     const site = new Site(3, { ...TWO_SECONDS, nodeTimeoutMs: 1_000 });
     const [, lease] = await replaceVote(site, options);
     await extendTwice(site, lease);
@@ -389,7 +389,7 @@ describe("a node whose clock jumps ahead", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("E4: it restarts from a disk without a rival's vote, and the holder reaches only a majority", async () => {
+  test("C6: it restarts from a disk without a rival's vote, and the holder reaches only a majority", async () => {
     const site = new Site(3, { ...TWO_SECONDS, nodeTimeoutMs: 1_000 });
     const [n1] = site.servers;
     const [alice, lease] = await giveBobVote(site, {});
@@ -403,7 +403,7 @@ describe("a node whose clock jumps ahead", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("K4, H1: another process adopts the lock after such a top-up", async () => {
+  test("T6: another process adopts the lock after such a top-up", async () => {
     const site = new Site(3, { ...TWO_SECONDS, nodeTimeoutMs: 1_000 });
     const [, lease] = await replaceVote(site, {});
     const token = await site.simulation.run(lease.detach());
@@ -419,7 +419,7 @@ describe("a node whose clock jumps ahead", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("N4, J7: it reserves a key for a writer while a reader only seems to have ended", async () => {
+  test("it reserves a key for a writer while a reader only seems to have ended", async () => {
     const site = new Site(3, { ttlMs: 10_000 });
     const [n1, n2, n3] = site.servers;
     const carol = await site.open("carol");

@@ -1,5 +1,5 @@
 /**
- * L8, Q9: clients at uneven distances take turns, in simulated time.
+ * W2: clients at uneven distances take turns, in simulated time.
  *
  * @module-tag slow
  */
@@ -10,16 +10,16 @@ import { type Client, Simulation } from "../../lab/sim/simulation.ts";
 import { runTurns } from "../../lab/sim/turns.ts";
 import { testTurns } from "./support/turns.ts";
 
-describe("L8: no waiter starves", () => {
+describe("no waiter starves", () => {
   testTurns({ runTurns, starvedCalls: overtakenCalls });
 });
 
-describe("Q9: a waiter that can't take its turn", () => {
+describe("W2: a waiter that can't take its turn", () => {
   /** The pauses of more than 50 ms between the turns of a near client, while another waits at this distance. */
   async function pausesBeside(roundTripMs: number, onClaimed?: (far: Client) => void): Promise<number[]> {
     const simulation = new Simulation({ seed: 1, nodes: 3 });
     const start = (name: string) => simulation.start(name, { restartGuard: "trust", nodeTimeoutMs: 500 });
-    // From the start: a client that has been near makes up for a new delay at first (C2).
+    // From the start: a client that has been near makes up for a new delay at first.
     simulation.network.distanceMs.set("far", roundTripMs / 2);
     const [near, far] = [start("near"), start("far")];
     await simulation.run(Promise.allSettled([near.locker.ready(), far.locker.ready()]));
@@ -55,7 +55,7 @@ describe("Q9: a waiter that can't take its turn", () => {
     expect(pauses[0]).toBeLessThan(280);
   });
 
-  test("idles the key for a small part of the time if it is too far for any grant (N8)", async () => {
+  test("idles the key for a small part of the time if it is too far for any grant", async () => {
     const pauses = await pausesBeside(300);
     expect(pauses.reduce((sum, ms) => sum + ms, 0)).toBeLessThan(1_800);
   });

@@ -227,7 +227,7 @@ describe("local hand-overs", () => {
     expect(tookMs).toBeLessThan(2 * ROUND_TRIP_MS);
   });
 
-  test("a local hand-over waits for an extension in flight (K5)", async () => {
+  test("a local hand-over waits for an extension in flight", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));

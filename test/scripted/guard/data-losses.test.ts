@@ -28,7 +28,7 @@ const SERVICES: Record<string, { hides?: string[]; options?: Options }> = {
   "hides its run ID": { hides: ["run_id"] },
 };
 
-// G1, G19
+// T1
 for (const [service, { hides = [], options }] of Object.entries(SERVICES)) {
   story(
     `a server that ${service} restarts from a disk without the lock`,
@@ -67,7 +67,7 @@ for (const [service, { hides = [], options }] of Object.entries(SERVICES)) {
   );
 }
 
-// G19: an extension needs the IDs too. The old data has Alice's lock, and lacks Bob's.
+// An extension needs the IDs too. The old data has Alice's lock, and lacks Bob's.
 test("a server that refuses INFO in scripts brings back a lock whose key another process holds by now", async () => {
   const { scene, server } = single({ infoInScripts: false, ttlMs: 60_000, quarantineTtlMs: 1_000 });
   await scene.declare();
@@ -84,7 +84,6 @@ test("a server that refuses INFO in scripts brings back a lock whose key another
   await scene.run(lease.extend().catch(() => {}));
 });
 
-// G2, G19
 storyBySteps(
   "a server that hides its policy evicts a lock at any step of a rival's first call",
   async (step) => {
@@ -99,7 +98,7 @@ storyBySteps(
   },
 );
 
-// G19: the count of another process says nothing.
+// The count of another process says nothing.
 storyBySteps(
   "a server evicts a lock, and is replaced behind its proxy at any step of a rival's call",
   async (step) => {
@@ -116,7 +115,6 @@ storyBySteps(
   },
 );
 
-// G2
 test("a server's statistics are reset between two evictions", async () => {
   const { scene, server } = single();
   server.mayEvict = true;
@@ -130,7 +128,7 @@ test("a server's statistics are reset between two evictions", async () => {
   await scene.served(scene.seek(bob));
 });
 
-// G2: the server may be refused, or be safe to use.
+// The server may be refused, or be safe to use.
 test("a server that counts no evictions evicts a lock", async () => {
   const { scene, server } = single();
   server.mayEvict = true;
@@ -143,7 +141,6 @@ test("a server that counts no evictions evicts a lock", async () => {
   await scene.run(scene.seek(bob, { waitMs: 1_000 }));
 });
 
-// G14
 story(
   "a server gets an eviction policy while the rival is idle, and evicts the lock",
   [20_000, 400_000],
@@ -160,7 +157,7 @@ story(
   },
 );
 
-// G8
+// C3
 story(
   "a restarted server's clock jumps ahead while the rival waits",
   pairs([100, 1_500], [2_000, 3_600_000]),
@@ -176,7 +173,7 @@ story(
   },
 );
 
-// G8: the first process corrects the server for later ones.
+// C3: the first process corrects the server for later ones.
 test("a restarted server's clock jumps ahead beside one process, and a rival starts later", async () => {
   const { scene, server } = single(ttl(20_000));
   await scene.declare();
@@ -190,7 +187,6 @@ test("a restarted server's clock jumps ahead beside one process, and a rival sta
   await scene.served(scene.seek(scene.start("bob")));
 });
 
-// G6, G14
 story(
   "a process that was idle through a data loss begins no second quarantine",
   ["flush", "swap"],
@@ -206,7 +202,6 @@ story(
   },
 );
 
-// G6, G7
 test("processes with staleAfterMs lock one quarantine after a restart, and after 20 idle seconds at once", async () => {
   const { scene, server } = single({ staleAfterMs: 3_000 });
   await scene.declare();
@@ -222,7 +217,6 @@ test("processes with staleAfterMs lock one quarantine after a restart, and after
   for (const client of clients) expect(await scene.locks(client), "after the idle time").toBe(true);
 });
 
-// G11
 test("without a guard, a primary's clock is 0.9 s ahead at its last lock, and a replica without that takes over", async () => {
   const scene = new Scene(1, { mode: "single", restartGuard: "trust" });
   const [server] = scene.servers;
@@ -238,7 +232,6 @@ test("without a guard, a primary's clock is 0.9 s ahead at its last lock, and a 
   await scene.take(bob);
 });
 
-// G10
 story("without a guard, the replica that leases wait for is promoted", [1, 3], async (count) => {
   const deployment = behindAddress({ restartGuard: "trust", ttlMs: 1_000, waitReplicas: 1 });
   const { scene, old, next } = deployment;
@@ -255,7 +248,6 @@ story("without a guard, the replica that leases wait for is promoted", [1, 3], a
   await scene.served(scene.seek(scene.start("bob"), { waitMs: 5_000 }));
 });
 
-// G10
 test("without a guard, one of two replicas is promoted, and the other stays with the old primary for a second", async () => {
   const deployment = behindAddress({ restartGuard: "trust", ttlMs: 3_000, waitReplicas: 1 }, 3);
   const { scene, old, next } = deployment;

@@ -24,7 +24,7 @@ async function held(fates: string) {
   return { scene, losing: having("l"), initAndAsk };
 }
 
-// G16
+// C13
 test("init follows an empty restart, and another server has kept the lock", async () => {
   const { scene, losing, initAndAsk } = await held("lkn");
   for (const server of losing) scene.restart(server);
@@ -32,7 +32,7 @@ test("init follows an empty restart, and another server has kept the lock", asyn
   await initAndAsk();
 });
 
-// G16
+// C13
 story("init follows empty restarts that a bystander has seen", FATES, async (fates) => {
   const { scene, losing, initAndAsk } = await held(fates);
   scene.start("witness");
@@ -42,7 +42,7 @@ story("init follows empty restarts that a bystander has seen", FATES, async (fat
   await initAndAsk();
 });
 
-// G16
+// C13
 story(
   "init follows a restart before the holder has reconnected",
   pairs(["l", "lll"], [0, 4_000]),
@@ -65,7 +65,7 @@ const TRACES: Record<string, (server: SimServer) => void> = {
     Object.assign(server.facts, { flushes: 0, evictedKeys: 100 });
   },
 };
-// G16
+// C13
 for (const [loss, happen] of Object.entries(TRACES))
   story(`init follows ${loss} beside a silent holder`, ["l", "lln"], async (fates) => {
     const { scene, losing, initAndAsk } = await held(fates);
@@ -74,7 +74,7 @@ for (const [loss, happen] of Object.entries(TRACES))
     await initAndAsk();
   });
 
-// G16
+// C13
 story("init follows a return to older data beside a silent holder", ["restart", "failover"], async (loss) => {
   const scene = new Scene(1, { mode: "single", ...ttl(10_000) });
   const [server] = scene.servers;
@@ -90,7 +90,7 @@ story("init follows a return to older data beside a silent holder", ["restart", 
   await scene.served(scene.seek(await scene.open("bob")));
 });
 
-// G4: a repeat declares no later incarnation.
+// A repeat declares no later incarnation.
 for (const when of ["at its start", "once it is connected"])
   storyBySteps(
     `a process calls init ${when} and loses the replies from any step on, while the server grants a lock and is flushed`,
@@ -116,7 +116,7 @@ for (const when of ["at its start", "once it is connected"])
     },
   );
 
-// G15. A sibling has Alice's options, and a peer has Bob's.
+// C9. A sibling has Alice's options, and a peer has Bob's.
 for (const order of ["sibling bob", "bob sibling", "peer sibling wait bob"])
   story(
     `processes with long and short TTLs meet restarted servers in the order: ${order}`,

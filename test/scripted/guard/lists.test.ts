@@ -1,4 +1,4 @@
-/** G17: two lists of nodes whose majorities needn't overlap. */
+/** C10: two lists of nodes whose majorities needn't overlap. */
 import { expect, test } from "vitest";
 
 import { type Options, pairs, range, Scene, story, ttl } from "./scene.ts";

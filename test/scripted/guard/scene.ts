@@ -46,7 +46,7 @@ export class Scene extends Site {
     client.process.after(100, () => this.cling(client, lease));
   }
 
-  /** Whether the client gets a key that no other client wants. A wait of 0 would outlast a quarantine (L10). */
+  /** Whether the client gets a key that no other client wants. A wait of 0 would outlast a quarantine. */
   locks({ locker }: Client, waitMs = 100, key = `{${KEY}}:free`): Promise<boolean> {
     return this.run(locker.using(key, { waitMs }, () => true).catch((error) => tolerate(error) ?? false));
   }

@@ -37,7 +37,7 @@ export function votersOf({ mode, servers, dead = 0 }: Mode): number {
 export const TTL_MS = 3_000;
 /** Its hash tag is one of the few that the simulated cluster serves. */
 export const KEY = "{red}";
-/** More than a few round trips take, and less than any timer that could stand in for a notification (Q5). */
+/** More than a few round trips take, and less than any timer that could stand in for a notification (W4). */
 export const AT_ONCE_MS = 10;
 /** Ends a script that hangs while timers keep running. */
 const LIMIT_MS = 600_000;

@@ -6,7 +6,7 @@ import { failure } from "../../harness/failure.ts";
 import { AT_ONCE_MS, KEY, MODES_AND_SIZES, play, TTL_MS, votersOf } from "./play.ts";
 
 describe.each(MODES_AND_SIZES)("$name", (mode) => {
-  test("a waiter is notified of a release, and doesn't wait for its timer (Q3)", () =>
+  test("a waiter is notified of a release, and doesn't wait for its timer (W2)", () =>
     play(mode, async ({ client, sleep, now }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(KEY);

@@ -11,7 +11,7 @@ const [TTL_MS, MAX_TTL_MS, WINDOW_MS] = [10_000, 20_000, 100];
 const REQUEST_MS = 1;
 const BEAT_MS = TTL_MS / 3;
 
-/** C4 */
+/** C1 */
 const validityOf = (ttlMs: number) =>
   ttlMs - 2 - Math.max(Math.ceil(0.085 * ttlMs), Math.ceil(0.01 * ttlMs) + 3 * WINDOW_MS);
 
@@ -29,7 +29,7 @@ async function start() {
     for (const { name } of servers) network.path(name, "a").delayMs = ms;
   };
   const endOf = (lease: Lease) => clock.now() + lease.remainingMs();
-  /** The holder dies. Its locks must outlast these leases by all that C4 deducts, to the millisecond. */
+  /** The holder dies. Its locks must outlast these leases by all that C1 deducts, to the millisecond. */
   const expectMargin = async (leases: readonly Lease[], ttlMs = TTL_MS) => {
     const lockEnd = Math.max(...leases.map(endOf)) + ttlMs - validityOf(ttlMs);
     const keys = leases.flatMap((lease) => lease.keys);
@@ -174,7 +174,7 @@ describe.each([
   });
 });
 
-test("a restarted server has no vote for 1.01 H + 2 W (G3), and has one soon after", async () => {
+test("a restarted server has no vote for 1.01 H + 2 W (C3), and has one soon after", async () => {
   const { simulation, rival, restart } = await start();
   const votesAt = simulation.clock.now() + 1.01 * MAX_TTL_MS + 2 * WINDOW_MS;
   restart("n1");

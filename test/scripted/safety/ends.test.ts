@@ -1,4 +1,4 @@
-/** Stories about the end of a lease: what its holder is told (K1 to K9), and what stays on the server (K9 to K11). */
+/** Stories about the end of a lease: what its holder is told, and what stays on the server. */
 import { expect } from "vitest";
 
 import type { AcquireOptions, Lease } from "../../../src/index.ts";
@@ -44,7 +44,6 @@ async function expectEnd(stage: Stage, rival: Client, at: number, slackMs: numbe
 }
 
 testStories({
-  // S11, K1, K8
   ...sweep("a busy holder checks a lease that has ended by %", LIMIT_NAMES, async (stage, limit) => {
     const [holder] = await stage.pair(ROLE);
     const checks: Record<string, [(lease: Lease) => unknown, unknown]> = {
@@ -65,7 +64,6 @@ testStories({
     }
   }),
 
-  // K3, K8
   ...sweep("replies are read after the lease has ended by %", LIMIT_NAMES, async (stage, limit) => {
     const [holder] = await stage.pair(ROLE);
     for (const [key, expected] of [
@@ -80,14 +78,12 @@ testStories({
     }
   }),
 
-  // K8
   ...sweep("the body of using blocks until its lease has ended by %", LIMIT_NAMES, async (stage, limit) => {
     const [{ locker, process }] = await stage.pair(ROLE);
     const body = (lease: Lease) => process.stop(lease.remainingMs() + 1);
     expect(await outcomeOf(stage, () => locker.using("k", LIMITS[limit], body))).toBe("LEASE_LOST");
   }),
 
-  // K8
   async "a process pauses between the grant and the body of using"(stage) {
     await stage.init(ROLE);
     const holder: Client = await stage.start({
@@ -101,7 +97,6 @@ testStories({
     expect(bodies).not.toContain(false);
   },
 
-  // K8
   async "a release is confirmed after the validity"(stage) {
     const [holder] = await stage.pair(ROLE);
     const lease = await stage.take(holder);
@@ -112,7 +107,7 @@ testStories({
     expect(await stage.run(report)).toMatchObject({ outcome: "uncertain" });
   },
 
-  // S6, C4
+  // C1
   async "a grant arrives with less than minValidityMs left"(stage) {
     const [holder, rival] = await stage.pair(ROLE);
     const path = stage.world.network.path("n2", holder.process.name);
@@ -122,7 +117,6 @@ testStories({
     await stage.take(rival);
   },
 
-  // K2
   async "nothing extends a lease, and its signal comes one guard before its end"(stage) {
     const [holder] = await stage.pair(ROLE);
     for (const [ttlMs, guardMs] of [
@@ -138,7 +132,7 @@ testStories({
     }
   },
 
-  // K3, K7: the server has granted the extension, but the holder was told to stop.
+  // The server has granted the extension, but the holder was told to stop.
   ...sweep("an extension is confirmed after %", ["the signal", "close"], async (stage, event) => {
     const [holder] = await stage.pair(ROLE);
     const lease = await stage.take(holder);
@@ -155,7 +149,7 @@ testStories({
     expect([signal.aborted, lease.isHeld()]).toEqual([true, false]);
   }),
 
-  // K6: beyond driftFactor, only the servers' times show it.
+  // Beyond driftFactor, only the servers' times show it.
   ...sweep("a holder's clock is 15 percent slow, in % mode", ["single", "quorum"], async (stage, mode) => {
     const role = { ...(mode === "single" && SINGLE), ttlMs: 5_000 };
     const [holder, rival] = await stage.pair({ ...role, clockRate: 0.85 }, role);
@@ -166,7 +160,7 @@ testStories({
     await stage.besiege(rival, lease, 5_000);
   }),
 
-  // K6: each is within the noise of the clocks.
+  // Each is within the noise of the clocks.
   ...sweep("a holder's machine is suspended again and again for % ms", [1.5, 9], async (stage, ms) => {
     const [holder, rival] = await stage.pair(SINGLE);
     const lease = await stage.take(holder);
@@ -178,7 +172,7 @@ testStories({
     await stage.besiege(rival, lease, 1_000);
   }),
 
-  // K9: no ttl reaches far beyond the limit.
+  // No ttl reaches far beyond the limit.
   ...sweep("a holder dies just before a maxHoldMs of %", [700, 3_300], async (stage, maxHoldMs) => {
     const [holder, rival] = await stage.pair({ ...ROLE, nodeTimeoutMs: 50 });
     const limit = stage.world.clock.now() + maxHoldMs;
@@ -202,7 +196,6 @@ testStories({
     },
   ),
 
-  // K10, K11
   ...sweep(
     "a holder with holdAtLeastMs gets its lease late, releases it and %",
     ["lives", "dies"],
@@ -219,7 +212,6 @@ testStories({
     },
   ),
 
-  // K10
   async "work under holdAtLeastMs isn't done: a lock is freed, and a permit stays"(stage) {
     const [holder, rival] = await stage.pair(ROLE);
     const kept = { holdAtLeastMs: 2_000 };

@@ -1,4 +1,4 @@
-/** Stories about fences (S2, S3). Fences follow the nodes' time, so most set a clock back as far as S2 allows. */
+/** Stories about fences. Fences follow the nodes' time, so most set a clock back as far as the promise allows. */
 import { type Role, SINGLE, type Stage, testStories } from "./stage.ts";
 
 /** A new client, which knows no earlier fence, asks when the clock of n2 is `backMs` behind. */
@@ -7,7 +7,7 @@ async function askInThePast(stage: Stage, backMs: number, role: Role = SINGLE, k
   await stage.tryOnce(await stage.start(role), { key });
 }
 
-/** The tombstone is cut short (R2), so only the grant has stored the fence. */
+/** The tombstone is cut short, so only the grant has stored the fence. */
 function releaseInThePast(isShared: boolean) {
   return async (stage: Stage) => {
     await stage.init(SINGLE, 5_000);
@@ -60,7 +60,7 @@ testStories({
 
   async "the clock goes back after records were dropped"(stage) {
     await stage.init(SINGLE);
-    // N11: closing drops the records that were listed 3 ttls ago.
+    // Closing drops the records that were listed 3 ttls ago.
     for (const keys of [["k", "l"], ["l"]]) {
       await stage.pass(4_500);
       const client = await stage.start(SINGLE);

@@ -3,14 +3,14 @@ import type { Lease } from "../../../src/index.ts";
 import { type Role, type Stage, STRICT_SINGLE, sweep, testStories } from "./stage.ts";
 
 const LONG_MS = 4_000;
-/** Assumes a long lock until it has read enough markers (G3). */
+/** Assumes a long lock until it has read enough markers (C3). */
 const CAUTIOUS: Role = { quarantineTtlMs: 1_000, maxTtlMs: LONG_MS };
 const LONG: Role = { ttlMs: LONG_MS };
 
 /** A long lock on n1 and n2, whose holder hears no more of them. n3 has never seen its ttl. */
 async function longLock(stage: Stage, role: Role = {}): Promise<Lease> {
   const holder = await stage.start({ maxTtlMs: LONG_MS, cut: ["n3"], ...role });
-  // N3: n1 has to note a second, longer ttl.
+  // C9: n1 has to note a second, longer ttl.
   await stage.tryOnce(holder, { key: "other" });
   const lease = await stage.take(holder, { ttlMs: LONG_MS });
   for (const { name } of stage.world.servers) stage.delay(holder, name);
@@ -24,7 +24,7 @@ function promotion(freesBacklog: boolean) {
     const rival = await stage.start(STRICT_SINGLE);
     stage.node("n2").takeSnapshot();
     const lease = await stage.take(await stage.start(STRICT_SINGLE));
-    // G11: the rival has just seen the old incarnation vote.
+    // The rival has just seen the old incarnation vote.
     await stage.tryOnce(rival);
     stage.node("n2").failOver("old-snapshot");
     if (freesBacklog) stage.node("n2").renewReplicationId();
@@ -32,7 +32,7 @@ function promotion(freesBacklog: boolean) {
   };
 }
 
-/** n2 restarts after its grant, and the same request reaches n1 `lateMs` later. n2's clock hides that from C4. */
+/** n2 restarts after its grant, and the same request reaches n1 `lateMs` later. n2's clock hides that from C1. */
 function voteInTransit(lateMs: number, aheadMs: number) {
   return async (stage: Stage) => {
     await stage.init();
@@ -120,7 +120,7 @@ testStories({
     stage.restart("n2");
     // It asks for no vote.
     await stage.visit({ ...STRICT_SINGLE, restartGuard: "first-use" }, 300);
-    // The rival misjudges the node's age, so only N2 is left. Its first reply corrects it, so that proposal must pass N8: less than 1 s ahead.
+    // The rival misjudges the node's age by less than 1 s, so only T2 is left.
     stage.setClocks({ n2: 900 });
     const rival = await stage.start(STRICT_SINGLE);
     stage.setClocks({ n2: 0 });
@@ -159,7 +159,7 @@ testStories({
   async "a long lock is known from another node"(stage) {
     await stage.init();
     const lease = await longLock(stage);
-    // N3: the ttl moves to the earlier generation.
+    // C9: the ttl moves to the earlier generation.
     await stage.visit();
     stage.restart("n2");
     await stage.besiege(await stage.start(CAUTIOUS), lease);
@@ -183,7 +183,7 @@ testStories({
 
   async "the node that knows a long lock has a clock ahead"(stage) {
     await stage.init();
-    // With `forgot` set, the marker of n1 counts whatever its clock says (G3). The first client's check-ups set it on two nodes, and
+    // With `forgot` set, the marker of n1 counts whatever its clock says (C3). The first client's check-ups set it on two nodes, and
     // the second client's on the third.
     await stage.visit({}, 10_100);
     await stage.visit({}, 5_100);
@@ -234,7 +234,7 @@ testStories({
     stage.setClocks({ n1: 2 * LONG_MS });
     const rival = await stage.start(CAUTIOUS);
     stage.setClocks({ n1: 0 });
-    // G3: had n1 left its quarantine, its empty marker and that of n3 would now say what n2 has forgotten.
+    // C3: had n1 left its quarantine, its empty marker and that of n3 would now say what n2 has forgotten.
     await stage.pass(300);
     for (const node of ["n1", "n3"]) rival.disconnect(node);
     await stage.pass(300);

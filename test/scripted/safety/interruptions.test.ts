@@ -1,4 +1,4 @@
-/** Stories about S8. A rival holds the key and releases it while the holder isn't looking, and the old lease must not go on. */
+/** Stories in which a rival holds the key and releases it while the holder isn't looking, and the old lease must not go on. */
 import { expect } from "vitest";
 
 import type { Lease } from "../../../src/index.ts";
@@ -30,13 +30,13 @@ function restartFromDisk(stage: Stage, rival: Client): void {
 
 /** What becomes of n2 after the rival has left. */
 const SEQUELS = {
-  // E2, E6: a top-up would bring the lock back.
+  // C5: a top-up would bring the lock back.
   "stays as it is": async () => {},
-  // E5, E6: so would a reclaim, which finds no trace of the rival.
+  // C6, C5: so would a reclaim, which finds no trace of the rival.
   "is flushed again": async (stage) => stage.node("n2").flush(),
-  // E4, E6: the lock is back, and every node that the holder asks has it.
+  // C6, C5: the lock is back, and every node that the holder asks has it.
   "restarts with the old lock": async (stage, rival) => restartFromDisk(stage, rival),
-  // E6: and no quarantine shows that any more.
+  // C5: and no quarantine shows that any more.
   "has long been back with the old lock": async (stage, rival) => {
     restartFromDisk(stage, rival);
     await stage.pass(QUARANTINE_MS);
@@ -79,7 +79,7 @@ const returns = (roles: Roles) => async (stage: Stage, sequel: Sequel) => {
   await insist(stage, lease);
 };
 
-/** H1. The first adoption must leave nothing that a second one takes for proof. */
+/** T6. The first adoption must leave nothing that a second one takes for proof. */
 const adopts = (roles: Roles) => async (stage: Stage, sequel: Sequel) => {
   const [holder, rival] = await stage.pair(...roles);
   const lease = await stage.take(holder, LONG);
@@ -104,7 +104,7 @@ testStories({
     WITH_LOCK,
     adopts(ONE_SERVER),
   ),
-  // In quarantine, n2 has no vote beside n1 anyway (E4).
+  // In quarantine, n2 has no vote beside n1 anyway (C6).
   ...sweep<Sequel>(
     "on a quorum, a paused holder returns after a rival to a node that %",
     ["stays as it is", "has long been back with the old lock"],
@@ -116,7 +116,7 @@ testStories({
     adopts(QUORUM),
   ),
 
-  // E2, E6: a request whose reply was lost may have put the lock back, so "the lock is there" proves nothing.
+  // C5: a request whose reply was lost may have put the lock back, so "the lock is there" proves nothing.
   async "a paused holder returns after a rival, and loses every other reply"(stage) {
     const [holder, lease] = await pauseAndInterrupt(stage, ONE_SERVER, "is flushed again");
     let requests = 0;
@@ -128,7 +128,7 @@ testStories({
     await insist(stage, lease);
   },
 
-  // E2: the holder must not put the lock back, and then count those nodes.
+  // C5: the holder must not put the lock back, and then count those nodes.
   async "a majority releases a lock by force, and one of them says so late"(stage) {
     const [holder, operator] = await stage.pair(HORIZON, { ...HORIZON, cut: ["n3"] });
     const lease = await stage.take(holder, LONG);
@@ -140,7 +140,7 @@ testStories({
     await stage.take(operator);
   },
 
-  // E4, G7: the name is back before the first server looks stale.
+  // C6: the name is back before the first server looks stale.
   async "with staleAfterMs, a holder's name leads to an empty server for a moment"(stage) {
     const [holder, rival] = await stage.pair({ ...SINGLE, ...HORIZON, staleAfterMs: 1_000 });
     const lease = await stage.take(holder);
@@ -153,7 +153,7 @@ testStories({
     await stage.besiege(rival, lease);
   },
 
-  // H1
+  // T6
   async "a lease that renews is detached, and its server is flushed after the adopter's release"(stage) {
     const [holder, adopter] = await stage.pair({ ...SINGLE, ...HORIZON });
     const lease = await stage.take(holder, { ...LONG, autoExtend: true });
@@ -169,7 +169,6 @@ testStories({
     await stage.take(adopter);
   },
 
-  // C1
   async "a waiting call gets one node's vote, and another's after the rival has taken the first"(stage) {
     const [waiter, rival] = await stage.pair(HORIZON);
     const arrive = stage.delay(waiter, "n2");

@@ -1,4 +1,4 @@
-/** Stories about one lease (S1): late messages, partitions, and clocks at the limits of the assumptions. */
+/** Stories about one lease: late messages, partitions, and clocks at the limits of the assumptions. */
 import type { Lease } from "../../../src/index.ts";
 import type { Client } from "../../../lab/sim/index.ts";
 import type { Wanted } from "./referee.ts";
@@ -25,7 +25,7 @@ function clocksAtTheLimit(skewMs: number, hasThirdClient = false, reader?: "hold
   };
 }
 
-/** N4: n2 thinks that the lock has just ended, and gets a proposal that is nearly W old. */
+/** Server n2 thinks that the lock has just ended, and gets a request that is nearly W old. */
 async function grantAtTheEnd(stage: Stage, client: Client, lease: Lease, wanted: Bid): Promise<void> {
   // The validity is 312 ms shorter than the lock, which n2 counts from a time 144 ms behind.
   stage.setClocks({ n2: lease.remainingMs() + 312 - 144 - 90 });
@@ -38,7 +38,7 @@ async function grantAtTheEnd(stage: Stage, client: Client, lease: Lease, wanted:
   await stage.pass(5);
 }
 
-/** K3: a long extension is confirmed late, after the node has executed a shorter request. */
+/** A long extension is confirmed late, after the node has executed a shorter request. */
 function lateConfirmation(downgrades: boolean) {
   return async (stage: Stage) => {
     const [holder, rival] = await stage.pair({ ...SINGLE, ...HASTY, maxTtlMs: 3_000 });
@@ -77,7 +77,7 @@ testStories({
   "clocks are at the limit": clocksAtTheLimit(144),
   "one clock is beyond the limit": clocksAtTheLimit(240),
   "a third client asks while a clock is ahead": clocksAtTheLimit(144, true),
-  // N4, J2, J3
+  // T3
   "a third client asks for a reader's key while a clock is ahead": clocksAtTheLimit(144, true, "holder"),
   "a third client asks to read while a clock is ahead": clocksAtTheLimit(144, true, "rivals"),
   "a short extension follows a long one": lateConfirmation(false),
@@ -110,7 +110,7 @@ testStories({
     const [holder, rival] = await stage.pair(SINGLE);
     const { process } = holder;
     await stage.take(holder);
-    // K6: the boot clock has steps of 10 ms, so the lease is asked at every phase.
+    // The boot clock has steps of 10 ms, so the lease is asked at every phase.
     const poll = async () => {
       for (let phase = 0; phase < 20; phase++) await stage.pass(10.5).then(() => stage.referee.check());
     };
@@ -197,7 +197,7 @@ testStories({
     await stage.run(Promise.all(bids));
     await stage.pass(5);
     for (const node of ["n2", "n3"]) stage.delay(holder, node);
-    // Q7: with a waiter, n1 replies for each lease.
+    // With a waiter, n1 replies for each lease.
     void rival.locker
       .acquire("k", { autoExtend: false })
       .then(stage.referee.expect({ keys: ["k"] }), stage.tolerate);

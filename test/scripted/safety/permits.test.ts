@@ -1,4 +1,4 @@
-/** Stories about semaphores (S12). */
+/** Stories about semaphores. */
 import { expect } from "vitest";
 
 import type { Permit, PermitOptions } from "../../../src/index.ts";

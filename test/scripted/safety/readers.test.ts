@@ -1,4 +1,4 @@
-/** Stories about shared keys (J1 to J6). */
+/** Stories about shared keys. */
 import { expect } from "vitest";
 
 import type { Lease } from "../../../src/index.ts";
@@ -20,7 +20,7 @@ async function askInThePast(stage: Stage, isShared: boolean): Promise<Lease | un
 }
 
 testStories({
-  // J3: the key is held until the latest end.
+  // T3: the key is held until the latest end.
   ...sweep(
     "a reader with a short ttl joins a long one, and %",
     Object.keys(FATES) as (keyof typeof FATES)[],
@@ -32,7 +32,7 @@ testStories({
     },
   ),
 
-  // J3
+  // T3
   async "a reader dies, and another extends for longer and releases"(stage) {
     const [dead, living] = await stage.pair(ROLE);
     await stage.take(dead, READER);
@@ -43,7 +43,7 @@ testStories({
     await stage.take(await stage.start(ROLE));
   },
 
-  // S7, J3
+  // T3
   ...sweep("an expired reader is released under a %", ["writer", "reader"], async (stage, successor) => {
     const [one, other] = await stage.pair(ROLE);
     const expired = await stage.take(one, READER);
@@ -53,7 +53,7 @@ testStories({
     await stage.besiege(one, lease, 1_000);
   }),
 
-  // X1, J1: only the reader's own part of the key counts as free.
+  // Only the reader's own part of the key counts as free.
   async "a reader releases to a writer of its own process, while another process reads"(stage) {
     const [one, other] = await stage.pair(ROLE);
     await stage.take(other, READER);
@@ -64,7 +64,7 @@ testStories({
     await stage.watch(100);
   },
 
-  // J1: a lock's other keys stay exclusive, in its acquire and in its extension.
+  // A lock's other keys stay exclusive, in its acquire and in its extension.
   async "a lock shares one of its two keys"(stage) {
     const [holder, rival] = await stage.pair(ROLE);
     const lease = await stage.take(holder, { ...READER, beside: ["a"] });
@@ -75,14 +75,13 @@ testStories({
     await stage.besiege(rival, lease, 400, { ...READER, key: "a" });
   },
 
-  // J2
   async "a reader follows a writer after the clock went back"(stage) {
     await stage.init(ROLE, 5_000);
     await stage.tryOnce(await stage.start(ROLE));
     await askInThePast(stage, true);
   },
 
-  // J2, J6: the new reader still has to exceed the fence under which the holder wrote.
+  // The new reader still has to exceed the fence under which the holder wrote.
   async "a reader joins a downgraded writer after the clock went back"(stage) {
     await stage.init(ROLE, 5_000);
     const writer = await stage.take(await stage.start(ROLE));
@@ -91,7 +90,7 @@ testStories({
     expect((await askInThePast(stage, true))?.fence ?? Infinity).toBeGreaterThan(writer.fence);
   },
 
-  // J2: the late reader's smaller fence must not replace the other's.
+  // The late reader's smaller fence must not replace the other's.
   async "two readers arrive out of order, and a writer follows after the clock went back"(stage) {
     await stage.init(ROLE, 5_000);
     const [slow, quick] = [await stage.start({ ...ROLE, nodeTimeoutMs: 900 }), await stage.start(ROLE)];
@@ -108,7 +107,7 @@ testStories({
     for (let tries = 0; tries < 12; tries++) await stage.pass(250).then(() => stage.tryOnce(writer));
   },
 
-  // J6: the lock is never free in between, and the writer stays a reader when the others leave.
+  // The lock is never free in between, and the writer stays a reader when the others leave.
   async "a writer downgrades while another writer waits, and a reader comes and goes"(stage) {
     const [holder, rival] = await stage.pair(ROLE);
     const lease = await stage.take(holder);

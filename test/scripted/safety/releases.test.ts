@@ -1,4 +1,4 @@
-/** Stories about what a release, or a call that gave up, leaves on the nodes (S7, S9). Most end with a key that must be free. */
+/** Stories about what a release, or a call that gave up, leaves on the nodes. Most end with a key that must be free. */
 import { expect } from "vitest";
 
 import type { Client } from "../../../lab/sim/index.ts";
@@ -51,7 +51,7 @@ async function takeAll(stage: Stage, client: Client, bid: Bid = {}) {
   return leases.filter((lease) => lease !== undefined);
 }
 
-/** J4: the keys have a reader throughout, so no fence refuses the late ones. */
+/** The keys have a reader throughout, so no fence refuses the late ones. */
 async function lateReaders(
   stage: Stage,
   lateMs: number,
@@ -68,7 +68,6 @@ async function lateReaders(
 }
 
 testStories({
-  // R2, C5
   ...sweep("the acquire of % arrives after its release", KINDS.slice(0, 2), async (stage, kind) => {
     const [client, rival] = await stage.pair(ROLE);
     await giveUp(stage, client, LOCKS[kind], 900);
@@ -86,7 +85,7 @@ testStories({
       await stage.run(Promise.all(passing.map((lease) => lease.release())));
     }),
 
-  // K4, K5, R2: the release must also bar the request that puts the lock back on n3.
+  // The release must also bar the request that puts the lock back on n3.
   async "a release overtakes an extension on a node that lacks the lock"(stage) {
     const role = { ttlMs: 10_000, clockWindowMs: 1_000, nodeTimeoutMs: 50 };
     const [holder, rival] = await stage.pair(role, { ...role, cut: ["n1"] });
@@ -102,7 +101,6 @@ testStories({
     await takeAll(stage, rival);
   },
 
-  // C5
   async "a release is lost with its connection"(stage) {
     const [holder, rival] = await stage.pair(ROLE);
     for (const lease of await takeAll(stage, holder, LONG)) {
@@ -112,7 +110,7 @@ testStories({
     await takeAll(stage, rival);
   },
 
-  // R1: a full server refuses a script whose first write needs memory.
+  // A full server refuses a script whose first write needs memory.
   ...sweep("a full server extends and releases %", KINDS, async (stage, kind) => {
     const [holder, rival] = await stage.pair(ROLE);
     const lease = await stage.take(holder, LOCKS[kind]);
@@ -125,7 +123,6 @@ testStories({
     await stage.take(rival, { beside: ["a"] });
   }),
 
-  // R1, K5
   async "a server refuses all writes during a release"(stage) {
     const [holder, rival] = await stage.pair(ROLE);
     const lease = await stage.take(holder, LONG);
@@ -136,7 +133,7 @@ testStories({
     await stage.take(rival);
   },
 
-  // R2, N8: neither the proposal nor its tombstone may put the key's fence an hour ahead.
+  // Neither the proposal nor its tombstone may put the key's fence an hour ahead.
   async "a client whose clock has jumped an hour ahead gives up a call, and dies"(stage) {
     const [client, rival] = await stage.pair({ ...ROLE, nodeTimeoutMs: 50 });
     client.process.stepWall(3_600_000);
@@ -148,7 +145,7 @@ testStories({
     await stage.take(rival);
   },
 
-  // R2, N10: a release that leaves a tombstone must keep the end of the other lock, and for as long as that lock stays.
+  // A release that leaves a tombstone must keep the end of the other lock, and for as long as that lock stays.
   async "a client that keeps fences briefly gives up a call for a dead holder's key"(stage) {
     await stage.init(ROLE);
     const holder = await stage.start(ROLE);
@@ -165,7 +162,7 @@ testStories({
     await stage.take(rival);
   },
 
-  // N5, E3, S7: as a client library does that resends its commands.
+  // T3: as a client library does that resends its commands.
   ...sweep(
     "every command of % arrives again, under its own lease and under the rival's",
     KINDS,
@@ -194,7 +191,7 @@ testStories({
     },
   ),
 
-  // N6, N9: all keys or none, wherever the held one stands.
+  // T5: all keys or none, wherever the held one stands.
   async "a call for three keys finds one of them held, and its process dies"(stage) {
     await stage.init(ROLE);
     const rival = await stage.start(ROLE);

@@ -1,4 +1,4 @@
-/** Every kind of round that gives or prolongs a validity, through each fault that could make it claim too much (S1, S5). */
+/** Every kind of round that gives or prolongs a validity, through each fault that could make it claim too much. */
 import type { Lease } from "../../../src/index.ts";
 import type { Client } from "../../../lab/sim/index.ts";
 import { type Bid, type Role, SINGLE, type Stage, sweep, testStories } from "./stage.ts";
@@ -95,7 +95,7 @@ function expectNoGain(stage: Stage, before: number): void {
 }
 
 testStories({
-  // C1, C4, E1, J3: the validity counts from the request, and each key has the whole ttl.
+  // C1, T3: the validity counts from the request, and each key has the whole ttl.
   ...sweep("the replies to % take 150 ms", KINDS, async (stage, kind) => {
     const [holder, rival] = await stage.pair(PATIENT);
     const begin = await ROUNDS[kind](stage, holder, 1_000);
@@ -106,7 +106,7 @@ testStories({
     await outlast(stage, holder, rival);
   }),
 
-  // K13: no round gives more validity than a quarantine covers.
+  // C1: no round gives more validity than a quarantine covers.
   ...sweep("the server is flushed after % with a ttl beyond the quarantine", KINDS, async (stage, kind) => {
     const [holder, rival] = await stage.pair(PATIENT);
     await play(stage, await ROUNDS[kind](stage, holder, 8_000), 900);
@@ -114,7 +114,7 @@ testStories({
     await outlast(stage, holder, rival);
   }),
 
-  // S7, E1, X1, C5: neither the request nor the release that undoes it touches the rival's lock.
+  // Neither the request nor the release that undoes it touches the rival's lock.
   ...sweep("% arrives when the rival has the key", KINDS, async (stage, kind) => {
     const [holder, rival] = await stage.pair(PATIENT);
     const begin = await ROUNDS[kind](stage, holder, 1_000);
@@ -127,7 +127,7 @@ testStories({
     await stage.besiege(await stage.start(PATIENT), lease, 1_000, { isShared: true });
   }),
 
-  // C3, K3, H1, X2
+  // T6
   ...sweep("% reaches one node of three", COUNTED, async (stage, kind) => {
     const [holder, rival] = await stage.pair(QUORUM, { ...QUORUM, cut: ["n1"] });
     const begin = await ROUNDS[kind](stage, holder, 1_000);
@@ -138,7 +138,7 @@ testStories({
     await outlast(stage, holder, rival);
   }),
 
-  // C4: each clock is within W of the holder's estimate, but they aren't within W of each other.
+  // C1: each clock is within W of the holder's estimate, but they aren't within W of each other.
   ...sweep("two clocks are 190 ms apart during %", COUNTED, async (stage, kind) => {
     const role = { ...QUORUM, cut: ["n3"] };
     await stage.init(role);

@@ -1,4 +1,4 @@
-/** Stories about when a job of `oncePer` runs (O1, O2). ../periods.test.ts has the others. */
+/** Stories about when a job of `oncePer` runs. ../periods.test.ts has the others. */
 import { expect } from "vitest";
 
 import { SINGLE, type Stage, testStories } from "./stage.ts";
@@ -25,13 +25,12 @@ async function runsAmong(
 const LATE = [0, 1.5, 2.5, 3.5, 4.5, 5.5, 6.5];
 
 testStories({
-  // O2: the second call is the same tick on another machine.
+  // The second call is the same tick on another machine.
   async "a job runs at the very end of its period, and another call comes just after that end"(stage) {
     await stage.init(SINGLE);
     expect(await runsAmong(stage, [0, 1.88, 1.91, 2])).toEqual([0, 1.88, 2]);
   },
 
-  // O2
   async "a job's timer is late six times, and then on time"(stage) {
     await stage.init(SINGLE);
     expect(await runsAmong(stage, [...LATE, 7])).toEqual([...LATE, 7]);
@@ -42,7 +41,7 @@ testStories({
     expect(await runsAmong(stage, [...LATE, 7.5, 8, 8.5])).toEqual([...LATE, 7.5, 8.5]);
   },
 
-  // O1: its release after the end must not come before the end.
+  // Its release after the end must not come before the end.
   async "the process of a finished job lives on, with a clock that is 4 percent fast"(stage) {
     await stage.init(SINGLE);
     const { locker } = await stage.start({ ...SINGLE, ttlMs: 10_000, clockRate: 1.04 });

@@ -1,4 +1,4 @@
-/** Stories about what a node keeps for a key: beside other libraries (N6, N10), and when it makes room (N11). */
+/** Stories about what a node keeps for a key: beside other libraries (T5), and when it makes room. */
 import { expect } from "vitest";
 
 import { type Role, SINGLE, type Stage, sweep, testStories } from "./stage.ts";
@@ -17,7 +17,7 @@ async function makeRoom(stage: Stage, role: Role, ms: number): Promise<void> {
 }
 
 testStories({
-  // N6, S7
+  // T5
   ...sweep("another library takes the key of an expired %", ["writer", "reader"], async (stage, kind) => {
     const [holder, rival] = await stage.pair(SINGLE);
     const lease = await stage.take(holder, { isShared: kind === "reader" });
@@ -32,7 +32,7 @@ testStories({
     await stage.take(rival);
   }),
 
-  // N6: such as Redisson's hash.
+  // T5: such as Redisson's hash.
   async "another library's lock is not a string"(stage) {
     const [client] = await stage.pair(SINGLE);
     const server = stage.node("n2");
@@ -44,7 +44,7 @@ testStories({
     expect(server.execute("ZSCORE", ["k", "theirs"])).toEqual({ value: "1" });
   },
 
-  // N10, H1: the end of the first lock must not end the second.
+  // T6: the end of the first lock must not end the second.
   async "another library's lock is adopted, and that library uses the same value again"(stage) {
     const [adopter, rival] = await stage.pair(SINGLE);
     const lock = (ms: number) => stage.node("n2").execute("SET", ["k", "theirs", "PX", ms]);
@@ -57,7 +57,7 @@ testStories({
     await stage.expectHeld(rival);
   },
 
-  // N10: other libraries wait for Redis to delete the key.
+  // Other libraries wait for Redis to delete the key.
   ...sweep("with redlockClients, a % dies after an extension", ["writer", "reader"], async (stage, kind) => {
     const [holder] = await stage.pair({ ...SINGLE, redlockClients: true });
     const lease = await stage.take(holder, { isShared: kind === "reader" });
@@ -70,7 +70,7 @@ testStories({
     expect(stage.node("n2").get("k")).toBeUndefined();
   }),
 
-  // N10: what says that the lock has ended must last as long as the lock's key.
+  // What says that the lock has ended must last as long as the lock's key.
   async "a client that keeps fences briefly adopts a lock, and dies"(stage) {
     const [holder, adopter] = await stage.pair(SINGLE, { ...SINGLE, fenceTtlMs: 2_000 });
     const lease = await stage.take(holder);
@@ -80,7 +80,7 @@ testStories({
     await stage.take(holder);
   },
 
-  // N10: also for a reader, and after an extension.
+  // Also for a reader, and after an extension.
   ...sweep("a clock jumps ahead and back under an extended %", ["writer", "reader"], async (stage, kind) => {
     const [holder, rival] = await stage.pair({ ...QUORUM, cut: ["n3"] }, { ...QUORUM, cut: ["n1"] });
     const lease = await stage.take(holder, { isShared: kind === "reader" });
@@ -91,7 +91,7 @@ testStories({
     await stage.besiege(rival, lease, 2_000);
   }),
 
-  // N4: c is the largest fence of all keys.
+  // C is the largest fence of all keys.
   ...sweep(
     "a lock of two keys follows one of its % key after the clock went back",
     ["first", "last"],
@@ -103,7 +103,6 @@ testStories({
     },
   ),
 
-  // N11
   ...sweep("a full node makes room under a long %", ["writer", "reader"], async (stage, kind) => {
     const role = { ...SINGLE, quarantineTtlMs: 20_000 };
     const [holder, rival] = await stage.pair(role);
@@ -112,7 +111,7 @@ testStories({
     await stage.besiege(rival, lease, 20_000);
   }),
 
-  // N11: the floor stands in for a lock that only the wrong clock has ended.
+  // The floor stands in for a lock that only the wrong clock has ended.
   async "a full node makes room while its clock is ahead"(stage) {
     const [holder, rival] = await stage.pair({ ...QUORUM, cut: ["n3"] }, { ...QUORUM, cut: ["n1"] });
     const lease = await stage.take(holder, { ttlMs: 8_000 });
@@ -123,7 +122,7 @@ testStories({
     await stage.besiege(rival, lease, 8_000);
   },
 
-  // N11: a floor from that clock would refuse every key for an hour.
+  // A floor from that clock would refuse every key for an hour.
   async "a node drops old records while its clock is an hour ahead, and is needed after the correction"(
     stage,
   ) {
@@ -140,7 +139,7 @@ testStories({
     await stage.take(await stage.start({ ...QUORUM, cut: ["n1"] }), { key: "new" });
   },
 
-  // A2: a new incarnation keeps a floor that is ahead of its clock.
+  // A new incarnation keeps a floor that is ahead of its clock.
   async "a node drops old records, and restarts with its data and a clock that is behind"(stage) {
     const role = { ...SINGLE, restartGuard: "trust" } as const;
     await stage.init(role, 10_000);
@@ -156,7 +155,7 @@ testStories({
     await stage.tryOnce(await stage.start(role));
   },
 
-  // A2, N3: n1 still has to tell of the lock that n2 has lost.
+  // C9: n1 still has to tell of the lock that n2 has lost.
   async "one node of a long lock restarts with its data, and the other without"(stage) {
     const [holder] = await stage.pair({ quarantineTtlMs: 5_000, cut: ["n3"] }, {});
     const lease = await stage.take(holder, { ttlMs: 5_000 });

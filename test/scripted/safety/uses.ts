@@ -35,7 +35,7 @@ export const USES = {
     await hold(caller, 300);
   },
 
-  /** Requests share a script call, and extensions a request (K3). */
+  /** Requests share a script call, and extensions a request. */
   async manyLeases(caller) {
     const options = { autoExtend: true, ttlMs: caller.prng.pick([TTL_MS, TTL_MS, MAX_TTL_MS]) };
     const use = async (key: string) =>

@@ -1,4 +1,4 @@
-/** The tests of L8, for a judge of starvation: clients at uneven distances take turns. */
+/** The tests that no waiter starves, for any judge: clients at uneven distances take turns. */
 import { expect, test } from "vitest";
 
 import { stalledCalls, type TimedCall } from "../../../lab/history/overtaking.ts";
