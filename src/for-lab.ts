@@ -25,7 +25,7 @@ export { variable } from "./support/variables.ts";
 
 // Chaos: leases in a user's process, and servers seen without a locker
 export { refusedKeys, type WatchedLease, watchLease } from "./lease/watched-lease.ts";
-export { forgetOptions, holderOn, lockRequestIn, type Send } from "./table/from-outside.ts";
+export { holderOn, lockRequestIn, type Send } from "./table/from-outside.ts";
 
 /** Turns each string in `data` into a number, a boolean or a lower-case word, as in a config file, except in fields of free text. */
 export function withParsedTexts(data: unknown, isFreeText: (field: string) => boolean): unknown {
@@ -44,8 +44,8 @@ export interface AppliedOptions extends Readonly<
 
 /** What applies to a locker with these options. An unset `maxTtlMs` counts as `ttlMs`. Throws if `createLocker` would refuse them. */
 export function withDefaults(options: LockerOptions): AppliedOptions {
-  const { ttlMs, namedTtlMs, quarantineTtlMs, clockWindowMs, waitMs, restartGuard } = resolveOptions(options);
-  const times = { ttlMs, maxTtlMs: namedTtlMs, quarantineTtlMs, clockWindowMs, waitMs };
+  const { ttlMs, quarantineTtlMs, clockWindowMs, waitMs, restartGuard } = resolveOptions(options);
+  const times = { ttlMs, maxTtlMs: options.maxTtlMs ?? ttlMs, quarantineTtlMs, clockWindowMs, waitMs };
   return { ...times, restartGuard: restartGuard === "trust" ? "trust" : "strict" };
 }
 
@@ -62,9 +62,6 @@ export interface SimulatedClocks {
   /** Each locker calls it when it closes. */
   close(): void;
 }
-
-/** Whether the core keeps its locks in one table, for the checkers of what only one core promises. */
-export const HAS_TABLE: boolean = true;
 
 /** All that a locker takes from its machine, apart from connections. */
 export interface MachineTerms {

@@ -97,7 +97,7 @@ async function signalsLossInTime({ timeline, stage, holder }: Scene): Promise<vo
     "holder",
     `its signal aborts (${loss?.cause}), ${formatMs(loss?.marginMs ?? 0)} before its validity ends`,
   );
-  // The margin depends on this machine's load. What the holder finds when it looks does not (K2).
+  // The margin depends on this machine's load. What the holder finds when it looks does not.
   timeline.claim(loss !== undefined, "the holder never finds its validity over and its signal quiet");
 }
 

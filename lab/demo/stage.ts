@@ -4,10 +4,10 @@ import type { NodeReport } from "../../src/index.ts";
 export const KEY = "invoice:42";
 export const NODES = 5;
 export const TTL_MS = 3_000;
-/** `maxTtlMs` is longer than the ttl, so that the empty node is still in quarantine when the holder's validity ends. */
-export const LOCKER_OPTIONS: { readonly ttlMs: number; readonly maxTtlMs: number } = {
+/** `quarantineTtlMs` is longer than the ttl, so that the empty node is still in quarantine when the holder's validity ends. */
+export const LOCKER_OPTIONS: { readonly ttlMs: number; readonly quarantineTtlMs: number } = {
   ttlMs: TTL_MS,
-  maxTtlMs: 5_000,
+  quarantineTtlMs: 5_000,
 };
 
 export interface Stage {

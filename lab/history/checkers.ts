@@ -1,5 +1,4 @@
-/** One checker per property of spec/algorithm.md. Each is tested against a forged history that violates it. */
-import { HAS_TABLE } from "../../src/for-lab.ts";
+/** One checker per property of docs/fault-injection.md. Each is tested against a forged history that violates it. */
 import {
   eventsOf,
   groupedBy,
@@ -37,7 +36,7 @@ export const CHECKERS: Readonly<Record<Property, Checker>> = {
   S6: grantedByQuorumInTime,
   S7: othersLocksUntouched,
   S8: (history) => [...extendedOnlyWhileHeld(history), ...noSuccessAfterRival(history)],
-  S9: noLockAfterRelease,
+  S9: noLockLeftBehind,
   S10: quarantineAfterDataLoss,
   S11: notHeldAfterExpiry,
   S12: permitsNotExceeded,
@@ -177,11 +176,11 @@ function keptBy(history: History, { op, at, holder }: HistoryEvent & { type: "ac
   return new Set(kept.map(({ node }) => node));
 }
 
-function isFirstGrant(vote: VoteFact): boolean {
-  return isBid(vote) && vote.vote === "granted" && vote.isTopUp !== true;
+function isFirstGrant({ request, vote, isTopUp }: VoteFact): boolean {
+  return request === "acquire" && vote === "granted" && isTopUp !== true;
 }
 
-/** E4 for an adoption. */
+/** C6 for an adoption. */
 function isReclaimed(
   history: History,
   { op, at, holder, quorum, adopts }: HistoryEvent & { type: "acquired" },
@@ -191,13 +190,13 @@ function isReclaimed(
   return adopts !== undefined && isGrantedByAll(votes, { startedAt, at }, nodesIn(history)(quorum));
 }
 
-/** By a lease's quorum, the number of its nodes. Only a table's leases outlive the loss of an even number. */
+/** By a lease's quorum, the number of its nodes. Two sizes have each quorum. */
 function nodesIn(history: History): (quorum: number) => number {
-  const voters = HAS_TABLE ? nodesOf(eventsOf(history, "vote")) : 0;
+  const voters = nodesOf(eventsOf(history, "vote"));
   return (quorum) => (quorum > 1 && voters === 2 * quorum - 2 ? voters : 2 * quorum - 1);
 }
 
-/** E4: every node has extended the lock, or has got it back after a data loss. */
+/** C6: every node has extended the lock, or has got it back after a data loss. */
 function isGrantedByAll(
   votes: readonly VoteFact[],
   round: { startedAt: number; at: number },
@@ -207,9 +206,7 @@ function isGrantedByAll(
     (vote) => isTopUp(vote) && vote.at >= round.startedAt - NOISE_MS && vote.at <= round.at + NOISE_MS,
   );
   const extensions = votes.filter((vote) => isExtensionWithin(vote, round));
-  const reclaims = topUps.filter(({ isReclaim }) => isReclaim);
-  if (!HAS_TABLE) return reclaims.length > 0 && nodesOf([...reclaims, ...extensions]) >= all;
-  // A table also gets back a lock that it has ended. Those nodes may have had a rival, so they must be a minority.
+  // A node also gets back a lock that it has ended. Those nodes may have had a rival, so they must be a minority.
   const ended = topUps.filter(
     ({ isReclaim, node, at }) => !isReclaim && votes.some((vote) => vote.node === node && vote.at < at),
   );
@@ -227,22 +224,12 @@ function isSameLock(one: LeaseRecord, other: LeaseRecord): boolean {
   );
 }
 
-function isBid({ request }: VoteFact): boolean {
-  return request === "acquire" || request === "exchange";
-}
-
-/** S7: a holder loses a key only by its own release, hand-over or expiry: never by a request of another holder. */
+/** S7: a holder loses a key only by its own release or expiry: never by a request of another holder. */
 function othersLocksUntouched(history: History): Violation[] {
   return eventsOf(history, "vote").flatMap((vote) => {
-    const gone = vote.readers?.before.flatMap((readers, index) =>
-      readers.filter((reader) => vote.readers?.after[index]?.includes(reader) !== true),
-    );
-    if (gone !== undefined && gone.length > 0)
-      return [violation("S7", vote.at, `${vote.request} of ${vote.holder} on ${vote.node} ended ${gone[0]}`)];
-    if (isBid(vote) && vote.vote !== "granted") return [];
+    if (vote.request === "acquire" && vote.vote !== "granted") return [];
     const taken = vote.before.findIndex(
-      (before, index) =>
-        before !== null && before !== vote.holder && before !== vote.from && vote.after[index] !== before,
+      (before, index) => before !== null && before !== vote.holder && vote.after[index] !== before,
     );
     if (taken < 0) return [];
     const detail = `${vote.request} of ${vote.holder} on ${vote.node} took ${vote.keys[taken]} from ${vote.before[taken]}`;
@@ -276,7 +263,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
 
 /** It may count, since a table's mark shows whether a later holder came before it. */
 function isLateAcquire(vote: VoteFact, own: readonly VoteFact[]): boolean {
-  return HAS_TABLE && isFirstGrant(vote) && own.find(({ node }) => node === vote.node) === vote;
+  return isFirstGrant(vote) && own.find(({ node }) => node === vote.node) === vote;
 }
 
 /** S8: no release or adoption succeeds if another client has had a key since the lease began. S1 shows the same for an extension. */
@@ -329,40 +316,14 @@ function isTopUp({ request, vote, before, holder }: VoteFact): boolean {
   return request === "acquire" && vote === "granted" && !before.includes(holder);
 }
 
-/**
- * S9: on a node that has executed a release of a holder, that holder never has a key again. Only a data loss can bring the lock back, as
- * when a demoted primary copies a server that missed the release.
- */
-function noLockAfterRelease(history: History): Violation[] {
-  const releasedAt = new Map<string, number>();
-  const lostAt = new Map<string, number>();
-  return history.flatMap((event) => {
-    if (event.type === "memory-lost") lostAt.set(event.node, event.at);
-    if (event.type === "left-behind") {
-      const { at, node, key, holder } = event;
-      return [
-        violation("S9", at, `${key} is still held by ${holder} on ${node}, and no client works under it`),
-      ];
-    }
-    // A table keeps no tombstone. Its client releases again once no late request can arrive.
-    if (event.type !== "vote" || HAS_TABLE) return [];
-    const mark = `${event.node} ${event.holder}`;
-    if (event.request === "release" && event.vote === "granted") releasedAt.set(mark, event.at);
-    // A holder that was handed over must not come back either.
-    if (event.from !== undefined && event.vote === "granted")
-      releasedAt.set(`${event.node} ${event.from}`, event.at);
-    if (!leavesLock(event, releasedAt.get(mark), lostAt.get(event.node))) return [];
-    const detail = `${event.request} left ${event.holder} on ${event.node}, which had executed its release`;
-    return [violation("S9", event.at, detail)];
-  });
+/** S9: once its client has had the time to clean up, no node keeps a lock that nobody works under. */
+function noLockLeftBehind(history: History): Violation[] {
+  return eventsOf(history, "left-behind").map(({ at, node, key, holder }) =>
+    violation("S9", at, `${key} is still held by ${holder} on ${node}, and no client works under it`),
+  );
 }
 
-function leavesLock(vote: HistoryEvent & { type: "vote" }, releasedAt?: number, lostAt = -Infinity): boolean {
-  if (releasedAt === undefined || !vote.after.includes(vote.holder)) return false;
-  return lostAt <= releasedAt || !vote.before.includes(vote.holder);
-}
-
-/** S10: a node that lost its data grants no new lock until its quarantine ends. E4: its extension counts only if every node grants. */
+/** S10: a node that lost its data grants no new lock until its quarantine ends. C6: its extension counts only if every node grants. */
 function quarantineAfterDataLoss(history: History): Violation[] {
   const losses = new Map<string, HistoryEvent & { type: "memory-lost" }>();
   const inQuarantine = new Set<VoteFact>();
@@ -392,9 +353,7 @@ function extendedInQuarantine(history: History, inQuarantine: ReadonlySet<VoteFa
     const { holder = "", quorum = 0 } = leases.get(event.op) ?? {};
     const grants = (votes.get(holder) ?? []).filter((vote) => isExtensionWithin(vote, event));
     const [all, voters] = [nodesOf(grants), nodesOf(grants.filter((vote) => !inQuarantine.has(vote)))];
-    const isByAll = HAS_TABLE
-      ? isGrantedByAll(votes.get(holder) ?? [], event, sizeOf(quorum))
-      : all >= sizeOf(quorum);
+    const isByAll = isGrantedByAll(votes.get(holder) ?? [], event, sizeOf(quorum));
     if (all === voters || voters >= quorum || isByAll) return [];
     const detail = `${event.op} was extended by ${all} nodes, ${all - voters} of them in quarantine`;
     return [violation("S10", event.at, detail)];

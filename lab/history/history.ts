@@ -24,13 +24,13 @@ export type HistoryEvent =
       /** The validity left when the grant was decided; a client that was paused since then has less. */
       readonly remainingMs: number;
       readonly minValidityMs: number;
-      /** The operation whose lease this one adopts, with the same holder and fence (H1). */
+      /** The operation whose lease this one adopts, with the same holder and fence (T6). */
       readonly adopts?: Operation;
       readonly semaphore?: SemaphoreFact;
       /** The keys held in shared mode; default none. */
       readonly shared?: readonly string[];
     })
-  /** The lease was downgraded to shared mode (J6). */
+  /** The lease was downgraded to shared mode. */
   | (ClientFact & { readonly type: "shared" })
   /** The client detached the lease for another client to adopt, and no longer works under it. */
   | (ClientFact & { readonly type: "detached" })
@@ -73,7 +73,7 @@ export type HistoryEvent =
       readonly type: "memory-lost";
       readonly node: string;
       readonly silentUntil: number;
-      /** E4: the node may extend or restore the lock of a lease meanwhile. */
+      /** C6: the node may extend or restore the lock of a lease meanwhile. */
       readonly mayExtend?: boolean;
     }
   | {
@@ -175,22 +175,18 @@ export interface VoteFact {
   readonly by?: number;
   readonly type: "vote";
   readonly node: string;
-  readonly request: "acquire" | "exchange" | "extend" | "release";
+  readonly request: "acquire" | "extend" | "release";
   readonly keys: readonly string[];
   readonly holder: string;
-  /** Only of an exchange: the holder whose lock counts as free. */
-  readonly from?: string;
-  /** Only of an acquire that puts the lock of a lease back on the node (K4). */
+  /** A _top-up_: an extension that puts the lock of a lease back on the node (T3). */
   readonly isTopUp?: true;
-  /** Only of a top-up: the node has lost data since it last had the lock. It counts for a round that every node grants (E4). */
+  /** Only of a top-up: the node has lost data since it last had the lock. It counts for a round that every node grants (C6). */
   readonly isReclaim?: true;
-  /** `granted`, or the reason of the refusal; `owed` is a release that left no whole tombstone (R2). */
+  /** `granted`, or the reason of the refusal. */
   readonly vote: string;
   /** The holder of each key before and after the request; null for a free key. */
   readonly before: readonly (string | null)[];
   readonly after: readonly (string | null)[];
-  /** By key: the other readers before and after the request; only where a key is shared. */
-  readonly readers?: { readonly before: readonly string[][]; readonly after: readonly string[][] };
 }
 
 /** The servers stay as they are, from here to the next `fault` or `steady` fact. */
@@ -203,7 +199,7 @@ export interface SteadyFact {
   readonly settleMs: number;
   /** If they are fit: the documented time until locks are back, which includes `settleMs`. */
   readonly returnMs: number;
-  /** P4: only a process that knew the previous server may take this one for a new primary, whose quarantine is longer. */
+  /** M5: only a process that knew the previous server may take this one for a new primary, whose quarantine is longer. */
   readonly hidesFailovers?: boolean;
 }
 

@@ -13,7 +13,7 @@ export interface TimedCall {
   /** When it got its lease, or gave up. */
   readonly ended: number;
   readonly isGranted: boolean;
-  /** It got the lock from a call of its own client (X3), or joined a reader of that client. */
+  /** It got the lock from a call of its own client (W3), or joined a reader of that client. */
   readonly continuesTurn: boolean;
   /** It got its lease at a release for which a node's open time had overruled all claims (Q10). */
   readonly isInOpenTime?: boolean;
@@ -31,13 +31,13 @@ export interface Starved {
 const QUEUED = { roundTrips: 10, extraMs: 50 };
 /** Later calls may get this many turns in a row, or as many as fit into these round trips, which need not be adjacent. */
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
-/** A semaphore adds these, since each of its bids loses its own races (Q9). */
+/** A semaphore adds these, since each of its bids loses its own races (W2). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
 /** An earlier call for several keys loses its races too, and may then not take the turn that would end the run. */
 const TURNS_PER_SEVERAL_KEYS = 2;
 /** How long after a call began `overtakenCalls` allows an open time to last. */
 const OPEN = { roundTrips: 10, extraMs: 2_000 };
-/** A wanted key goes to some call within these round trips, and one timer of Q5. */
+/** A wanted key goes to some call within these round trips, and one timer of W4. */
 const IDLE = { roundTrips: 8, extraMs: 750 };
 
 /** The calls for which L8 was broken. */
@@ -86,7 +86,7 @@ function isAheadOf(call: TimedCall, other: TimedCall): boolean {
   return other.began < call.began && other.ended > call.began && conflict(call, other);
 }
 
-/** Runs that fit into the round trips don't count. Those are the slowest call's ahead, which gets the notices until it has a claim (Q9). */
+/** Runs that fit into the round trips don't count. Those are the slowest call's ahead, which gets the notices until it has a claim (W2). */
 function longestRun(call: TimedCall, calls: readonly TimedCall[], turns: readonly TimedCall[]): number {
   const queuedBy = call.began + QUEUED.roundTrips * call.roundTripMs + QUEUED.extraMs;
   if (call.ended <= queuedBy) return 0;

@@ -41,7 +41,7 @@ function missedProbes(history: History): Finding[] {
     if (steady?.isFit !== true) return [];
     const since = `${(at - steady.from).toFixed(0)} ms after the servers were fit again`;
     if (isGranted) return at > Math.max(steady.returnAt, startedAt + steady.settleMs) ? found(since) : [];
-    // A single try waits for a quarantine too (L10).
+    // A single try waits for a quarantine too.
     return startedAt >= steady.settledAt || at >= steady.returnAt ? found(since) : [];
   });
 }
@@ -81,7 +81,7 @@ function faresWorse(probe: ProbeFact, first: ProbeFact, steady: Steady | undefin
   return !probe.isGranted || (probe.at > first.at + steady.settleMs && !mayKnowMore(probe, first, steady));
 }
 
-/** P4: whether the process may be waiting out a failover of which the first one cannot know. */
+/** M5: whether the process may be waiting out a failover of which the first one cannot know. */
 function mayKnowMore(
   { age, at }: ProbeFact,
   first: ProbeFact,

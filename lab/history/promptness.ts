@@ -80,7 +80,7 @@ function callSpan(asked: HistoryEvent & { readonly type: "acquiring" }, events: 
 function freeSpans(events: History, key: string, { at, lockMs }: Pace): Span[] {
   const taken = events.flatMap((event) => {
     if (event.type === "crashed") return [{ from: event.at, to: event.at + lockMs }];
-    // Q9: a call for several keys may reserve this one while it waits for another.
+    // W2: a call for several keys may reserve this one while it waits for another.
     if (event.type === "acquiring")
       return event.keys.length > 1 && event.keys.includes(key) ? [callSpan(event, events)] : [];
     if (event.type !== "acquired" || !event.keys.includes(key)) return [];

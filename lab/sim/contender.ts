@@ -32,7 +32,7 @@ export class Contender {
     this.keyPrefix = traits.includes("other keyPrefix") ? "app:" : "";
     this.locker = host.createLocker({
       ...options,
-      ...(traits.includes("other ttl") && { ttlMs: options.maxTtlMs, quarantineTtlMs: undefined }),
+      ...(traits.includes("other ttl") && { ttlMs: options.maxTtlMs }),
       ...(traits.includes("other notify") && { notify: options.notify !== true }),
       ...(traits.includes("waits for replicas") && { waitReplicas: 1 }),
       keyPrefix: this.keyPrefix,

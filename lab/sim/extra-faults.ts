@@ -1,6 +1,6 @@
 /** Faults that only variants inject: redirected addresses, unrelated programs, and rare server events. */
 import type { Target } from "./nemesis.ts";
-import { type ExtraFault, placesOf, shortestQuarantineMs } from "./plan.ts";
+import { type ExtraFault, longestQuarantineMs, placesOf, shortestQuarantineMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { SimServer } from "./server.ts";
 import type { Client, SimLockerOptions } from "./simulation.ts";
@@ -21,7 +21,7 @@ type Kind = (typeof FOREIGN_KINDS)[number];
 const KINDS: Readonly<Record<Kind, SimLockerOptions>> = {
   cron: { mode: "single" },
   reader: { mode: "single", readOnly: true },
-  facade: { clockWindowMs: 0, restartGuard: "strict", maxTtlMs: 10_000 },
+  facade: { clockWindowMs: 0, restartGuard: "strict" },
   truster: { restartGuard: "trust" },
 };
 
@@ -104,7 +104,7 @@ export class ExtraFaults {
     this.#startForeign("facade", simulation.server("n1"));
   }
 
-  /** E6: while one process stands still, all servers lose their data, serve the others, and come back from a disk that has its locks. */
+  /** C5: while one process stands still, all servers lose their data, serve the others, and come back from a disk that has its locks. */
   #rollBack(): void {
     const { simulation, plan, clients, prng, later, lostData, recorder } = this.#context;
     const { process } = prng.pick(clients);
@@ -132,7 +132,7 @@ export class ExtraFaults {
     this.#context.later(() => (server.replicas = 1));
   }
 
-  /** Once for each server: a second swap would lose fences and keep the marker (spec/algorithm.md). */
+  /** Once for each server: a second swap would bring back a table that was replaced, which spec/algorithm.md rules out. */
   #swap(server: SimServer): void {
     if (this.#swapped.has(server)) return;
     this.#swapped.add(server);
@@ -163,14 +163,13 @@ export class ExtraFaults {
     };
     lead(other);
     const { clock } = simulation;
-    const back = clock.now() + 3 * Math.max(...plan.maxTtlMs) + 2_000;
+    const back = clock.now() + 3 * longestQuarantineMs(plan) + 2_000;
     this.#redirectTimers.push(clock.at(back, () => lead(server)));
   }
 
-  /** The offset stays below `fenceTtlMs`, and so does every step back. */
   #stepAll(): void {
     const { simulation, plan, prng, recorder } = this.#context;
-    const aheadMs = prng.between(0, 0.9) * (plan.fenceTtlMs ?? 0);
+    const aheadMs = prng.between(0, 1.8) * plan.maxTtlMs;
     recorder.fault("step all clocks", `${Math.round(aheadMs - this.#aheadMs)} ms`);
     for (const server of simulation.servers) server.stepClock(aheadMs - this.#aheadMs);
     this.#aheadMs = aheadMs;

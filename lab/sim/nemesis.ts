@@ -2,7 +2,14 @@
 import type { Condition } from "../history/history.ts";
 import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
-import { type ClockFault, type Fault, isClockFault, isExtra, shortestQuarantineMs } from "./plan.ts";
+import {
+  type ClockFault,
+  type Fault,
+  isClockFault,
+  isExtra,
+  longestQuarantineMs,
+  shortestQuarantineMs,
+} from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { RunContext } from "./recorder.ts";
 import type { WriteRefusal } from "./redis/commands.ts";
@@ -309,7 +316,7 @@ export class Nemesis {
     this.#condition([server], "hung", false);
     if (!plan.hasPace) return;
     this.#condition([server], "quarantined", true);
-    const silentMs = 1.1 * Math.max(...plan.maxTtlMs) + 4 * plan.clockWindowMs;
+    const silentMs = 1.1 * longestQuarantineMs(plan) + 4 * plan.clockWindowMs;
     const end = clock.now() + silentMs;
     this.#silentUntil.set(server, end);
     clock.at(end, () => {
@@ -332,7 +339,7 @@ export class Nemesis {
       this.#mustBeSilentUntil(server, now + shortestQuarantineMs(plan) - plan.clockWindowMs);
   }
 
-  /** A wrong clock cancels the deadline: the node may vote early, but that vote never counts with a correct node's (C4). */
+  /** A wrong clock cancels the deadline: the node may vote early, but that vote never counts with a correct node's (C2). */
   #mustBeSilentUntil({ name }: SimServer, silentUntil: number): void {
     this.#target.recorder.add({ type: "memory-lost", node: name, silentUntil, mayExtend: true });
   }

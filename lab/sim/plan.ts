@@ -6,7 +6,7 @@ import type { ProgressProperty } from "../history/progress.ts";
 import type { NoticeFaults } from "./channels.ts";
 import type { Weather } from "./network.ts";
 import type { Prng } from "./prng.ts";
-import { leadMs, quarantineMs, quorumOf, validityMs } from "./promised.ts";
+import { leadMs, quorumOf, validityMs } from "./promised.ts";
 import type { HostOptions, SimLockerOptions, Simulation } from "./simulation.ts";
 import type { Topology } from "./topologies/topology.ts";
 
@@ -90,6 +90,7 @@ export function isExtra(fault: Fault): fault is ExtraFault {
 export const RIGHT_CLOCKS = "clocks of a majority are right";
 /** The assumption of S2, S3 and S4. */
 export const FENCES = "fences of nodes do not go back";
+export const ONE_HORIZON = "all clients have one horizon";
 
 export const DATA_LOSSES: readonly Fault[] = [
   "kill, back with nothing",
@@ -135,10 +136,9 @@ export interface Plan {
   readonly noticeFaults: NoticeFaults;
   readonly keys: readonly string[];
   readonly ttlMs: number;
-  /** Per client. All are equal unless the plan breaks that assumption. */
-  readonly maxTtlMs: readonly number[];
-  /** Undefined for each client's `maxTtlMs`. */
-  readonly quarantineTtlMs: number | undefined;
+  readonly maxTtlMs: number;
+  /** The horizon of each client. All are equal unless the plan breaks that assumption, or has other options. */
+  readonly quarantineTtlMs: readonly number[];
   readonly clockWindowMs: number;
   readonly isStrict: boolean;
   /** Whether the first client declares the fleet new; otherwise all clients wait for the first quarantine. */
@@ -165,8 +165,6 @@ export interface Plan {
   readonly lists: readonly (readonly string[])[];
   /** Whether processes differ in ttl, quarantine, `notify` and number of permits. */
   readonly hasOtherOptions: boolean;
-  /** Undefined for the library's default. */
-  readonly fenceTtlMs: number | undefined;
   /** Undefined for the library's default. A patient client still counts a request that was delayed for most of a ttl. */
   readonly nodeTimeoutMs: number | undefined;
   readonly waitReplicas: number;
@@ -178,11 +176,11 @@ export interface Plan {
   readonly permits: number;
   /** Whether clients also take shared locks and call `downgrade`. */
   readonly hasReaders: boolean;
-  /** Whether the sections of a client begin together, so that its leases are extended together (K3). */
+  /** Whether the sections of a client begin together, so that its leases are extended together. */
   readonly isInStep: boolean;
   /** Whether most leases extend themselves, and are held for several ttls. */
   readonly hasLongHolds: boolean;
-  /** Whether most calls ask for a ttl far above `quarantineTtlMs` (K13). */
+  /** Whether most calls ask for a ttl far above `quarantineTtlMs` (C1). */
   readonly hasLongLocks: boolean;
   /** Whether L2 and L4 are checked. */
   readonly hasPace: boolean;
@@ -190,15 +188,17 @@ export interface Plan {
   readonly unchecked: readonly (Property | ProgressProperty)[];
 }
 
+const CLIENTS_MAX = 5;
+
 /** The chances that a run breaks an assumption on purpose; S2–S4 must still hold. */
 const BROKEN_CLOCKS_CHANCE = 0.08;
 const NOTIFY_CHANCE = 0.85;
 const TRUST_CHANCE = 0.06;
-const DIFFERENT_MAX_TTL_CHANCE = 0.08;
+const DIFFERENT_HORIZONS_CHANCE = 0.08;
 
 export function drawPlan(seed: string, prng: Prng): Plan {
   const nodes = prng.pick([3, 3, 3, 5, 5, 5, 4, 1, 2]);
-  const clients = prng.int(2, 5);
+  const clients = prng.int(2, CLIENTS_MAX);
   const faulty = nodes - quorumOf(nodes);
   const hasBrokenClocks = prng.chance(BROKEN_CLOCKS_CHANCE);
   const wrongClocksAtOnce = hasBrokenClocks ? nodes : prng.int(0, faulty);
@@ -208,7 +208,7 @@ export function drawPlan(seed: string, prng: Prng): Plan {
     ...drawFaults(FAULTS, [0, 0.15, 0.3, 0.3, 0.6], prng),
     ...drawFaults(TIMING_FAULTS, [0, 0, 0.3, 0.7], prng.fork("timing faults")),
   ]);
-  const maxTtlMs = drawMaxTtls(clients, ttlMs, prng);
+  const quarantineTtlMs = drawHorizons(clients, ttlMs, prng);
   const lockersPerClient = prng.fork("lockers").pick([1, 2, 2, 3]);
   return {
     seed,
@@ -219,7 +219,8 @@ export function drawPlan(seed: string, prng: Prng): Plan {
     noticeFaults: drawNoticeFaults(prng, ttlMs),
     keys: ["red", "green", "blue"].slice(0, prng.int(1, 3)),
     ttlMs,
-    maxTtlMs,
+    maxTtlMs: Math.max(...quarantineTtlMs),
+    quarantineTtlMs,
     clockWindowMs,
     isStrict,
     isDeclared: prng.chance(0.7),
@@ -231,11 +232,11 @@ export function drawPlan(seed: string, prng: Prng): Plan {
     faultyMs: prng.int(2_000, 9_000),
     broken: [
       ...(hasBrokenClocks ? [RIGHT_CLOCKS] : []),
-      // The floor exceeds the lost fences only if the clock has not gone back.
+      // A new table's mark exceeds the lost fences only if the clock has not gone back.
       ...(hasBrokenClocks && DATA_LOSSES.some((fault) => faults.has(fault)) ? [FENCES] : []),
       ...(isStrict ? [] : ["restart guard is strict"]),
-      // A quarantine covers only the largest ttl that the admitting client knows of.
-      ...(new Set(maxTtlMs).size > 1 ? ["all clients have one maxTtlMs"] : []),
+      // C9: a quarantine covers only the horizons that its client has read.
+      ...(new Set(quarantineTtlMs).size > 1 ? [ONE_HORIZON] : []),
     ],
     lockersPerClient,
     traits: prng.fork("traits").some(TRAITS, lockersPerClient > 1 ? 0.6 : 0),
@@ -251,9 +252,7 @@ const PLAIN = {
   spares: 0,
   lists: [],
   hasOtherOptions: false,
-  fenceTtlMs: undefined,
   nodeTimeoutMs: undefined,
-  quarantineTtlMs: undefined,
   waitReplicas: 0,
   clockSpread: 0.003,
   hasAllWork: false,
@@ -270,9 +269,22 @@ export function endOfFaults({ idleMs, faultyMs }: Plan): number {
   return idleMs + faultyMs;
 }
 
-/** N2: the shortest quarantine that any client of the run imposes. */
-export function shortestQuarantineMs({ isStrict, maxTtlMs, quarantineTtlMs, clockWindowMs }: Plan): number {
-  return isStrict ? quarantineMs(quarantineTtlMs ?? Math.min(...maxTtlMs), clockWindowMs) : 0;
+/** T2: the shortest quarantine that any client of the run imposes. */
+export function shortestQuarantineMs({ isStrict, quarantineTtlMs }: Plan): number {
+  return isStrict ? Math.min(...quarantineTtlMs) : 0;
+}
+
+export function longestQuarantineMs({ isStrict, quarantineTtlMs }: Plan): number {
+  return isStrict ? Math.max(...quarantineTtlMs) : 0;
+}
+
+/** The times of a plan whose clients all have one horizon. */
+export function timesOf(
+  ttlMs: number,
+  horizonMs: number = ttlMs,
+  maxTtlMs: number = horizonMs,
+): Pick<Plan, "ttlMs" | "maxTtlMs" | "quarantineTtlMs"> {
+  return { ttlMs, maxTtlMs, quarantineTtlMs: Array<number>(CLIENTS_MAX).fill(horizonMs) };
 }
 
 /** The names of the shards, each with the names of its servers. */
@@ -290,10 +302,11 @@ export function placesOf(plan: Plan): Pick<SimLockerOptions, "knows" | "shards">
 }
 
 export function optionsOf(plan: Plan): HostOptions {
-  const { ttlMs, notify, mode, fenceTtlMs, quarantineTtlMs, clockWindowMs, isStrict, waitReplicas } = plan;
-  const common = { mode, ttlMs, notify, ...(fenceTtlMs !== undefined && { fenceTtlMs }) };
+  const { ttlMs, notify, mode, maxTtlMs, clockWindowMs, isStrict, waitReplicas } = plan;
+  const common = { mode, ttlMs, maxTtlMs, notify };
   if (mode === "memory") return common;
   const restartGuard = isStrict ? "strict" : "trust";
+  const [quarantineTtlMs] = plan.quarantineTtlMs;
   const guard = { clockWindowMs, restartGuard, quarantineTtlMs, waitReplicas } as const;
   return {
     ...common,
@@ -306,17 +319,13 @@ export function optionsOf(plan: Plan): HostOptions {
 
 /** `changes`: how many node lists have been rolled out. */
 export function optionsOfClient(plan: Plan, index: number, changes: number): HostOptions {
-  const maxTtlMs = plan.maxTtlMs[index];
   const knows = plan.lists[changes];
   const hasOthers = plan.hasOtherOptions && isOther(index);
   return {
     ...optionsOf(plan),
-    maxTtlMs,
-    ...(plan.mode !== "memory" && {
-      quarantineTtlMs: (hasOthers ? undefined : plan.quarantineTtlMs) ?? maxTtlMs,
-    }),
+    ...(plan.mode !== "memory" && { quarantineTtlMs: plan.quarantineTtlMs[index] }),
     ...(knows && { knows }),
-    ...(hasOthers && { ttlMs: maxTtlMs, notify: !plan.notify }),
+    ...(hasOthers && { ttlMs: plan.maxTtlMs, notify: !plan.notify }),
   };
 }
 
@@ -324,7 +333,7 @@ export function permitsOf({ permits, hasOtherOptions }: Plan, index: number): nu
   return hasOtherOptions && isOther(index) ? Math.ceil(permits / 2) : permits;
 }
 
-function isOther(index: number): boolean {
+export function isOther(index: number): boolean {
   return index % 2 === 1;
 }
 
@@ -338,7 +347,7 @@ export function paceOf(plan: Plan, { clock, servers }: Simulation): HistoryEvent
     quorum: quorumOf(nodes),
     promptMs: 0.8 * Math.max(20, ttlMs / 20),
     returnMs: RECONNECT_MS_MAX + CHECKUP_MS + RETRY_MS_MAX + 3 * clockWindowMs,
-    lockMs: Math.max(...maxTtlMs) + RETRY_MS_MAX,
+    lockMs: maxTtlMs + RETRY_MS_MAX,
   };
 }
 
@@ -347,15 +356,9 @@ const RECONNECT_MS_MAX = 1_000;
 const CHECKUP_MS = 250;
 const RETRY_MS_MAX = 750;
 
-/** How long a lock may stay on a node with a correct clock after its last grant or extension. */
-export function longestLockMs({ maxTtlMs, clockWindowMs }: Plan): number {
-  return quarantineMs(Math.max(...maxTtlMs), clockWindowMs);
-}
-
 /** The bound of L1. Covers reconnects, quarantines, locks of dead clients and the other clients' turns. */
-export function recoveryMs(plan: Plan): number {
-  const { maxTtlMs, clockWindowMs, clients } = plan;
-  return 6_000 + 2 * longestLockMs(plan) + Math.max(...maxTtlMs) + leadMs(clockWindowMs) + clients * 1_000;
+export function recoveryMs({ maxTtlMs, quarantineTtlMs, clockWindowMs, clients }: Plan): number {
+  return 6_000 + 2 * Math.max(...quarantineTtlMs) + maxTtlMs + leadMs(clockWindowMs) + clients * 1_000;
 }
 
 function drawTimes(prng: Prng): { ttlMs: number; clockWindowMs: number } {
@@ -367,9 +370,9 @@ function drawTimes(prng: Prng): { ttlMs: number; clockWindowMs: number } {
   }
 }
 
-function drawMaxTtls(clients: number, ttlMs: number, prng: Prng): number[] {
+function drawHorizons(clients: number, ttlMs: number, prng: Prng): number[] {
   const one = Math.round(ttlMs * prng.pick([1, 1, 1.5, 2]));
-  const differ = prng.chance(DIFFERENT_MAX_TTL_CHANCE);
+  const differ = prng.chance(DIFFERENT_HORIZONS_CHANCE);
   return Array.from({ length: clients }, () => (differ ? Math.round(ttlMs * prng.pick([1, 1.5, 2])) : one));
 }
 

@@ -106,7 +106,7 @@ export class SimServer {
   refuses: WriteRefusal | undefined;
   /** The number of replicas that acknowledge writes (WAIT). */
   replicas = 0;
-  /** @internal Whether INFO reports a backlog and past promotions, so that guarded clients need a mandate (P1). */
+  /** @internal Whether INFO reports a backlog and past promotions, so that guarded clients need a mandate (M1). */
   hasBacklog = false;
   /** @internal */
   cluster: ClusterRole | undefined;
@@ -114,7 +114,7 @@ export class SimServer {
   password = "";
   /** @internal Another program fails to log in between any two INFO commands. */
   hasNoisyLogins = false;
-  /** @internal Another program knocks that often, so that no count tells a probe from it. Two full servers have that effect (P6). */
+  /** @internal Another program knocks that often, so that no count tells a probe from it. Two full servers have that effect (M6). */
   hasNoisyKnocks = false;
   /** @internal At `maxclients`: the server turns new connections away. */
   isFull = false;
@@ -190,7 +190,7 @@ export class SimServer {
     return this.#facts.offset;
   }
 
-  /** @internal The error with which the server turns a new connection away, if any. `password` is undefined for a knock (P6). */
+  /** @internal The error with which the server turns a new connection away, if any. `password` is undefined for a knock (M6). */
   logIn(password: string | undefined): string | undefined {
     if (this.isFull) {
       this.#facts.refusedConnections++;

@@ -10,7 +10,6 @@ import {
   drawPlan,
   endOfFaults,
   FENCES,
-  longestLockMs,
   optionsOfClient,
   paceOf,
   type Plan,
@@ -155,7 +154,7 @@ class SwarmRun {
     const next = this.#plan.lists[this.#listChanges + 1];
     const { clock } = this.#simulation;
     if (next === undefined) return;
-    clock.at(clock.now() + longestLockMs(this.#plan), () => {
+    clock.at(clock.now() + this.#plan.maxTtlMs, () => {
       const old = this.#site.contenders();
       if (!this.#site.isFaultyPhase()) return;
       if (!old.every((each) => this.#ready.has(each))) return this.#planNextList();

@@ -12,7 +12,7 @@ export interface Rival {
   readonly roundTripsMs: readonly number[];
   readonly holdMs: number;
   readonly pauseMs: number;
-  /** Its concurrent loops, which hand the lock over (X3). */
+  /** Its concurrent loops, which hand the lock over (W3). */
   readonly loops: number;
   readonly keys: readonly string[];
   readonly isReader: boolean;
@@ -76,7 +76,7 @@ export async function runTurns(plan: TurnsPlan, prepare?: (simulation: Simulatio
     (rival, index) => new Contestant(simulation, plan, rival, `p${index + 1}`),
   );
   for (const { client } of contestants) await simulation.run(client.locker.ready());
-  // The floor of a new incarnation is ahead of its clock (A2).
+  // The mark of a new incarnation is ahead of its clock (T2).
   await simulation.pass(1_000);
   const until = simulation.clock.now() + plan.durationMs;
   await simulation.run(Promise.all(contestants.map((each) => each.compete(until))));

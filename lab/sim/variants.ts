@@ -6,8 +6,11 @@ import {
   drawUnit,
   type Fault,
   FENCES,
+  isOther,
+  ONE_HORIZON,
   type Plan,
   RIGHT_CLOCKS,
+  timesOf,
   TIMING_FAULTS,
   withoutClockFaults,
 } from "./plan.ts";
@@ -33,7 +36,7 @@ export const VARIANTS = [
   "twins",
   "there and back",
   "slewed clients",
-  "short fences",
+  "stepping clocks",
   "short quarantines",
   "pace",
   "one key",
@@ -48,15 +51,14 @@ type PlainVariant = (typeof VARIANTS)[number];
 export type Variant = PlainVariant | TopologyVariant;
 
 const CHANGES: Readonly<Record<PlainVariant, Change>> = {
-  /** K3: one request extends several leases. With this ttl, leases that begin within 50 ms are due together. */
+  /** One request extends several leases. With this ttl, leases that begin within 50 ms are due together. */
   "in step": ({ nodes }) => ({
     isInStep: true,
     sectionsAtOnce: 8,
     clients: 2,
     keys: ["red", "green", "blue", "amber", "birch", "cedar", "dune", "elder", "fern"],
     nodes: Math.min(nodes, 3),
-    ttlMs: 10_000,
-    maxTtlMs: Array.from({ length: 5 }, () => 10_000),
+    ...timesOf(10_000),
     isDeclared: true,
     faultyMs: 40_000,
   }),
@@ -112,20 +114,20 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
     broken: [...plan.broken, "no lock is evicted"],
   }),
 
-  /** G2: two addresses temporarily lead to one server. */
+  /** Two addresses temporarily lead to one server. */
   twins: (plan, prng) =>
     plan.nodes > 1 ? { faults: withFaults(plan, prng, "lead to a twin") } : { faults: plan.faults },
 
-  /** G6: an address leads to a second server until its quarantine has ended, then back to the first. */
+  /** M2: an address leads to a second server until its quarantine has ended, then back to the first. */
   "there and back": ({ ttlMs, traits }, prng) => ({
-    // G6 protects only lockers that saw the name lead elsewhere.
+    // M2 protects only lockers that saw the name lead elsewhere.
     traits: without(traits, "joins late"),
     mode: "single",
     nodes: 1,
     spares: 1,
     wrongClocksAtOnce: 0,
     broken: [],
-    maxTtlMs: Array.from({ length: 5 }, () => ttlMs),
+    ...timesOf(ttlMs),
     isStrict: true,
     faults: new Map([["lead elsewhere", prng.pick([4_000, 8_000])]]),
     faultyMs: 40_000,
@@ -136,22 +138,18 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
   /** Client clocks run up to 8.4% fast or slow, as when chrony slews them. */
   "slewed clients": ({ faults }) => ({ clockSpread: 0.084, faults: withoutClockFaults(faults) }),
 
-  /** All node clocks step together, by less than `fenceTtlMs`. */
-  "short fences": (plan, prng) => ({
-    fenceTtlMs: 2 * Math.max(...plan.maxTtlMs),
+  /** T4: all node clocks step together, ahead and back. Fences still rise. */
+  "stepping clocks": (plan, prng) => ({
     faults: new Map([...withoutDataLoss(plan), ["step all clocks", prng.pick([1_000, 3_000])]]),
     wrongClocksAtOnce: 0,
     broken: [...plan.broken, "clocks of nodes do not step together"],
   }),
 
-  /** K13, E5, E6: locks outlast the quarantine many times over, and so do some pauses. Servers lose their data and get it back. */
+  /** C1, C5, C6: locks outlast the quarantine many times over, and so do some pauses. Servers lose their data and get it back. */
   "long locks": (plan, prng) => ({
     hasLongLocks: true,
     hasAllWork: true,
-    // Such a locker would rely on its whole ttl.
-    traits: without(plan.traits, "other ttl"),
-    quarantineTtlMs: plan.ttlMs,
-    maxTtlMs: Array.from({ length: 5 }, () => 12 * plan.ttlMs),
+    ...timesOf(plan.ttlMs, plan.ttlMs, 12 * plan.ttlMs),
     isStrict: true,
     broken: plan.broken.filter((each) => each === RIGHT_CLOCKS || each === FENCES),
     faultyMs: 25 * plan.ttlMs,
@@ -164,10 +162,9 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
     ]),
   }),
 
-  /** K13: some locks outlast the quarantine. */
+  /** C1: some locks outlast the quarantine. */
   "short quarantines": (plan, prng) => ({
-    quarantineTtlMs: plan.ttlMs,
-    maxTtlMs: Array.from({ length: 5 }, () => 4 * plan.ttlMs),
+    ...timesOf(plan.ttlMs, plan.ttlMs, 4 * plan.ttlMs),
     isStrict: true,
     broken: plan.broken.filter((each) => each === RIGHT_CLOCKS || each === FENCES),
     faults: withFaults(plan, prng, "kill, back with nothing"),
@@ -178,8 +175,7 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
     traits: without(traits, "other notify", "joins late", "observer blocks", "signal listener blocks"),
     hasPace: true,
     nodes: prng.pick([3, 5]),
-    ttlMs: prng.int(2_000, 3_000),
-    maxTtlMs: Array.from({ length: 5 }, () => 3_000),
+    ...timesOf(prng.int(2_000, 3_000), 3_000),
     clockWindowMs: 50,
     isStrict: true,
     isDeclared: true,
@@ -199,9 +195,9 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
   "other options": (plan, prng) => ({
     hasOtherOptions: true,
     permits: prng.pick([0, 2, 3, 5]),
-    quarantineTtlMs: plan.ttlMs,
-    maxTtlMs: Array.from({ length: 5 }, () => 3 * plan.ttlMs),
-    broken: without(plan.broken, "all clients have one maxTtlMs"),
+    maxTtlMs: 3 * plan.ttlMs,
+    quarantineTtlMs: plan.quarantineTtlMs.map((_, index) => (isOther(index) ? 3 : 1) * plan.ttlMs),
+    broken: without(plan.broken, ONE_HORIZON),
   }),
 
   /** An operator replaces servers, one at a time, with the longest ttl between two steps. */
@@ -210,7 +206,7 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
     nodes: 3,
     spares: 2,
     lists: drawLists(prng),
-    maxTtlMs: Array.from({ length: 5 }, () => 2 * plan.ttlMs),
+    ...timesOf(plan.ttlMs, 2 * plan.ttlMs),
     isStrict: true,
     isDeclared: true,
     faultyMs: 20_000,
@@ -229,8 +225,7 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
       sectionsAtOnce: 1,
       traits: [],
       keys: ["red"],
-      ttlMs,
-      maxTtlMs: Array.from({ length: 5 }, () => ttlMs),
+      ...timesOf(ttlMs),
       nodeTimeoutMs: prng.pick([undefined, Math.round(0.9 * ttlMs)]),
       clockWindowMs: 20,
       isStrict: true,

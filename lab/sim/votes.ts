@@ -125,7 +125,7 @@ export class Votes {
 
   #continued(server: SimServer, lock: Watched, had: boolean, command: string): void {
     if (!has(server, lock, true)) return;
-    // Where the servers make the fence, only the acquire lacks it.
+    // The servers make the fence, so only the acquire lacks it.
     const isLateAcquire = !lock.losses.has(server) && !command.includes(`${lock.fence}`);
     const isReclaim = (lock.losses.get(server) ?? server.losses) !== server.losses;
     lock.losses.set(server, server.losses);
@@ -139,7 +139,7 @@ export class Votes {
       });
   }
 
-  /** S9: a released lock leaves its plain key, or comes back to it. */
+  /** A released lock leaves its plain key, or a late request brings it back. */
   #changed(server: SimServer, from: string | undefined, to: string | undefined): void {
     if (from === to) return;
     const [gone, back] = [from, to].map((value) => this.#locks.get(value ?? ""));
@@ -154,7 +154,7 @@ export class Votes {
   }
 }
 
-/** `mayLackKeys`: a missing plain key, which a core may put back, is no loss while the server stores the holder elsewhere. */
+/** `mayLackKeys`: a missing plain key, which an extension puts back (T5), is no loss while the server stores the holder elsewhere. */
 function has(server: SimServer, { holder, keys, plain }: Watched, mayLackKeys: boolean): boolean {
   const values = plain.map((key) => server.get(key));
   if (values.some((value) => value !== holder && !(mayLackKeys && value === undefined))) return false;

@@ -132,7 +132,7 @@ export class Workload {
         [AcquireTimeoutError, QuorumUnreachableError].some((kind) => error instanceof kind) ||
         (error instanceof LockerClosedError && this.#client.isClosed) ||
         (error instanceof LeaseLostError && plan.hasAllWork) ||
-        // G2: two names led to one server when the locker first connected.
+        // Two names led to one server when the locker first connected.
         (error instanceof ConfigError && plan.faults.has("lead to a twin")) ||
         (signal?.aborted === true && error === signal.reason);
       if (!isExpected) throw error;
@@ -160,14 +160,13 @@ export class Workload {
   }
 
   #drawOptions(): Omit<CallOptions, "shared"> {
-    const { process, role } = this.#client;
+    const { process } = this.#client;
     const { plan } = this.#site;
     const prng = this.#prng;
     const isLonger = prng.chance(plan.hasLongLocks ? 0.9 : 0.3);
-    const ttlMs = isLonger ? prng.int(plan.ttlMs, role.options.maxTtlMs ?? plan.ttlMs) : plan.ttlMs;
-    // K13: one round gives no more validity than a quarantine covers.
-    const reliedMs = Math.min(ttlMs, plan.quarantineTtlMs ?? plan.ttlMs);
-    const minValidityMs = reliedMs * prng.pick([0.05, 0.1, 0.3]);
+    const ttlMs = isLonger ? prng.int(plan.ttlMs, plan.maxTtlMs) : plan.ttlMs;
+    // C1: a longer ttl gives no more validity than the horizon, which is at least the plan's ttl.
+    const minValidityMs = plan.ttlMs * prng.pick([0.05, 0.1, 0.3]);
     // Only leases with the locker's default ttl are extended together.
     if (plan.isInStep) return { minValidityMs: plan.ttlMs / 10, autoExtend: true, waitMs: plan.ttlMs };
     const giveUp = new AbortController();
@@ -223,10 +222,12 @@ export class Workload {
     const { locker, log } = this.#client;
     const { plan } = this.#site;
     const minValidityMs = 0.2 * plan.ttlMs;
-    // This locker may have a smaller `maxTtlMs` than the one that detached.
-    const ttlMs = Math.min(token.ttlMs, ...plan.maxTtlMs);
     return this.#call(token.keys, {}, async (op) => {
-      const lease = await locker.adopt(token, { ttlMs, minValidityMs, autoExtend: this.#prng.chance(0.5) });
+      const lease = await locker.adopt(token, {
+        ttlMs: token.ttlMs,
+        minValidityMs,
+        autoExtend: this.#prng.chance(0.5),
+      });
       log.acquired(op, lease, minValidityMs, from);
       await this.#workUnder(op, lease);
       await this.#release(op, lease);
@@ -271,7 +272,7 @@ export class Workload {
       await lease.downgrade().catch(tolerate);
     }
     if (this.#prng.chance(0.3))
-      await lease.extend(this.#prng.pick([undefined, ttlMs, Math.min(...maxTtlMs)])).catch(tolerate);
+      await lease.extend(this.#prng.pick([undefined, ttlMs, maxTtlMs])).catch(tolerate);
     if (this.#prng.chance(0.1)) await this.#check(op, async () => (await lease.verify()) === "held");
     if (this.#site.plan.hasLongLocks && this.#prng.chance(0.3))
       await this.#check(op, async () => (await lease.refresh().catch(tolerate)) !== undefined);

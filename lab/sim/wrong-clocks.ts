@@ -16,7 +16,7 @@ export class WrongClocks {
   readonly #context: Context;
   /** By server: until when its fault counts; Infinity while its clock is wrong. */
   readonly #countsUntil = new Map<SimServer, number>();
-  /** The errors of the clocks that were repaired, and until when a client may count a reading of them in an admission (G3). */
+  /** The errors of the clocks that were repaired, and until when a client may count a reading of them in an admission (C7). */
   readonly #repaired: { readonly server: SimServer; readonly errors: number[]; readonly until: number }[] =
     [];
 

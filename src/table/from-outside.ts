@@ -26,8 +26,3 @@ export async function holderOn(send: Send, key: string): Promise<string | undefi
   const [value] = (await send("MGET", key)) as [string | null];
   return value ?? undefined;
 }
-
-/** A table records no options. */
-export function forgetOptions(_: Send): Promise<void> {
-  return Promise.resolve();
-}

@@ -47,7 +47,7 @@ describe("without a server", () => {
     const { stdout } = await promisify(execFile)(process.execPath, args, { env });
     const lines = stdout.trimEnd().split("\n");
     expect(lines[0]).toContain("are simulated");
-    // The guard is 5% of the TTL (K2). The clock rounds its alarms up to a whole ms.
+    // The guard is 5% of the TTL. The clock rounds its alarms up to a whole ms.
     const leadMs = Number(/aborts \(expired\), (\d+) ms before/.exec(stdout)?.[1]);
     expect(TTL_MS / 20 - leadMs).toBeOneOf([0, 1]);
     expect(lines.slice(-2)).toEqual([

@@ -35,7 +35,7 @@ test(
           true,
         ]);
         expect(written(folder, "calls.svg")).toContain("redlock on 3");
-        // Its quarantine outlasts the user's wait, but not the default wait. The job reclaims its lock (E5).
+        // Its quarantine outlasts the user's wait, but not the default wait. The job reclaims its lock (C6).
         const emptied = scenarios.filter((each) => each.name === "empty-restart/single");
         for (const { measured = {}, isStalled } of emptied) {
           expect(Number(measured["failed calls"])).toBeGreaterThan(0);

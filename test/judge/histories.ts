@@ -149,7 +149,7 @@ export const DOCTORED: Record<Property, { history: History; also?: Property[] }>
         : event,
     ),
   },
-  S9: { history: plus(vote({ at: 58, node: "n2", holder: "holder of a#1" })) },
+  S9: { history: plus({ at: 58, type: "left-behind", node: "n2", key: "k", holder: "holder of a#1" }) },
   S10: {
     history: changed((event) => (event.type === "memory-lost" ? { ...event, silentUntil: 65 } : event)),
   },
@@ -259,17 +259,8 @@ export const KEPT: readonly (readonly [string, History])[] = [
     ],
   ],
   [
-    "a released lock that a node has copied back with its data",
-    plus(
-      vote({
-        at: 58,
-        node: "n3",
-        request: "extend",
-        vote: "unadmitted",
-        holder: "holder of a#1",
-        before: ["holder of a#1"],
-      }),
-    ),
+    "a late acquire on a node that has executed the release",
+    plus(vote({ at: 58, node: "n2", holder: "holder of a#1" })),
   ],
   [
     "a node that gets a top-up after it has granted an extension, and before the last reply",
@@ -279,11 +270,6 @@ export const KEPT: readonly (readonly [string, History])[] = [
 ];
 
 export const MORE_DOCTORED: readonly (readonly [string, History, readonly Property[]])[] = [
-  [
-    "a released lock that a node grants again after a data loss",
-    plus(vote({ at: 58, node: "n3", holder: "holder of a#1" })),
-    ["S9"],
-  ],
   [
     "an extension that counts a node where the lock was just re-created",
     plus(vote({ at: 30.2, node: "n1", holder: "holder of a#1" })),
@@ -309,13 +295,4 @@ export const MORE_DOCTORED: readonly (readonly [string, History, readonly Proper
   ["a writer admitted while readers hold the key", [...SHARED.slice(0, -5), ...lease("d#4", 90, 14)], ["S1"]],
   ["a reader that reuses an earlier writer's fence", withFence("b#2", 10), ["S2", "S3"]],
   ["a writer whose fence is below an earlier reader's", withFence("d#4", 12.5), ["S2"]],
-  [
-    "a request that removes another reader",
-    SHARED.map((event) =>
-      event.type === "vote" && event.node === "n1" && event.at === 30.5
-        ? { ...event, readers: { before: [["holder of b#2"]], after: [[]] } }
-        : event,
-    ),
-    ["S7"],
-  ],
 ];

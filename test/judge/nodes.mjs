@@ -5,50 +5,6 @@ import { Refusal } from "./search.mjs";
 /** @typedef {import("./leases.mjs").Lease} Lease */
 /** @typedef {{ at: number, refusal: Refusal }} Finding */
 
-const GRANTING_REQUESTS = ["acquire", "exchange"];
-
-/**
- * One holder's lock on one node: after its release, or after it was handed on, no request brings the lock back (S9). A data loss may.
- *
- * @param {string} holder
- * @param {readonly Fact[]} votes those of one node that concern the holder
- * @param {readonly Fact[]} losses of all nodes
- * @returns {import("./search.mjs").Operation<number>[]} the state: when the node last executed the release, or -1
- */
-function holderOperations(holder, votes, losses) {
-  return votes.map(({ at, by = at, request, node, vote, from, before, after }) => ({
-    from: at,
-    to: by,
-    on: (formerly) => {
-      const endedAt = vote === "granted" && (request === "release" || from === holder) ? at : formerly;
-      if (endedAt < 0 || !after.includes(holder)) return endedAt;
-      const isLost = losses.some((loss) => loss["node"] === node && loss.at > endedAt && loss.at <= at);
-      if (isLost && before.includes(holder)) return endedAt;
-      return new Refusal("S9", `${node} gave a lock to ${holder}, whose release it had executed`);
-    },
-  }));
-}
-
-/**
- * Groups the votes by node and holder, and returns the operations of each pair.
- *
- * @param {readonly Fact[]} facts
- */
-export function operationsPerHolder(facts) {
-  const losses = facts.filter(({ type }) => type === "memory-lost");
-  /** @type {Map<string, { holder: string, own: Fact[] }>} */
-  const pairs = new Map();
-  for (const vote of facts.filter(({ type }) => type === "vote")) {
-    for (const holder of [vote["holder"], vote["from"] ?? []].flat()) {
-      const name = `${vote["node"]} ${holder}`;
-      const pair = pairs.get(name) ?? { holder, own: /** @type {Fact[]} */ ([]) };
-      pair.own.push(vote);
-      pairs.set(name, pair);
-    }
-  }
-  return [...pairs.values()].map(({ holder, own }) => holderOperations(holder, own, losses));
-}
-
 /**
  * S10: a node grants no new lock while quarantined after data loss. A later loss overrides an earlier one, even with no quarantine.
  *
@@ -83,21 +39,16 @@ export function quarantineOperations(facts) {
 }
 
 /**
- * No request takes a lock from another holder (S7). An exchange may take it from the holder that hands it on.
+ * No request takes a lock from another holder (S7).
  *
  * @param {Fact} vote
  * @returns {Finding | undefined}
  */
-export function stolenLock({ at, node, request, holder, from, before, after, readers }) {
-  const isOthers = (/** @type {string | null} */ each) => each !== null && each !== holder && each !== from;
-  const evicted = [
-    ...before.filter((/** @type {string | null} */ each, /** @type {number} */ index) => {
-      return isOthers(each) && after[index] !== each;
-    }),
-    ...(readers?.before ?? []).flatMap((/** @type {string[]} */ each, /** @type {number} */ index) =>
-      each.filter((reader) => isOthers(reader) && !readers.after[index].includes(reader)),
-    ),
-  ];
+export function stolenLock({ at, node, request, holder, before, after }) {
+  const evicted = before.filter(
+    (/** @type {string | null} */ each, /** @type {number} */ index) =>
+      each !== null && each !== holder && after[index] !== each,
+  );
   if (evicted.length === 0) return undefined;
   return {
     at,
@@ -114,9 +65,9 @@ export function stolenLock({ at, node, request, holder, from, before, after, rea
  * @returns {Finding | undefined}
  */
 export function invalidGrant({ at, quorum, remainingMs, minValidityMs }, lease, votes) {
-  const requests = lease.adopts === undefined ? GRANTING_REQUESTS : ["extend"];
+  const wanted = lease.adopts === undefined ? "acquire" : "extend";
   const nodes = votes
-    .filter(({ vote, request, isTopUp }) => vote === "granted" && requests.includes(request) && !isTopUp)
+    .filter(({ vote, request, isTopUp }) => vote === "granted" && request === wanted && !isTopUp)
     .filter((vote) => vote.at <= at && (vote.by ?? vote.at) >= lease.askedAt)
     .filter(({ keys }) => lease.keys.every((key) => keys.includes(key)))
     .map(({ node }) => node);
@@ -161,7 +112,7 @@ export function invalidExtension({ at, startedAt, startedBy }, { op, acquiredAt 
 }
 
 /**
- * Nodes that lost their data count if no node is missing (E4).
+ * Nodes that lost their data count if no node is missing (C6).
  *
  * @param {readonly string[]} kept the nodes that had the lock
  * @param {readonly Fact[]} votes those of the round

@@ -1,13 +1,7 @@
 /** Splits a history by object and checks each for linearizability. */
 import { deriveLeases } from "./leases.mjs";
 import { lockOperations, semaphoreOperations, storeOperations, FREE } from "./locks.mjs";
-import {
-  operationsPerHolder,
-  quarantineOperations,
-  stolenLock,
-  invalidExtension,
-  invalidGrant,
-} from "./nodes.mjs";
+import { quarantineOperations, stolenLock, invalidExtension, invalidGrant } from "./nodes.mjs";
 import { brokenProgress } from "./probes.mjs";
 import { idleLocks, failedRecoveries } from "./progress.mjs";
 import { Refusal, findViolation } from "./search.mjs";
@@ -36,7 +30,6 @@ export function judgeHistory(facts) {
     ...checkSemaphores(leases),
     ...checkStores(facts),
     ...checkQuarantines(facts),
-    ...checkHolders(facts),
   ];
   const findings = [
     ...objects.flatMap(({ why }) => why ?? []),
@@ -89,11 +82,6 @@ function checkQuarantines(facts) {
     ["vote", "memory-lost"].includes(type) ? node : undefined,
   );
   return nodes.map((own) => checkOrder(quarantineOperations(own), 0));
-}
-
-/** @param {readonly Fact[]} facts */
-function checkHolders(facts) {
-  return operationsPerHolder(facts).map((operations) => checkOrder(operations, -1));
 }
 
 /**

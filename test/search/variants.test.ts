@@ -23,7 +23,7 @@ const TRACES: Partial<Record<Variant, string>> = {
   evictions: "evict",
   twins: "lead to a twin",
   "there and back": "lead elsewhere",
-  "short fences": "step all clocks",
+  "stepping clocks": "step all clocks",
   "all kinds of work": "detached",
   readers: "shared",
   "long locks": "roll back",

@@ -26,7 +26,15 @@ export function settingOf(flag: Topology | undefined): Setting {
   const env = { ...process.env, HOLDFAST_MODE: mode, HOLDFAST_NODES: ANY_NODE, HOLDFAST_SHARDS: "" };
   const options = orUsage(() => loadConfig({ env })) as Omit<QuorumOptions, "mode"> &
     Pick<LockerPlan, "addressMoveMs">;
-  const { ttlMs, maxTtlMs, clockWindowMs, addressMoveMs, restartGuard, waitReplicas = 0 } = options;
+  const {
+    ttlMs,
+    maxTtlMs,
+    quarantineTtlMs,
+    clockWindowMs,
+    addressMoveMs,
+    restartGuard,
+    waitReplicas = 0,
+  } = options;
   const replicas = { single: 0, quorum: 0, cluster: 1, sentinel: Infinity, address: Infinity }[topology];
   if (waitReplicas > replicas)
     throw new UsageError(
@@ -34,7 +42,15 @@ export function settingOf(flag: Topology | undefined): Setting {
     );
   // The servers of a scenario are declared new, after which `first-use` is `strict`.
   const guard = restartGuard === "first-use" ? "strict" : restartGuard;
-  const named = Object.entries({ mode, ttlMs, maxTtlMs, clockWindowMs, addressMoveMs, restartGuard: guard });
+  const named = Object.entries({
+    mode,
+    ttlMs,
+    maxTtlMs,
+    quarantineTtlMs,
+    clockWindowMs,
+    addressMoveMs,
+    restartGuard: guard,
+  });
   const locker = Object.fromEntries(named.filter(([, value]) => value !== undefined)) as LockerPlan;
   const cluster = clusterOf(topology, own?.mode === "quorum" ? nodesOf(own).length : 3, waitReplicas);
   return { topology, isAssumed: found === undefined, cluster, locker, waitReplicas };

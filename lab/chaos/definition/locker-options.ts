@@ -1,6 +1,5 @@
 /** The default locker options of scenarios, scaled to a TTL of one second. */
-import { HAS_TABLE, withDefaults } from "../../../src/for-lab.ts";
-import { quarantineMs } from "../../sim/promised.ts";
+import { withDefaults } from "../../../src/for-lab.ts";
 import type { LockerPlan, Scenario } from "./scenario.ts";
 
 export interface PlannedOptions extends Required<Omit<LockerPlan, "nodeTimeoutMs" | "addressMoveMs">> {
@@ -10,27 +9,30 @@ export interface PlannedOptions extends Required<Omit<LockerPlan, "nodeTimeoutMs
 
 export function lockerOptionsOf({ locker: plan = {} }: Pick<Scenario, "locker">): PlannedOptions {
   const { mode = "quorum", ttlMs = 1_000, maxTtlMs = ttlMs, clockWindowMs = 50, nodeTimeoutMs } = plan;
-  const restartGuard = plan.restartGuard ?? "strict";
-  const { addressMoveMs } = plan;
-  return { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard, addressMoveMs };
-}
-
-/** Scenarios count on a quarantine of their `maxTtlMs`. The core with a table must be told that. */
-export function quarantineFor({ maxTtlMs }: PlannedOptions): { readonly quarantineTtlMs?: number } {
-  return HAS_TABLE ? { quarantineTtlMs: maxTtlMs } : {};
+  const { quarantineTtlMs = maxTtlMs, restartGuard = "strict", addressMoveMs } = plan;
+  return {
+    mode,
+    ttlMs,
+    maxTtlMs,
+    quarantineTtlMs,
+    clockWindowMs,
+    nodeTimeoutMs,
+    restartGuard,
+    addressMoveMs,
+  };
 }
 
 /** A program keeps its own settings, so the referee assumes those of the library. */
 export function withLibraryDefaults(plan: LockerPlan): LockerPlan {
   const { mode = "quorum" } = plan;
-  const { ttlMs, maxTtlMs, clockWindowMs, restartGuard } = withDefaults({ ...plan, mode, nodes: [ANY_NODE] });
-  return { ...plan, mode, ttlMs, maxTtlMs, clockWindowMs, restartGuard };
+  const { waitMs: _, ...applied } = withDefaults({ ...plan, mode, nodes: [ANY_NODE] });
+  return { ...plan, mode, ...applied };
 }
 
 /** Stands in for the servers while options are checked. It is never dialled. */
 export const ANY_NODE = "redis://127.0.0.1:1";
 
 /** The minimum quarantine after data loss, allowing for a clock that is off by the window. */
-export function silentMs({ maxTtlMs, clockWindowMs }: PlannedOptions): number {
-  return quarantineMs(maxTtlMs, clockWindowMs) - clockWindowMs;
+export function silentMs({ quarantineTtlMs, clockWindowMs }: PlannedOptions): number {
+  return quarantineTtlMs - clockWindowMs;
 }

@@ -55,7 +55,7 @@ export function drawScenario(seed: string, round: number): Scenario {
     name: `round-${round}`,
     title: `${wordsOf(use)} in mode ${mode} on ${nodes} nodes, ttl ${ttlMs} ms: ${faults}.`,
     cluster: { nodes, aof },
-    locker: { mode, ttlMs, maxTtlMs: prng.pick([ttlMs, 2 * ttlMs]) },
+    locker: { mode, ttlMs, quarantineTtlMs: prng.pick([ttlMs, 2 * ttlMs]) },
     work: {
       ...use,
       clients,

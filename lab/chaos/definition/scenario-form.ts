@@ -35,6 +35,7 @@ const LOCKER: Fields<LockerPlan> = {
   mode: oneOf(["quorum", "single", "cluster"]),
   ttlMs: amount(1),
   maxTtlMs: amount(1),
+  quarantineTtlMs: amount(1),
   clockWindowMs: amount(),
   nodeTimeoutMs: amount(1),
   restartGuard: oneOf(["strict", "trust"]),

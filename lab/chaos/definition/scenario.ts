@@ -48,6 +48,8 @@ export interface LockerPlan {
   readonly ttlMs?: number;
   /** Default `ttlMs`. */
   readonly maxTtlMs?: number;
+  /** How long a server that has lost its data grants no lock. Default `maxTtlMs`. A `program` keeps its own. */
+  readonly quarantineTtlMs?: number;
   /** Default 50. */
   readonly clockWindowMs?: number;
   readonly nodeTimeoutMs?: number;

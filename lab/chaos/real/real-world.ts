@@ -11,12 +11,11 @@ import slotOf from "cluster-key-slot";
 import { holderOn, messageOf } from "../../../src/for-lab.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";
-import { eraseOptions } from "../client/declare-new.ts";
 import { clearTrap, type TrapSetting } from "../client/trap.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import { type Ability, isAboutNetwork, needsOf } from "../definition/faults.ts";
 import { clientOf, Journal } from "../run/journal.ts";
-import { type PlannedOptions, quarantineFor, silentMs } from "../definition/locker-options.ts";
+import { type PlannedOptions, silentMs } from "../definition/locker-options.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { type Stall, watchOwnStalls, watchStallsOf } from "../machine/stalls.ts";
 import type { Fault, Scenario } from "../definition/scenario.ts";
@@ -143,7 +142,6 @@ export class RealWorld implements World {
     await this.open();
     // Only the operator of given servers can know that no lock is outstanding on them.
     if (this.#given === undefined) await this.handles[0]?.call("init");
-    if (this.#runsUserCode) await Promise.all(this.#cluster?.nodes.map(eraseOptions) ?? []);
     await this.#callAll("ready");
     await this.#callAll("begin");
     const access = this.#loadAccess;
@@ -306,7 +304,7 @@ export class RealWorld implements World {
   }
 
   async #client(name: string, number: number): Promise<ClientHandle> {
-    const { addressMoveMs, ...options } = { ...this.#options, ...quarantineFor(this.#options) };
+    const { addressMoveMs, ...options } = this.#options;
     const locker = { ...options, ...(addressMoveMs !== undefined && { addressMoveMs }), owner: name };
     const replicaSet = this.replicaSet;
     const access = await this.#openAccess(this.#needs.has("break connections"));

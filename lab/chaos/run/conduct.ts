@@ -1,5 +1,5 @@
 /** What the steps of a scenario wait for, by their subject: its start, its cues and its recovery. */
-import { leadMs, quarantineMs } from "../../sim/promised.ts";
+import { leadMs } from "../../sim/promised.ts";
 import { needsOperator } from "../definition/faults.ts";
 import type { Scenario } from "../definition/scenario.ts";
 import type { PlacedFault } from "../judge/evidence.ts";
@@ -132,11 +132,11 @@ async function finishApplication(play: Play, playedAt: number): Promise<void> {
  */
 function recoveryMs(play: Play, ownTtlMs = 0): number {
   const { world, scenario } = play;
-  const { maxTtlMs, clockWindowMs, addressMoveMs = 0 } = world.subject.optionsIn(scenario);
+  const { maxTtlMs, quarantineTtlMs, clockWindowMs, addressMoveMs = 0 } = world.subject.optionsIn(scenario);
   const { clients = 3 } = scenario.work;
   const lockMs = Math.max(maxTtlMs, lockLeftMs(play));
   const failoverMs = scenario.cluster?.failover === undefined ? 0 : FAILOVER_MS + addressMoveMs;
-  const quarantinesMs = 2 * quarantineMs(Math.max(maxTtlMs, ownTtlMs), clockWindowMs) + failoverMs;
+  const quarantinesMs = 2 * Math.max(quarantineTtlMs, ownTtlMs) + failoverMs;
   return 5_000 + quarantinesMs + lockMs + leadMs(clockWindowMs) + clients * 500;
 }
 

@@ -123,7 +123,7 @@ export async function keepKeys(
 
 /**
  * Resolves to the value that is in the way, if any. A lock stays, since its holder would still be at work when the stranger leaves.
- * Any other value, such as a reservation (Q9), is replaced: among slow clients, the key goes from one to the next and is never free.
+ * Any other value is replaced: among slow clients, the key goes from one to the next and is never free.
  */
 async function takeOrExtend(redis: Redis, key: string): Promise<string | null> {
   const { name, ttlMs } = STRANGER;

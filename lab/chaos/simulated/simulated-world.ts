@@ -9,12 +9,7 @@ import type { ResourceState } from "../client/resource.ts";
 import type { Worker } from "../client/worker.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { factsOf } from "../definition/faults.ts";
-import {
-  lockerOptionsOf,
-  type PlannedOptions,
-  quarantineFor,
-  silentMs,
-} from "../definition/locker-options.ts";
+import { lockerOptionsOf, type PlannedOptions, silentMs } from "../definition/locker-options.ts";
 import type { Fault, Scenario } from "../definition/scenario.ts";
 import type { Stall } from "../machine/stalls.ts";
 import { clientOf, Journal } from "../run/journal.ts";
@@ -210,7 +205,6 @@ export class SimulatedWorld implements World {
     const { mode: _, addressMoveMs: _moveMs, ...options } = this.#options;
     const client = this.#simulation.start(name, {
       ...options,
-      ...quarantineFor(this.#options),
       observer: (event) => work.heard(event),
     });
     const prng = this.#prng.fork(`${name} ${life}`);

@@ -1,10 +1,11 @@
-/** A primary with two replicas behind one address, which a provider moves. Open connections stay where they are (P3). */
+/** Servers behind one address, which a provider or a change of DNS moves. Open connections stay where they are (M5). */
 import type { SimAdapter } from "../adapter.ts";
 import type { Prng } from "../prng.ts";
 import { MANDATE_MS } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import { SimReplicaSet } from "../replica-set.ts";
 import type { Disk, SimServer } from "../server.ts";
+import type { Simulation } from "../simulation.ts";
 import { Deployment } from "./deployment.ts";
 import { moveMsOf, quarantineOf, type Topology } from "./topology.ts";
 
@@ -18,6 +19,50 @@ interface Move {
   readonly isStale: (process: string) => boolean;
 }
 
+function publishAddress({ names, clock }: Simulation, resolveFor: (process: string) => SimServer): void {
+  names.set(SimReplicaSet.BY_ADDRESS, (adapterTo, process) => {
+    const through = async <T>(signal: AbortSignal, connect: (adapter: SimAdapter) => Promise<T>) => {
+      // A process that has paused in this turn looks the address up when it resumes.
+      if (process.localNow > clock.now()) await process.sleep(0);
+      signal.throwIfAborted();
+      return connect(adapterTo(resolveFor(process.name)));
+    };
+    return {
+      name: SimReplicaSet.BY_ADDRESS,
+      connectionName: "simulated",
+      open: (terms) => through(terms.signal, (adapter) => adapter.open(terms)),
+      knock: (terms) => through(terms.signal, (adapter) => adapter.knock(terms)),
+    };
+  });
+}
+
+/** Two servers without replicas. The name moves to the second for all processes at once, and the first goes on. */
+export class MovingName extends Deployment {
+  #named: SimServer;
+
+  constructor(topology: Topology, run: RunContext, prng: Prng) {
+    super(topology, run, prng);
+    this.#named = run.simulation.server("n1");
+    publishAddress(run.simulation, () => this.#named);
+  }
+
+  get primaries(): readonly SimServer[] {
+    return [this.#named];
+  }
+
+  get isSettled(): boolean {
+    return true;
+  }
+
+  failOver(): boolean {
+    this.#named = this.simulation.server("n2");
+    return true;
+  }
+
+  protected monitor(): void {}
+}
+
+/** A primary with two replicas. */
 export class AddressDeployment extends Deployment {
   #primary: SimServer;
   #moves: Move[] = [];
@@ -29,20 +74,7 @@ export class AddressDeployment extends Deployment {
     const { simulation } = run;
     this.#primary = simulation.server("n1");
     for (const replica of this.members.slice(1)) this.follow(replica, this.#primary);
-    simulation.names.set(SimReplicaSet.BY_ADDRESS, (adapterTo, process) => {
-      const through = async <T>(signal: AbortSignal, connect: (adapter: SimAdapter) => Promise<T>) => {
-        // A process that has paused in this turn looks the address up when it resumes.
-        if (process.localNow > this.now) await process.sleep(0);
-        signal.throwIfAborted();
-        return connect(adapterTo(this.#resolveFor(process.name)));
-      };
-      return {
-        name: SimReplicaSet.BY_ADDRESS,
-        connectionName: "simulated",
-        open: (terms) => through(terms.signal, (adapter) => adapter.open(terms)),
-        knock: (terms) => through(terms.signal, (adapter) => adapter.knock(terms)),
-      };
-    });
+    publishAddress(simulation, (process) => this.#resolveFor(process));
   }
 
   get primaries(): readonly SimServer[] {
@@ -61,7 +93,7 @@ export class AddressDeployment extends Deployment {
     return this.#move(this.prng.pick([0, 0.5, 0.99, 0.99]), demoteMs, isStale);
   }
 
-  /** For the `stale` processes, the move takes as long as P3 allows. The old primary goes on until the new one grants locks. */
+  /** For the `stale` processes, the move takes as long as M5 allows. The old primary goes on until the new one grants locks. */
   moveSlowly(stale: readonly string[]): boolean {
     return this.#move(1, 1.5 * quarantineOf(this.ttlMs, this.topology), (process) => stale.includes(process));
   }
@@ -75,7 +107,7 @@ export class AddressDeployment extends Deployment {
     if (replicas.length === 0) return false;
     const [until, demoteAt] = [this.now + share * moveMsOf(this.topology), this.now + demoteMs];
     this.#primary = this.prng.pick(replicas);
-    // P6 assumes that a count tells the probes from other programs, unless the old primary misses the promoted replica.
+    // M6 assumes that a count tells the probes from other programs, unless the old primary misses the promoted replica.
     if (!from.acknowledged.has(this.#primary.name)) from.hasNoisyKnocks = false;
     this.#moves = this.#moves.filter((move) => move.from !== this.#primary);
     this.#moves.push({ from, until, demoteAt, isStale });
@@ -87,7 +119,7 @@ export class AddressDeployment extends Deployment {
 
   override restart(host: SimServer, disk: Disk): void {
     if (host.state !== "dead") return;
-    // P3: without `addressMoveMs`, a new primary must show its promotion while a mandate for the old one can last. A restart erases it.
+    // M5: without `addressMoveMs`, a new primary must show its promotion while a mandate for the old one can last. A restart erases it.
     const promotedAt = this.#promotedAt.get(host) ?? -Infinity;
     const isNew = this.now < promotedAt + moveMsOf(this.topology) + MANDATE_MS;
     const mustFollow = isNew && this.topology.options.addressMoveMs === undefined;

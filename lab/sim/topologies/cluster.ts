@@ -1,6 +1,6 @@
 /**
  * A Redis Cluster of three primaries with one replica each. Every server has its own view of the elections, and learns from those that
- * it reaches. The cluster serves only a few hash slots, since a strict client admits every slot that is served (D3).
+ * it reaches. The cluster serves only a few hash slots, since a strict client admits every slot that is served (M8).
  */
 import slotOf from "cluster-key-slot";
 
@@ -209,7 +209,7 @@ export class ClusterDeployment extends Deployment {
     return true;
   }
 
-  /** D1 assumes that before a shard fails over, its two servers know the other shards' primaries, and those know its present one. */
+  /** M7 assumes that before a shard fails over, its two servers know the other shards' primaries, and those know its present one. */
   #mayFailOver(replica: SimServer, shard: number): boolean {
     const knows = (server: SimServer | undefined, its: number) =>
       server !== undefined && this.#views.get(server)?.claims[its]?.primary === this.primaries[its];

@@ -130,7 +130,7 @@ export abstract class Deployment {
     // The nemesis restarts a replica as a primary, as if its configuration file had not been rewritten.
     if (replica.isReplica && this.#sources.get(replica) === primary) return;
     this.#sources.set(replica, primary);
-    // S9: the copy brings back locks whose release only this server got.
+    // The copy replaces its data.
     if (!replica.isReplica)
       this.#run.recorder.add({ type: "memory-lost", node: replica.name, silentUntil: this.now });
     // The primary may still list a connection from before a partition.

@@ -101,6 +101,7 @@ export class TopologyFaults {
       return;
     }
     recorder.fault(fault, primary.name);
+    if (fault === "move the name") return this.#moveName(primary);
     if (isOfAddress(fault)) return this.#moveAddress(fault, primary);
     if (isOfCluster(fault)) return this.#disruptCluster(fault, primary);
     this.#disruptServers(fault, primary);
@@ -114,7 +115,7 @@ export class TopologyFaults {
     else deployment.failOver(primary, (winner) => this.#cutOffWinner(winner, primary));
   }
 
-  /** D1: the winner takes some servers or none to its side of a partition. Clients reach both sides, and one of them starts meanwhile. */
+  /** M7: the winner takes some servers or none to its side of a partition. Clients reach both sides, and one of them starts meanwhile. */
   #cutOffWinner(winner: SimServer, old: SimServer): void {
     if (this.#isHealed) return;
     const prng = this.#prng;
@@ -204,7 +205,7 @@ export class TopologyFaults {
     );
   }
 
-  /** E4, P5: the Sentinels change sides in a partition, and name the old primary again before any of them has demoted it. */
+  /** M2, M3: the Sentinels change sides in a partition, and name the old primary again before any of them has demoted it. */
   #failOverThereAndBack(deployment: SentinelDeployment): void {
     const [old] = deployment.primaries;
     if (old === undefined) return;
@@ -221,7 +222,7 @@ export class TopologyFaults {
     });
   }
 
-  /** P1: the requests leave under a mandate, and arrive when the lock that was in their way has expired. */
+  /** M3: the requests leave under a mandate, and arrive when the lock that was in their way has expired. */
   #delayRequests(clients: readonly string[], primary: SimServer): void {
     const { simulation, plan } = this.#target;
     const paths = clients.map((client) => simulation.network.path(client, primary.name));
@@ -232,6 +233,17 @@ export class TopologyFaults {
     healWhenFree();
   }
 
+  /** M5: a rival starts at once. It has never seen the old server, so it takes the new one for one that has restarted. */
+  #moveName(old: SimServer): void {
+    const { deployment, restartOneOf, clients } = this.#target;
+    const holder = this.#holderOn(old);
+    const [rival = "", ...others] = clients().filter((name) => name !== holder);
+    deployment.failOver(old);
+    restartOneOf([rival]);
+    // A client that learns of the move lengthens the quarantine, which would hide a mandate that lasts too long.
+    if (this.#prng.chance(0.5)) this.#delayRequests(others, old);
+  }
+
   #moveAddress(fault: OwnFault<"address">, old: SimServer): void {
     const { deployment, topology, restartOneOf, clients } = this.#target;
     if (!(deployment instanceof AddressDeployment)) return;
@@ -240,7 +252,7 @@ export class TopologyFaults {
     deployment.moveSlowly(stale);
     const [next = old] = deployment.primaries;
     if (fault === "move the address slowly") {
-      // Once they reach the new primary, they start its quarantine again (G6).
+      // Once they reach the new primary, they start its quarantine again (M2).
       if (this.#prng.chance(0.5)) this.#cut(stale, [next.name], 1.2 * this.#quarantineMs);
       return;
     }
@@ -251,7 +263,7 @@ export class TopologyFaults {
     this.#after(downMs, () => restartOneOf(clients().filter((name) => stale.includes(name) === isOld)));
   }
 
-  /** P6: some clients keep the old password. So does a monitor, whose attempts the old primary counts too. */
+  /** M6: some clients keep the old password. So does a monitor, whose attempts the old primary counts too. */
   #refuseLogins(old: SimServer, deployment: AddressDeployment): void {
     const end = rotatePassword(this.#target, this.#leftBehind(old));
     const forMs = 2 * this.#quarantineMs;
@@ -261,7 +273,7 @@ export class TopologyFaults {
     this.#after(this.#prng.between(0, MANDATE_MS), () => deployment.moveSlowly(this.#someClients()));
   }
 
-  /** P5: clients admit the new primary long before a majority names it. Others hear only that majority, and then no Sentinel at all. */
+  /** M2: clients admit the new primary long before a majority names it. Others hear only that majority, and then no Sentinel at all. */
   #failOverAlone(leader: SimSentinel, deployment: SentinelDeployment): void {
     const others = deployment.sentinels.filter((each) => each !== leader).map(({ name }) => name);
     const [old = leader] = deployment.primaries;
@@ -295,7 +307,7 @@ export class TopologyFaults {
           this.#prng.some(deployment.sentinels, 0.6).map(({ name }) => name),
         );
       default:
-        // P2 assumes that Sentinels which forget a failover, and those that never learned of it, are no majority.
+        // M4 assumes that Sentinels which forget a failover, and those that never learned of it, are no majority.
         if (deployment.isSettled) this.#changeSentinels(fault, sentinel, deployment);
     }
   }

@@ -1,4 +1,4 @@
-/** G6: notices a process that comes to a primary from another server of its group, which it has used in this primary's time. */
+/** M2: notices a process that comes to a primary from another server of its group, which it has used in this primary's time. */
 import { MANDATE_MS } from "../promised.ts";
 import type { ObservedCommand, SimServer } from "../server.ts";
 import type { Simulation } from "../simulation.ts";

@@ -61,7 +61,7 @@ export class Operator {
   async #underLoad(operation: Operation): Promise<void> {
     const { plan, probes, sleep, probeRecovery } = this.#stage;
     const { spares = EVERY_PROCESS, needsMs = 0 } = operation;
-    // A lease is extended after a third of its ttl, and aborts 5% before its end (K2, K3).
+    // A lease is extended after a third of its ttl, and aborts 5% before its end.
     const leftMs = validityMs(plan.ttlMs, plan.clockWindowMs) - (1 / 3 + 0.05) * plan.ttlMs;
     const release = plan.isStrict && needsMs < leftMs ? await probes.holdThroughout() : undefined;
     // The operation may come at any point between two extensions.

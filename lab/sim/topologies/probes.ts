@@ -28,7 +28,7 @@ interface Context extends RunContext {
 }
 
 const IDLE_PROCESSES = 4;
-/** A locker is quiet after at most 15 s without use (G13). */
+/** A locker is quiet after at most 15 s without use. */
 export const QUIET_AFTER_MS = 20_000;
 /** The running process takes a lock this often. */
 const BUSY_MS = 1_500;
@@ -100,7 +100,7 @@ export class Probes {
   }
 }
 
-/** A single try must fail if its round trip exceeds the node timeout (C3), however fit the servers are. */
+/** A single try must fail if its round trip exceeds the node timeout, however fit the servers are. */
 function repliesInTime({ delays, nodeTimeoutMs, ttlMs }: Plan): boolean {
   return 2 * delays.delayMsMax < (nodeTimeoutMs ?? nodeTimeoutMsOf(ttlMs));
 }

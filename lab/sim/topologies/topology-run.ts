@@ -5,7 +5,7 @@ import type { Prng } from "../prng.ts";
 import { MANDATE_MS } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
 import type { Host } from "../simulation.ts";
-import { AddressDeployment } from "./address.ts";
+import { AddressDeployment, MovingName } from "./address.ts";
 import { ClusterDeployment } from "./cluster.ts";
 import { type Deployment, Standalone, TICK_MS } from "./deployment.ts";
 import { TopologyFaults } from "./faults.ts";
@@ -65,7 +65,8 @@ export class TopologyRun {
     this.#run = run;
     this.#prng = prng;
     this.#report = report;
-    this.#deployment = new DEPLOYMENTS[topology.kind](topology, run, prng.fork("deployment"));
+    const Chosen = topology.isUnrelated ? MovingName : DEPLOYMENTS[topology.kind];
+    this.#deployment = new Chosen(topology, run, prng.fork("deployment"));
     this.#deployment.begin();
   }
 
@@ -120,7 +121,7 @@ export class TopologyRun {
   }
 
   /**
-   * G6: a quiet or paused process tells only now that it used another server during the last fault. The quarantine begins again, and so do
+   * M2: a quiet or paused process tells only now that it used another server during the last fault. The quarantine begins again, and so do
    * the times of L5. A server counts as used until its last mandate ends. Later claims get no such allowance.
    */
   #noteLateNews(usedAt: number): void {

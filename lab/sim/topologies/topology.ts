@@ -2,7 +2,15 @@
 import type { SteadyFact } from "../../history/history.ts";
 import { NO_NOTICE_FAULTS } from "../channels.ts";
 import { CALM } from "../network.ts";
-import { drawIdleTime, drawUnit, type Fault, isClockFault, longestLockMs, type Plan } from "../plan.ts";
+import {
+  drawIdleTime,
+  drawUnit,
+  type Fault,
+  isClockFault,
+  longestQuarantineMs,
+  type Plan,
+  timesOf,
+} from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import { DRIFT_FACTOR, MANDATE_MS } from "../promised.ts";
 import { PORT, SimReplicaSet } from "../replica-set.ts";
@@ -20,6 +28,8 @@ export const TOPOLOGY_VARIANTS = [
   "operations",
   /** A few failovers that each leave the old primary running replace the random faults. These runs are short, and have no probes. */
   "worst failovers",
+  /** Like "worst failovers", but a name moves once, between two servers without replicas. */
+  "moved name",
   /** The seeds take turns on the variants above, and on independent servers. */
   "any",
 ] as const;
@@ -77,7 +87,7 @@ export type FailoverFault = (typeof FAILOVER_FAULTS | typeof SERVER_FAULTS)[numb
 
 export type OwnFault<Kind extends Replicated> = (typeof OWN_FAULTS)[Kind][number];
 
-export type TopologyFault = FailoverFault | OwnFault<Replicated>;
+export type TopologyFault = FailoverFault | OwnFault<Replicated> | "move the name";
 
 /** The failovers in which only the mandate keeps two primaries from granting one key. Without replicas, the worst is a restart. */
 const WORST_FAULTS: Readonly<Record<Topology["kind"], readonly TopologyFault[]>> = {
@@ -94,6 +104,8 @@ const WORST_FAULTS: Readonly<Record<Topology["kind"], readonly TopologyFault[]>>
 
 export interface Topology {
   readonly kind: Replicated | "standalone";
+  /** Behind an address: whether it leads to servers that know nothing of each other. */
+  readonly isUnrelated?: true;
   /** Whether an operator does one routine operation after another, and no other fault occurs. */
   readonly isRoutine: boolean;
   /** How long the primary is down before it is replaced. */
@@ -163,10 +175,9 @@ const MODES = { standalone: "single", sentinel: "single", address: "single", clu
 /** `variants` must not have "any". */
 export function withTopology(plan: Plan, variants: readonly TopologyVariant[], prng: Prng): Plan {
   if (variants.length === 0) return plan;
-  const isWorst = variants.includes("worst failovers");
   const { kind, isQuorum } = drawLayout(variants, prng.fork("layout"));
-  const isRoutine = variants.includes("operations");
-  const isStrict = isWorst || !prng.chance(isRoutine ? 0.25 : 0.1);
+  const { draw, trustChance } = styleOf(variants);
+  const isStrict = !prng.chance(trustChance);
   const placed: Plan = {
     ...plan,
     ...drawWork(plan, kind, prng.fork("work")),
@@ -176,9 +187,7 @@ export function withTopology(plan: Plan, variants: readonly TopologyVariant[], p
     lists: [],
     isStrict,
     isDeclared: true,
-    fenceTtlMs: undefined,
     nodeTimeoutMs: undefined,
-    quarantineTtlMs: undefined,
     waitReplicas: 0,
     hasOtherOptions: false,
     hasPace: false,
@@ -187,14 +196,21 @@ export function withTopology(plan: Plan, variants: readonly TopologyVariant[], p
     unchecked: ["S5", ...(isStrict ? [] : NEEDS_GUARD)],
   };
   const site = drawSite(kind, isQuorum, prng.fork("site"));
-  const draw = isRoutine ? drawRoutine : isWorst ? drawWorst : drawFaulty;
   return { ...placed, ...draw(placed, site, prng) };
+}
+
+function styleOf(variants: readonly TopologyVariant[]): { draw: typeof drawFaulty; trustChance: number } {
+  if (variants.includes("moved name")) return { draw: drawMovedName, trustChance: 0 };
+  const isWorst = variants.includes("worst failovers");
+  if (variants.includes("operations")) return { draw: drawRoutine, trustChance: isWorst ? 0 : 0.25 };
+  return isWorst ? { draw: drawWorst, trustChance: 0 } : { draw: drawFaulty, trustChance: 0.1 };
 }
 
 function drawLayout(
   variants: readonly TopologyVariant[],
   prng: Prng,
 ): { kind: Topology["kind"]; isQuorum: boolean } {
+  if (variants.includes("moved name")) return { kind: "address", isQuorum: false };
   const named = REPLICATED.find((name) => variants.includes(name));
   const isWorst = variants.includes("worst failovers");
   const isRoutine = variants.includes("operations");
@@ -255,8 +271,7 @@ function drawRoutine(_plan: Plan, site: Topology, prng: Prng): Partial<Plan> {
   const ttlMs = prng.pick([10_000, 10_000, 30_000]);
   const addressMoveMs = kind === "address" ? prng.pick([undefined, 1_000]) : undefined;
   return {
-    ttlMs,
-    maxTtlMs: [ttlMs, ttlMs],
+    ...timesOf(ttlMs),
     clients: 2,
     lockersPerClient: 1,
     // Without a process in use, a quarantine begins only with the next call.
@@ -296,8 +311,7 @@ function drawFaulty(plan: Plan, site: Topology, prng: Prng): Partial<Plan> {
     KEPT_FAULTS.includes(fault) || (plan.mode === "quorum" && isClockFault(fault));
   const kept = prng.some([...plan.faults.keys()].filter(fits), 0.6);
   return {
-    ttlMs,
-    maxTtlMs: Array<number>(plan.clients).fill(Math.round(ttlMs * prng.pick([1, 1, 1.5]))),
+    ...timesOf(ttlMs, Math.round(ttlMs * prng.pick([1, 1, 1.5]))),
     nodeTimeoutMs: prng.pick([undefined, Math.round(0.8 * ttlMs)]),
     delays: { ...plan.delays, stormChance: Math.min(plan.delays.stormChance, 0.001) },
     faults: new Map(kept.map((fault) => [fault, meanMs(1) / 2])),
@@ -318,7 +332,7 @@ function fitTtl({ clockWindowMs }: Plan, ttlMs: number): number {
   return Math.max(ttlMs, 8 * clockWindowMs);
 }
 
-/** ρ₀: the proofs allow every clock to drift by this much. */
+/** The proofs allow every clock to drift by this much. */
 const DRIFT_MAX = 0.01;
 /** Over this time, that drift exceeds the slack of a mandate. */
 const LONG_MOVE_MS = 240_000;
@@ -341,15 +355,14 @@ function drawWorst(plan: Plan, site: Topology, prng: Prng): Partial<Plan> {
     options: {
       ...site.options,
       ...(kind === "address" && { addressMoveMs }),
-      // Redis then deletes an expired lock, whose end would otherwise make a delayed request stale (N4). A wrong clock forbids it (N10).
+      // T5: a plain key that an extension puts back then counts as a new entry.
       redlockClients: !isQuorum && prng.chance(0.5),
     },
   };
   const quarantineMs = quarantineOf(ttlMs, topology);
   const hasCrashes = prng.chance(isLong ? 1 : 0.2);
   return {
-    ttlMs,
-    maxTtlMs: [ttlMs, ttlMs, ttlMs],
+    ...timesOf(ttlMs),
     nodeTimeoutMs: Math.round(0.9 * ttlMs),
     clients: 3,
     lockersPerClient: 1,
@@ -367,6 +380,23 @@ function drawWorst(plan: Plan, site: Topology, prng: Prng): Partial<Plan> {
   };
 }
 
+/** M5: without `addressMoveMs`, only the horizon separates the two servers. That assumes client clocks that are slow by at most 1%. */
+function drawMovedName(plan: Plan, site: Topology, prng: Prng): Partial<Plan> {
+  const worst = drawWorst(plan, site, prng);
+  const ttlMs = prng.pick([1_000, 3 * MANDATE_MS, 5 * MANDATE_MS]);
+  const topology: Topology = { ...site, isUnrelated: true, series: ["move the name"], hasProbes: false };
+  return {
+    ...worst,
+    ...timesOf(ttlMs),
+    nodeTimeoutMs: prng.pick([undefined, Math.round(0.9 * ttlMs)]),
+    spares: 1,
+    faults: new Map(),
+    clockSpread: DRIFT_MAX,
+    faultyMs: SERIES_QUARANTINES * quarantineOf(ttlMs, topology),
+    topology,
+  };
+}
+
 /** Only a quorum may have a wrong clock. A process that has just started knows a quarantine only from its server. */
 function sideFaults(isQuorum: boolean, hasCrashes: boolean, quarantineMs: number): Plan["faults"] {
   const faults = new Map<Fault, number>();
@@ -379,11 +409,11 @@ function sideFaults(isQuorum: boolean, hasCrashes: boolean, quarantineMs: number
 export const SERIES_QUARANTINES = 2;
 
 /** Roughly, that of a new primary. */
-export function quarantineOf(ttlMs: number, topology: Topology): number {
-  return ttlMs + MANDATE_MS + moveMsOf(topology);
+export function quarantineOf(horizonMs: number, topology: Topology): number {
+  return horizonMs + MANDATE_MS + moveMsOf(topology);
 }
 
-/** P3: how long new connections may still reach the old primary. */
+/** M5: how long new connections may still reach the old primary. */
 export function moveMsOf({ kind, options }: Topology): number {
   return kind === "address" ? (options.addressMoveMs ?? ADDRESS_MOVE_MS) : 0;
 }
@@ -391,9 +421,9 @@ export function moveMsOf({ kind, options }: Topology): number {
 /** The times of L5 for this run. A connection counts as dead after four node timeouts. */
 export function documentedTimesOf(plan: Plan, topology: Topology): Omit<SteadyFact, "at" | "type" | "isFit"> {
   const settleMs = RECONNECT_MS + 4 * (plan.nodeTimeoutMs ?? 0);
-  const moveMs = Math.ceil(moveMsOf(topology) / (1 - DRIFT_FACTOR)); // P4
+  const moveMs = Math.ceil(moveMsOf(topology) / (1 - DRIFT_FACTOR)); // M2
   const failoverMs = topology.kind === "standalone" ? 0 : MANDATE_MS + moveMs;
-  const returnMs = settleMs + (plan.isStrict ? longestLockMs(plan) + failoverMs : 0);
+  const returnMs = settleMs + (plan.isStrict ? longestQuarantineMs(plan) + failoverMs : 0);
   const hidesFailovers = topology.kind === "address" && topology.options.addressMoveMs === undefined;
   return { settleMs, returnMs, hidesFailovers };
 }

@@ -58,7 +58,7 @@ describe("the end of a recorded lease", () => {
   });
 });
 
-describe("E4: an extension with a grant from a node in quarantine", () => {
+describe("C6: an extension with a grant from a node in quarantine", () => {
   const loss = { at: 20, type: "memory-lost", node: "n1", silentUntil: 50, mayExtend: true } as const;
   const [first, ...rest] = extended("a#1", 30, 31);
   const historyWith = (...more: object[]) =>

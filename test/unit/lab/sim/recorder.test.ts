@@ -54,7 +54,7 @@ test("a lease that ends because its locker's clock catches up with the servers i
   while (lease.remainingMs() > 50) await simulation.pass(10);
   expect(lease.isHeld()).toBe(true);
 
-  // K6: the replies to this call show that the locker's clock has lost more than the lease has left.
+  // The replies to this call show that the locker's clock has lost more than the lease has left.
   const askedAt = simulation.clock.now();
   await simulation.run(locker.acquire("another key"));
   expect(lease.isHeld()).toBe(false);

@@ -7,7 +7,6 @@ import { Simulation } from "../../../../lab/sim/index.ts";
 import { optionsOfClient } from "../../../../lab/sim/plan.ts";
 import { LockerRecorder, Recorder } from "../../../../lab/sim/recorder.ts";
 import { planOf } from "../../../../lab/sim/swarm.ts";
-import { HAS_TABLE } from "../../../../src/for-lab.ts";
 
 const TTL_MS = 2_000;
 
@@ -15,7 +14,15 @@ const TTL_MS = 2_000;
 async function recorded() {
   const simulation = new Simulation({ seed: 1, nodes: 3 });
   const recorder = new Recorder(simulation);
-  const fixed = { nodes: 3, shards: 1, ttlMs: TTL_MS, maxTtlMs: [TTL_MS], isStrict: true, broken: [] };
+  const fixed = {
+    nodes: 3,
+    shards: 1,
+    ttlMs: TTL_MS,
+    maxTtlMs: TTL_MS,
+    quarantineTtlMs: [TTL_MS],
+    isStrict: true,
+    broken: [],
+  };
   const plan = planOf("1", [], fixed);
   const { process, createLocker } = simulation.startHost("alice");
   const locker = createLocker({ ...optionsOfClient(plan, 0, 0), observer: (event) => log.observe(event) });
@@ -49,7 +56,7 @@ test("a lease that is extended and then expires breaks nothing, although a rival
 test("S5: the locks end before the lease, since all clocks step ahead", async () => {
   const { simulation, servers, take, broken } = await recorded();
   await take();
-  // A core may send a young lock once more, which would mend it.
+  // A young lock is sent once more (C4), which would mend it.
   await simulation.pass(TTL_MS / 4);
   for (const server of servers) server.stepClock(TTL_MS / 2);
   await simulation.pass(2 * TTL_MS);
@@ -126,7 +133,7 @@ test.each([
   third.execute("EVAL", isPutBack ? [...set, lease.fence] : set);
   for (const server of [first, third]) server.execute("EVAL", [...set, lease.fence]);
   log.add({ type: "extended", op, startedAt, startedBy: startedAt, until: startedAt + TTL_MS });
-  expect(broken("S8")).toEqual(isPutBack || !HAS_TABLE ? ["S8"] : []);
+  expect(broken("S8")).toEqual(isPutBack ? ["S8"] : []);
 });
 
 test("S10: an extension needs a server in quarantine for its bare quorum", async () => {
@@ -136,16 +143,6 @@ test("S10: an extension needs a server in quarantine for its bare quorum", async
   recorder.add({ type: "memory-lost", node: "n1", silentUntil: 10 * TTL_MS, mayExtend: true });
   await simulation.run(lease.extend());
   expect(broken("S10")).toEqual(["S10"]);
-});
-
-test("S9: a script brings a released lock back", async () => {
-  const { simulation, log, take, broken } = await recorded();
-  const { op, lease } = await take();
-  log.add({ type: "releasing", op });
-  await simulation.run(lease.release());
-  await simulation.pass(10);
-  simulation.server("n1").execute("EVAL", ["redis.call('SET', KEYS[1], ARGV[1])", 1, "k", lease.holder]);
-  expect(broken("S9")).toEqual(["S9"]);
 });
 
 test("S10: a server that should be silent writes a new holder", async () => {
