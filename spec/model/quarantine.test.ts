@@ -26,7 +26,11 @@ class Site {
   readonly clients = READINGS.map(() => {
     const reckoning = new Reckoning(TERMS);
     reckoning.observe(this.timeUs, 0, 0);
-    const clock = { steadyNow: () => this.now, coarseNow: () => this.now + this.aheadMs };
+    const clock = {
+      now: () => this.now,
+      steadyNow: () => this.now,
+      coarseNow: () => this.now + this.aheadMs,
+    };
     return { reckoning, table: new TableWatch(TERMS, reckoning, clock, () => TERMS.horizonMs) };
   });
 

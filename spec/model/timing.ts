@@ -25,26 +25,26 @@ const ASSUMED: Definitions = {
 export const DEFINITIONS: Definitions = {
   ...ASSUMED,
   terms: "{ servers: N, driftFactor: rho, clockWindowMs: W, horizonMs: H, isGuarded: true }",
-  quorum: { in: "next:quorumOf(servers)", where: { servers: "N" } },
-  leadUs: { in: "next:leadUs(given)", where: { given: "terms" } },
-  "validity(ttl)": { in: "next:validityMs(ttlMs, given)", where: { ttlMs: "ttl", given: "terms" } },
+  quorum: { in: "quorumOf(servers)", where: { servers: "N" } },
+  leadUs: { in: "leadUs(given)", where: { given: "terms" } },
+  "validity(ttl)": { in: "validityMs(ttlMs, given)", where: { ttlMs: "ttl", given: "terms" } },
   "fits(now, mark, earliest)": {
-    in: "next:fits(nowUs, markUs, earliestUs, given)",
+    in: "fits(nowUs, markUs, earliestUs, given)",
     where: { nowUs: "1000 * now", markUs: "1000 * mark", earliestUs: "1000 * earliest", given: "terms" },
   },
   "isYoung(now, date)": {
-    in: "next:isQuarantined(nowUs, dateUs, given)",
+    in: "isQuarantined(nowUs, dateUs, given)",
     where: { nowUs: "1000 * now", dateUs: "1000 * date", given: "terms" },
   },
-  mandate: { in: "next:mandateMs(given)", where: { given: "terms" } },
-  briefMandate: { in: "next:briefMandateMs(given)", where: { given: "terms" } },
-  "handOver(move)": { in: "next:handOverMs(moveMs, given)", where: { moveMs: "move", given: "terms" } },
+  mandate: { in: "mandateMs(given)", where: { given: "terms" } },
+  briefMandate: { in: "briefMandateMs(given)", where: { given: "terms" } },
+  "handOver(move)": { in: "handOverMs(moveMs, given)", where: { moveMs: "move", given: "terms" } },
   "isContested(until, valid)": {
-    in: "next:isContested(contestedUntil, validUntil)",
+    in: "isContested(contestedUntil, validUntil)",
     where: { contestedUntil: "until", validUntil: "valid" },
   },
   "fenceUs(earliest, mark)": {
-    in: "next:fenceOf(earliestUs, markUs)",
+    in: "fenceOf(earliestUs, markUs)",
     where: { earliestUs: "1000 * earliest", markUs: "1000 * mark" },
   },
 };

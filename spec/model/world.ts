@@ -1,5 +1,5 @@
 /**
- * Clients that follow next/rules.ts, servers that run the script in next/table/lua, and a referee. The state is plain data, which a search copies
+ * Clients that follow src/rules.ts, servers that run the script in src/table/lua, and a referee. The state is plain data, which a search copies
  * and compares. Times are in ms by the reference clock, which the clients' clocks follow exactly: the solver covers their drift.
  */
 import type * as production from "../../src/rules.ts";
@@ -371,6 +371,7 @@ export class World {
       fence: lease.fence,
       stamps: round.stamps,
       isValid: this.isValid(lease),
+      validUntil: lease.validUntil,
       isAdoption: lease.state === "asking",
       trustsDisks: !terms.isGuarded,
     };

@@ -1,7 +1,7 @@
-/** P6: Valkey's counters after up to two of each event. The second connections of dual-channel syncs never hide a replica that has left. */
+/** M6: Valkey's counters after up to two of each event. The second connections of dual-channel syncs never hide a replica that has left. */
 import { expect, test } from "vitest";
 
-import * as address from "../../src/redis/mandate/address.ts";
+import * as production from "../../src/mandate/refused-probes.ts";
 import { weakened } from "./weakened.ts";
 
 interface Event {
@@ -33,10 +33,7 @@ const HISTORIES = Object.values(EVENTS).reduce<Event[][]>(
   [[]],
 );
 
-function seemsComplete(
-  { departedReplicasIn, secondChannelsIn }: typeof address,
-  history: readonly Event[],
-): boolean {
+function seemsComplete({ secondChannelsIn }: typeof production, history: readonly Event[]): boolean {
   const count = (name: string) =>
     history.flatMap(({ counts }) => counts).filter((each) => each === name).length;
   const open = history.flatMap((event) => event.open ?? []);
@@ -48,19 +45,21 @@ function seemsComplete(
     `cmdstat_psync:calls=${count("psync")},failed_calls=${count("failed")}`,
     `cmdstat_sync:calls=${count("sync")},failed_calls=0`,
   ].join("\r\n");
-  return departedReplicasIn(info) === secondChannelsIn(info);
+  return count("full") + count("partial") - open.length === secondChannelsIn(info);
 }
 
-const hiddenDeparture = (module: typeof address) =>
+const hiddenDeparture = (module: typeof production) =>
   HISTORIES.find((history) => history.some(({ hasLeft }) => hasLeft) && seemsComplete(module, history));
 
-test("P6: no departure is taken for a second connection", () => {
-  expect(hiddenDeparture(address)).toBeUndefined();
-  expect(seemsComplete(address, [{ counts: DUAL, open: [ONLINE] }])).toBe(true);
+test("M6: no departure is taken for a second connection", () => {
+  expect(hiddenDeparture(production)).toBeUndefined();
+  expect(seemsComplete(production, [{ counts: DUAL, open: [ONLINE] }])).toBe(true);
 });
 
-test("P6: one would be if an offered sync counted", async () => {
+test("M6: one would be if an offered sync counted", async () => {
   expect(
-    hiddenDeparture(await weakened(["secondChannelsIn", "Math.min(_syncs, _uncounted)", "_uncounted"])),
+    hiddenDeparture(
+      await weakened("mandate/refused-probes.ts", 'Math.min(callsOf("sync"), uncounted)', "uncounted"),
+    ),
   ).toBeDefined();
 });

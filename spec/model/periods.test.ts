@@ -1,5 +1,5 @@
 /**
- * O1 and O2, for the real decision functions. The nodes are a lock with an end and a stored schedule, and a run takes no time.
+ * `oncePer`, with the real decision functions. The servers are a lock with an end and a stored schedule, and a run takes no time.
  * Each claim holds for every combination of its times, or for seeded random ones.
  */
 import * as fc from "fast-check";
@@ -12,7 +12,7 @@ import {
   refusalAt,
   runAt,
   type Schedule,
-} from "../../src/locker/periods/period-rule.ts";
+} from "../../src/recipes/periods/period-rule.ts";
 
 const HOUR = 3_600_000;
 const P = 24 * HOUR;
@@ -48,7 +48,7 @@ const share = (min: number, max: number) => fc.integer({ min: Math.ceil(min * P)
 const sequences = <T>(of: readonly T[], length: number): T[][] =>
   length === 0 ? [[]] : sequences(of, length - 1).flatMap((head) => of.map((last) => [...head, last]));
 
-describe("a late run or a retry costs no later period its run (O2)", () => {
+describe("a late run or a retry costs no later period its run", () => {
   /** The calls of a period that is due at `due`. Each has a second call, which must find the job done. */
   const NIGHTS: readonly ((due: number) => { calls: Call[]; run?: number })[] = [
     (due) => ({ calls: [due, due + 0.6 * P], run: due }),
@@ -94,7 +94,7 @@ describe("a late run or a retry costs no later period its run (O2)", () => {
   });
 });
 
-describe("each tick of one schedule has one run, however many machines call (O1, O2)", () => {
+describe("each tick of one schedule has one run, however many machines call", () => {
   /** Every machine calls at each tick, with its own lag. */
   const onMachines = (ticks: readonly number[], lags: readonly number[]) =>
     ticks.flatMap((tick) => [0, ...lags].map((lag) => tick + lag));
@@ -146,7 +146,7 @@ describe("each tick of one schedule has one run, however many machines call (O1,
   });
 });
 
-describe("timers out of phase have one run a period (O2)", () => {
+describe("timers out of phase have one run a period", () => {
   const PERIODS = 50;
   const expectOneEach = (runs: readonly number[]): void => {
     // The first period may be up to 10% short, which makes room for the start of one more.

@@ -1,12 +1,12 @@
 /**
- * P6: can a refused probe confirm the old primary after its address has moved? Runs the production `RefusedProbes` through every sequence
+ * M6: can a refused probe confirm the old primary after its address has moved? Runs the production `RefusedProbes` through every sequence
  * of a few events. All replicas have one address, the new primary refuses the client too, and the client's clock is slow by ρ.
  */
 import { describe, expect, test } from "vitest";
 
 import type { Clock } from "../../src/clock/clock.ts";
-import * as production from "../../src/redis/mandate/address.ts";
-import type { Refusal } from "../../src/redis/mandate/authority.ts";
+import * as production from "../../src/mandate/refused-probes.ts";
+import type { Refusal } from "../../src/redis/authority.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 const TERMS = { addressMoveMs: 5_000, driftFactor: 0.085 };
@@ -21,7 +21,7 @@ interface Setup {
   readonly failover: Failover;
   /** What the server behind the address refuses of each probe. */
   readonly refusal: Refusal;
-  /** What the old primary refuses of other programs during each probe. They don't knock, and P3 keeps other probes away. */
+  /** What the old primary refuses of other programs during each probe. They don't knock, and M5 keeps other probes away. */
   readonly others: readonly Exclude<Refusal, "knock">[];
   readonly replicas: number;
   readonly isDeclared: boolean;
@@ -75,7 +75,7 @@ class World {
     this.#probes = this.join();
   }
 
-  /** P3: whether a new connection can still reach the old primary. */
+  /** M5: whether a new connection can still reach the old primary. */
   get isReachable(): boolean {
     return this.now <= this.movedAt + TERMS.addressMoveMs;
   }
@@ -97,13 +97,13 @@ class World {
   }
 
   read(): void {
-    const departedReplicas = this.#rule.departedReplicasIn(this.#info());
+    const departedReplicas = this.syncs - this.replicas.length;
     this.#probes.noteReading({ departedReplicas, replicas: this.replicas.length });
   }
 
   async accept(): Promise<void> {
     this.#reachedAt = this.now;
-    await this.#probes.confirm(() => Promise.resolve({ epoch: 0 }), this.isDeclared);
+    await this.#probes.confirm(() => Promise.resolve({}), this.isDeclared);
   }
 
   /** True if the refusal counts as a confirmation. */
@@ -115,7 +115,7 @@ class World {
       for (const kind of new Set([...others, ...(isCounted ? [refusal] : [])])) this.refusals[kind]++;
       return Promise.resolve({ fault: "refused", refusal });
     };
-    const isConfirmed = "epoch" in (await this.#probes.confirm(probe, this.isDeclared));
+    const isConfirmed = (await this.#probes.confirm(probe, this.isDeclared)).fault === undefined;
     this.isConfirmedTooLate ||= isConfirmed && !isReachable;
     return isConfirmed;
   }
@@ -244,46 +244,33 @@ const UNSAFE: readonly Setup[] = [
 ];
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["a refusal that the server has counted", "RefusedProbes.#hasCounted", "_.refusals[_] <= _", "false"],
-  [
-    "a count of knocks alone",
-    "sampleIn",
-    "{ knock: sumIn(_, it) }",
-    '"errorstat_(?:NOPROTO|WRONGPASS):count="',
-  ],
+  ["a refusal that the server has counted", "after.refusals[kind] <= before.refusals[kind]", "false"],
+  ["a count of knocks alone", "errorstat_NOPROTO:count=", "errorstat_(?:NOPROTO|WRONGPASS):count="],
   [
     "a count of connections alone",
-    "sampleIn",
-    "{ connection: sumIn(_, it) }",
-    '"(?:rejected_connections:|errorstat_WRONGPASS:count=)"',
+    "rejected_connections:",
+    "(?:rejected_connections:|errorstat_WRONGPASS:count=)",
   ],
-  ["the count of departures", "RefusedProbes.#hasAllReplicas", "_ === (this.#departed ?? _)", "true"],
+  ["the count of departures", "departed === before", "true"],
+  ["a reading from addressMoveMs before the accepted probe", "since <= this.#unmovedAt", "since <= askedAt"],
+  ["a process that is old enough", "isDeclared || startedBy <= this.#unmovedAt", "true"],
+  ["as many replicas as before", "acknowledged.length >= this.#online", "true"],
   [
-    "a reading from addressMoveMs before the accepted probe",
-    "RefusedProbes.#noteAccepted(askedAt)",
-    "_.since <= it",
-    "askedAt",
+    "the largest count",
+    "Math.max(0, ...this.#counts.map(({ online }) => online))",
+    "this.#counts[0]?.online ?? 0",
   ],
+  ["five minutes of memory", "DEPARTED_MS = 300_000", "DEPARTED_MS = 0"],
   [
-    "a process that is old enough",
-    "RefusedProbes.#hasAllReplicas",
-    "_ || _.startedBy <= this.#unmovedAt",
-    "true",
+    "acknowledgements from every replica",
+    "Math.min(...sample.acknowledged)",
+    "Math.max(...sample.acknowledged)",
   ],
-  ["as many replicas as before", "RefusedProbes.#hasAllReplicas", "_ >= this.#online", "true"],
-  ["the largest count", "RefusedProbes.#noteAccepted", "this.#online = it", "this.#counts[0]?.online ?? 0"],
-  ["five minutes of memory", "DEPARTED_MS", "it", "0"],
-  ["acknowledgements from every replica", "RefusedProbes.#sample", "Math.min", "Math.max"],
-  [
-    "the acknowledgement of a later write",
-    "RefusedProbes.#sample",
-    "_passed > _each.offset",
-    "_passed >= _each.offset",
-  ],
-  ["the allowance for a slow clock", "RefusedProbes.#doubt", "_.addressMoveMs * it", "1"],
+  ["the acknowledgement of a later write", "passed > each.offset", "passed >= each.offset"],
+  ["the allowance for a slow clock", "addressMoveMs * (1 - driftFactor)", "addressMoveMs"],
 ];
 
-describe("P6: after the address has moved, a refused probe", () => {
+describe("M6: after the address has moved, a refused probe", () => {
   test.each(SAFE)(
     "confirms nothing if it moved $failover (a refused $refusal, $replicas replicas)",
     async (setup) => {
@@ -295,8 +282,8 @@ describe("P6: after the address has moved, a refused probe", () => {
     expect(await lateConfirmation(production, setup, 5)).toBeDefined();
   });
 
-  test.each(WEAKENINGS)("can confirm the old primary without %s", async (_, ...change) => {
-    const rule = await weakened<typeof production>(change);
+  test.each(WEAKENINGS)("can confirm the old primary without %s", async (_, text, replacement) => {
+    const rule = await weakened<typeof production>("mandate/refused-probes.ts", text, replacement);
     let found: string | undefined;
     for (const setup of SAFE) found ??= await lateConfirmation(rule, setup, eventsMaxOf(setup));
     expect(found).toBeDefined();
@@ -304,14 +291,14 @@ describe("P6: after the address has moved, a refused probe", () => {
 });
 
 test.each(SAFE)(
-  "P6: a refused probe confirms a primary that keeps its replicas (a refused $refusal, $replicas replicas)",
+  "M6: a refused probe confirms a primary that keeps its replicas (a refused $refusal, $replicas replicas)",
   async (setup) => {
     expect(await (await worldAfter(production, setup, [])).refuse()).toBe(true);
   },
 );
 
 // So a rule that closed this limit would also stop locks on every full primary, against docs/servers.md#failover.
-test("P6: if both servers are full, a move to a server that never attached changes no reply to the client", async () => {
+test("M6: if both servers are full, a move to a server that never attached changes no reply to the client", async () => {
   const repliesIf = async (movedAt: number) => {
     const world = await worldAfter(production, { ...START, ...BOTH_FULL, failover: ANYWHERE }, []);
     world.movedAt = movedAt;

@@ -1,10 +1,10 @@
 /**
- * P2: can two disjoint sets of witnesses both be a majority? Tries the production `tally` on every such pair, with up to 7 running and
+ * M4: can two disjoint sets of witnesses both be a majority? Tries the production `tally` on every such pair, with up to 7 running and
  * 3 dead Sentinels. Each witness may report any count that its knowledge allows.
  */
 import { describe, expect, test } from "vitest";
 
-import * as production from "../../src/redis/mandate/sentinel.ts";
+import * as production from "../../src/redis/sentinel/witnesses.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 const RUNNING_MAX = 7;
@@ -79,14 +79,14 @@ const UNSAFE: Record<string, Setup> = {
 };
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["the majority", "tally", "_ >= it", "it - 1"],
-  ["the upper median", "tally", "Math.floor(it / 2)", "(it - 1)"],
-  ["the user's list", "tally", "Math.max(it)", "0"],
-  ["the count for a single witness", "tally", "_ < 2 ? it : 0", "0"],
-  ["counting by ID", "tally", "distinctSentinels(_views)", "_views"],
+  ["the majority", "count >= quorumOf(setSize)", "count >= quorumOf(setSize) - 1"],
+  ["the upper median", "Math.floor(count / 2)", "Math.floor((count - 1) / 2)"],
+  ["the user's list", "Math.max(listed,", "Math.max(0,"],
+  ["the count for a single witness", "count < 2 ? largest : 0", "0"],
+  ["counting by ID", "= distinctSentinels(views)", "= views"],
 ];
 
-describe("P2: two majorities of Sentinels", () => {
+describe("M4: two majorities of Sentinels", () => {
   test.each(Object.entries(SAFE))("overlap if %s", (_, setup) => {
     expect(twoMajorities(production, setup)).toBeUndefined();
   });
@@ -95,8 +95,8 @@ describe("P2: two majorities of Sentinels", () => {
     expect(twoMajorities(production, setup)).toBeDefined();
   });
 
-  test.each(WEAKENINGS)("can be disjoint without %s", async (_, ...change) => {
-    const rule = await weakened<typeof production>(change);
+  test.each(WEAKENINGS)("can be disjoint without %s", async (_, text, replacement) => {
+    const rule = await weakened<typeof production>("redis/sentinel/witnesses.ts", text, replacement);
     expect(Object.values(SAFE).some((setup) => twoMajorities(rule, setup) !== undefined)).toBe(true);
   });
 });

@@ -1,10 +1,10 @@
 /**
- * D1: can a replaced primary get a mandate after its successor's quarantine has begun? Tries the production `ClusterMandate` in every
+ * M7: can a replaced primary get a mandate after its successor's quarantine has begun? Tries the production `Witnesses` in every
  * state that a few elections can reach. Any election can be won, and any server may learn any result at any time, or never.
  */
 import { describe, expect, test } from "vitest";
 
-import * as production from "../../src/redis/mandate/cluster.ts";
+import * as production from "../../src/cluster/witnesses.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 interface Setup {
@@ -73,15 +73,13 @@ function claimsIn({ known }: State) {
 }
 
 /** Admits as early as any client could. One asks all servers now; another still has the others' maps from before the first election. */
-function withAdmissions({ ClusterMandate }: typeof production, first: State, state: State): State {
+function withAdmissions({ Witnesses }: typeof production, first: State, state: State): State {
   const admitted = [...state.admitted];
   const steps = [...state.steps];
   for (const { server, shard, term } of claimsIn(state)) {
     const present = (id: string) => mapOf(state.known[id], 0);
     const remembered = (id: string) => (id === server ? present(id) : mapOf(first.known[id], -1));
-    const mayAdmit = [present, remembered].some(
-      (maps) => !("fault" in new ClusterMandate(maps, 0).confirmAdmission(shard, server, 0, 0)),
-    );
+    const mayAdmit = [present, remembered].some((maps) => new Witnesses(maps).areUnanimous(shard, server, 0));
     if (!mayAdmit || term <= (admitted[shard] ?? 0)) continue;
     admitted[shard] = term;
     steps.push(`${server} is admitted`);
@@ -102,10 +100,9 @@ function lateMandate(rule: typeof production, setup: Setup): string | undefined 
   const [states, seen] = [[first], new Set<string>()];
   for (const reached of states) {
     const state = withAdmissions(rule, first, reached);
-    const mandate = new rule.ClusterMandate((id) => mapOf(state.known[id], now), 0);
+    const witnesses = new rule.Witnesses((id) => mapOf(state.known[id], now));
     for (const { server, shard, term } of claimsIn(state)) {
-      const reply = term < (state.admitted[shard] ?? 0) ? mandate.confirm(shard, server, now) : undefined;
-      if (reply !== undefined && "epoch" in reply && (reply.askedAt ?? now) > 0)
+      if (term < (state.admitted[shard] ?? 0) && witnesses.confirmedAt(shard, server) > 0)
         return [...state.steps, `${server} gets a mandate`].join(", ");
     }
     for (const next of nextStates(setup, state)) {
@@ -137,20 +134,15 @@ const UNSAFE: readonly Setup[] = [
 ];
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["a majority for a mandate", "ClusterMandate.confirm", "quorumOf() - 1", "0"],
-  [
-    "all primaries for an admission",
-    "ClusterMandate.confirmAdmission",
-    "_count === this.#primariesKnownTo().length",
-    "_count >= 2",
-  ],
-  ["witnesses that name the server", "ClusterMandate.#datesOfWitnesses", "ownerIn() !== _", "false"],
-  ["the primaries of the server's own map", "ClusterMandate.#primariesKnownTo", "this.#mapOf(it)", '"P0"'],
-  ["maps from after the reading", "ClusterMandate.confirmAdmission", "_ >= _ - SETTLE_MS", "true"],
-  ["the earlier date", "ClusterMandate.#datesOfWitnesses", "_.askedAt - it", "it + 1"],
+  ["a majority for a mandate", "quorumOf(this.#primariesKnownTo(id).length) - 1", "0"],
+  ["all primaries for an admission", "length === this.#primariesKnownTo(id).length", "length >= 2"],
+  ["witnesses that name the server", "ownerIn(map.ranges, slot) !== id", "false"],
+  ["the primaries of the server's own map", "this.#mapOf(id)", 'this.#mapOf("P0")'],
+  ["maps from after the reading", "askedAt >= readAt", "true"],
+  ["the earlier date", "- SETTLE_MS", "- SETTLE_MS + 1"],
 ];
 
-describe("D1: after its successor's admission, a primary of a cluster", () => {
+describe("M7: after its successor's admission, a primary of a cluster", () => {
   test.each(SAFE)(
     "gets no mandate with $shards shards, elections in $elections, assuming $assumes",
     (setup) => {
@@ -162,8 +154,8 @@ describe("D1: after its successor's admission, a primary of a cluster", () => {
     expect(lateMandate(production, setup)).toBeDefined();
   });
 
-  test.each(WEAKENINGS)("can get one without %s", async (_, ...change) => {
-    const rule = await weakened<typeof production>(change);
+  test.each(WEAKENINGS)("can get one without %s", async (_, text, replacement) => {
+    const rule = await weakened<typeof production>("cluster/witnesses.ts", text, replacement);
     const small = SAFE.filter(({ shards }) => shards <= 3);
     expect(small.some((setup) => lateMandate(rule, setup) !== undefined)).toBe(true);
   });

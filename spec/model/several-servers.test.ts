@@ -1,5 +1,5 @@
 /**
- * G18: the client's own check of an address, for every way in which that can hand out its connections to two primaries, and for every
+ * The client's own check of an address, for every way in which that can hand out its connections to two primaries, and for every
  * move among three. The rule catches a mistake, and no promise rests on it: the last tests show what it lets through.
  */
 import { describe, expect, test } from "vitest";
@@ -9,7 +9,7 @@ import * as real from "../../src/redis/address/several-servers.ts";
 import type { Dialler } from "../../src/redis/connection.ts";
 import type { Reader } from "../../src/redis/reader.ts";
 import { troubleOf } from "../../src/redis/trouble.ts";
-import { edited } from "./weakened.ts";
+import { weakened } from "./weakened.ts";
 
 type Module = typeof real;
 /** An independent primary, or undefined for a connection that shows nothing. */
@@ -156,7 +156,7 @@ const CLAIMS = {
 
 const TITLES = Object.keys(CLAIMS) as (keyof typeof CLAIMS)[];
 
-describe("G18", () => {
+describe("an address with several servers", () => {
   test.each(TITLES)("%s", async (title) => {
     expect(await CLAIMS[title](real)).toBe(true);
   });
@@ -169,7 +169,7 @@ describe("G18", () => {
     ["only the start is checked", 4, "former === runId ||", "true ||"],
     ["any difference is refused", 5, "(await this.#series) ? SEVERAL : MOVED", "SEVERAL"],
   ])("fails if %s", async (_, claim, text, replacement) => {
-    const module = await edited<Module>("redis/address/several-servers.ts", text, replacement);
+    const module = await weakened<Module>("redis/address/several-servers.ts", text, replacement);
     expect(await CLAIMS[TITLES[claim]!](module)).toBe(false);
   });
 
