@@ -5,10 +5,10 @@ import * as holdfast from "../../src/index.ts";
 import { HoldfastModule, Locked, OncePer } from "../../src/integrations/plugins/nestjs.ts";
 import { runCoordinator } from "../../src/integrations/plugins/node-cron.ts";
 import { createTestLocker } from "../../src/integrations/testing/index.ts";
-import { warned } from "../../src/support/warn-once.ts";
+import { topicsOf } from "../../src/support/warn-once.ts";
 
 function watchWarnings(): () => string[] {
-  warned.delete("HOLDFAST_ARGUMENT");
+  topicsOf("HOLDFAST_ARGUMENT").clear();
   const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   onTestFinished(() => spy.mockRestore());
   return () => spy.mock.calls.map(([message]) => String(message));

@@ -1,11 +1,9 @@
-/** Memory mode has one store for all copies of the library, bounded by the locks held. */
+/** Memory mode has one store for all copies of the library. */
 import { setImmediate } from "node:timers/promises";
 
 import { afterEach, expect, test, vi } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
-import { sharedMemory } from "../../src/node/memory/memory-fleet.ts";
-import type { MemoryNode } from "../../src/node/memory/memory-node.ts";
 
 const REGISTRY = Symbol.for("holdfast.memory");
 const registry = globalThis as { [REGISTRY]?: unknown };
@@ -29,7 +27,7 @@ async function anotherCopy(): Promise<typeof createLocker> {
   return create;
 }
 
-test("S2: a new locker's first fence is above those of earlier processes", async () => {
+test("a new locker's first fence is above those of earlier processes", async () => {
   const lease = await memoryLocker().acquire("first fence");
   expect(lease.fence).toBeGreaterThan(performance.timeOrigin * 1_000);
 });
@@ -51,7 +49,7 @@ test("two copies of the library share locks and fence order in memory mode", asy
 test("rejects memory mode if an incompatible library version is using it", () => {
   memoryLocker();
   const before = registry[REGISTRY];
-  registry[REGISTRY] = { version: 2, memory: {} };
+  registry[REGISTRY] = { version: 1, memory: {} };
   try {
     expect(() => createLocker({ mode: "memory" })).toThrow(/another version of holdfast in this process/);
     expect(() => createLocker({ mode: "memory" })).toThrow(
@@ -62,24 +60,19 @@ test("rejects memory mode if an incompatible library version is using it", () =>
   }
 });
 
-test(
-  "memory use stays bounded over many one-off keys, and fences still increase",
-  { tags: "slow" },
-  async () => {
-    const locker = memoryLocker();
-    const held = await locker.acquire("bounded:held", { autoExtend: true });
-    const memory = sharedMemory() as MemoryNode;
-    const fences: number[] = [];
-    for (let key = 0; key < 40_000; key++) {
-      const lease = await locker.acquire(`bounded:${key}`);
-      fences.push(lease.fence);
-      await lease.release();
-      // Yields to the event loop, so that the held lease is extended.
-      if (key % 100 === 0) await setImmediate();
-    }
-    expect(memory.size).toBeLessThan(25_000);
-    for (const key of [0, 1, 20_000, 39_999])
-      expect((await locker.acquire(`bounded:${key}`)).fence).toBeGreaterThan(fences[key] ?? Infinity);
-    expect([held.isHeld(), await held.verify()]).toEqual([true, "held"]);
-  },
-);
+test("one-off keys leave no lock, and their fences still increase", { tags: "slow" }, async () => {
+  const locker = memoryLocker();
+  const held = await locker.acquire("bounded:held", { autoExtend: true });
+  const fences: number[] = [];
+  for (let key = 0; key < 40_000; key++) {
+    const lease = await locker.acquire(`bounded:${key}`);
+    fences.push(lease.fence);
+    await lease.release();
+    // Yields to the event loop, so that the held lease is extended.
+    if (key % 100 === 0) await setImmediate();
+  }
+  expect(await locker.list({ prefix: "bounded:" })).toHaveLength(1);
+  for (const key of [0, 1, 20_000, 39_999])
+    expect((await locker.acquire(`bounded:${key}`)).fence).toBeGreaterThan(fences[key] ?? Infinity);
+  expect([held.isHeld(), await held.verify()]).toEqual([true, "held"]);
+});

@@ -4,9 +4,10 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/events.ts";
-import { measured, METRICS } from "../../src/observe/metrics.ts";
+import { measured } from "../../src/observe/metrics.ts";
 
-const NAMES = Object.keys(METRICS);
+const NAMES: string[] = [];
+measured((name) => (NAMES.push(name), () => {}));
 
 /** Returns a function that reports what each event records. */
 function recorder() {

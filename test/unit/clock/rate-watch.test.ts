@@ -1,8 +1,7 @@
-/** A slow client clock follows the rate that a quorum proves, up to a bound (K6). */
+/** A slow client clock follows the rate that a quorum proves, up to a bound (C8). */
 import { describe, expect, test } from "vitest";
 
 import type { Paced } from "../../../src/clock/clock.ts";
-import { NodeTime } from "../../../src/clock/node-time.ts";
 import { RateWatch } from "../../../src/clock/rate-watch.ts";
 
 /** A client and nodes, each with its own clock rate. */
@@ -12,7 +11,7 @@ class World implements Paced {
   rate = 1;
   readonly rates: number[];
   readonly notified: number[] = [];
-  readonly nodeTime: NodeTime;
+  readonly #watch: RateWatch;
   readonly #nodesMs: number[];
   #monotonicMs = 1_000;
   #ahead = 0;
@@ -21,10 +20,7 @@ class World implements Paced {
     this.rates = Array.from({ length: nodes }, () => 1);
     this.#nodesMs = Array.from({ length: nodes }, (_, index) => 1.8e12 + 3 * index);
     const quorum = Math.floor(nodes / 2) + 1;
-    this.nodeTime = new NodeTime(
-      nodes,
-      new RateWatch(nodes, quorum, this, (rate) => this.notified.push(rate)),
-    );
+    this.#watch = new RateWatch(nodes, quorum, this, (rate) => this.notified.push(rate));
   }
 
   get now(): number {
@@ -51,7 +47,8 @@ class World implements Paced {
     this.pass(roundTripMs / 2);
     const nodeUs = Math.floor((this.#nodesMs[index] ?? 0) * 1_000);
     this.pass(roundTripMs / 2);
-    this.nodeTime.observe(index, nodeUs, askedAt, this.now);
+    const [low, high] = [nodeUs - 1_000 * this.now, nodeUs - 1_000 * askedAt];
+    this.#watch.observe(index, { low, high, at: this.now });
   }
 
   /** For `ms`, all nodes are asked every `everyMs`. */
@@ -159,18 +156,7 @@ test("never speeds the client clock up by more than 25%", () => {
   expect(world.missedMs(start)).toBeGreaterThanOrEqual(-0.25 * 61_000);
 });
 
-test("the estimate of node time stays accurate when the client clock steps forward", () => {
-  const world = new World(3);
-  world.rate = SLEWED;
-  world.live(5_500, 5_000);
-  world.ask(0);
-  world.ask(1); // By now two of three have proved it.
-  expect(world.pace).toBeGreaterThan(1.08);
-  const estimate = world.nodeTime.estimateUs(world.now) ?? 0;
-  expect(Math.abs(estimate / 1_000 - (1.8e12 + world.trueMs))).toBeLessThan(20);
-});
-
-describe("measurements that change the rate (K6)", () => {
+describe("measurements that change the rate (C8)", () => {
   function watchOf(nodes: number, pace = 1) {
     const followed: number[][] = [];
     const clock = {
@@ -186,19 +172,29 @@ describe("measurements that change the rate (K6)", () => {
     /** The node's clock gains this fraction in the second before `at`. */
     const gain = (index: number, fraction: number, at = 1_000) => {
       see(index, at - 1_000, 0);
-      return see(index, at, fraction * 1_000_000);
+      see(index, at, fraction * 1_000_000);
     };
     return { watch, followed, see, gain };
   }
 
+  /** What a lone server's clock changes by gaining 12.5% in each of so many seconds. */
+  function followedAfter(seconds: number, pace = 1) {
+    const { see, followed } = watchOf(1, pace);
+    for (let second = 0; second <= seconds; second++) see(0, 1_000 * second, 125_000 * second);
+    return followed;
+  }
+
+  test("one measurement of a lone server proves no rate, since a jump looks the same", () => {
+    expect(followedAfter(1)).toEqual([]);
+  });
+
   test("a slow clock catches up on lost time, however little", () => {
-    expect(watchOf(1).gain(0, 0.125)).toEqual({ lostMs: 125, baselineMs: 1_000 });
-    expect(watchOf(1, 1.249).gain(0, 0.125)?.lostMs).toBeCloseTo(0.8);
+    expect(followedAfter(2)).toEqual([[1.125, 125]]);
+    expect(followedAfter(2, 1.249)).toEqual([[1.25, 0.8006]]);
   });
 
   test("a clock at the maximum rate isn't adjusted further", () => {
-    const { gain, followed } = watchOf(1, 1.25);
-    expect([gain(0, 0.125), followed]).toEqual([undefined, []]);
+    expect(followedAfter(2, 1.25)).toEqual([]);
   });
 
   test.each([
@@ -209,7 +205,8 @@ describe("measurements that change the rate (K6)", () => {
     (fraction, paces) => {
       const { gain, followed } = watchOf(3, 1.2);
       gain(0, -0.1);
-      expect([gain(1, fraction), followed]).toEqual([undefined, paces]);
+      gain(1, fraction);
+      expect(followed).toEqual(paces);
     },
   );
 
@@ -224,7 +221,8 @@ describe("measurements that change the rate (K6)", () => {
   });
 
   test("after a slow reply, ignores a node's rate until the baseline is long enough", () => {
-    const { watch, followed, see } = watchOf(1);
+    const { watch, followed, see, gain } = watchOf(3);
+    gain(1, 0.2);
     see(0, 0, 0);
     watch.observe(0, { low: 0, high: 20_000, at: 1_000 });
     see(0, 3_999, 500_000);

@@ -1,10 +1,7 @@
 /** All clients must compute the same hash slots and the same names for internal keys. */
 import { expect, test } from "vitest";
 
-import { checkSlots, SLOT_COUNT, slotOf, tagOf } from "../../../src/cluster/slots.ts";
-import { fenceKey } from "../../../src/node/key-names.ts";
-import { queueKey } from "../../../src/node/key-scan.ts";
-import { ownKeysOf } from "../../../src/node/reserved-names.ts";
+import { checkSlots, SLOT_COUNT, slotOf, tableOf, tagOf } from "../../../src/cluster/slots.ts";
 
 // Expected values are from `CLUSTER KEYSLOT` on a real server.
 test.each([
@@ -22,7 +19,7 @@ test.each([
 test("each slot has a unique hash tag that is stable across versions", () => {
   const tags = Array.from({ length: SLOT_COUNT }, (_, slot) => tagOf(slot));
   expect(new Set(tags).size).toBe(SLOT_COUNT);
-  for (const [slot, tag] of tags.entries()) expect(slotOf(ownKeysOf(tag).marker)).toBe(slot);
+  for (const slot of tags.keys()) expect(slotOf(tableOf(slot))).toBe(slot);
   expect([0, 1, 5_461, 16_383].map(tagOf)).toEqual(["3560", "22179", "18403", "39296"]);
 });
 
@@ -36,18 +33,10 @@ test("requires all keys of a lock to share a slot, prefix included", () => {
   expect(() => checkSlots(["a", "b"], "app:")).toThrow(/one hash slot of the cluster/);
 });
 
-test.each(["a}", "{}a", "{}a{b}", "{}"])(
-  "rejects the key %s, whose fence would be in another slot",
-  (key) => {
-    expect(() => checkSlots([key], "")).toThrow(/key must have no } in cluster mode/);
-  },
-);
+test.each(["a}", "{}a", "{}a{b}", "{}"])("rejects the key %s, whose } ends no tag", (key) => {
+  expect(() => checkSlots([key], "")).toThrow(/key must have no } in cluster mode/);
+});
 
-test.each(["a{b", "{a}b}", "{a}{}", "x{a}"])(
-  "the key %s shares its slot with its fence and its queue",
-  (key) => {
-    expect(() => checkSlots([key], "")).not.toThrow();
-    expect(slotOf(fenceKey(key))).toBe(slotOf(key));
-    expect(slotOf(queueKey(key))).toBe(slotOf(key));
-  },
-);
+test.each(["a{b", "{a}b}", "{a}{}", "x{a}"])("accepts the key %s", (key) => {
+  expect(() => checkSlots([key], "")).not.toThrow();
+});

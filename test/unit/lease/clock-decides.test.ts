@@ -1,7 +1,7 @@
 /** K8: no call reports a success that expired while the process waited or was paused. */
 import { expect, test } from "vitest";
 
-import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
+import { client, reasonOf, TTL_MS, type World, world } from "../../scripted/support/sim-world.ts";
 
 /** The answers come in time for the node timeout, and too late for the lease. */
 const OPTIONS = { maxTtlMs: 20_000, nodeTimeoutMs: 400 };

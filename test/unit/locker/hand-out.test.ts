@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import type { HoldfastEvent, Lease, Locker } from "../../../src/index.ts";
 import type { Client } from "../../../lab/sim/index.ts";
-import { world } from "../support/sim-world.ts";
+import { world } from "../../scripted/support/sim-world.ts";
 
 const PATIENT = { waitMs: 60_000 };
 const poolOf = (locker: Locker) => locker.semaphore("pool", { permits: 3 });

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import type { SimLockerOptions } from "../../../lab/sim/index.ts";
 import { fixedRetry } from "../../../src/index.ts";
-import { client, reasonOf, timed, world } from "../support/sim-world.ts";
+import { client, reasonOf, timed, world } from "../../scripted/support/sim-world.ts";
 
 const HOUR_MS = 3_600_000;
 

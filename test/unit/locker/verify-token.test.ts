@@ -1,7 +1,7 @@
 /** `locker.verify` needs a quorum for both `held` and `gone`. */
 import { expect, test } from "vitest";
 
-import { client, TTL_MS, world } from "../support/sim-world.ts";
+import { client, TTL_MS, world } from "../../scripted/support/sim-world.ts";
 
 test("verify() reports 'held' or 'gone' only with a quorum, and 'unknown' otherwise", async () => {
   const here = await world("a", {}, 3);

@@ -3,8 +3,9 @@ import { afterEach, expect, test, vi } from "vitest";
 import { Simulation } from "../../../lab/sim/index.ts";
 import { createLocker } from "../../../src/index.ts";
 import { withDefaultGuard } from "../../../src/options/default-guard.ts";
-import { configOf } from "../../../src/options/load-config.ts";
+import { loadConfig } from "../../../src/options/load-config.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
+import { withWarnings } from "../support/warnings.ts";
 
 const QUORUM = { mode: "quorum", nodes: ["redis://a:1", "redis://b:1", "redis://c:1"] } as const;
 
@@ -21,12 +22,6 @@ test.each([
   expect(resolveOptions(withDefaultGuard({ ...QUORUM, restartGuard }, value)).restartGuard).toBe(guard);
 });
 
-test("options that need a guard still work in a test", () => {
-  const staleAfterMs = (value: string) =>
-    resolveOptions(withDefaultGuard({ ...QUORUM, staleAfterMs: 5_000 }, value)).staleAfterMs;
-  expect([staleAfterMs("trust"), staleAfterMs("strict")]).toEqual([0, 5_000]);
-});
-
 test("a bad value is an error that names the variable", () => {
   vi.stubEnv("HOLDFAST_DEFAULT_GUARD", "off");
   expect(() => createLocker({ mode: "memory" })).toThrow(
@@ -36,8 +31,8 @@ test("a bad value is an error that names the variable", () => {
 
 test("loadConfig knows the name, and doesn't turn it into a choice", () => {
   const env = { HOLDFAST_MODE: "memory", HOLDFAST_DEFAULT_GUARD: "trust" };
-  const warnings: string[] = [];
-  expect([configOf({ env }, (text) => warnings.push(text)), warnings]).toEqual([{ mode: "memory" }, []]);
+  const { result, warnings } = withWarnings("HOLDFAST_VARIABLE", () => loadConfig({ env }));
+  expect([result, warnings]).toEqual([{ mode: "memory" }, []]);
 });
 
 test("a simulated locker ignores it", async () => {

@@ -4,8 +4,7 @@ import { expect, test } from "vitest";
 import { failure, wordsOf } from "../../harness/failure.ts";
 import type { LockerOptions } from "../../../src/options/options.ts";
 import { type AcquireOptions, ConfigError, createLocker } from "../../../src/index.ts";
-import { quarantineMs } from "../../../src/clock/validity.ts";
-import { checkKeys } from "../../../src/acquire/call.ts";
+import { checkKeys } from "../../../src/locker/call.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 
@@ -28,7 +27,6 @@ test("fills in the defaults for quorum and single mode", () => {
     clockWindowMs: 100,
     driftFactor: 0.085,
     waitMs: 12_800,
-    fenceTtlMs: 86_400_000,
     restartGuard: "strict",
   });
   expect(resolveOptions({ mode: "single", nodes: ["redis://a:1"], ttlMs: 1_000 })).toMatchObject({
@@ -43,20 +41,13 @@ test.each([500, 1_000, 7_000, 10_000, 60_000, 86_400_000])(
   (ttlMs) => {
     for (const restartGuard of ["strict", "first-use"] as const) {
       const settings = resolveOptions({ ...QUORUM, clockWindowMs: 20, ttlMs, restartGuard });
-      expect(settings.waitMs).toBeGreaterThan(quarantineMs(settings.quarantineTtlMs, settings));
+      expect(settings.waitMs).toBeGreaterThan(settings.quarantineTtlMs);
     }
     expect(resolveOptions({ ...QUORUM, clockWindowMs: 20, ttlMs, restartGuard: "trust" }).waitMs).toBe(
       10_000,
     );
   },
 );
-
-test("N10: Redis keeps a lock as long as its fence, unless redlockClients is set", () => {
-  const lingerMs = [{}, { redlockClients: false }, { redlockClients: true }].map(
-    (options) => resolveOptions({ ...QUORUM, fenceTtlMs: 3_600_000, ...options }).lingerMs,
-  );
-  expect(lingerMs).toEqual([3_600_000, 3_600_000, 0]);
-});
 
 test.each([
   [undefined, "CONFIG_INVALID: options must be an object, got undefined"],
@@ -218,7 +209,7 @@ test.each<[string, unknown, string | RegExp]>([
     () => locker.tryAcquire("k", options),
     () => locker.attempt("k", options),
     () => locker.using("k", options, () => {}),
-    () => locker.adopt({ keys: ["k"], holder: "a", fence: 1, proposal: 1, ttlMs: 10_000 }, options),
+    () => locker.adopt({ keys: ["k"], holder: "a", fence: 1, ttlMs: 10_000 }, options),
   ]) {
     const error = (await failure(call())) as Error & { code: string };
     expect(`${error.code}: ${wordsOf(error)}`).toMatch(

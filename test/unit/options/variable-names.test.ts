@@ -7,17 +7,18 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 
 import { ConfigError } from "../../../src/errors.ts";
-import { configOf } from "../../../src/options/load-config.ts";
+import { loadConfig } from "../../../src/options/load-config.ts";
 import { VARIABLES } from "../../../src/options/variable-names.ts";
 import type { Variables } from "../../../src/support/variables.ts";
+import { withWarnings } from "../support/warnings.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-variables-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 function loaded(variables: Variables) {
-  const warnings: string[] = [];
   const env = { HOLDFAST_MODE: "memory", ...variables };
-  return { options: configOf({ env }, (message) => warnings.push(message)), warnings };
+  const { result, warnings } = withWarnings("HOLDFAST_VARIABLE", () => loadConfig({ env }));
+  return { options: result, warnings };
 }
 
 function readByNode(content: string | Buffer): Variables {

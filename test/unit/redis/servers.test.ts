@@ -7,15 +7,14 @@ import {
   ConnectionEndedError,
   type ConnectionTimes,
   type Dialler,
-  type Reading,
   type SessionTerms,
 } from "../../../src/redis/connection.ts";
 import { identityOf, madeFrom } from "../../../src/redis/identity.ts";
-import { createShares } from "../../../src/redis/requests/limit.ts";
 import { Link } from "../../../src/redis/link.ts";
+import type { Query } from "../../../src/redis/reader.ts";
 import { Servers } from "../../../src/redis/servers.ts";
 
-const TIME: Reading<unknown> = { name: "TIME", ask: (server) => server.call("TIME") };
+const TIME: Query<unknown> = { name: "TIME", ask: (server) => server.call("TIME") };
 
 /** The server replies to TIME after 10 ms, with the time of the request. */
 function setUp(sharesChannels = true) {
@@ -166,40 +165,16 @@ test.each(["username", "password"])("a client with a different %s doesn't share 
   expect(identityOf(client)).not.toBe(before);
 });
 
-test("lockers in the same tick share a server reading, and get a cached reading only if they allow it", async () => {
+test("lockers in the same tick share a server reading, and later ones get another", async () => {
   const { clock, redis, link } = setUp();
   const [first, second, third] = [link(), link(), link()];
   await clock.advance(1);
-  const readings = [first.read(TIME, 250), second.read(TIME)];
+  const readings = [first.read(TIME), second.read(TIME)];
   await clock.advance(5);
-  readings.push(second.read(TIME, 250), third.read(TIME));
+  readings.push(second.read(TIME), third.read(TIME));
   await clock.advance(20);
-  expect(await Promise.all(readings)).toEqual([1, 1, 1, 6]);
+  expect(await Promise.all(readings)).toEqual([1, 1, 6, 6]);
   expect(redis.asked).toHaveLength(2);
-});
-
-test("a reconnect discards cached server readings", async () => {
-  const { clock, redis, link } = setUp();
-  const only = link();
-  await clock.advance(1);
-  void only.read(TIME, Infinity);
-  await clock.advance(20);
-  redis.sessions[0]?.ended("reset");
-  await clock.advance(79);
-  const again = only.read(TIME, Infinity);
-  await clock.advance(20);
-  expect(await again).toBe(100);
-});
-
-test("lockers that start at different times check their servers on the same schedule", async () => {
-  const { clock, servers, link } = setUp();
-  link();
-  const beat = servers.nextBeat(5_000);
-  await clock.advance(1_234);
-  link();
-  expect(servers.nextBeat(5_000)).toBe(beat);
-  await clock.advance(beat - clock.now());
-  expect(servers.nextBeat(5_000)).toBe(beat + 5_000);
 });
 
 test.each([0, 1])(
@@ -316,19 +291,4 @@ test("the subscriber connection of 20 lockers reconnects once per server change 
   await clock.advance(1_000);
   expect(redis.dials).toBe(5);
   expect(links.every(({ isListening }) => isListening)).toBe(true);
-});
-
-test("a locker whose credentials change moves its concurrency slots to its new connection", async () => {
-  const { clock, dialler, link } = setUp();
-  const options = { password: "old" };
-  const stays = link({}, madeFrom([{ ...options }], { ...dialler }));
-  const moves = link({}, madeFrom([options], { ...dialler }));
-  const { attachTo, attemptLimit } = createShares(clock);
-  attachTo([moves]);
-  attemptLimit.takeSlot();
-  const places = () => [stays, moves].map(({ server }) => server?.limit.attempt.underWay);
-  expect(places()).toEqual([1, 1]);
-  options.password = "new";
-  await clock.advance(1);
-  expect(places()).toEqual([0, 1]);
 });

@@ -1,4 +1,5 @@
 /** A vitest setup. Test files share processes, and none may miss a warning because an earlier file has had it. */
-import { warned } from "../../../src/support/warn-once.ts";
+import { topicsOf } from "../../../src/support/warn-once.ts";
 
-warned.clear();
+for (const name of ["ARGUMENT", "OPEN_SUBJECT", "REDLOCK", "UNLOCKED_WORK", "VARIABLE"])
+  topicsOf(`HOLDFAST_${name}`).clear();

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import type { Locks } from "../../../../src/index.ts";
 import { type RunCoordinator, runCoordinator } from "../../../../src/integrations/plugins/node-cron.ts";
 import { createTestLocker } from "../../../../src/integrations/testing/index.ts";
-import { client, world } from "../../support/sim-world.ts";
+import { client, world } from "../../../scripted/support/sim-world.ts";
 
 const LEASE_MS = 30_000;
 

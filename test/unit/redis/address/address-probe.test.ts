@@ -1,4 +1,4 @@
-/** Which lockers share the probe of an address (P3). */
+/** Which lockers share the probe of an address (M5). */
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../../lab/sim/virtual-clock.ts";
@@ -9,8 +9,8 @@ import { Link } from "../../../../src/redis/link.ts";
 import { Servers } from "../../../../src/redis/servers.ts";
 
 const [OLD, NEW] = ["a".repeat(40), "b".repeat(40)];
-const CONFIRMED = { epoch: 0 };
-const MOVED = { fault: "its address leads to another server now" };
+const CONFIRMED = {};
+const MOVED = { fault: "its address leads to another server now", hasMoved: true };
 const TIMES = { connectTimeoutMs: 100, silenceMs: 1_000 };
 
 /** A dial reads its options after 2 ms, and reaches the server to which their host leads then. A probe has its reply 10 ms later. */
@@ -35,7 +35,7 @@ function setUp() {
     });
   const unsent: UnsentProbes = new Map();
   const authority = (probeIdentity?: string) =>
-    new AddressProbe({ dialler: diallerOf(), times: TIMES, probeIdentity }, unsent, clock, () => {});
+    new AddressProbe({ dialler: diallerOf(), times: TIMES, probeIdentity }, unsent, clock, () => false);
   const settled = async (replies: Promise<unknown>[]) => (await clock.advance(50), Promise.all(replies));
   const areClosed = () => probes.map(({ aborted }) => aborted);
   return { clock, hosts, diallerOf, authority, settled, areClosed };
@@ -48,7 +48,7 @@ test("lockers that ask together share a probe, and each compares its own server"
   expect(areClosed()).toEqual([true]);
 });
 
-test("P1: a probe that has dialled confirms nothing to a locker that asks later", async () => {
+test("M1: a probe that has dialled confirms nothing to a locker that asks later", async () => {
   const { clock, hosts, authority, settled } = setUp();
   const first = authority("url").confirm(OLD);
   await clock.advance(4);
@@ -106,7 +106,7 @@ test.each([
   ["during", NEW, MOVED],
   ["before", OLD, CONFIRMED],
 ])(
-  "P3: a locker's own address decides, if another one's is edited %s the probe (%#)",
+  "M5: a locker's own address decides, if another one's is edited %s the probe (%#)",
   async (when, runId, reply) => {
     const { clock, hosts, diallerOf, settled, areClosed } = setUp();
     const servers = new Servers(clock, () => 0);
@@ -122,16 +122,16 @@ test.each([
     if (when === "before") edited.host = "old";
     await clock.advance(50);
     const earlier = areClosed().length;
-    const asked = second.authority.confirm(OLD);
+    const asked = second.confirm(OLD);
     await clock.advance(1);
     edited.host = "old";
     expect(await settled([asked])).toEqual([reply]);
-    // No probe goes through options that are known to be edited: it may hang, or add a refusal (P6).
+    // No probe goes through options that are known to be edited: it may hang, or add a refusal (M6).
     expect(areClosed().length - earlier).toBe(when === "before" ? 1 : 2);
   },
 );
 
-test("P6: a probe that knocks does so beside its dial, and is shared with no probe that doesn't", async () => {
+test("M6: a probe that knocks does so beside its dial, and is shared with no probe that doesn't", async () => {
   const { clock, diallerOf, settled } = setUp();
   const steps: string[] = [];
   const dialler: Dialler = {
@@ -143,7 +143,12 @@ test("P6: a probe that knocks does so beside its dial, and is shared with no pro
       throw new Error("WRONGPASS");
     },
   };
-  const probe = new AddressProbe({ dialler, times: TIMES, probeIdentity: "url" }, new Map(), clock, () => {});
+  const probe = new AddressProbe(
+    { dialler, times: TIMES, probeIdentity: "url" },
+    new Map(),
+    clock,
+    () => false,
+  );
   const replies = await settled([false, true, true].map((knocks) => probe.confirm(OLD, knocks)));
   expect(replies).toMatchObject([{ refusal: "knock" }, { refusal: "knock" }, { refusal: "knock" }]);
   expect(steps).toEqual(["knock", "login", "login"]);

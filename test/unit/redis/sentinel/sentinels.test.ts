@@ -1,4 +1,4 @@
-/** How a client follows a changing set of Sentinels (P2), in virtual time. */
+/** How a client follows a changing set of Sentinels (M4), in virtual time. */
 import { once } from "node:events";
 
 import { describe, expect, test } from "vitest";
@@ -56,6 +56,8 @@ class FakeSentinel {
     return Object.entries({ ...address, ...counts, "down-after-milliseconds": 5_000 }).flat();
   }
 }
+
+const addressOf = ({ authority }: Server) => (authority as Sentinels).address;
 
 class Site {
   readonly clock = new VirtualClock();
@@ -116,14 +118,18 @@ class Site {
       identity: () => "",
       rejoin: () => {},
       diallersByAddress: () => [],
-      up: () => heard.push(`up ${server.primaryAddress}`),
+      up: () => heard.push(`up ${addressOf(server)}`),
       down: ({ detail }: { detail: string }) => heard.push(`${server.connection.phase}: ${detail}`),
     };
     const server = new Server(user, this.clock, () => 0, new Map());
     server.join(user);
     const sentinels = server.authority as Sentinels;
+    const confirm = async () => {
+      const reply = await sentinels.confirm("run");
+      return reply.fault === undefined ? { epoch: sentinels.epoch } : reply;
+    };
     await this.clock.advance(400);
-    return { server, heard, sentinels, confirm: (ms = 2_100) => this.after(ms, sentinels.confirm("run")) };
+    return { server, heard, sentinels, confirm: (ms = 2_100) => this.after(ms, confirm()) };
   }
 
   /** The result, which must come within `ms`. */
@@ -270,14 +276,15 @@ describe.each([[["MASTER", "MYID"]], [["MASTER", "MYID", "SENTINELS"]], [["MYID"
     });
 
     test("doesn't hold a client on a primary that has become a replica", async () => {
-      const { site, server } = await siteWithClient();
+      const { site, server, sentinels } = await siteWithClient();
       site.failOver("c");
       // As a locker does with each session to a replica.
-      for (let turn = 0; turn < 2 && server.primaryAddress !== "new:6379"; turn++) {
-        server.redial("replica");
+      for (let turn = 0; turn < 2 && addressOf(server) !== "new:6379"; turn++) {
+        sentinels.noteFailure();
+        server.connection.break("it is a replica");
         await site.clock.advance(1_000);
       }
-      expect(server.primaryAddress).toBe("new:6379");
+      expect(addressOf(server)).toBe("new:6379");
     });
 
     test("doesn't hold a client on a dead primary after the others were configured anew", async () => {
@@ -301,7 +308,7 @@ describe.each([[["MASTER", "MYID"]], [["MASTER", "MYID", "SENTINELS"]], [["MYID"
   },
 );
 
-test("a client doesn't return to a lower epoch without a majority, even if the new primary is unreachable (P2)", async () => {
+test("a client doesn't return to a lower epoch without a majority, even if the new primary is unreachable (M4)", async () => {
   const site = new Site("abc");
   site.failOver("bc");
   const { server } = await site.client("abc");
@@ -309,7 +316,7 @@ test("a client doesn't return to a lower epoch without a majority, even if the n
   site.unreachable.add("new");
   server.connection.break("the connection was closed");
   await site.clock.advance(10_000);
-  expect([server.connection.phase, server.primaryAddress]).toEqual(["down", "new:6379"]);
+  expect([server.connection.phase, addressOf(server)]).toEqual(["down", "new:6379"]);
 });
 
 describe("a changing set", () => {
@@ -331,7 +338,7 @@ describe("a changing set", () => {
     site.failOver("ghi");
     for (const { confirm, server } of [running, idle, await site.client("g")]) {
       await confirm();
-      expect([await confirm(), server.primaryAddress]).toEqual([{ epoch: 1 }, "new:6379"]);
+      expect([await confirm(), addressOf(server)]).toEqual([{ epoch: 1 }, "new:6379"]);
     }
   });
 
