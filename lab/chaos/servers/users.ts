@@ -11,8 +11,9 @@ export const NOTICE_CHANNELS = "holdfast:wake:*";
 
 export const SERVER_PERMISSIONS: string = [
   `~* &${NOTICE_CHANNELS}`,
-  "+evalsha +eval +script|load +script|exists +info +time +get +mget +set +del +pexpire +pttl",
-  "+zadd +zrem +zrank +zcard +zpopmin +publish +subscribe +unsubscribe +client|setname +select",
+  "+evalsha +eval +script|load +script|exists +info +time +get +mget +set +del +pttl",
+  "+hget +hmget +hset +hdel +hlen +hscan +publish +subscribe +unsubscribe",
+  "+client|setname +client|info +pubsub|channels +select",
 ].join(" ");
 
 export const SENTINEL_PERMISSIONS: string = [
