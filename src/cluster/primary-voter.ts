@@ -6,7 +6,7 @@
 import type { Source } from "../mandate/mandate.ts";
 import type { AnsweredAt, Failed } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
-import { otherTrouble, redirectionIn, type Trouble, troubleOf } from "../redis/trouble.ts";
+import { otherTrouble, redirectionIn, refusesLogin, type Trouble, troubleOf } from "../redis/trouble.ts";
 import { handOverMs, mandateMs } from "../rules.ts";
 import { HAS_CHANGED, type Peers } from "../single/admission.ts";
 import { RedisVoter } from "../single/redis-voter.ts";
@@ -105,6 +105,7 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     const { topology } = this.#cluster;
     this.onFit();
     if (this.slots.length === 0) return;
+    if (!this.link.isReady) this.update();
     if (moved.size > 0)
       this.tables.walk([...moved].filter((slot) => topology.ownerOf(slot) === this.#member));
     const home = topology.homeOf(this.#member);
@@ -112,6 +113,16 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     this.#home = home;
     this.table.forgetNames();
     void this.examine();
+  }
+
+  /** A login that has worked for the map may be in rotation, and one that a replica accepts would work after a failover. */
+  override restate(): void {
+    super.restate();
+    const { needsOperator, cause = "other" } = this.standing;
+    if (needsOperator !== true || !refusesLogin(cause)) return;
+    const isUp = ({ phase }: Member) => phase !== "down";
+    if (this.#member.session > 0 || this.#cluster.topology.replicasOf(this.#member).some(isUp))
+      this.standing = { ...this.standing, needsOperator: false };
   }
 
   confirmDate(slots: readonly number[]): Promise<boolean> {

@@ -108,12 +108,12 @@ export class SlotTables {
   }
 
   async #walk(): Promise<void> {
-    const { background, random } = this.#peers;
+    const { background } = this.#peers;
     const { signal } = this.#closing;
     this.#isWalking = true;
     for (let pauseMs = 0; this.#left.length > 0 && !signal.aborted;) {
       const slots = this.#left.splice(
-        Math.floor(random() * (this.#left.length / SLOTS_AT_ONCE)) * SLOTS_AT_ONCE,
+        Math.floor(this.#peers.random() * (this.#left.length / SLOTS_AT_ONCE)) * SLOTS_AT_ONCE,
         SLOTS_AT_ONCE,
       );
       const hasAmended = await this.#tend(slots);

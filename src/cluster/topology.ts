@@ -360,7 +360,7 @@ export class Topology {
     this.#forgetOthers();
   }
 
-  #replicasOf(master: Member): readonly Member[] {
+  replicasOf(master: Member): readonly Member[] {
     const range = this.#map.ranges.find(({ id }) => id === master.id);
     return range?.replicas.flatMap(({ host, port }) => this.#links.get(`${host}:${port}`) ?? []) ?? [];
   }
@@ -370,7 +370,7 @@ export class Topology {
     if (!this.masters.some(({ isReady }) => isReady)) return;
     const kept = this.masters.flatMap((master) => [
       master,
-      ...(master.session === 0 ? this.#replicasOf(master) : []),
+      ...(master.session === 0 ? this.replicasOf(master) : []),
     ]);
     for (const [address, link] of this.#links) {
       if (kept.includes(link) || this.#clock.coarseNow() < link.wantedUntil) continue;

@@ -10,6 +10,7 @@ import type { FleetNodeState, Fleets } from "../quorum/fleet.ts";
 import { contactMsOf, startOf, type Wait } from "../waiting/patience.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../quorum/reports.ts";
+import { replicasIn } from "../single/replicas.ts";
 import { printable } from "../support/text.ts";
 import { openFleets } from "./fleets.ts";
 import { quarantineWarning } from "./quarantine-warning.ts";
@@ -90,6 +91,7 @@ export class Shard {
     this.isOpen = states.every(({ state }) => state !== "connecting");
     this.#warnOfQuarantine(states);
     this.#warnIfUnreachable(states);
+    this.#warnOfReplicas();
   }
 
   /** Rejects with the signal's reason, except for `AbortSignal.timeout`, where a report on the nodes says more. */
@@ -120,6 +122,18 @@ export class Shard {
     const warning = quarantineWarning(states, this.#quorum);
     if (warning !== undefined && !this.#context.settings.readOnly)
       this.#context.warn("HOLDFAST_QUARANTINE", warning);
+  }
+
+  /** A guard covers the failover itself. */
+  #warnOfReplicas(): void {
+    const { isGuarded, waitReplicas } = this.#context.settings;
+    if (isGuarded || waitReplicas === 0) return;
+    for (const { name, info } of this.fleets.all.flatMap(({ upkeep }) => upkeep?.voters ?? []))
+      if (replicasIn(info) > waitReplicas)
+        this.#context.warn(
+          "HOLDFAST_REPLICAS",
+          `waitReplicas is ${waitReplicas}, and ${name} has ${replicasIn(info)} replicas: after a failover, the new master may lack a lock that another replica has, and two processes may hold it. Give waitReplicas the number of all replicas, or remove restartGuard: "trust".`,
+        );
   }
 
   /** Otherwise a new user learns only at the end of `waitMs` that Redis is not running. */

@@ -10,6 +10,7 @@ import type { Route } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
 import { type Info, lackingIds, runIdOf, wasPromoted } from "../single/reading.ts";
+import { replicasIn } from "../single/replicas.ts";
 import type { Head } from "../table/calls.ts";
 import type { Source, Succession } from "./mandate.ts";
 import { RefusedProbes } from "./refused-probes.ts";
@@ -159,9 +160,4 @@ export class ByAddress implements Source {
 
 function hasBacklog(info: Info | undefined): boolean {
   return info?.get("repl_backlog_active") === "1";
-}
-
-/** Those that are online. A backup never is. */
-function replicasIn(info: Info): number {
-  return [...info].filter(([name, text]) => /^slave\d+$/.test(name) && text.includes("state=online")).length;
 }

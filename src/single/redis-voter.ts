@@ -15,6 +15,7 @@ import type { Words } from "../table/words.ts";
 import { Admission, HAS_CHANGED, oddReply, type Peers } from "./admission.ts";
 import { continuesIn } from "./incarnations.ts";
 import * as reading from "./reading.ts";
+import { Replicas } from "./replicas.ts";
 import { scanTables } from "./scan.ts";
 import { Silence } from "./silence.ts";
 import { FULL_REMEDY } from "./standing.ts";
@@ -36,6 +37,7 @@ const REPLACED: Fault = {
 
 export class RedisVoter extends Admission implements Voter {
   readonly #silence: Silence;
+  readonly #replicas: Replicas;
   /** Releases that have failed, until the server can take them. */
   readonly #owed: Releaser[] = [];
   /** The same for failed adoptions, whose tokens would be refused meanwhile. */
@@ -49,6 +51,7 @@ export class RedisVoter extends Admission implements Voter {
     const { settings, clock } = peers;
     this.#mayCallInfo = settings.infoInScripts;
     this.#self = calls.selfOf(peers.terms, peers.waiter);
+    this.#replicas = new Replicas(link, settings, clock);
     this.#silence = new Silence(link, clock, settings.nodeTimeoutMs, () => this.update());
   }
 
@@ -212,6 +215,7 @@ export class RedisVoter extends Admission implements Voter {
   /** Whether the client must check the process itself, or that no other library's lock was evicted before a new one (C14). */
   #asksInfo({ process }: calls.Known, kind: calls.Kind): boolean {
     const { clock, settings, terms } = this.peers;
+    if (kind === "lock" && this.#replicas.areUncovered(this.info)) return true;
     if (process === "") return terms.isGuarded;
     if (kind !== "lock" || !reading.fearsEvictions(settings)) return false;
     const [info, askedAt] = [this.info as reading.Info, Number(this.found?.askedAt)];
@@ -232,17 +236,14 @@ export class RedisVoter extends Admission implements Voter {
     const before = this.shortage;
     this.shortage = shortage?.detail;
     if (this.shortage !== before) this.update();
-    return shortage;
+    return (
+      shortage ?? (info && this.#replicas.areUncovered(info) ? this.#replicas.departureIn(info) : undefined)
+    );
   }
 
   /** Undefined once enough replicas have this connection's writes. */
-  async awaitReplicas(): Promise<Fault | undefined> {
-    const { waitReplicas, nodeTimeoutMs } = this.peers.settings;
-    const wait = { name: "WAIT", ask: () => this.link.call("WAIT", waitReplicas, Math.ceil(nodeTimeoutMs)) };
-    const replicas = waitReplicas > 0 ? Number(await this.link.read(wait)) : 0;
-    if (replicas >= waitReplicas) return undefined;
-    const detail = `a replica is missing or lags: ${replicas} of ${waitReplicas} replicas acknowledge writes; restore it, or lower waitReplicas`;
-    return { reason: "replicas", detail };
+  awaitReplicas(): Promise<Fault | undefined> {
+    return this.#replicas.acknowledge();
   }
 
   protected onOtherProcess(_batch: Batch<Ballot>): Fault | Promise<Fault> {

@@ -59,6 +59,7 @@ export class Silence {
     removeFrom(this.#open, open);
     if (open.timeOut === undefined) this.#overdue--;
     open.timeOut = undefined;
+    this.#hasExcusedPause = false;
     if (!this.isSilent) return;
     this.isSilent = false;
     this.#onChange();

@@ -48,7 +48,7 @@ async function leased({
     if (unref !== true) alive.add(timer);
     return { cancel: () => (alive.delete(timer), timer.cancel()) };
   };
-  Object.assign(site.parts, { outlook: "votes", releases: 0, pause: { endsAt: 0, noticedAt: 0 } });
+  Object.assign(site.parts, { outlook: "votes", pause: { endsAt: 0, noticedAt: 0 } });
   const events = {
     isHeard: true,
     emit: (make: () => { type: string; outcome?: string }) =>
@@ -63,7 +63,7 @@ async function leased({
   const context = { clock, background: clock };
   const home = {
     ...context,
-    fleet,
+    fleets: fleet,
     events,
     lines,
     settings: SETTINGS,
@@ -291,9 +291,9 @@ describe("doubt", () => {
       (pause.unnoticedMs = ms),
       [lease.isHeld(), control.isInDoubt, control.lastsMs()]
     );
-    expect([9_997, 9_998, 20_000].map(statesAt)).toEqual([
-      [true, false, 10_003],
-      [false, true, 10_002],
+    expect([9_146, 9_147, 20_000].map(statesAt)).toEqual([
+      [true, false, 10_854],
+      [false, true, 10_853],
       [false, false, 0],
     ]);
     pause.unnoticedMs = 0;
@@ -336,11 +336,11 @@ describe("doubt", () => {
   });
 
   test.each([
-    ["t", 9_498],
-    [".", 9_748],
+    ["t", 8_647],
+    [".", 8_897],
   ])("after the answer %s, the holder is told after %i ms", async (letter, afterMs) => {
     const { to, reply, steps } = await leased(LONG);
-    await to(9_497);
+    await to(8_646);
     await reply(letter);
     await to(afterMs - 0.1);
     expect(steps).not.toContain("lost");
@@ -353,12 +353,12 @@ describe("doubt", () => {
     ["g", false],
   ])("a process that has stood still gets 1 s for a confirmation, here %s", async (letter, isLost) => {
     const { to, reply, steps, pause } = await leased(LONG);
-    await to(9_000);
+    await to(8_150);
     pause.ms = 600;
-    await to(10_098 + 990);
+    await to(9_248 + 990);
     await reply(letter);
     expect(steps).not.toContain("lost");
-    await to(10_098 + 1_020);
+    await to(9_248 + 1_020);
     expect(steps.includes("lost")).toBe(isLost);
   });
 

@@ -144,6 +144,7 @@ describe("a held lock", () => {
     expect(lock.stamps).toEqual([0, 1].map(() => ({ name: "old", mark: 5 })));
     expect(lock.claim()).toEqual({
       fence: at(0),
+      validUntil: lock.validUntil,
       stamps: [],
       isValid: true,
       isAdoption: false,
@@ -242,7 +243,7 @@ describe("a held lock", () => {
       stamps,
     );
     expect([lock.claim(), lock.stamps, lock.ttlMs, lock.waiters, lock.isRefused]).toEqual([
-      { fence: 9, stamps, isValid: false, isAdoption: false, trustsDisks: true },
+      { fence: 9, stamps, isValid: false, validUntil: -Infinity, isAdoption: false, trustsDisks: true },
       stamps,
       0,
       0,

@@ -6,7 +6,7 @@ import { Outbox } from "../../src/quorum/outbox.ts";
 import type { Ballot, Batch, Voter } from "../../src/single/voter.ts";
 import * as calls from "../../src/table/calls.ts";
 import { lockRequestIn } from "../../src/table/from-outside.ts";
-import { LOCK } from "./kernel/site.ts";
+import { LOCK } from "./site.ts";
 import { QUORUM } from "./table/server.ts";
 
 const ballot = (kind: calls.Kind, holder: string): Ballot => ({ ...LOCK, kind, holder, hear: () => {} });

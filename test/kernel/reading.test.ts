@@ -66,8 +66,8 @@ test("INFO, its statistics and a page of the table", async () => {
   });
   expect([
     await reading.readInfo(server),
-    await reading.readStatistics(server),
-    await reading.readStatistics(serverOf({})),
+    await reading.readStatistics(server, new Map()),
+    await reading.readStatistics(serverOf({}), new Map()),
     await reading.readPage(server, "4", 9),
   ]).toEqual([new Map([["role", "master"]]), "statistics", "", ["7", ["a", "b"]]]);
 });

@@ -223,7 +223,13 @@ test.each([
   const failures: HoldfastEvent[] = [];
   const observer = (event: HoldfastEvent) => event.type === "extension-failed" && failures.push(event);
   const knows = [SimReplicaSet.BY_SENTINEL];
-  const { locker, process } = simulation.start("busy", { mode: "single", ttlMs, knows, observer });
+  const { locker, process } = simulation.start("busy", {
+    mode: "single",
+    ttlMs,
+    quarantineTtlMs: ttlMs,
+    knows,
+    observer,
+  });
   await simulation.run(locker.init());
   const leases = await simulation.run(
     Promise.all(row.calls.map((call, key) => locker.acquire(`k${key}`, { ...call, autoExtend: true }))),

@@ -23,7 +23,7 @@ const TOPOLOGY: Topology = {
 };
 
 function startCluster() {
-  const site = new Site(6, { mode: "cluster", knows: ["n1:6379"], ttlMs: 2_000 });
+  const site = new Site(6, { mode: "cluster", knows: ["n1:6379"], ttlMs: 2_000, quarantineTtlMs: 2_000 });
   const { simulation } = site;
   const run = { plan: planOf("any seed", ["cluster"]), simulation, recorder: new Recorder(simulation) };
   const cluster = new ClusterDeployment(TOPOLOGY, run, simulation.prng);
@@ -53,9 +53,9 @@ test("D1: the winner of an election grants no lock while no other primary has he
 
 test("E4: a lease outlives the failover of its slot, beside a rival", async () => {
   const { site, cluster } = startCluster();
-  const alice = await site.open("alice", { ttlMs: 10_000 });
+  const alice = await site.open("alice", { ttlMs: 10_000, quarantineTtlMs: 10_000 });
   const lease = await site.take(alice, { autoExtend: true });
-  void site.ask(site.start("bob", { ttlMs: 10_000 }));
+  void site.ask(site.start("bob", { ttlMs: 10_000, quarantineTtlMs: 10_000 }));
   await site.watch(3_000);
   cluster.failOver(site.servers[0]);
   await site.watch(30_000);

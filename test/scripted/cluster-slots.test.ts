@@ -11,10 +11,10 @@ import { ROUND_TRIP_MS } from "./support/sim-world.ts";
 
 /** The higher slot is the home of n1. */
 const [KEY = ""] = ["red", "amber"].sort((a, b) => slotOf(a) - slotOf(b));
-const [TTL_MS, QUARANTINE_MS] = [2_000, 4_020];
+const [TTL_MS, QUARANTINE_MS] = [2_000, 4_000];
 
 async function startCluster() {
-  const site = new Site(6, { mode: "cluster", knows: ["n1:6379"], ttlMs: TTL_MS });
+  const site = new Site(6, { mode: "cluster", knows: ["n1:6379"], ttlMs: TTL_MS, quarantineTtlMs: TTL_MS });
   const { simulation } = site;
   const plan = planOf("any seed", ["cluster"]);
   const topology = { ...plan.topology!, isRoutine: true, downAfterMs: 60_000, serverDrift: 0 };

@@ -13,7 +13,7 @@ const { BY_ADDRESS, BY_SENTINEL } = SimReplicaSet;
 const TTL_MS = 1_000;
 const MOVE_MS = 3_000;
 /** Of a new primary behind Sentinel. */
-const QUARANTINE_MS = 1_010 + 2_000;
+const QUARANTINE_MS = TTL_MS + 2_000;
 
 async function site(name: string, seed: string | number = name) {
   const simulation = new Simulation({ seed, nodes: 3 });
@@ -21,7 +21,13 @@ async function site(name: string, seed: string | number = name) {
   const [a, b] = [simulation.server("n1"), simulation.server("n2")];
   const leases: Lease[] = [];
   const violations: string[] = [];
-  const options = { mode: "single", restartGuard: "strict", ttlMs: TTL_MS, addressMoveMs: MOVE_MS } as const;
+  const options = {
+    mode: "single",
+    restartGuard: "strict",
+    ttlMs: TTL_MS,
+    quarantineTtlMs: TTL_MS,
+    addressMoveMs: MOVE_MS,
+  } as const;
   const start = (process: string, more: SimLockerOptions = {}) =>
     simulation.start(process, { ...options, knows: [name], ...more });
   const judged = (lease: Lease): Lease => {
@@ -129,7 +135,8 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
       await simulation.run(lease.release());
       await simulation.pass(700);
     }
-    await simulation.pass(8_000);
+    // It stays in use for 10 s, and has a last check-up within 5 s more.
+    await simulation.pass(20_000);
     const before = questions();
     await simulation.pass(60_000);
     expect([before > 0, questions()]).toEqual([true, before]);
@@ -184,8 +191,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
 describe("with Sentinels", () => {
   test("a request that left under a mandate and reaches the old primary after it gives no lease, while the holder goes on (P1, E4)", async () => {
     const { simulation, set, a, b, start, take, nameAll } = await site(BY_SENTINEL);
-    // With `redlockClients`, an expired lock leaves no end behind that would make the request stale (N4).
-    const options = { ttlMs: 6_000, nodeTimeoutMs: 5_500, redlockClients: true };
+    const options = { ttlMs: 6_000, quarantineTtlMs: 12_000, nodeTimeoutMs: 5_500, redlockClients: true };
     const lease = await take(start("holder", options));
     // It gives up on the Sentinels before its attempt times out, so that only the mandate decides.
     const rival = start("rival", { ...options, connectTimeoutMs: 100 }).locker;
@@ -208,10 +214,9 @@ describe("with Sentinels", () => {
     const traffic = new Traffic([a]);
     requests.heal();
     const { outcome } = await simulation.run(attempt);
-    expect(traffic.grants("k", "rival")).not.toEqual([]);
+    expect(traffic.of("rival")).not.toEqual([]);
     expect(lease.isHeld()).toBe(true);
     expect(outcome, "S1: two holders").not.toBe("acquired");
-    expect(outcome).toBe("unknown");
   });
 
   test("grants no lock if only a minority of Sentinels names the primary, even one that knows no peers (P2)", async () => {

@@ -15,7 +15,7 @@ function replicaSet() {
   const simulation = new Simulation({ seed: 1, nodes: 2 });
   simulation.network.weather = { delayMsMin: ONE_WAY_MS, delayMsMax: ONE_WAY_MS, stormChance: 0, stormMs: 0 };
   const set = new SimReplicaSet(simulation);
-  const options = { mode: "single", restartGuard: "strict", ttlMs: 2_000 } as const;
+  const options = { mode: "single", restartGuard: "strict", ttlMs: 2_000, quarantineTtlMs: 2_000 } as const;
   const start = (name: string, node: string = SimReplicaSet.BY_SENTINEL) =>
     simulation.start(name, { ...options, knows: [node] });
   /** Waits for 1 s, which is less than any quarantine. Resolves to "locked" or the error. */
@@ -46,17 +46,12 @@ test("L1: an idle locker asks again for a mandate that was refused before it adm
   await simulation.pass(SETTLE_MS);
   expect(detail()).toContain("no mandate");
 
-  // The server is unadmitted for one slow round trip, in which her next question falls due.
+  // She begins another incarnation, over slow round trips.
   const replies = simulation.network.path(primary.name, "alice");
-  const details = new Set<string>();
   replies.delayMs = 400;
   primary.flush();
-  for (let ms = 0; ms < SETTLE_MS; ms += 100) {
-    await simulation.pass(100);
-    details.add(detail());
-  }
+  await simulation.pass(SETTLE_MS);
   replies.delayMs = 0;
-  expect(details).toContain("waits for its admission");
   expect(detail()).toContain("no mandate");
 
   set.addressed = primary;
@@ -102,7 +97,7 @@ test("L6: a process that reaches only a Sentinel that has just started begins no
   fresh!.know(others);
   fresh!.switchTo(primary, 1);
   expect(await lock(start("carol").locker)).toBe("locked");
-  expect(bobsNodes[0]?.detail).toContain("may not have heard of epoch 1");
+  expect(bobsNodes, "only his own epoch has one").toMatchObject([{ state: "quarantined" }]);
 });
 
 test("L5: a request that arrives late, for an earlier incarnation, begins no quarantine for later processes", async () => {

@@ -8,7 +8,12 @@ import type { SimServer } from "../../lab/sim/server.ts";
 import { KEY, Site } from "./support/site.ts";
 import { Traffic } from "./support/traffic.ts";
 
-const OPTIONS = { mode: "single", knows: [SimReplicaSet.BY_ADDRESS], ttlMs: 2_000 } as const;
+const OPTIONS = {
+  mode: "single",
+  knows: [SimReplicaSet.BY_ADDRESS],
+  ttlMs: 2_000,
+  quarantineTtlMs: 2_000,
+} as const;
 
 /** n1 is the primary. The replicas in `attached` acknowledge its writes every second, until they are promoted. */
 function replicaSet(site: Site, attached: readonly SimServer[]): SimReplicaSet {
@@ -39,6 +44,16 @@ test("P1: a holder on a primary that has restarted, and shows no replica, stops 
 });
 
 describe("P1: a client that has missed the move still reaches the old primary, and not the new one", () => {
+  /** Such an address has no probes until its server shows a replica. A balancer that rewrites no packet can still move it. */
+  function seemingFixed(site: Site): SimReplicaSet {
+    const [set, { names }] = [replicaSet(site, []), site.simulation];
+    const nodeOf = names.get(SimReplicaSet.BY_ADDRESS)!;
+    names.set(SimReplicaSet.BY_ADDRESS, (...parts) =>
+      Object.assign(nodeOf(...parts), { route: "fixed" as const }),
+    );
+    return set;
+  }
+
   /** Bob takes the key on n2. He knows that the address moves at once, so his quarantine ends before Alice's next check-up. */
   function moveToBob(site: Site, set: SimReplicaSet): Promise<Lease> {
     const [, n2] = site.servers;
@@ -59,11 +74,12 @@ describe("P1: a client that has missed the move still reaches the old primary, a
   }
 
   test("the vote that shows a first replica needs a mandate itself", async () => {
-    const site = new Site(2, { ...OPTIONS, ttlMs: 1_000 });
+    const site = new Site(2, { ...OPTIONS, ttlMs: 1_000, quarantineTtlMs: 1_000 });
     const [n1] = site.servers;
-    const set = replicaSet(site, []);
+    const set = seemingFixed(site);
     n1.hasBacklog = false;
     const alice = await site.open("alice");
+    await site.simulation.pass(600);
     n1.renewReplicationId();
     n1.hasBacklog = true;
     const execute = vi.spyOn(n1, "execute");
@@ -76,9 +92,9 @@ describe("P1: a client that has missed the move still reaches the old primary, a
   });
 
   test("a vote still needs a mandate after the old primary has freed its backlog", async () => {
-    const site = new Site(2, { ...OPTIONS, ttlMs: 1_000 });
+    const site = new Site(2, { ...OPTIONS, ttlMs: 1_000, quarantineTtlMs: 1_000 });
     const [n1] = site.servers;
-    const set = replicaSet(site, []);
+    const set = seemingFixed(site);
     const alice = await site.open("alice");
     const lease = await moveToBob(site, set);
     n1.renewReplicationId();

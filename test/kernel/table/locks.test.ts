@@ -113,7 +113,8 @@ test("T1: a reply has the head only if the client knows another", () => {
   const server = new Server();
   expect(server.ask([{ key: "a" }])).toEqual([at(0), 5]);
   expect(server.ask([{ key: "b", shape: "s" }])).toEqual([at(0), 5, null, null]);
-  expect(server.ask([{ key: "c" }], { head: "" })).toEqual([at(0), 5, USED, null]);
+  expect(server.ask([{ key: "c" }], { head: "" })).toEqual([at(0), 5, USED]);
+  expect(server.ask([{ key: "d", shape: "s" }], { head: "" })).toEqual([at(0), 5, USED, null]);
 });
 
 test("T1: a replication ID is no pattern", () => {

@@ -27,7 +27,7 @@ describe("T1: a head", () => {
     const server = Object.assign(new Server(), { isFull: true });
     expect(amend(server, USED, fresh)).toEqual([at(0), `1|0|process|id@${at(0)}+6||data-loss|lineage|7`]);
     expect([calls.parseHead(server.head), server.mark]).toEqual([
-      { ...fresh, name: `id@${at(0)}+6`, firstMark: 6 },
+      { ...fresh, name: `id@${at(0)}+6`, beganUs: at(0), firstMark: 6 },
       6,
     ]);
   });
