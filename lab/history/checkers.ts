@@ -1,4 +1,4 @@
-/** One checker per property of docs/fault-injection.md. Each is tested against a forged history that violates it. */
+/** One checker per property of docs/fault-injection.md#the-properties. Each is tested against a forged history that violates it. */
 import {
   eventsOf,
   groupedBy,

@@ -7,7 +7,7 @@ import { eventsOf, groupedBy, type History, type ProbeFact } from "./history.ts"
 import { type Steady, steadyAt, steadyTimesOf } from "./steady.ts";
 import { falseAlarms, falseMessages, falseReadiness } from "./truth.ts";
 
-export const PROGRESS_PROPERTIES = ["L5", "L6", "L7", "T1", "T2"] as const;
+export const PROGRESS_PROPERTIES = ["L5", "L6", "L7", "R1", "R2"] as const;
 
 export type ProgressProperty = (typeof PROGRESS_PROPERTIES)[number];
 
@@ -17,8 +17,8 @@ const CHECKERS: Readonly<Record<ProgressProperty, (history: History) => Finding[
   L5: (history) => [...missedProbes(history), ...unsettledCalls(history)],
   L6: unequalProcesses,
   L7: lostSurvivors,
-  T1: falseMessages,
-  T2: (history) => [...falseReadiness(history), ...falseAlarms(history)],
+  R1: falseMessages,
+  R2: (history) => [...falseReadiness(history), ...falseAlarms(history)],
 };
 
 export function checkProgress(

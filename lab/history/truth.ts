@@ -1,4 +1,4 @@
-/** Compares what a locker says with what its calls then do (T1, T2). */
+/** Compares what a locker says with what its calls then do (R1, R2). */
 import { eventsOf, type History, type HistoryEvent, type ProbeFact } from "./history.ts";
 import type { Finding } from "./progress.ts";
 import { type Steady, steadyAt, steadyTimesOf } from "./steady.ts";
@@ -15,7 +15,7 @@ const EARLY_MS = 150;
 /** A client checks a node whose quarantine has ended, and retries, within this time. */
 const LATE_MS = 1_000;
 
-/** T1 */
+/** R1 */
 export function falseMessages(history: History): Finding[] {
   const times = steadyTimesOf(history);
   const repairs = eventsOf(history, "repaired");
@@ -49,7 +49,7 @@ function found({ at, client, message }: Told, outcome: string): Finding {
   return { at, detail: `${client} was told ${JSON.stringify(message)}, ${outcome}` };
 }
 
-/** T2: the word before a call, the call, and the word after it are the same, unless a quarantine ends between them. */
+/** R2: the word before a call, the call, and the word after it are the same, unless a quarantine ends between them. */
 export function falseReadiness(history: History): Finding[] {
   const times = steadyTimesOf(history);
   return eventsOf(history, "probed").flatMap(({ at, client, age, startedAt, isGranted, before, after }) => {
@@ -70,7 +70,7 @@ export function falseReadiness(history: History): Finding[] {
 }
 
 /**
- * T2: once locks are back, a process that has had one reports no outage. An idle one first gets the time to learn of an earlier outage, since
+ * R2: once locks are back, a process that has had one reports no outage. An idle one first gets the time to learn of an earlier outage, since
  * its lock may come from the other nodes of a quorum or, under `trust`, from a replaced primary.
  */
 export function falseAlarms(history: History): Finding[] {

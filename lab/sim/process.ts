@@ -64,7 +64,7 @@ export class SimProcess {
     return this.#clock.at(this.localNow + delayMs / this.#rate, () => this.deliver(run));
   }
 
-  /** @internal A timeout of a client library. It runs in parts, so that a pause of the process uses up only one of them (L12). */
+  /** @internal A timeout of a client library. It runs in parts, so that a pause of the process uses up only one of them. */
   afterRunning(ms: number, run: () => void): Timer {
     let [left, isCancelled] = [TIMEOUT_PARTS, false];
     let timer: Timer;

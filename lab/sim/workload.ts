@@ -71,7 +71,7 @@ export class Workload {
     if (permits > 0) await this.#confirm(POOL, () => this.#pool().acquire({ waitMs }));
   }
 
-  /** The first try may fail: a clock jump that the locker only now notices ends its wait at once, and so does a login that failed before its repair (T1). */
+  /** The first try may fail: a clock jump that the locker only now notices ends its wait at once, and so does a login that failed before its repair (R1). */
   async #confirm(key: string, acquire: () => Promise<Lease>, mustSucceed = false): Promise<void> {
     const { log } = this.#client;
     const op = log.acquiring([key], mustSucceed);

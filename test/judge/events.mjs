@@ -35,8 +35,8 @@ const readiness = optional(objectOf({ ready: optional(flag), nodes: optional(fla
 const call = { client: text, op: text };
 /** A misspelt promise would turn its check off. */
 const promises = listOf([
-  "a promise from S1 to S12, L1 to L7, T1 or T2",
-  (value) => /^(?:S(?:[1-9]|1[0-2])|L[1-7]|T[12])$/.test(value),
+  "a promise from S1 to S12, L1 to L7, R1 or R2",
+  (value) => /^(?:S(?:[1-9]|1[0-2])|L[1-7]|R[12])$/.test(value),
 ]);
 const conditions = "down,hung,empty,quarantined,cut off,slow,clock off,demoted,full,locked,stopped,blocked";
 

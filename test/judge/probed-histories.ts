@@ -86,12 +86,12 @@ export const STALLED: readonly (readonly [string, History, ProgressProperty[]])[
   [
     "an outage that is reported after a harmless fault",
     [FIT, probe(100, 101, true), { ...fault(24_000), isHarmless: true }, alarm(25_000)],
-    ["T2"],
+    ["R2"],
   ],
   [
     "an idle process that reports an outage long after its first lock",
     [FIT, probe(25_000, 25_001, true, { age: "idle" }), alarm(29_001)],
-    ["T2"],
+    ["R2"],
   ],
   ["a new process that is served first", [FIT, NEW_FIRST, probe(5_000, 15_000, true, idle)], ["L6"]],
   [
@@ -127,32 +127,32 @@ export const STALLED: readonly (readonly [string, History, ProgressProperty[]])[
   [
     "a hopeless call over 2 s after a repair, on steady servers",
     [FIT, REPAIR, told(2_021, HOPELESS), probe(6_000, 6_001, true)],
-    ["T1"],
+    ["R1"],
   ],
   [
     "a hopeless call over 2 s after a repair, during a fault",
     [fault(10), REPAIR, told(2_021, HOPELESS), probe(6_000, 6_001, true)],
-    ["T1"],
+    ["R1"],
   ],
-  ["a hopeless call, and then a lock without a repair", [told(10, HOPELESS), probe(30, 31, true)], ["T1"]],
+  ["a hopeless call, and then a lock without a repair", [told(10, HOPELESS), probe(30, 31, true)], ["R1"]],
   [
     "a quarantine that ends earlier than the error said",
     [FIT, told(5_000, QUARANTINED), probe(5_000, 8_000, true)],
-    ["T1"],
+    ["R1"],
   ],
   [
     "a quarantine that ends later than the error said",
     [FIT, told(5_000, QUARANTINED), probe(5_000, 12_000, true)],
-    ["T1"],
+    ["R1"],
   ],
   [
     "a ready locker whose call fails",
     [UNFIT, probe(9_000, 9_001, false, { waitMs: 0, before: { ready: true } })],
-    ["T2"],
+    ["R2"],
   ],
   [
     "a gauge that shows an outage after a lock",
     [FIT, probe(9_000, 9_001, true, { waitMs: 0, after: { gauge: false } })],
-    ["T2"],
+    ["R2"],
   ],
 ];

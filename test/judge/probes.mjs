@@ -29,8 +29,8 @@ export function brokenProgress(facts) {
         (type === "acquiring" && hangs(fact, ordered, changes.at(-1))),
       L6: type === "probed" && isBehindOthers(fact, probes, steady),
       L7: type === "lost" && survivors.has(op),
-      T1: type === "told" && isFalse(fact, ordered, steadyIn),
-      T2:
+      R1: type === "told" && isFalse(fact, ordered, steadyIn),
+      R2:
         (type === "probed" && isSettled(steady, fact["startedAt"]) && contradictsLocker(fact, steady)) ||
         (type === "alarmed" && isFalseAlarm(fact, probes, steady)),
     };

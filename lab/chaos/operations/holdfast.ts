@@ -1,4 +1,4 @@
-/** holdfast in the adapter's process: with default options or a few others, and able to say what it knows about itself (T1, T2). */
+/** holdfast in the adapter's process: with default options or a few others, and able to say what it knows about itself (R1, R2). */
 import {
   AcquireTimeoutError,
   createLocker,

@@ -13,7 +13,7 @@ export interface Routine {
   readonly refusesNewProcesses?: boolean;
 }
 
-/** What holdfast promises in an operation, beside exclusion. The load records the facts by which L5 to L7, T1 and T2 are judged. */
+/** What holdfast promises in an operation, beside exclusion. The load records the facts by which L5 to L7, R1 and R2 are judged. */
 export interface Promised {
   /** From the end of the operation until locks are back. */
   readonly returnMs: number;

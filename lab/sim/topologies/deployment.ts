@@ -14,7 +14,7 @@ const ACKNOWLEDGE_MS = 1_000;
 export abstract class Deployment {
   /** Replicas that get no writes now. They can still be promoted. */
   readonly lagging: Set<SimServer> = new Set();
-  /** T2: `ready()` and `nodes()` describe a cluster's primaries, and do not show the quarantine of a hash slot that has moved. */
+  /** R2: `ready()` and `nodes()` describe a cluster's primaries, and do not show the quarantine of a hash slot that has moved. */
   slotMovedAt: number = -Infinity;
   /** The servers that replicate one another, if any do. */
   readonly members: readonly SimServer[];

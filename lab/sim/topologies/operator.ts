@@ -226,7 +226,7 @@ export class Operator {
     return this.#outage(() => stopped.forEach((sentinel) => deployment.restart(sentinel, "everything")));
   }
 
-  /** Compares what the processes say with what they can do (T2), and then ends the outage. */
+  /** Compares what the processes say with what they can do (R2), and then ends the outage. */
   async #outage(end: () => void): Promise<void> {
     const { plan, topology, recorder, probes, sleep, spawn } = this.#stage;
     const times = documentedTimesOf(plan, topology);

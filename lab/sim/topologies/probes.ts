@@ -1,4 +1,4 @@
-/** Asks a running, an idle and a new process for free keys, and records what they get and what they say (L5, L6, T1, T2). */
+/** Asks a running, an idle and a new process for free keys, and records what they get and what they say (L5, L6, R1, R2). */
 import {
   AcquireTimeoutError,
   type FleetNodeState,

@@ -122,7 +122,7 @@ export interface Topology {
   readonly faults: ReadonlyMap<TopologyFault, number>;
   /** Faults that come one after another, each when locks have returned. */
   readonly series: readonly TopologyFault[];
-  /** Whether running, idle and new processes ask for free keys (L5, L6, T1, T2). */
+  /** Whether running, idle and new processes ask for free keys (L5, L6, R1, R2). */
   readonly hasProbes: boolean;
   /** Of all lockers. */
   readonly options: Pick<HostOptions, "knows" | "addressMoveMs" | "redlockClients">;

@@ -157,7 +157,7 @@ describe("a simulated server", () => {
     const attempt = await here.simulation.run(here.a.locker.attempt("x", { waitMs: 1 }));
     expect(attempt).toMatchObject({ outcome: "unknown" });
     here.server.replicas = 2;
-    await here.simulation.pass(100); // G10: until the client checks the replicas again.
+    await here.simulation.pass(100); // Until the client checks the replicas again.
     expect(await here.simulation.run(here.a.locker.tryAcquire("y"))).toHaveProperty("fence");
   });
 });

@@ -87,7 +87,7 @@ describe("found by simulation", () => {
     await simulation.run(client.locker.acquire("k", { waitMs: 1_000 }));
   });
 
-  test("an extension reply that arrives after the loss signal doesn't revive the lease (K3)", async () => {
+  test("an extension reply that arrives after the loss signal doesn't revive the lease (C1)", async () => {
     const { simulation, client } = await firstClient("back", 1, { clockWindowMs: 20, nodeTimeoutMs: 250 });
     const lease = await simulation.run(client.locker.acquire("k", { autoExtend: false }));
     // The signal comes 100 ms before the end: let an extension be under way then, and succeed before the end.
@@ -117,7 +117,7 @@ describe("found by simulation", () => {
 });
 
 describe("timing rules", () => {
-  test("an extension's validity is counted from the request, not from the reply (K3)", async () => {
+  test("an extension's validity is counted from the request, not from the reply (C1)", async () => {
     const { simulation, client } = await firstClient("slow", 3, { nodeTimeoutMs: 250 });
     simulation.network.weather = { delayMsMin: 40, delayMsMax: 40, stormChance: 0, stormMs: 0 };
     const lease = await simulation.run(client.locker.acquire("k"));
