@@ -1,9 +1,9 @@
-/** O2: the stored schedule of a job. */
+/** The stored schedule of a job. */
 import { expect } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { LeaseLostError } from "../../src/index.ts";
-import { scheduleKey } from "../../src/node/key-names.ts";
+import { scheduleKey } from "../../src/table/names.ts";
 import { inEachMode, MODES } from "../harness/modes.ts";
 
 inEachMode(

@@ -20,7 +20,7 @@ import {
   QuorumUnreachableError,
   UpgradeError,
 } from "../../src/index.ts";
-import type { Faulted, Refused } from "../../src/node/lock-node.ts";
+import type { Fault } from "../../src/single/voter.ts";
 import { ExecutionError, ResourceLockedError } from "../../src/integrations/redlock/index.ts";
 import { failure } from "../harness/failure.ts";
 
@@ -82,23 +82,18 @@ test.each(Object.keys(LOSS_CAUSES) as LossCause[])(
   },
 );
 
-const REASONS: Readonly<Record<Refused["reason"] | Faulted["reason"], true>> = {
-  held: true,
-  stale: true,
-  clock: true,
-  unadmitted: true,
-  quarantined: true,
-  missing: true,
+/** A `withheld` request is reported by its server's state. */
+const FAULTS: Readonly<Record<Exclude<Fault["reason"], "withheld">, true>> = {
   timeout: true,
   unreachable: true,
   excluded: true,
   "not-admitted": true,
-  backlog: true,
   replicas: true,
   error: true,
 };
+const REFUSALS = ["held", "clock", "unadmitted", "quarantined", "missing", "fence-ahead"];
 
-test.each([...Object.keys(REASONS), "fence-ahead", "pending", "not-asked", "granted", "admitted"])(
+test.each([...Object.keys(FAULTS), ...REFUSALS, "pending", "not-asked", "granted", "admitted"])(
   "the troubleshooting page explains the node reason %s",
   (reason) => {
     const [, rows = ""] = /^## Why a server didn't vote\n(.*?)^## /ms.exec(page) ?? [];

@@ -1,8 +1,8 @@
-/** Slot names are unique and reversible, and those of one semaphore share a hash tag. */
+/** No lock may overwrite our own data. Slot names are unique and reversible, and those of one semaphore share a hash tag. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { gateKey, slotIn, slotKey } from "../../../src/table/names.ts";
+import { gateKey, isReserved, slotIn, slotKey } from "../../../src/table/names.ts";
 
 /** Built from fragments of slot names, to provoke collisions. */
 const key = fc
@@ -32,4 +32,22 @@ test("all slots of a semaphore have the hash tag of its key", () => {
 test("other keys don't parse as semaphore slots", () => {
   for (const name of ["api", "{api}:permit:", "{api}:permit:01", "api:permit:1", ":permit:1", "{}:permit:1"])
     expect(slotIn(name), name).toBeUndefined();
+});
+
+test.each([
+  [
+    true,
+    [
+      "holdfast:key:table",
+      "holdfast:node",
+      "holdfast:node:{a}",
+      "holdfast:waiting",
+      "a:fence",
+      "a:line",
+      "a:shared-by",
+    ],
+  ],
+  [false, ["holdfast:orders", "holdfast:nodes", "a:holdfast:node", "fence", "a:line:1"]],
+])("reserved: %s, for %j", (expected, names) => {
+  for (const name of names) expect(isReserved(name), name).toBe(expected);
 });

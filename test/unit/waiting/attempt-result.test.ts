@@ -1,7 +1,8 @@
 /** The holder that a single try names. */
 import { expect, test } from "vitest";
 
-import { holderIn } from "../../../src/waiting/failures.ts";
+import { VirtualClock } from "../../../lab/sim/virtual-clock.ts";
+import { type AcquireFailure, Failures } from "../../../src/waiting/failures.ts";
 import type { NodeReport } from "../../../src/errors.ts";
 
 /** One word per node: the holder and its remaining ms; `-` for no holder. */
@@ -14,6 +15,16 @@ function reportsOf(picture: string): NodeReport[] {
     const remainingMs = remaining === undefined ? {} : { remainingMs: Number(remaining) };
     return { ...report, verdict: "refused", reason: "held", holder, ...remainingMs };
   });
+}
+
+function attemptAfter(nodes: NodeReport[]) {
+  const context = {
+    closing: new AbortController().signal,
+    clock: new VirtualClock(),
+    events: { emit: () => {} },
+  };
+  const failure = { kind: "denied", isHeld: true, denial: { reports: () => nodes } };
+  return new Failures(context as never).attempt(failure as AcquireFailure, {} as never);
 }
 
 test.each<[string, string | undefined, string | undefined, number, string]>([
@@ -41,7 +52,7 @@ test.each<[string, string | undefined, string | undefined, number, string]>([
   ["", undefined, undefined, 0, "no node was asked"],
 ])(
   "the node replies '%s' give owner %s, holder %s and %d ms remaining: %s",
-  (picture, owner, holder, remainingMs) => {
-    expect(holderIn(reportsOf(picture))).toEqual({ owner, holder, remainingMs });
+  async (picture, owner, holder, remainingMs) => {
+    expect(await attemptAfter(reportsOf(picture))).toEqual({ outcome: "held", owner, holder, remainingMs });
   },
 );
