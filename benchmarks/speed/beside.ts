@@ -5,9 +5,14 @@ import { waiting } from "../growth/measure.ts";
 import { handOvers } from "../hand-over/measure.ts";
 import { grouped, median, tableOf } from "../output.ts";
 import { oursFor, startServers } from "./contestants.ts";
-import { fillServers, LEAD_IN_MS, startContestants } from "./measure.ts";
+import { type Contestant, startContestants, WARM_UP_AT_ONCE, WARM_UP_MS } from "./measure.ts";
 import { processRuns } from "./service.ts";
 import { perSecond } from "./work.ts";
+
+/** 0.8.0 keeps a record of each key, and has room for fewer than these. */
+const OVER_BUDGET_KEYS = 30_000;
+/** Even then a record stays for 11 s. Only a load that has lasted longer pays for forgetting one with each new key. */
+const LEAD_IN_MS = 13_000;
 
 type Pair<T> = readonly [ours: T, other: T];
 
@@ -119,4 +124,13 @@ export function comparisonTable(all: readonly Comparison[]): string {
     ratio: ratio.toFixed(2),
   }));
   return `${tableOf(rows)}\n\nWith a ratio above 1, this build is better.`;
+}
+
+/** `scale` is below 1 in a quick run. */
+async function fillServers(holdfast: Contestant, scale: number): Promise<void> {
+  for (let keys = 0; keys < scale * OVER_BUDGET_KEYS;) {
+    const { done } = await holdfast.call("load", WARM_UP_AT_ONCE, scale * WARM_UP_MS);
+    if (done === 0) throw new Error("holdfast got no lock on its new servers");
+    keys += done;
+  }
 }

@@ -15,20 +15,6 @@ export const startContestants = (names: readonly Name[], { urls }: Cluster) =>
 export const WARM_UP_MS = 1_000;
 export const WARM_UP_AT_ONCE = 50;
 
-/** More records than a server has room for (spec/keys.md). */
-const OVER_BUDGET_KEYS = 30_000;
-/** Even then a record stays for 11 s. Only a load that has lasted longer pays for forgetting one with each new key. */
-export const LEAD_IN_MS = 13_000;
-
-/** `scale` is below 1 in a quick run. */
-export async function fillServers(holdfast: Contestant, scale: number): Promise<void> {
-  for (let keys = 0; keys < scale * OVER_BUDGET_KEYS;) {
-    const { done } = await holdfast.call("load", WARM_UP_AT_ONCE, scale * WARM_UP_MS);
-    if (done === 0) throw new Error("holdfast got no lock on its new servers");
-    keys += done;
-  }
-}
-
 export interface Costs extends Counted {
   /** Of all servers together. */
   readonly serverCpuUs: number;

@@ -1,8 +1,7 @@
 /**
  * The main load: `using` on always-new keys, sustained. A rate is all locks of a run divided by its whole time.
  *
- * holdfast can't take short turns with the others: it would forget its records during their turns, at their cost. So it runs
- * alone and without a pause, and the fastest of the others run before and after it.
+ * holdfast runs alone and without a pause, so that it pays for its own upkeep. The fastest of the others run before and after it.
  */
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { sum } from "../output.ts";
@@ -11,8 +10,6 @@ import {
   type Contestant,
   type Costs,
   costsOf,
-  fillServers,
-  LEAD_IN_MS,
   startContestants,
   WARM_UP_AT_ONCE,
   WARM_UP_MS,
@@ -77,13 +74,13 @@ async function run(
   return { name, ...(await costsOf(cluster, () => worker.call("load", atOnce, ms))) };
 }
 
-/** On servers of its own, so that no load pays for the records of the one before. */
+/** On servers of its own, so that no load pays for the one before. */
 async function sustained(nodes: number, atOnce: number, scale: number): Promise<Run> {
   await using cluster = await startServers(nodes);
   await using workers = startContestants([oursFor(nodes)], cluster);
   const worker = workers[0]!;
-  await fillServers(worker, scale);
-  await worker.call("load", atOnce, scale * LEAD_IN_MS);
+  await worker.call("load", WARM_UP_AT_ONCE, scale * WARM_UP_MS);
+  await worker.call("load", atOnce, scale * WARM_UP_MS);
   return await run("holdfast", worker, cluster, atOnce, scale * OURS_MS);
 }
 
