@@ -6,20 +6,38 @@ import { SHIPPED, SUITE } from "./scripts/sources.mjs";
 
 /** @import { IConfiguration, IForbiddenRuleType } from "dependency-cruiser" */
 
-/** Lowest first, as in the table of CONTRIBUTING.md. A module is a folder or a single file. */
+/** @typedef {string | string[]} Module a folder, a single file, or folders that import each other */
+
+/**
+ * Lowest first, as in the table of CONTRIBUTING.md.
+ *
+ * @type {Module[][]}
+ */
 const LAYERS = [
   ["support/"],
-  ["errors.ts"],
+  ["errors.ts", "rules.ts"],
   ["clock/", "events.ts", "call-forms.ts"],
-  ["node/", "observe/"],
-  ["quorum/", "redis/"],
-  ["single/", "fleet/", "lease/", "listing/"],
-  ["options/", "cluster/"],
-  ["acquire/"],
-  ["locker/"],
+  ["table/", "observe/"],
+  ["redis/"],
+  ["options/"],
+  [["single/", "mandate/"]],
+  ["quorum/"],
+  ["cluster/", ["lease/", "waiting/"]],
+  [["locker/", "recipes/"]],
   ["index.ts", "integrations/", "operator/"],
   ["for-cli.ts", "for-lab.ts"],
 ];
+/**
+ * By folder: the only files of higher layers that it may import.
+ *
+ * @type {Record<string, string[]>}
+ */
+const UPWARD = {
+  "src/redis/": ["waiting/patience.ts"],
+  "src/options/": ["waiting/patience.ts", "lease/lease.ts"],
+  "src/quorum/": ["waiting/patience.ts", "lease/lock-keys.ts"],
+  "src/waiting/": ["locker/call.ts", "recipes/thread/thread-link.ts"],
+};
 const INTEGRATIONS = [["clients/", "plugins/", "redlock/", "testing/"]];
 const LAB_LAYERS = [
   ["usage.ts", "folded.ts", "hide-secrets.ts"],
@@ -34,6 +52,7 @@ const PUBLIC = patterns(
   Object.values(ENTRIES).map((entry) => `${entry}.ts`),
 );
 const KERNEL = patterns("src/", kernelFiles());
+const AROUND_KERNEL = patterns("src/", ["observe/", "locker/", "recipes/", "integrations/", "operator/"]);
 
 /** @type {IConfiguration} */
 export default {
@@ -43,26 +62,28 @@ export default {
     ...layerRules("lab/", LAB_LAYERS),
     {
       name: "kernel",
-      comment: "The kernel imports only itself. Each of its files says so in its header.",
+      comment:
+        "The kernel imports nothing that is built on locks or observes them, so no change there can break a promise.",
       severity: "error",
       from: { path: KERNEL },
-      to: { dependencyTypes: ["local"], pathNot: KERNEL },
+      to: { path: AROUND_KERNEL, pathNot: KERNEL },
+    },
+    {
+      name: "cycle",
+      comment:
+        "No files import each other in a circle, not even for a type. Move what they share into a file of its own.",
+      severity: "error",
+      from: { path: SHIPPED.map((folder) => `^${folder}/`) },
+      to: { circular: true },
     },
     ...SHIPPED.map(outsideRule),
-    {
-      name: "new-core",
-      comment: "next/ imports only itself.",
-      severity: "error",
-      from: { path: "^next/" },
-      to: { dependencyTypes: ["local"], pathNot: "^next/" },
-    },
     ...["lab", "cli"].map(entryRule),
     {
       name: "black-box",
-      comment: "These tests judge any core, so they import only its public entries (test/README.md).",
+      comment: "These tests judge behaviour, so they import only the public entries (test/README.md).",
       severity: "error",
       from: { path: SUITE.map((folder) => `^${folder}/`) },
-      to: { path: ["^src/", "^next/", "^test/(?:unit|internals)/"], pathNot: PUBLIC },
+      to: { path: ["^src/", "^test/(?:unit|internals)/"], pathNot: PUBLIC },
     },
     {
       name: "unresolved",
@@ -75,7 +96,7 @@ export default {
   options: {
     // Imports of types count too.
     tsPreCompilationDeps: true,
-    doNotFollow: { path: `^(?!(?:${[...SHIPPED, "next", ...SUITE].join("|")})(?:/|$))` },
+    doNotFollow: { path: `^(?!(?:${[...SHIPPED, ...SUITE].join("|")})(?:/|$))` },
   },
 };
 
@@ -112,19 +133,24 @@ function entryRule(folder) {
  * A module may import itself and the modules of lower layers.
  *
  * @param {string} folder
- * @param {string[][]} layers
+ * @param {Module[][]} layers
  * @returns {IForbiddenRuleType[]}
  */
 function layerRules(folder, layers) {
   /** @type {IForbiddenRuleType[]} */
   const rules = layers.flatMap((modules, level) =>
-    modules.map((module) => ({
-      name: "layers",
-      comment: "A module imports only from lower layers. They are listed in .dependency-cruiser.mjs.",
-      severity: "error",
-      from: { path: patterns(folder, [module]) },
-      to: { path: `^${folder}`, pathNot: patterns(folder, [module, ...layers.slice(0, level).flat()]) },
-    })),
+    modules.flatMap((module) =>
+      [module].flat().map((part) => ({
+        name: "layers",
+        comment: "A module imports only from lower layers. They are listed in .dependency-cruiser.mjs.",
+        severity: "error",
+        from: { path: patterns(folder, [part]) },
+        to: {
+          path: `^${folder}`,
+          pathNot: patterns(folder, [module, layers.slice(0, level), UPWARD[folder + part] ?? []].flat(3)),
+        },
+      })),
+    ),
   );
   return [
     ...rules,
@@ -132,7 +158,7 @@ function layerRules(folder, layers) {
       name: "no-layer",
       comment: "Add this module to a layer, in .dependency-cruiser.mjs and in CONTRIBUTING.md.",
       severity: "error",
-      from: { path: `^${folder}`, pathNot: patterns(folder, layers.flat()) },
+      from: { path: `^${folder}`, pathNot: patterns(folder, layers.flat(2)) },
       to: {},
     },
   ];

@@ -2,7 +2,7 @@
 
 import { posix } from "node:path";
 
-import { ENTRIES, TOOL_ENTRIES } from "./scripts/entries.mjs";
+import { ENTRIES } from "./scripts/entries.mjs";
 import { programsIn, SHIPPED } from "./scripts/sources.mjs";
 
 /** @type {import("knip").KnipConfig} */
@@ -11,18 +11,13 @@ export default {
     ".": {
       entry: [
         ...Object.values(ENTRIES).map((file) => posix.join("src", `${file}.ts`)),
-        ...[...Object.values(ENTRIES), ...TOOL_ENTRIES].map((file) => posix.join("next", `${file}.ts`)),
-        ...[...SHIPPED, "next", "demo", "benchmarks"].flatMap(programsIn),
+        ...[...SHIPPED, "demo", "benchmarks"].flatMap(programsIn),
         "examples/**/*.ts",
         "scripts/*.mjs",
         "spec/**/*.test.ts",
-        // Read by npm run lua.
-        "src/**/lua/*.ts",
-        // The solver reads its functions by name.
-        "next/rules.ts",
       ],
       project: [
-        "{src,next,lab,cli}/**/*.ts",
+        "{src,lab,cli}/**/*.ts",
         "demo/**/*.ts",
         "examples/**/*.ts",
         "benchmarks/**/*.ts",

@@ -69,11 +69,7 @@ const compiled: Plugin = {
   enforce: "pre",
   resolveId(source, importer = "") {
     const file = resolve(dirname(importer), source);
-    if (
-      !source.startsWith(".") ||
-      !file.endsWith(".ts") ||
-      !SHIPPED.some((folder) => isIn(folder, file))
-    )
+    if (!source.startsWith(".") || !file.endsWith(".ts") || !SHIPPED.some((folder) => isIn(folder, file)))
       return null;
     if (!isIn("test", importer) || reloads(importer)) return null;
     return join(root, "build", "tested", relative(root, file)).replace(/\.ts$/, ".js");

@@ -9,8 +9,7 @@ import { filesIn, SHIPPED, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-const sources = SHIPPED
-  .flatMap((folder) => filesIn(folder, ".ts"))
+const sources = SHIPPED.flatMap((folder) => filesIn(folder, ".ts"))
   .filter((file) => !file.endsWith(".d.ts"))
   .map(withoutEnding);
 

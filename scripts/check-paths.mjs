@@ -8,7 +8,7 @@ import { filesIn, SHIPPED } from "./sources.mjs";
 
 /** From the top of the repository. An end in capitals is a placeholder. */
 const PATH = /`((?:src|lab|cli|test|docs|scripts|demo|benchmarks|examples|spec)\/[\w./-]+)(?<![A-Z])`/g;
-/** The end of a source file's path, such as `lease/lease.ts` or `vote.lua`. */
+/** The end of a source file's path, such as `lease/lease.ts` or `7-take.lua`. */
 const SOURCE_IN_PAGE = /`((?:[\w-]+\/)*[\w-]+(?:\.test)?\.(?:ts|lua))`/g;
 const SOURCE_IN_DIAGRAM = /((?:[\w-]+\/)*[\w-]+\.(?:ts|lua))\b/g;
 
@@ -16,7 +16,7 @@ const pages = [
   ...readdirSync(".").filter((name) => name.endsWith(".md")),
   ...["src", "docs", "scripts", "test", "benchmarks", "spec"].flatMap((folder) => filesIn(folder, ".md")),
 ].filter((page) => !page.startsWith("docs/api/"));
-const sources = [...SHIPPED, "next", "test", "demo", "examples", "benchmarks", "spec"].flatMap((folder) =>
+const sources = [...SHIPPED, "test", "demo", "examples", "benchmarks", "spec"].flatMap((folder) =>
   filesIn(folder, ""),
 );
 

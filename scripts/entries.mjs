@@ -17,6 +17,3 @@ export const ENTRIES = /** @type {const} */ ({
 
 /** The module that becomes the `bin` of package.json. */
 export const BIN = "cli/main";
-
-/** Besides those, the only modules of src/ that lab/ and cli/ import. */
-export const TOOL_ENTRIES = ["for-lab", "for-cli"];

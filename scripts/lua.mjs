@@ -12,7 +12,6 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 
 // The files in the order of their names, without comments and indentation.
 const tableScript = filesIn("src/table/lua", ".lua")
-  .sort()
   .map((file) => readFileSync(join(root, file), "utf8"))
   .join("")
   .replaceAll(/--\[\[[^]*?\]\]|^ *--.*|^ +/gm, "")

@@ -19,7 +19,7 @@ const CHECKS = checksWith(SEED);
 const USAGE = `usage: npm run release:check -- [--status | --list] [--again] [CHECK...]
 checks: ${Object.keys(CHECKS).join(", ")}`;
 const EXIT = { passed: 0, failed: 1, usage: 2, unfinished: 3 };
-/** A check prints this if it lacks a tool, such as Spin or Docker. It then exits with 2, or with 0 if the rest has passed. */
+/** A check prints this if it lacks a tool, such as Docker. It then exits with 2, or with 0 if the rest has passed. */
 const NOT_RUN = /\bnot run[:,]/;
 
 /** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number }} Result */

@@ -41,10 +41,10 @@ export const checksWith = (seed) => ({
   contract: project("contract", [...TESTS, ...MANUAL, "test/contract"]),
   tools: project("tools", ["."]),
   docker: { run: ["test:docker"], inputs: [...TESTS, ...MANUAL, "test/contract", "test/integration"] },
-  spec: { run: ["spec"], inputs: ["spec/*.pml", "scripts/spec.mjs"] },
   proofs: { run: ["proofs"], inputs: [...TESTS, "spec"] },
   unit: project("unit", ["."]),
-  internals: project("internals", [...TESTS, "test/internals", "test/unit/support"]),
+  kernel: project("kernel", [...TESTS, "test/kernel"]),
+  internals: project("internals", [...TESTS, "test/internals"]),
   scripted: project("scripted", [...TESTS, ...MANUAL, "test/scripted"]),
   releases: project("releases", [...TESTS, "test/releases", "test/stored", "CHANGELOG.md"]),
   search: project("search", [...TESTS, "test/search"]),
@@ -64,7 +64,7 @@ export const checksWith = (seed) => ({
   soak: { run: ["soak", "--minutes", "10"], inputs: [...LIBRARY, "benchmarks/soak"] },
   mutants: {
     run: ["mutants"],
-    inputs: [...TESTS, "test/mutants", "test/unit", "test/scripted"],
+    inputs: [...TESTS, "test/mutants", "test/kernel", "test/unit", "test/scripted"],
     isSeeded: true,
   },
   matrix: {
@@ -72,6 +72,7 @@ export const checksWith = (seed) => ({
     inputs: [
       ...TESTS,
       "test/unit",
+      "test/kernel",
       "test/scripted",
       "test/contract",
       "test/integration",
@@ -83,5 +84,4 @@ export const checksWith = (seed) => ({
     run: ["sim", "--seeds", String(SIM_SEEDS), "--from", String(Number(seed) * SIM_SEEDS)],
     inputs: [...LIBRARY, "test/sim"],
   },
-  model: { run: ["model"], inputs: ["test/model"] },
 });

@@ -9,7 +9,7 @@ const repository = fileURLToPath(new URL("..", import.meta.url));
 /** What the package is made of: the library, the laboratory and the command line. */
 export const SHIPPED = ["src", "lab", "cli"];
 
-/** The tests that judge any core. */
+/** The tests of behaviour, which know only the public entries. */
 export const SUITE = [
   "contract",
   "scripted",

@@ -1,5 +1,3 @@
-import type { EQUIVALENT } from "./equivalent.ts";
-
 const UNDEFINED = "The function returns undefined anyway";
 const SET_FIRST = "It is set before it is read";
 const FROM_START = "Lua reads a text from position 0 as from position 1";
@@ -7,8 +5,11 @@ const EARLY = "Every time and every fence is later than the first second of 1970
 const NARROWED = "Only for the compiler: the value is always there";
 const SPEED = "It only saves time";
 
-/** The same as equivalent.ts, for the core in next/. The list is model-labelled. */
-export const EQUIVALENT_NEXT: typeof EQUIVALENT = {
+/**
+ * By function of the kernel: how many of its mutants make no difference, and why. The list is model-labelled. A run fails if more
+ * survive, or if its search finds one of these. Only with `--recount` does it search on once this many are left.
+ */
+export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: number, reason: string])[]>> = {
   // Clocks
   ROUNDING_MS: [[1, "A timer then rings up to 1 ms later, which test/scripted/safety/ends notices"]],
   "ElapsedClock.#hasWallMovedSinceBoot": [[1, "The first reading of the wall clock sets it"]],

@@ -4,14 +4,13 @@ import { flagsOf, usage, wholeNumber } from "../../benchmarks/usage.ts";
 import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
 import { filesIn } from "../../scripts/sources.mjs";
 import { Prng } from "../../lab/sim/prng.ts";
-import { IS_NEXT } from "../harness/core.ts";
 import { SEED } from "../harness/seed.ts";
 import { share } from "../harness/share.ts";
-import { EQUIVALENT_NEXT } from "./equivalent.ts";
+import { EQUIVALENT } from "./equivalent.ts";
 import { type Site, sitesIn, slips, weakenings } from "./sites.ts";
 import { described, type Failure, Suite } from "./suite.ts";
 import { exceedsLimit, TestProcess } from "./test-process.ts";
-import { UNSAFE_NEXT } from "./unsafe.ts";
+import { UNSAFE } from "./unsafe.ts";
 
 const HELP = `npm run mutants -- [OPTIONS]
 
@@ -28,7 +27,7 @@ const HELP = `npm run mutants -- [OPTIONS]
 
 const QUESTIONS = { kernel, unsafe, outside };
 const flags = flagsOf(HELP, {
-  ask: { type: "string", multiple: true, default: IS_NEXT ? ["kernel", "unsafe"] : Object.keys(QUESTIONS) },
+  ask: { type: "string", multiple: true, default: Object.keys(QUESTIONS) },
   only: { type: "string", multiple: true, default: [""] },
   tests: { type: "string", multiple: true, default: [""] },
   recount: { type: "boolean", default: false },
@@ -47,46 +46,44 @@ const LONG_STEPS = 20_000_000;
 const ENDLESS_TESTS_MAX = 2;
 /** The folder whose virtual clock the simulator runs on. */
 const NOT_THE_LOCK = /^src\/clock\//;
-/** The queue's Lua: a slip there changes who gets a key next, or when. */
-const ONLY_FAIRNESS = /\/(?:queue|open-time|claim|wake|5-lines)\.lua$/;
+/** A slip there changes who gets a key next, or when. */
+const ONLY_FAIRNESS = "src/table/lua/5-lines.lua";
+/** The starts of the paths of the tests that must find the kernel's mutants. */
+const KERNEL_TESTS = [
+  "test/kernel",
+  "test/unit/clock",
+  "test/unit/cluster",
+  "test/unit/lease/lock-keys",
+  "test/unit/locker/rendezvous",
+  "test/unit/mandate",
+  "test/unit/options/safety-terms",
+  "test/unit/redis/sentinel/witnesses",
+  "test/unit/table",
+];
+const LUA_TESTS = ["test/kernel/table"];
 
 const isWholeRun = flags.only.includes("");
-const core = IS_NEXT
-  ? {
-      folder: "next",
-      tests: ["test/kernel", "test/kernel/table", "test/unit/clock", "test/unit/locker/rendezvous"],
-      luaTests: ["test/kernel/table"],
-      explained: EQUIVALENT_NEXT,
-    }
-  : {
-      folder: "src",
-      tests: ["test/unit", "test/scripted"],
-      luaTests: ["test/unit/node/lua"],
-      explained: EQUIVALENT,
-    };
-const kernelSources = kernelFiles(".", core.folder).map((file) => `${core.folder}/${file}`);
+const kernelSources = kernelFiles().map((file) => `src/${file}`);
 const runners = Array.from({ length: wholeNumber("jobs", flags.jobs) }, () => new TestProcess());
 let judged = 0;
 
 for (const name of flags.ask)
   if (!Object.hasOwn(QUESTIONS, name)) usage(`--ask must be kernel, unsafe or outside, got ${name}`);
-if (IS_NEXT && flags.ask.includes("outside"))
-  usage("with HOLDFAST_CORE=next, --ask must be kernel or unsafe");
 for (const [name, ask] of Object.entries(QUESTIONS)) if (flags.ask.includes(name)) await ask();
 for (const runner of runners) runner.close();
 if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${flags.only.join(", ")}`);
 
 /** A mutant that changes nothing always survives. So a function is guarded if no more survive than equivalent.ts explains. */
 async function kernel(): Promise<void> {
-  const sources = kernelSources.filter((file) => !ONLY_FAIRNESS.test(file));
+  const sources = kernelSources.filter((file) => file !== ONLY_FAIRNESS);
   const inTypeScript = sources.filter((file) => file.endsWith(".ts"));
   const inLua = sources.filter((file) => file.endsWith(".lua"));
   const owners = [
-    ...(await guard("TypeScript", inTypeScript, core.tests)),
+    ...(await guard("TypeScript", inTypeScript, KERNEL_TESTS)),
     // A switch in the Lua would add steps to every simulation, and a mutant that changes nothing would have to pass them all.
-    ...(await guard("Lua", inLua, core.luaTests)),
+    ...(await guard("Lua", inLua, LUA_TESTS)),
   ];
-  for (const owner of isWholeRun ? Object.keys(core.explained) : [])
+  for (const owner of isWholeRun ? Object.keys(EQUIVALENT) : [])
     if (!owners.includes(owner)) fail(`test/mutants/equivalent.ts explains ${owner}, which has no mutants`);
 }
 
@@ -104,7 +101,7 @@ async function guard(
   let survived = 0;
   await share(owners, runners, async (owner, runner) => {
     const own = sites.filter((site) => site.owner === owner);
-    const explained = (core.explained[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
+    const explained = (EQUIVALENT[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
     const survivors = await suite.survivorsOf(own, flags.recount ? 0 : explained, runner);
     survived += survivors.length;
     const verdict = `${owner}: ${survivors.length} survived of ${own.length}`;
@@ -122,14 +119,12 @@ async function guard(
 }
 
 async function unsafe(): Promise<void> {
-  const [sources, list] = IS_NEXT
-    ? [[".ts", ".lua"].flatMap((ending) => filesIn("next", ending, ".")), UNSAFE_NEXT]
-    : [kernelSources, UNSAFE];
-  const guarding = sources
+  const guarding = [".ts", ".lua"]
+    .flatMap((ending) => filesIn("src", ending, "."))
     .flatMap((file) => sitesIn(file, weakenings, slips))
-    .filter(({ owner }) => Object.hasOwn(list, owner));
+    .filter(({ owner }) => Object.hasOwn(UNSAFE, owner));
   const sitesOf = (owner: string) => guarding.filter((site) => site.owner === owner);
-  const kinds = Object.entries(list).filter(([owner]) => isWholeRun || sitesOf(owner).some(isChosen));
+  const kinds = Object.entries(UNSAFE).filter(([owner]) => isWholeRun || sitesOf(owner).some(isChosen));
   let shown = 0;
   // A switch in the Lua is a command, which would slow down the scripts for every other kind too.
   for (const isLua of [false, true]) {
@@ -137,11 +132,10 @@ async function unsafe(): Promise<void> {
     const own = kinds.filter(([owner]) => isInLanguage(owner));
     const switches = guarding.filter(({ owner }) => isInLanguage(owner));
     const titles = own.map(([, [, script]]) => script);
-    const suite = new Suite(
-      testFiles("test/scripted", ...(IS_NEXT ? ["test/kernel/promises"] : [])),
-      switches,
-      { stepsMax: LONG_STEPS, titles },
-    );
+    const suite = new Suite(testFiles("test/scripted", "test/kernel/promises"), switches, {
+      stepsMax: LONG_STEPS,
+      titles,
+    });
     await share(own, runners, async ([owner, [kind, script]], runner) => {
       const sites = sitesOf(owner);
       for (const site of sites) {

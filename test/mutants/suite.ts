@@ -1,9 +1,7 @@
 /** Test files, bundled with a library that has a switch at each site. It runs them against one mutant at a time. */
-import { execFileSync } from "node:child_process";
 import { posix, relative, resolve, sep } from "node:path";
-import { pathToFileURL } from "node:url";
 
-import { type Plugin, rolldown } from "rolldown";
+import { rolldown } from "rolldown";
 
 import { filesIn } from "../../scripts/sources.mjs";
 import { type Site, withSwitches } from "./sites.ts";
@@ -162,8 +160,7 @@ async function bundleOf(files: readonly string[], sites: readonly Site[]): Promi
   const load = (id: string) => {
     if (id === entry) return `export const files = {${imports.join()}};`;
     const file = relative(".", id).replaceAll(sep, "/");
-    if (file === "src/node/scripts.ts") return scriptsWithSwitches(sites);
-    if (file === "next/table/script.ts") return tableScriptWithSwitches(sites);
+    if (file === "src/table/script.ts") return tableScriptWithSwitches(sites);
     if (file === "lab/sim/redis/lua.ts") return `export { isFailure, runScript } from "${INTERPRETER}";`;
     return sites.some((site) => site.file === file) ? withSwitches(file, sites) : null;
   };
@@ -173,36 +170,14 @@ async function bundleOf(files: readonly string[], sites: readonly Site[]): Promi
     external: /^(?![./]|.?@oxc-project)/,
     logLevel: "silent",
     transform: { target: "node26" },
-    plugins: [
-      (await coreChooser()).chosenCore,
-      { name: "mutants", resolveId: (id) => (id === entry ? id : null), load },
-    ],
+    plugins: [{ name: "mutants", resolveId: (id) => (id === entry ? id : null), load }],
   });
   const { output } = await made.generate({ format: "cjs", strict: true, codeSplitting: false });
   await made.close();
   return { code: output[0].code, sites: sites.length };
 }
 
-/** It finds the repository by its own path, so it can't be bundled into this tool. */
-function coreChooser(): Promise<{ chosenCore: Plugin }> {
-  return import(pathToFileURL("scripts/core.mjs").href);
-}
-
 function tableScriptWithSwitches(sites: readonly Site[]): string {
-  const lua = filesIn("next", ".lua", ".")
-    .toSorted()
-    .map((file) => withSwitches(file, sites));
+  const lua = filesIn("src/table/lua", ".lua", ".").map((file) => withSwitches(file, sites));
   return `export const LUA = ${JSON.stringify(lua.join("\n"))};`;
-}
-
-function scriptsWithSwitches(sites: readonly Site[]): string {
-  const files = new Set(sites.map(({ file }) => file).filter((file) => file.endsWith(".lua")));
-  const input = JSON.stringify(
-    Object.fromEntries([...files].map((file) => [posix.basename(file), withSwitches(file, sites)])),
-  );
-  return execFileSync(process.execPath, ["scripts/lua.mjs", "--changed"], {
-    input,
-    encoding: "utf8",
-    maxBuffer: 1e8,
-  });
 }

@@ -1,7 +1,8 @@
-import type { UNSAFE } from "./unsafe.ts";
-
-/** The same as unsafe.ts, for the core in next/. The list is model-labelled. */
-export const UNSAFE_NEXT: typeof UNSAFE = {
+/**
+ * The unsafe kinds of bug, by the function that prevents each. A mutant of that function must make a script end with two holders, a fence
+ * that is smaller or repeated, or a lease that goes on after another holder. `script` is a part of its title. The list is model-labelled.
+ */
+export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: string]>> = {
   // The table
   "1-call.lua": ["a promotion counts as no data loss", "promotion"],
   "2-usual.lua": [

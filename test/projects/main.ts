@@ -122,7 +122,7 @@ async function main(asked: readonly string[]): Promise<void> {
     throw new RangeError(`there is no project ${unknown}, only ${Object.keys(PROJECTS).join(", ")}`);
   const packed = makeScratch("packed");
   await using cluster = await startCluster(3);
-  // On a node of the quorum, single mode would be refused as a rival list (G17).
+  // On a node of the quorum, single mode would be refused as a rival list (C10).
   await using single = await startCluster(1);
   await using redisCluster = await startRedisCluster({ replicas: 0 });
   await Promise.all([init("quorum", cluster), init("single", single), init("cluster", redisCluster)]);

@@ -1,4 +1,4 @@
-/** `npm run lint` finds imports that cross a layer or the kernel's border. */
+/** `npm run lint` finds imports that form a cycle, or cross a layer or the kernel's border. */
 import { spawnSync } from "node:child_process";
 import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,17 +7,15 @@ import { dirname, join, resolve } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
 const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "lab", "test", "--output-type", "err"];
-const CHECK_KERNEL = ["scripts/check-kernel.mjs"];
 
-const [IN_KERNEL, LUA_IN_KERNEL] = ["/**\n * Kernel: S1.\n */\n", "--[[\n  Kernel: S1.\n]]\n"];
+const IN_KERNEL = "/**\n * Kernel: one holder depends on this file.\n */\n";
 /** A small tree that keeps every rule. */
 const SOURCES = {
   "errors.ts": "export type Failure = 1;",
-  "node/lua/now.lua": LUA_IN_KERNEL,
-  "node/lua/vote.lua": `${LUA_IN_KERNEL}-- include now.lua`,
   "quorum/attempt.ts": `${IN_KERNEL}import "./tally.ts";`,
   "quorum/tally.ts": IN_KERNEL,
   "quorum/contract.ts": "export type Contract = 1;",
+  "observe/log.ts": "export type Log = 1;",
   "redis/link.ts": 'import "../errors.ts";',
   "locker/locker.ts": 'import type { Contract } from "../quorum/contract.ts";',
   "index.ts": 'import "./locker/locker.ts";',
@@ -59,15 +57,17 @@ function run(cwd: string, [program = "", ...args]: readonly string[]) {
 test("accepts imports from lower layers and within the kernel", () => {
   const folder = repository();
   expect(run(folder, DEPCRUISE)).toMatchObject({ hasFailed: false });
-  expect(run(folder, CHECK_KERNEL)).toEqual({ hasFailed: false, output: "" });
 });
 
 test("reports each forbidden import with its rule", () => {
   const folder = repository({
     "errors.ts": 'await import("./locker/locker.ts");',
     "redis/link.ts": 'export * from "../quorum/tally.ts";',
-    "lab/sim/network.ts": 'import "../chaos/run.ts";',
-    "quorum/attempt.ts": 'import type { Failure } from "../errors.ts";',
+    "lab/sim/network.ts": 'import "../demo/show.ts";',
+    "lab/demo/show.ts": "",
+    "lab/history/a.ts": 'import type { B } from "./b.ts"; export type A = B[];',
+    "lab/history/b.ts": 'import type { A } from "./a.ts"; export type B = A[];',
+    "quorum/attempt.ts": 'import type { Log } from "../observe/log.ts";',
     "quorum/tally.ts": 'import "./missing.ts";',
     "locker/locker.ts": 'import "../../scripts/kernel.mjs";',
     "lab/chaos/run.ts": 'import "../../src/locker/locker.ts";',
@@ -79,26 +79,14 @@ test("reports each forbidden import with its rule", () => {
   expect([...output.matchAll(/^ *error (.*)$/gm)].map(([, violation = ""]) => violation).sort()).toEqual([
     "black-box: test/scripted/lease.test.ts → src/for-lab.ts",
     "black-box: test/scripted/lease.test.ts → test/unit/tally.test.ts",
+    "cycle: lab/history/a.ts → ",
     "entry-lab: lab/chaos/run.ts → src/locker/locker.ts",
-    "kernel: src/quorum/attempt.ts → src/errors.ts",
-    "layers: lab/sim/network.ts → lab/chaos/run.ts",
+    "kernel: src/quorum/attempt.ts → src/observe/log.ts",
+    "layers: lab/sim/network.ts → lab/demo/show.ts",
     "layers: src/errors.ts → src/locker/locker.ts",
     "layers: src/redis/link.ts → src/quorum/tally.ts",
     "no-layer: src/extras/new.ts → src/errors.ts",
     "outside-src: src/locker/locker.ts → scripts/kernel.mjs",
     "unresolved: src/quorum/tally.ts → ./missing.ts",
   ]);
-});
-
-test("reports a Lua include from outside the kernel", () => {
-  const folder = repository({ "node/lua/vote.lua": "  -- include spent.lua" });
-  const { hasFailed, output } = run(folder, CHECK_KERNEL);
-  expect(hasFailed).toBe(true);
-  expect(output).toContain("vote.lua includes src/node/lua/spent.lua, which is outside the kernel");
-});
-
-test("fails if no file is in the kernel", () => {
-  const folder = repository();
-  for (const name of ["node", "quorum"]) rmSync(join(folder, "src", name), { recursive: true });
-  expect(run(folder, CHECK_KERNEL)).toEqual({ hasFailed: true, output: expect.stringContaining("no file") });
 });

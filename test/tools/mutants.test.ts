@@ -40,10 +40,16 @@ async function mutate(files: Record<string, string>, args = "--ask kernel --only
 }
 
 /** One function, and a script that fails with this message unless it returns true. */
-function scripted(header: string, name: string, message: string, title = "story"): Record<string, string> {
+function scripted(
+  header: string,
+  name: string,
+  message: string,
+  title = "story",
+  folder = "scripted/safety",
+): Record<string, string> {
   return {
     "src/rule.ts": `${header}export function ${name}() { return true; }`,
-    "test/scripted/safety/rule.test.ts": `import { expect, test } from "vitest"; import { ${name} } from "../../../src/rule.ts";
+    [`test/${folder}/rule.test.ts`]: `import { expect, test } from "vitest"; import { ${name} } from "../../../src/rule.ts";
       test("${title}, which fails first", () => expect(${name}()).toBe(true));
       test("${title}", () => expect(${name}(), "${message}").toBe(true));`,
   };
@@ -59,7 +65,9 @@ test("a test that asserts the result finds the mutants, and one that only calls 
 
 test("a function that is listed with equivalent mutants fails the run if it has none", async () => {
   const [name = ""] = Object.keys(EQUIVALENT).filter((owner) => !owner.includes("."));
-  expect(await mutate({ ...project(FINDER), ...scripted(IN_KERNEL, name, "") })).toEqual({
+  expect(
+    await mutate({ ...project(FINDER), ...scripted(IN_KERNEL, name, "", "story", "kernel/table") }),
+  ).toEqual({
     status: 1,
     output: expect.stringContaining(`${name}: 0 survived`),
   });
@@ -70,8 +78,8 @@ test("--recount fails if a later test finds a mutant that is counted as equivale
     (owner) => !owner.includes(".") && EQUIVALENT[owner]?.reduce((sum, [count]) => sum + count, 0) === 1,
   );
   const files = {
-    ...scripted(IN_KERNEL, name, ""),
-    "test/unit/rule.test.ts": `import { expect, test } from "vitest"; import { ${name} } from "../../src/rule.ts";
+    ...scripted(IN_KERNEL, name, "", "story", "kernel/table"),
+    "test/kernel/rule.test.ts": `import { expect, test } from "vitest"; import { ${name} } from "../../src/rule.ts";
       test("finds one of two", () => expect(${name}()).toBeDefined());`,
   };
   expect(await mutate(files)).toEqual({ status: 0, output: expect.stringContaining(`${name}: 1 survived`) });

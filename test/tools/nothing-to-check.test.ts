@@ -26,7 +26,6 @@ const CLI = "build/cli/main.js";
 const CHAOS = [CLI, "chaos", "--simulated", "--out", join(folder, "report")] as const;
 
 test.each<[string, [string, ...string[]], number, string]>([
-  ["spec without Spin", ["scripts/spec.mjs"], 2, "not run"],
   ["test:kubernetes without its programs", ["build/test/kubernetes/main.js"], 2, "not run"],
   [
     "matrix without a server",

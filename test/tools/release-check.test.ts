@@ -49,60 +49,60 @@ function repository(commands: Record<string, string>) {
 
 test("after Ctrl-C, it says what is left, and continues there", async () => {
   const { check, write } = repository({
-    spec: "true",
+    docs: "true",
     proofs: "test -e mended || exec node -e 'console.log(`waits`); setInterval(() => {}, 1e3)'",
-    model: "true",
+    soak: "true",
   });
-  expect(await check([], { stopsAt: "waits" })).toMatchObject({ status: 3, ran: ["spec", "proofs"] });
+  expect(await check([], { stopsAt: "waits" })).toMatchObject({ status: 3, ran: ["docs", "proofs"] });
   expect(await check(["--status"])).toMatchObject({
     status: 3,
     ran: [],
     out: expect.stringMatching(
-      /spec +\d+\.\d min  passed\nproofs +left\nmodel +left\ntogether +\d+\.\d min/,
+      /docs +\d+\.\d min  passed\nproofs +left\nsoak +left\ntogether +\d+\.\d min/,
     ) as string,
   });
   write("mended");
-  expect(await check()).toMatchObject({ status: 0, ran: ["proofs", "model"] });
+  expect(await check()).toMatchObject({ status: 0, ran: ["proofs", "soak"] });
 });
 
 test("neither a failed nor an incomplete check has passed", async () => {
   const { check, write } = repository({
-    spec: "echo not run: no Spin; exit 2",
+    docs: "echo not run: no tool; exit 2",
     proofs: "echo not run: no browser",
-    model: "test -e mended",
+    soak: "test -e mended",
   });
   expect(await check()).toMatchObject({ status: 1 });
   write("mended");
-  expect(await check()).toMatchObject({ status: 3, ran: ["spec", "proofs", "model"] });
+  expect(await check()).toMatchObject({ status: 3, ran: ["docs", "proofs", "soak"] });
 });
 
 test("a result stands until a file that the check depends on changes, committed or not", async () => {
-  const { check, write, git } = repository({ check: "true", soak: "true", model: "true" });
-  write("test/model/main.ts", 'import "../../src/rule.ts";');
-  write("src/rule.ts", 'import "./helper.ts";');
-  write("src/helper.ts");
-  expect(await check()).toMatchObject({ status: 0, ran: ["check", "soak", "model"] });
+  const { check, write, git } = repository({ check: "true", soak: "true", sim: "true" });
+  write("test/sim/main.ts", 'import "../harness/rule.ts";');
+  write("test/harness/rule.ts", 'import "./helper.ts";');
+  write("test/harness/helper.ts");
+  expect(await check()).toMatchObject({ status: 0, ran: ["check", "soak", "sim"] });
   git("add", ".");
   git("commit", "--quiet", "-m", "second");
   expect(await check()).toMatchObject({ status: 0, ran: [] });
   write("docs/page.md");
   expect(await check()).toMatchObject({ ran: ["check"] });
-  write("src/other.ts");
+  write("benchmarks/soak/other.ts");
   expect(await check()).toMatchObject({ ran: ["check", "soak"] });
-  write("src/helper.ts", "export {};");
-  expect(await check()).toMatchObject({ ran: ["check", "soak", "model"] });
-  git("rm", "--quiet", "--force", "src/helper.ts");
-  expect(await check(["--status"])).toMatchObject({ out: expect.stringMatching(/model +left/) as string });
+  write("test/harness/helper.ts", "export {};");
+  expect(await check()).toMatchObject({ ran: ["check", "sim"] });
+  git("rm", "--quiet", "--force", "test/harness/helper.ts");
+  expect(await check(["--status"])).toMatchObject({ out: expect.stringMatching(/sim +left/) as string });
 });
 
 test("another seed repeats only the random checks, and --again all", async () => {
-  const { check } = repository({ mutants: "echo seed $HOLDFAST_SEED", sim: "true", model: "true" });
-  expect(await check()).toMatchObject({ ran: ["mutants", "sim", "model"] });
+  const { check } = repository({ soak: "true", mutants: "echo seed $HOLDFAST_SEED", sim: "true" });
+  expect(await check()).toMatchObject({ ran: ["soak", "mutants", "sim"] });
   expect(await check([], { seed: "7" })).toMatchObject({
     ran: ["mutants", "sim"],
     out: expect.stringContaining("seed 7") as string,
   });
-  expect(await check(["--again"], { seed: "7" })).toMatchObject({ ran: ["mutants", "sim", "model"] });
+  expect(await check(["--again"], { seed: "7" })).toMatchObject({ ran: ["soak", "mutants", "sim"] });
 });
 
 test("a check whose inputs change while it runs has no result", async () => {
@@ -111,9 +111,9 @@ test("a check whose inputs change while it runs has no result", async () => {
 });
 
 test("a run of other checks in the same clone keeps its results", async () => {
-  const other = `node ${JSON.stringify(resolve("scripts/release-check.mjs"))} model`;
-  const { check } = repository({ spec: other, proofs: "true", model: "true" });
-  expect(await check()).toMatchObject({ status: 0, ran: ["spec", "model", "proofs"] });
+  const other = `node ${JSON.stringify(resolve("scripts/release-check.mjs"))} soak`;
+  const { check } = repository({ docs: other, proofs: "true", soak: "true" });
+  expect(await check()).toMatchObject({ status: 0, ran: ["docs", "soak", "proofs"] });
 });
 
 test("it runs every project of the tests and every check of their page, and only scripts and inputs that exist", () => {

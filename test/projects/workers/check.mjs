@@ -59,7 +59,7 @@ const SETUPS = {
   TLS: { ...single, nodes: [`rediss://localhost:${tls.address().port}`] },
   "a quorum with a dead server": {
     mode: "quorum",
-    keyPrefix: "dead:", // Another list of nodes than the next quorum's (G17).
+    keyPrefix: "dead:", // Another list of nodes than the next quorum's (C10).
     nodes: [nodes[0], nodes[1], `redis://127.0.0.1:${await closedPort()}`],
   },
   "a quorum": { mode: "quorum", nodes },
