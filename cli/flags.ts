@@ -89,11 +89,9 @@ export function splitTtl(flags: NodeFlags): Configured {
   return { options, ttlMs };
 }
 
-/** Raises a configured `maxTtlMs` that the ttl exceeds, but not the quarantine, which would follow it. */
+/** Raises a configured `maxTtlMs` that the ttl exceeds. */
 export function withLimitFor(ttlMs: number, options: LockerOptions): LockerOptions {
-  const { maxTtlMs, quarantineTtlMs } = termsOf(options);
-  const raised = ttlMs > maxTtlMs && { maxTtlMs: ttlMs, quarantineTtlMs };
-  return { ...options, ...raised };
+  return ttlMs > termsOf(options).maxTtlMs ? { ...options, maxTtlMs: ttlMs } : options;
 }
 
 /** The options, and --ttl. */

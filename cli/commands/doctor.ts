@@ -19,15 +19,15 @@ const HELP = `usage: holdfast doctor [--probe-prefix P] [--json] [--nodes ...]
 Reports whether a lock can be taken now, and what to fix if not. Checks of each
 node: reachability, role, independence of the others, safety of a failover,
 eviction policy, memory, other programs' keys, persistence, clock, right to vote.
-Behind Sentinel: what each Sentinel names, and whether the ttl carries a lease
-through a failover.
+Behind Sentinel: what each Sentinel names, and whether ttlMs and quarantineTtlMs
+carry a lease through a failover. In a cluster: slots that stay half moved.
 Then acquires a test lock on each node, as your clients do, and releases it at
 once. Give it their options: the result depends on restartGuard and others.
 
 For a quorum, it also says whether a server may stop. That changes no exit code:
 in scripts, use holdfast ok-to-stop.
 
-Nothing else on the nodes changes, and nothing is left after 2 s.
+It begins no quarantine, and leaves no lock behind.
 
   --probe-prefix P   prefix of the test lock's key, if ACL rules restrict keys
                      (default holdfast-probe:)

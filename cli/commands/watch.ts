@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { whenStopped } from "../../lab/usage.ts";
-import { formatDuration, printableJson } from "../../src/for-cli.ts";
+import { formatDuration, holderParts, printableJson } from "../../src/for-cli.ts";
 import type { Inspection, Locker } from "../../src/index.ts";
 import type { Command } from "../command.ts";
 import { EXIT } from "../exit.ts";
@@ -37,7 +37,7 @@ export const watchCommand: Command = {
       const display =
         out.isTerminal && !values.json ? screenDisplay(key, out) : lineDisplay(values.json, out);
       try {
-        await poll(() => locker.inspect(key), everyMs, interrupted.signal, display.show);
+        await poll(() => inspectWithFence(locker, key), everyMs, interrupted.signal, display.show);
       } finally {
         display.close();
       }
@@ -46,6 +46,18 @@ export const watchCommand: Command = {
     return withLocker(values, watch, { readOnly: true });
   },
 };
+
+/** A quorum learns a new lease's fence within about 150 ms (C4). */
+const FENCE_MS = 200;
+
+/** Without the wait, the one line on a new holder would often lack its fence. */
+async function inspectWithFence(locker: Locker, key: string): Promise<Inspection> {
+  const first = await locker.inspect(key);
+  if (first.fence !== undefined || holderParts(first.holder ?? "").kind !== "lease") return first;
+  await sleep(FENCE_MS);
+  const second = await locker.inspect(key);
+  return second.holder === first.holder ? second : first;
+}
 
 /** Polls until the signal aborts, without waiting for an inspection in flight. */
 async function poll(
@@ -98,7 +110,7 @@ function lineDisplay(json: boolean, out: Terminal): Display {
 }
 
 const isSameHold = (one: Inspection, other: Inspection): boolean =>
-  one.state === other.state && one.holder === other.holder && one.fence === other.fence;
+  one.state === other.state && one.holder === other.holder;
 
 function describeChange(inspection: Inspection, last: Inspection | undefined): string | undefined {
   const { state, holder = "", remainingMs, fence } = inspection;

@@ -33,11 +33,6 @@ export function hasText({ shard, key, holder, readers, fence }: LockView, filter
   );
 }
 
-/** Whether a first scan is still running, so more locks may appear. */
-export function isSearching({ nodes }: Pick<FleetView, "nodes">): boolean {
-  return nodes.some(({ answered, isScanned }) => answered && !isScanned);
-}
-
 export const ORDERS = ["age", "left", "key", "owner", "waiting"] as const;
 export type Order = (typeof ORDERS)[number];
 

@@ -116,11 +116,12 @@ export function holderName(holder: string): string {
 
 export function describeLastHolder(last: LastHolder): string {
   const { holder, owner, note, fence, acquiredAt, expiredAt, isConfirmed } = last;
-  const name = holderParts(holder).kind === "readers" ? "readers" : (owner ?? holder);
+  const name = owner ?? holder;
   const parts = [
     `last ${isConfirmed ? "held by" : "granted to"} ${name}`,
     note && ` (${note})`,
-    acquiredAt && ` from ${acquiredAt}, fence ${fence}`,
+    acquiredAt && ` from ${acquiredAt}`,
+    fence === null ? "" : `, fence ${fence}`,
     expiredAt && `; it expired without a release at ${expiredAt}`,
     isConfirmed ? "" : "; only a minority of the nodes names it, so it may have been a failed attempt",
   ];

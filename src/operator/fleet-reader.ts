@@ -3,6 +3,7 @@ import { wallMs } from "../clock/machine-time.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { hasOwner, hasPrefix, type ListOptions } from "../recipes/lock-filter.ts";
 import { holdingsOf, isScan, keysOf, lockView, readingsOf } from "../recipes/lock-view.ts";
+import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Fault, Scan } from "../single/voter.ts";
 import {
   clockSkews,
@@ -36,9 +37,15 @@ export async function scanFleet(
   return { ...view, locks: view.locks.filter(({ key }) => hasPrefix(key, prefix)).flatMap(ownersPart) };
 }
 
-export function scanAll(groups: readonly Group[], keyPrefix: string): Promise<Scanned[]> {
+type Scanner = (voter: RedisVoter, keyPrefix: string) => Promise<Scan | Fault>;
+
+export function scanAll(
+  groups: readonly Group[],
+  keyPrefix: string,
+  scan: Scanner = (voter, prefix) => voter.scan(prefix),
+): Promise<Scanned[]> {
   const scanOf = async ({ voter, health }: Member): Promise<Scan | Fault> => {
-    if (voter.link.isReady && !voter.isExamining) return voter.scan(keyPrefix);
+    if (voter.link.isReady && !voter.isExamining) return scan(voter, keyPrefix);
     return voter.link.isReady
       ? { reason: "timeout", detail: "no answer in time" }
       : { reason: "unreachable", detail: voter.standing.detail, cause: health.cause };
@@ -69,7 +76,9 @@ export function viewOf(groups: readonly Scanned[], keyPrefix: string): FleetView
   };
 }
 
-function nodesOf({ shard, members, scans }: Scanned): NodeView[] {
+function nodesOf({ shard, members, seeds, scans }: Scanned): NodeView[] {
+  const unread = { shard, answered: false, isScanned: false, latencyMs: undefined, skewMs: undefined };
+  if (seeds.length > 0) return seeds.map((seed) => ({ ...seed, ...unread, trouble: seed.detail }));
   const skews = clockSkews(
     members.map(({ voter }, server) =>
       isScan(scans[server]) ? voter.clock.estimateUs(0) / 1_000 : undefined,

@@ -1,12 +1,14 @@
 /** Polls a fleet for `top` and `serve`. Each poll reads the nodes and scans their tables. Whether a node votes comes from test locks. */
 import { monotonicMs } from "../clock/machine-time.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { isInEveryQuorum, isScan, lockView, readingsOf, stateOfHolder } from "../recipes/lock-view.ts";
+import { isInEveryQuorum, lockView, readingsOf } from "../recipes/lock-view.ts";
 import { TEST_LOCK_PREFIX } from "../table/names.ts";
 import { type Scanned, scanAll, viewOf } from "./fleet-reader.ts";
-import type { FleetView, SeenLock } from "./fleet-view.ts";
+import type { FleetView } from "./fleet-view.ts";
 import { type LastHolder, lastHolderOf } from "./last-holder.ts";
+import { type KeyReport, withLastKnown } from "./last-known.ts";
 import { type Group, Onlooker } from "./onlooker.ts";
+import { SlotRounds } from "./slot-rounds.ts";
 import { sleep } from "./time.ts";
 import { tryGroup } from "./trial.ts";
 
@@ -20,6 +22,7 @@ const PAUSE_FACTOR = 2;
 export class FleetWatch implements AsyncDisposable {
   readonly #onlooker: Onlooker;
   readonly #everyMs: number;
+  readonly #rounds = new SlotRounds();
   #isStopped = false;
   #wake = new AbortController();
   #trial = { groups: [] as readonly Group[], states: "", dueAt: 0 };
@@ -40,8 +43,10 @@ export class FleetWatch implements AsyncDisposable {
         await this.#onlooker.read(this.#last === undefined ? 4 * TIMEOUT_MS : TIMEOUT_MS),
       );
       const began = monotonicMs();
-      this.#scanned = await scanAll(groups, keyPrefix);
-      this.#last = this.#withLastKnown(viewOf(this.#scanned, keyPrefix));
+      this.#scanned = await scanAll(groups, keyPrefix, (voter) => this.#rounds.scan(voter, keyPrefix));
+      this.#last = withLastKnown(viewOf(this.#scanned, keyPrefix), this.#last, (key, shard) =>
+        this.#about(key, shard),
+      );
       if (!this.#isStopped) onView(this.#last);
       await sleep(Math.max(this.#everyMs, PAUSE_FACTOR * (monotonicMs() - began)), this.#wake.signal);
     }
@@ -58,13 +63,13 @@ export class FleetWatch implements AsyncDisposable {
   }
 
   /** By the last poll, for each key: null unless it is free, and the nodes remember its last lock. */
-  lastHolders(keys: readonly string[], shard: string): Promise<(LastHolder | null)[]> {
+  lastHolders(keys: readonly string[], shard: string): (LastHolder | null)[] {
     const lastHolder = (key: string) => {
       const { states, readings } = this.#about(key, shard);
       const { state = "minority" } = lockView(key, shard, states, readings) ?? {};
       return state === "minority" && isInEveryQuorum(readings, Boolean) ? lastHolderOf(readings) : null;
     };
-    return Promise.resolve(keys.map(lastHolder));
+    return keys.map(lastHolder);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -73,7 +78,10 @@ export class FleetWatch implements AsyncDisposable {
 
   /** A quarantine counts down between two trials. */
   async #tried(groups: readonly Group[]): Promise<readonly Group[]> {
-    const states = groups.flatMap(({ members }) => members.map(({ health }) => health.state)).join();
+    const states = groups
+      .flatMap(({ members, seeds }) => [...members.map(({ health }) => health), ...seeds])
+      .map(({ node, address, state }) => `${node} ${address} ${state}`)
+      .join();
     if (states !== this.#trial.states || monotonicMs() >= this.#trial.dueAt) {
       const tried = await Promise.all(groups.map((group) => tryGroup(group, TEST_LOCK_PREFIX, true)));
       this.#trial = { groups: tried, states, dueAt: monotonicMs() + TRIAL_PAUSE_MS };
@@ -86,51 +94,11 @@ export class FleetWatch implements AsyncDisposable {
     }));
   }
 
-  #about(key: string, shard: string) {
+  #about(key: string, shard: string): KeyReport {
     const { members = [], scans = [] } = this.#scanned.find((group) => group.shard === shard) ?? {};
     return {
       states: members.map(({ health }) => health),
       readings: readingsOf(this.#onlooker.settings.keyPrefix + key, scans),
     };
   }
-
-  /** A lock stays in the view until the nodes show that it has ended. Silence shows nothing. */
-  #withLastKnown(view: FleetView): FleetView {
-    const last = this.#last ?? {
-      ...view,
-      locks: [],
-      silentShards: new Map(view.nodes.map(({ shard }) => [shard, undefined])),
-    };
-    const locks = new Map(view.locks.map((lock) => [idOf(lock), lock]));
-    for (const before of last.locks.filter(({ state }) => state !== "minority")) {
-      const [now, lock] = [locks.get(idOf(before)), { lastSeenMs: last.atMs, ...before }];
-      if (now?.state !== "held" && now?.holder !== lock.holder && this.#mayStillBeHeld(lock, view.atMs))
-        locks.set(idOf(lock), { ...lock, state: "unknown" });
-    }
-    const silent = this.#scanned.filter(({ scans }) => !isInEveryQuorum(scans, isScan));
-    const readAt = (shard: string) =>
-      last.silentShards?.has(shard) === true ? last.silentShards.get(shard) : last.atMs;
-    return {
-      ...view,
-      locks: [...locks.values()],
-      silentShards: new Map(silent.map(({ shard }) => [shard, readAt(shard)])),
-    };
-  }
-
-  /** Its holder may go on extending it on silent nodes, but not on those that have lost it. */
-  #mayStillBeHeld({ key, shard, holder, lastSeenMs, remainingMs }: SeenLock, nowMs: number): boolean {
-    const { states, readings } = this.#about(key, shard);
-    const hasExpired = nowMs > Number(lastSeenMs) + remainingMs;
-    return (
-      stateOfHolder(
-        holder,
-        hasExpired ? states.map(({ node }) => ({ node, state: "admitted" })) : states,
-        readings,
-      ) !== "minority"
-    );
-  }
-}
-
-function idOf({ shard, key }: SeenLock): string {
-  return `${shard}\n${key}`;
 }

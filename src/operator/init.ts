@@ -47,7 +47,7 @@ export async function initFleet(
     await using onlooker = new Onlooker(options);
     const groups = await onlooker.read();
     const missing = areAllNodes ? [] : groups.flatMap(widerLists).map(({ text }) => text);
-    if (!(await confirm({ missing, failovers: failoversIn(groups) }))) return undefined;
+    if (!(await confirm({ missing, failovers: await failoversIn(groups, options) }))) return undefined;
     if (areAllNodes) await Promise.all(groups.map(forgetLists));
   }
   let declined: string | undefined;
@@ -68,7 +68,7 @@ export async function planInit(
   const risks = areAllNodes
     ? []
     : groups.flatMap(widerLists).filter(({ mayBeStep }) => !(mayBeStep && allVote));
-  const [missing, failovers] = [risks.map(({ text }) => text), failoversIn(groups)];
+  const [missing, failovers] = [risks.map(({ text }) => text), await failoversIn(groups, options)];
   const hasQuarantine = view.nodes.some(({ state }) => state === "quarantined" || state === "unadmitted");
   const declined =
     force || !(hasQuarantine || resetFences) ? undefined : await onlooker.objectionToInit(resetFences);
@@ -86,8 +86,12 @@ export async function planInit(
   };
 }
 
-function failoversIn(groups: readonly Group[]): string[] {
-  return groups
+/** An operator's shell may lack the guard of the application. Only clients with a guard store horizons (C9). */
+async function failoversIn(groups: readonly Group[], options: LockerOptions): Promise<string[]> {
+  const hidesGuard = ({ fleet, members }: Group) =>
+    !fleet.terms.isGuarded && members.some(({ voter }) => Number(voter.found?.horizons.length) > 0);
+  await using guarded = groups.some(hidesGuard) ? new Onlooker(options, { isStrict: true }) : undefined;
+  return ((await guarded?.read()) ?? groups)
     .flatMap(({ members }) => members.flatMap(({ health }) => describeFailover(health) ?? []))
     .map((text) => `${text}, since it has replaced a primary that may have granted locks`);
 }

@@ -17,11 +17,10 @@ export interface KeyDetails {
   readonly nonVoters: readonly FleetNodeState[];
 }
 
-/** `shard` has all the keys. `semaphore` is its name if they are its permits. */
+/** The keys are one, or the permits of `semaphore`. */
 export async function keyDetails(
   options: LockerOptions,
   keys: readonly string[],
-  shard: string = "",
   semaphore?: string,
 ): Promise<KeyDetails> {
   if (options.mode === "memory") return { waiters: [], lastHolders: keys.map(() => null), nonVoters: [] };
@@ -36,9 +35,7 @@ export async function keyDetails(
     const listeners = await listenersOn(voter.link);
     return found.keys.map((key) => ({ ...key, mark: found.mark, listeners }));
   };
-  const byServer = await Promise.all(
-    groups.find((group) => group.shard === shard)?.members.map(readOn) ?? [],
-  );
+  const byServer = await Promise.all(onlooker.groupOf(groups, nodeKeys[0] ?? "")?.members.map(readOn) ?? []);
   const healths = groups.flatMap(({ members }) => members.map(({ health }) => health));
   return {
     waiters: waitersIn(byServer.flat()),

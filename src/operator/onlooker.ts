@@ -5,11 +5,12 @@
 import { within } from "../clock/latch.ts";
 import { type LockerParts, machine, partsOf } from "../locker/environment.ts";
 import { fleetsOf, objectionToInit, votersOf } from "../locker/init.ts";
+import type { Shard } from "../locker/shard.ts";
 import type { LockerOptions } from "../options/options.ts";
 import type { Settings } from "../options/settings.ts";
 import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
+import { wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
-import type { Past } from "../table/calls.ts";
 import { formatDuration } from "./duration.ts";
 import { openingMs } from "./options.ts";
 import type { NodeHealth } from "./verdict.ts";
@@ -22,11 +23,14 @@ export interface Member {
   readonly health: NodeHealth;
 }
 
+/** The servers that decide a key together. In a cluster, that is each primary alone. */
 export interface Group {
-  /** Empty without shards. */
+  /** In a cluster, the primary's name. Otherwise empty without shards. */
   readonly shard: string;
   readonly fleet: Fleet;
   readonly members: readonly Member[];
+  /** Of a cluster that has named no primary, and so has no members. */
+  readonly seeds: readonly NodeHealth[];
 }
 
 export class Onlooker implements AsyncDisposable {
@@ -34,9 +38,12 @@ export class Onlooker implements AsyncDisposable {
   readonly #closing = new AbortController();
   readonly #parts: LockerParts;
 
-  constructor(options: LockerOptions, { admits = false }: { readonly admits?: boolean } = {}) {
+  constructor(
+    options: LockerOptions,
+    { admits = false, isStrict = admits }: { readonly admits?: boolean; readonly isStrict?: boolean } = {},
+  ) {
     // A strict client never declares a server new.
-    const own = { owner: READER, readOnly: !admits, ...(admits && { restartGuard: "strict" }) };
+    const own = { owner: READER, readOnly: !admits, ...(isStrict && { restartGuard: "strict" }) };
     this.#parts = partsOf(
       { ...options, ...own } as LockerOptions,
       { ...machine, isOnlooker: true, warn: () => {} },
@@ -45,17 +52,10 @@ export class Onlooker implements AsyncDisposable {
     this.settings = this.#parts.settings;
   }
 
-  groups(): Group[] {
-    return this.#parts.shards.all.flatMap(({ name, fleets }) =>
-      fleets.all.map((fleet) => {
-        const states = fleet.state();
-        const members = fleet.upkeep?.voters.map((voter) => ({
-          voter,
-          health: this.#healthOf(states[voter.index] as FleetNodeState, voter, fleet),
-        }));
-        return { shard: name, fleet, members: members ?? [] };
-      }),
-    );
+  /** The one of `groups` that decides this key. */
+  groupOf(groups: readonly Group[], nodeKey: string): Group | undefined {
+    const { upkeep } = this.#parts.shards.fleetOf([nodeKey]);
+    return groups.find(({ fleet }) => fleet.upkeep === upkeep);
   }
 
   /** Resolves once each server has been read after this call, or has failed. */
@@ -70,7 +70,7 @@ export class Onlooker implements AsyncDisposable {
       await fleet.until(() => fleet.isSettled && !voters.some(({ isExamining }) => isExamining), deadline);
     };
     await Promise.all(fleetsOf(shards.all).map(readAll));
-    return this.groups();
+    return shards.all.flatMap((shard) => this.#groupsOf(shard));
   }
 
   /** What would stop `init`, as a clause. */
@@ -86,31 +86,58 @@ export class Onlooker implements AsyncDisposable {
     this.#parts.closeClocks();
   }
 
-  #healthOf(state: FleetNodeState, voter: RedisVoter, { upkeep }: Fleet): NodeHealth {
-    const head = voter.due ?? voter.table.head;
-    const health = {
-      ...state,
-      ...(state.cause && { cause: state.cause }),
-      votes: state.state === "admitted",
-    };
+  #groupsOf({ name, fleets }: Shard): Group[] {
+    if (fleets.all.length === 0)
+      return [{ shard: name, fleet: fleets.of([]), members: [], seeds: fleets.state().map(healthOf) }];
+    return fleets.all.map((fleet) => {
+      const states = fleet.state();
+      const members = (fleet.upkeep?.voters ?? []).map((voter) => ({
+        voter,
+        health: this.#judged(healthOf(states[voter.index] as FleetNodeState), voter, fleet),
+      }));
+      const shard = this.settings.mode === "cluster" ? (states[0]?.node ?? name) : name;
+      return { shard, fleet, members, seeds: [] };
+    });
+  }
+
+  #judged(health: NodeHealth, voter: RedisVoter, { upkeep }: Fleet): NodeHealth {
+    const { node, state, quarantine } = health;
     if (upkeep?.fault !== undefined)
-      return { node: state.node, state: "excluded", detail: upkeep.fault.message, votes: false };
-    if (state.state !== "unadmitted" || head?.dateUs !== Infinity || !voter.isFit) return health;
-    return this.#pending(health, head.past, upkeep?.horizonMs() ?? 0);
+      return { node, state: "excluded", detail: upkeep.fault.message, votes: false };
+    // The slot that stands for a primary has seldom been used, so its table doesn't tell.
+    if (quarantine?.cause === "new" && this.settings.mode === "cluster" && isPromoted(voter))
+      return { ...health, quarantine: { ...quarantine, cause: "failover" } };
+    const awaitsClient = state === "unadmitted" && voter.isFit && voter.mandate.denial === undefined;
+    return awaitsClient ? this.#pending(health, voter, upkeep?.horizonMs() ?? 0) : health;
   }
 
   /** What the next client will make of a server that none has dated. */
-  #pending(health: NodeHealth, cause: Past, remainingMs: number): NodeHealth {
-    const { isGuarded, initsIfUnused } = this.settings;
+  #pending(health: NodeHealth, voter: RedisVoter, horizonMs: number): NodeHealth {
+    const [{ isGuarded, initsIfUnused }, { due, table }] = [this.settings, voter];
+    const head = due === undefined || due.name === table.head?.name ? table.head : due;
+    if (head?.dateUs !== Infinity) return health;
     const isNew = () =>
       votersOf(this.#parts.shards.all).every((each) => each.isFit && each.table.head === undefined);
     const waits = "waits for its admission: the next client that uses it";
     if (!isGuarded || (initsIfUnused && isNew()))
       return { ...health, votes: true, detail: `${waits} admits it, and it votes at once` };
+    const { epoch = 0, handOverMs = 0 } = table.succession ?? {};
+    const isFailover = head.past !== "eviction" && (epoch > 0 || (head.past === "new" && isPromoted(voter)));
+    const remainingMs = horizonMs + handOverMs;
     return {
       ...health,
-      quarantine: { cause, remainingMs },
+      quarantine: { cause: isFailover ? "failover" : head.past, remainingMs },
       detail: `${waits} begins a quarantine of ${formatDuration(remainingMs)}`,
     };
   }
+}
+
+/** A state hides its cause from a copy. */
+function healthOf(state: FleetNodeState): NodeHealth {
+  return { ...state, ...(state.cause && { cause: state.cause }), votes: state.state === "admitted" };
+}
+
+/** With a table, which shows that clients have reached it or its predecessor. */
+function isPromoted({ info, table }: RedisVoter): boolean {
+  return info !== undefined && wasPromoted(info) && table.stored !== undefined;
 }

@@ -1,7 +1,7 @@
 /** Tells when a command was given a part of a fleet, whose other locks it cannot see. */
 import { shareKeys, sharedServers } from "../quorum/lists.ts";
 import { counted, printable } from "../support/text.ts";
-import { FIELDS, TABLE } from "../table/names.ts";
+import { FIELDS } from "../table/names.ts";
 import type { Group } from "./onlooker.ts";
 
 export interface WiderList {
@@ -27,5 +27,7 @@ export function widerLists({ fleet: { upkeep }, members }: Group): WiderList[] {
 
 /** A client that still runs stores its list again. */
 export async function forgetLists({ members }: Group): Promise<void> {
-  await Promise.allSettled(members.map(({ voter }) => voter.link.call("HDEL", TABLE, FIELDS.lists)));
+  await Promise.allSettled(
+    members.map(({ voter }) => voter.link.call("HDEL", voter.tableOf(undefined), FIELDS.lists)),
+  );
 }

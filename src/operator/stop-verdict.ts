@@ -74,7 +74,8 @@ function standingOf(
     return { state, detail: "waits for a client to begin its quarantine", readyInMs: Infinity };
   if (state === "admitted" || state === "quarantined") {
     const ran = ranMsAgo === undefined ? "" : ` that last ran ${formatDuration(ranMsAgo)} ago`;
-    const leftMs = quarantineMs - (Number(found?.nowUs) - Number(table.head?.dateUs)) / 1_000;
+    // The incarnation's date includes what a failover adds (M2).
+    const leftMs = quarantineMs - (Number(found?.nowUs) - Number(table.incarnation?.dateUs)) / 1_000;
     const readyInMs = Math.max(0, leftMs + SETTLE_MS);
     if (leftMs > 0)
       return {

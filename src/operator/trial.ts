@@ -1,4 +1,5 @@
 /** Proves what an `Onlooker` says, by a test lock on each server that votes. The others are only checked for what a lock will need. */
+import { ByAddress } from "../mandate/address.ts";
 import { attempt, HeldLock } from "../quorum/lock.ts";
 import { describedRival } from "../quorum/lists.ts";
 import type { Fleet } from "../quorum/fleet.ts";
@@ -6,6 +7,8 @@ import { clockDetail, reportsOf } from "../quorum/reports.ts";
 import { distanceText } from "../single/silence.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Answer, Fault, Receipt } from "../single/voter.ts";
+import { routeOf } from "../redis/address/route.ts";
+import { withoutMandate } from "../single/standing.ts";
 import { troubleOf } from "../redis/trouble.ts";
 import { ttlThatLastsMs } from "../clock/validity.ts";
 import { FIRST_KEEPER, type Request } from "../table/calls.ts";
@@ -24,12 +27,13 @@ const SILENT: Fault = { reason: "timeout", detail: `no answer within ${TIMEOUT_M
 export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = false): Promise<Group> {
   const { fleet } = group;
   const tryOne = async ({ voter, health }: Member): Promise<NodeHealth> => {
-    const key = keyPrefix + fleet.shared.unique();
-    if (health.votes !== true && health.quarantine === undefined) return health;
+    const key = keyOn(voter, keyPrefix, fleet);
+    if (key === undefined || (health.votes !== true && health.quarantine === undefined)) return health;
+    const denial = fleet.terms.isGuarded ? await denialOfAddress(voter) : undefined;
+    if (denial !== undefined) return refused(health, denial);
     if (sparesReaders && (await hasReadOnlyUser(voter, key))) return { ...health, isUntested: true };
-    return mayLock({ voter, health }, fleet)
-      ? lockOn(voter, key, fleet, health)
-      : writeOn(voter, key, health);
+    const hasTable = mayLock(health) && (await hasTableFor(voter, key));
+    return hasTable ? lockOn(voter, key, fleet, health) : writeOn(voter, key, health);
   };
   const members = await Promise.all(
     group.members.map(async (member) => ({ ...member, health: await tryOne(member) })),
@@ -37,13 +41,41 @@ export async function tryGroup(group: Group, keyPrefix: string, sparesReaders = 
   return { ...group, members: besideRival(await tryTogether(members, keyPrefix, fleet), fleet) };
 }
 
-/** Without a guard, a test lock would pass a quarantine that other clients wait for. */
-function mayLock({ voter, health }: Member, { terms }: Fleet): boolean {
-  return (
-    health.state === "admitted" &&
-    !health.isUntested &&
-    (terms.isGuarded || voter.table.head?.isUsed === true)
-  );
+/** In a cluster, it is in the slot that stands for the primary. Undefined if a {tag} in the prefix leads all keys to another primary. */
+function keyOn(voter: RedisVoter, keyPrefix: string, fleet: Fleet): string | undefined {
+  const tag = /\{\d+\}$/.exec(voter.tableOf(undefined))?.[0] ?? "";
+  const key = keyPrefix + tag + fleet.shared.unique();
+  return fleet.of([key]).upkeep === fleet.upkeep ? key : undefined;
+}
+
+/** A read-only locker probes no address (M5), so it would stay with a server that clients have left. One stall must not decide that. */
+async function denialOfAddress({ link, mandate, info, runId = "" }: RedisVoter): Promise<Fault | undefined> {
+  if (!(mandate.source instanceof ByAddress)) return undefined;
+  const route =
+    link.dialler.route ?? (await within(TIMEOUT_MS, routeOf(link, Number(info?.get("tcp_port")))));
+  if (route === undefined || route === "fixed") return undefined;
+  let reply = await mandate.source.confirm(runId);
+  if (reply.fault !== undefined && reply.hasMoved !== true) reply = await mandate.source.confirm(runId);
+  if (reply.fault === undefined) return undefined;
+  const { detail, cause } = withoutMandate(reply);
+  return { reason: "not-admitted", detail, cause };
+}
+
+/** Whether the key's table has the head that a lock needs. If the incarnation only has to be continued (C12), this does that, as any client would. */
+async function hasTableFor(voter: RedisVoter, key: string): Promise<boolean> {
+  const { due, table } = voter;
+  if (due !== undefined && due.name === table.head?.name)
+    await within(
+      TIMEOUT_MS,
+      voter.amend(due).catch(() => {}),
+    );
+  if (voter.tableOf(voter.slotOf(key)) === voter.tableOf(undefined)) return true;
+  const found = await voter.read([key]);
+  return found.reason === undefined && found.head?.process === table.head?.process;
+}
+
+function mayLock({ state, isUntested }: NodeHealth): boolean {
+  return state === "admitted" && !isUntested;
 }
 
 async function writeOn(voter: RedisVoter, key: string, health: NodeHealth): Promise<NodeHealth> {
@@ -110,8 +142,8 @@ async function tryTogether(
   fleet: Fleet,
   tries = 2,
 ): Promise<readonly Member[]> {
-  if (members.length === 1) return members;
-  if (members.filter((member) => mayLock(member, fleet)).length < fleet.quorum)
+  if (members.length <= 1) return members;
+  if (members.filter((member) => mayLock(member.health)).length < fleet.quorum)
     return withClocks(members, fleet);
   const ttlMs = ttlThatLastsMs(TIMEOUT_MS, fleet.terms);
   const wish = {
@@ -129,7 +161,7 @@ async function tryTogether(
   const reports = reportsOf(fleet, outcome);
   return members.map((member, server) => {
     const { reason = "granted", detail = "", cause } = reports[server] ?? {};
-    if (!mayLock(member, fleet) || reason === "granted") return member;
+    if (!mayLock(member.health) || reason === "granted") return member;
     const fault: Fault = {
       reason: reason === "timeout" ? reason : "error",
       detail,
@@ -169,9 +201,10 @@ function besideRival(members: readonly Member[], { upkeep }: Fleet): readonly Me
   }));
 }
 
-function refused({ node }: NodeHealth, { reason, detail, cause }: Fault): NodeHealth {
+function refused({ node, address }: NodeHealth, { reason, detail, cause }: Fault): NodeHealth {
   return {
     node,
+    ...(address !== undefined && { address }),
     state: reason === "timeout" || reason === "unreachable" ? "unreachable" : "excluded",
     detail,
     cause,

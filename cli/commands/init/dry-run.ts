@@ -9,7 +9,7 @@ import type { Terminal } from "../../output/terminal.ts";
 import { lockTable } from "../list.ts";
 
 export const FAILOVER_WARNING: string =
-  "Do not run init now, unless all clients have been stopped for the longest ttl: a client may still hold a lock that " +
+  "Do not run init now, unless all clients have been stopped for a whole quarantine: a client may still hold a lock that " +
   "only the old primary had, and a second one could acquire it.";
 
 export async function dryRun(

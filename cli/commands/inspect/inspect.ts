@@ -20,8 +20,8 @@ import { renderQueue } from "./wait-queue.ts";
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
 
 Shows for each node the holder of the key, the rest of its ttl and the largest
-fence that the node has accepted, then the waiting clients. Changes nothing.
-For a free key, names the last holder while the nodes keep its record.
+fence that the node knows, then the waiting clients. Changes nothing. For a free
+key, names the last holder if its lock has expired without a release.
 
   held      a majority of the nodes names the same holder
   free      no client holds the lock on a majority of the nodes
@@ -31,8 +31,8 @@ For a free key, names the last holder while the nodes keep its record.
 If all nodes answer and none names a holder, the key is free, even if they lost
 their data: they look like new ones. Its holder may then still be working.
 
-The largest fence of a node includes failed attempts, so it can exceed the fence
-of the holder. In JSON: state, fence, largestFence, lastHolder.
+The largest fence of a node is that of any key, so it can exceed the fence of
+the holder. In JSON: state, fence, largestFence, lastHolder.
 
   --permits N   KEY is a semaphore of N permits: shows the holder of each
 
@@ -52,7 +52,7 @@ export const inspectCommand: Command = {
         ({ unknown }) => unknown > 0,
       );
       const keys = inspection.slots.map((slot) => slot.key);
-      const { waiters, ...details } = await keyDetails(options, keys, locker.shardOf(keys[0] ?? key), key);
+      const { waiters, ...details } = await keyDetails(options, keys, key);
       const lastHolders = inspection.slots.map(({ state }, slot) =>
         state === "free" ? details.lastHolders[slot] : null,
       );
@@ -82,10 +82,9 @@ export const inspectCommand: Command = {
 };
 
 async function readKey(key: string, locker: Locker, options: LockerOptions) {
-  const shard = locker.shardOf(key);
   const [inspection, { waiters, lastHolders, nonVoters }] = await Promise.all([
     untilContacted(locker, options).then(() => locker.inspect(key)),
-    keyDetails(options, [key], shard),
+    keyDetails(options, [key]),
   ]);
   const nodes = inspection.nodes.map((node) =>
     node.answered ? { ...node, ...nonVoters.find((each) => each.node === node.node) } : node,

@@ -104,7 +104,7 @@ class FleetServer {
   readonly #watch: FleetWatch;
   readonly #out: Terminal;
   readonly #streams = new Set<ServerResponse>();
-  readonly #responseCache = new Map<string, Promise<string>>();
+  readonly #responseCache = new Map<string, string>();
   readonly #events = new RecentEvents();
   #view: FleetView | undefined;
   #everyMs = 0;
@@ -170,7 +170,7 @@ class FleetServer {
         return;
       case "welcome":
         if (path === "/events" && request.headers.accept === JSON_TYPE)
-          return void this.#sendSnapshot(url.searchParams, response);
+          return this.#sendSnapshot(url.searchParams, response);
         return this.#route(path, response);
     }
   }
@@ -192,19 +192,19 @@ class FleetServer {
   }
 
   /** The page polls instead of streaming: a browser's six connections per host would allow only six tabs. */
-  async #sendSnapshot(query: URLSearchParams, response: ServerResponse): Promise<void> {
+  #sendSnapshot(query: URLSearchParams, response: ServerResponse): void {
     const view = this.#view;
     if (view === undefined) return void response.writeHead(204).end();
     const lockQuery = parseLockQuery(query);
     const name = JSON.stringify(lockQuery);
     const answer = this.#responseCache.get(name) ?? this.#snapshot(view, lockQuery);
     if (this.#responseCache.size < CACHED_RESPONSES_MAX) this.#responseCache.set(name, answer);
-    sendText(response, 200, await answer, JSON_TYPE);
+    sendText(response, 200, answer, JSON_TYPE);
   }
 
-  async #snapshot(view: FleetView, query: LockQuery): Promise<string> {
+  #snapshot(view: FleetView, query: LockQuery): string {
     const events = this.#events.lists;
-    const freeKey = await describeFreeKey(query.filter, view, this.#watch);
+    const freeKey = describeFreeKey(query.filter, view, this.#watch);
     return renderSnapshot(view, query, { everyMs: this.#everyMs, events, freeKey });
   }
 

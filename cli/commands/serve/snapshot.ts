@@ -7,15 +7,7 @@ import {
   printable,
   type SeenLock,
 } from "../../../src/for-cli.ts";
-import {
-  fleetToJson,
-  hasText,
-  isSearching,
-  type Order,
-  ORDERS,
-  sortLocks,
-  waitingCount,
-} from "../../fleet/fleet-view.ts";
+import { fleetToJson, hasText, type Order, ORDERS, sortLocks, waitingCount } from "../../fleet/fleet-view.ts";
 import {
   anomaliesOf,
   describeCounts,
@@ -49,7 +41,6 @@ export function renderSnapshot(view: FleetView, { filter, order }: LockQuery, ex
     lockCount: view.locks.length,
     matchCount: matching.length,
     waiting: waitingCount(view.locks),
-    searching: isSearching(view),
     verdict: view.verdict,
     ...extras,
     page: extras && {
@@ -76,10 +67,9 @@ function extentOf(view: FleetView, shown: number, matching: number, filter: stri
   if (shown > 0)
     return shown < matching ? `The first ${shown} of ${matching}. The filter searches all locks.` : "";
   if ((view.silentShards?.size ?? 0) > 0) return "Unknown: too few nodes answer.";
-  if (isSearching(view)) return "No such lock yet: the scan has not ended.";
   return filter === ""
     ? "No lock is held."
-    : "No held lock matches. A whole key also finds its last holder, while the nodes remember it.";
+    : "No held lock matches. A whole key also finds its last holder, if that lock has expired.";
 }
 
 function nodeRow(node: NodeView): object {

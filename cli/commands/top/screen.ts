@@ -1,6 +1,6 @@
 /** The rendering and key handling of `top`. Pure. A frame has exactly the terminal's height and at most its width. */
 import { type FleetView, formatDuration, type NodeView, type SeenLock } from "../../../src/for-cli.ts";
-import { hasText, isSearching, type Order, ORDERS, sortLocks } from "../../fleet/fleet-view.ts";
+import { hasText, type Order, ORDERS, sortLocks } from "../../fleet/fleet-view.ts";
 import {
   type Column,
   padToWidth,
@@ -298,9 +298,8 @@ function lockTable(
 
 function whyEmpty({ view, filter }: TopState): string {
   if ((view?.silentShards?.size ?? 0) > 0) return "unknown: too few nodes answer";
-  const isEarly = view !== undefined && isSearching(view);
-  if (filter !== "") return `no key or owner matches${isEarly ? " yet" : ""}; Esc shows all`;
-  return isEarly ? "no locks yet: the scan has not ended" : "no locks";
+  if (filter !== "") return "no key or owner matches; Esc shows all";
+  return "no locks";
 }
 
 function lockDetails(lock: SeenLock, columns: number, paint: Terminal["paint"]): string[] {

@@ -7,14 +7,15 @@ import { describedRival, LISTS_ADVICE } from "../../quorum/lists.ts";
 import { lowerMedian } from "../../recipes/lock-view.ts";
 import { hostIn } from "../../redis/address/name-lookups.ts";
 import { formatDuration } from "../duration.ts";
-import { type Group, type Member, Onlooker } from "../onlooker.ts";
+import { type Group, Onlooker } from "../onlooker.ts";
 import { widerLists } from "../other-lists.ts";
-import { readinessOf, type StopVerdict, stopVerdict } from "../stop-verdict.ts";
+import { readinessOf, type ServerReadiness, type StopVerdict, stopVerdict } from "../stop-verdict.ts";
 import { tryGroup } from "../trial.ts";
 import { type LockVerdict, lockVerdict } from "../verdict.ts";
 import type { Check, Finding } from "./finding.ts";
-import { checkServer, type DoctorSettings, type Visited } from "./server-checks.ts";
-import { noticeTrouble, sampleKeys } from "./visit.ts";
+import { checkSentinels, checkTtl } from "./sentinel-checks.ts";
+import { checkSeed, checkServer, type DoctorSettings } from "./server-checks.ts";
+import { visit, type Visited } from "./visit.ts";
 
 export interface ShardDiagnosis {
   readonly shard: string;
@@ -33,16 +34,27 @@ export interface ShardDiagnosis {
 export async function diagnoseFleet(options: LockerOptions, probePrefix: string): Promise<ShardDiagnosis[]> {
   await using onlooker = new Onlooker(options);
   const groups = await onlooker.read();
-  const lookNew = groups.every(({ members }) =>
-    members.every(({ health }) => health.quarantine?.cause === "new"),
+  const lookNew = groups.every(
+    ({ members, seeds }) =>
+      seeds.length === 0 && members.every(({ health }) => health.quarantine?.cause === "new"),
   );
   const settings = {
     ...onlooker.settings,
     areUnused: lookNew && (await onlooker.objectionToInit(false)) === undefined,
   };
   return await Promise.all(
-    groups.map(async (group) => diagnose(await tryGroup(group, settings.keyPrefix + probePrefix), settings)),
+    groups.map(async (group) =>
+      group.seeds.length > 0
+        ? diagnoseSeeds(group)
+        : diagnose(await tryGroup(group, settings.keyPrefix + probePrefix), settings),
+    ),
   );
+}
+
+function diagnoseSeeds({ shard, seeds }: Group): ShardDiagnosis {
+  const findings = seeds.map((seed) => ({ node: seed.node, ...checkSeed(seed) }));
+  const hasQuorum = seeds.some(({ state }) => state === "excluded");
+  return { shard, findings, hasQuorum, voters: 0, quorum: 1, canLock: false, okToStop: false };
 }
 
 async function diagnose(group: Group, settings: DoctorSettings): Promise<ShardDiagnosis> {
@@ -54,10 +66,15 @@ async function diagnose(group: Group, settings: DoctorSettings): Promise<ShardDi
   const median = clocks.find(({ offsetMs }) => offsetMs === medianMs) ?? { offsetMs: 0, uncertaintyMs: 0 };
   const verdict = lockVerdict(servers.map(({ health }) => health));
   const stop = settings.mode === "quorum" ? stopVerdict(readiness) : undefined;
+  const forOthers = servers.map((server, at) =>
+    stop ? checkOtherClients(server, readiness.servers[at]) : [],
+  );
   const ofShard = [
     checkReach(reached.length, servers.length, verdict.quorum),
-    checkVotes(servers, verdict, settings),
-    checkFleetSize(servers.length),
+    checkVotesForAll(servers.length, forOthers.flat().length, verdict) ??
+      checkVotes(servers, verdict, settings),
+    // A cluster's primary fails over to its replicas, so the number of nodes says nothing of its availability.
+    ...(settings.mode === "cluster" ? [] : [checkFleetSize(servers.length)]),
     ...checkQuarantineLength(group, settings),
     ...checkDuplicates(reached),
     ...checkSharedHosts(servers),
@@ -67,9 +84,13 @@ async function diagnose(group: Group, settings: DoctorSettings): Promise<ShardDi
     ...checkOtherLists(group),
   ];
   const findings: Finding[] = [
-    ...servers.flatMap((server) =>
-      checkServer(server, median, settings).map((found) => ({ node: server.voter.name, ...found })),
-    ),
+    ...servers.flatMap((server, at) => [
+      ...[...checkServer(server, median, settings), ...(forOthers[at] ?? [])].map((found) => ({
+        node: addressOf(server),
+        ...found,
+      })),
+      ...sentinelFindings(server, settings),
+    ]),
     ...ofShard.map((found) => ({ node: "fleet", ...found })),
   ];
   const { canLock, voters, quorum } = verdict;
@@ -84,17 +105,41 @@ async function diagnose(group: Group, settings: DoctorSettings): Promise<ShardDi
   };
 }
 
-async function visit({ voter, health }: Member, settings: Settings): Promise<Visited> {
-  const { low, high } = voter.clock;
-  const clock = { offsetMs: (low + high) / 2_000, uncertaintyMs: (high - low) / 2_000 };
-  const info =
-    voter.link.isReady && health.state !== "unreachable" && health.state !== "connecting"
-      ? voter.info
-      : undefined;
-  if (info === undefined) return { voter, health, clock, info };
-  const notice = settings.notify &&
-    health.state === "admitted" && { notice: { trouble: await noticeTrouble(voter, settings) } };
-  return { voter, health, clock, info, keySample: await sampleKeys(voter), ...notice };
+/** Behind Sentinel, that of the primary. */
+function addressOf({ health: { node, address = node } }: Visited): string {
+  return address;
+}
+
+function sentinelFindings({ voter, health, sentinels }: Visited, settings: Settings): Finding[] {
+  if (sentinels === undefined) return [];
+  const stopsLocks = health.votes !== true && (settings.isGuarded || sentinels.primary === undefined);
+  // In a quorum, the other nodes extend a lease meanwhile.
+  const ttl = settings.mode === "single" ? checkTtl(sentinels, settings) : [];
+  return [...checkSentinels(sentinels, stopsLocks), ...ttl].map((found) => ({ node: voter.name, ...found }));
+}
+
+function checkOtherClients({ health }: Visited, readiness: ServerReadiness | undefined): Check[] {
+  if (health.votes !== true || readiness?.state !== "quarantined") return [];
+  const advice = "wait: those clients get no vote from this node yet";
+  return [{ check: "other clients", verdict: "warning", detail: readiness.detail, advice }];
+}
+
+/** `young`: how many of the voters are in quarantine for other clients. Undefined if that changes nothing. */
+function checkVotesForAll(
+  nodes: number,
+  young: number,
+  { canLock, voters, quorum }: LockVerdict,
+): Check | undefined {
+  if (!canLock || young === 0) return undefined;
+  return {
+    check: "votes",
+    verdict: "warning",
+    detail: `${voters - young} of ${nodes} nodes vote now for every client, and ${voters} with these options; ${quorum} needed`,
+    advice:
+      voters - young < quorum
+        ? "wait: some clients get no lock until a quarantine ends"
+        : "wait until the quarantine ends",
+  };
 }
 
 function checkReach(reached: number, all: number, quorum: number): Check {
@@ -182,7 +227,7 @@ function checkDuplicates(reached: readonly Visited[]): Check[] {
 }
 
 function checkSharedHosts(servers: readonly Visited[]): Check[] {
-  return [...Map.groupBy(servers, ({ voter }) => hostIn(voter.name)).entries()]
+  return [...Map.groupBy(servers, (server) => hostIn(addressOf(server))).entries()]
     .filter(([, same]) => same.length > 1)
     .map(([host, same]) => ({
       check: "independence",

@@ -1,4 +1,5 @@
 /** What `doctor` says of one server. Pure. */
+import { describeOpenSlots, OPEN_SLOT_ADVICE } from "../../cluster/open-slots.ts";
 import type { Settings } from "../../options/settings.ts";
 import { remedyFor } from "../../redis/remedies.ts";
 import type { Trouble } from "../../redis/trouble.ts";
@@ -20,22 +21,7 @@ import { isoTime } from "../time.ts";
 import { describeFailover, type NodeHealth } from "../verdict.ts";
 import { checkDatabase } from "./database-check.ts";
 import type { Check } from "./finding.ts";
-import type { KeySample } from "./visit.ts";
-
-/** How far a server's clock is ahead of this one, and how well that is known. */
-interface ClockReading {
-  readonly offsetMs: number;
-  readonly uncertaintyMs: number;
-}
-
-export interface Visited extends Member {
-  /** Undefined if it could not be read. */
-  readonly info: Info | undefined;
-  readonly clock: ClockReading;
-  readonly keySample?: KeySample | undefined;
-  /** Absent if it has granted no lock, or notices are off. */
-  readonly notice?: { readonly trouble: Trouble | undefined };
-}
+import type { ClockReading, Permission, Visited } from "./visit.ts";
 
 export interface DoctorSettings extends Settings {
   /** Of the nodes of all shards: `init` would end every quarantine, so it is offered only if all are unused. */
@@ -43,7 +29,7 @@ export interface DoctorSettings extends Settings {
 }
 
 export function checkServer(server: Visited, median: ClockReading, settings: DoctorSettings): Check[] {
-  const { info, health, voter, keySample, notice } = server;
+  const { info, health, voter, keySample, notice, denied = [] } = server;
   if (info === undefined)
     return [
       unreachableFinding({
@@ -58,9 +44,10 @@ export function checkServer(server: Visited, median: ClockReading, settings: Doc
   const defeatsGuard = !allowsStrict && settings.isGuarded;
   return [
     { check: "reachable", verdict: "good", detail: describeProduct(info) + describeUptime(info) } as const,
-    checkMode(info),
-    checkRole(info, settings),
-    defeatsGuard ? undefined : checkFailover(info, settings, allowsStrict),
+    checkMode(info, settings),
+    checkRole(info, server, settings),
+    defeatsGuard ? undefined : checkFailover(info, server, settings, allowsStrict),
+    checkWatchers(server, settings),
     checkIdentity(info, settings),
     checkEviction(info, settings),
     checkMemory(info),
@@ -69,6 +56,8 @@ export function checkServer(server: Visited, median: ClockReading, settings: Doc
     voter.clock.isKnown ? checkClock(server.clock, median, settings) : undefined,
     checkAdmission(server, settings),
     checkLock(health),
+    ...denied.map(checkPermission),
+    checkSlots(server),
     notice && checkNotices(notice.trouble),
   ].filter((finding) => finding !== undefined);
 }
@@ -91,7 +80,7 @@ function checkLock({ state, votes, detail, cause, quarantine }: NodeHealth): Che
 }
 
 const ACL_ADVICE =
-  "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
+  "grant its user the permissions that docs/operations.md lists under ACL rules, with the hash commands and the keys ~holdfast:*; if they restrict keys, give --probe-prefix";
 
 /** For causes that may pass by themselves, and so have no remedy in a locker's errors. */
 const ADVICE: Partial<Record<Cause, string>> = {
@@ -120,6 +109,41 @@ function isAclError(cause: Cause | undefined): boolean {
   return cause === "no-permission" || cause === "needs-password" || cause === "wrong-password";
 }
 
+const WITHOUT: Readonly<Record<Permission, string>> = {
+  hget: "a lock fails whenever its key has a waiter or a reader",
+  hlen: "the locks of crashed holders are never removed",
+  hscan: "the locks of crashed holders are never removed, and none can be listed",
+  "client|info": "a client can't tell that this address leads straight to the server, and keeps probing it",
+  "pubsub|channels": "a client can't see whether Sentinels watch this server, and list counts dead waiters",
+};
+
+function checkPermission(permission: Permission): Check {
+  return {
+    check: "permissions",
+    verdict: permission === "hget" ? "bad" : "warning",
+    detail: `without +${permission}, ${WITHOUT[permission]}`,
+    advice: `grant its user +${permission}; see docs/operations.md#acl-rules`,
+  };
+}
+
+function checkSlots({ stuckSlots = [] }: Visited): Check | undefined {
+  if (stuckSlots.length === 0) return undefined;
+  return { check: "slots", verdict: "bad", detail: describeOpenSlots(stuckSlots), advice: OPEN_SLOT_ADVICE };
+}
+
+/** Clients refuse only a server that they reach directly, and only under a guard (M5). `checkLock` reports that. */
+function checkWatchers({ isWatched, health }: Visited, { isAddressMovable }: Settings): Check | undefined {
+  if (isWatched !== true || isAddressMovable || health.state === "excluded") return undefined;
+  return {
+    check: "sentinels",
+    verdict: "warning",
+    detail:
+      "Sentinels watch this server, and after their failover this address may still lead to the old primary",
+    advice:
+      "two clients could then hold one lock: give the Sentinels, as in redis+sentinel://host:26379/name; or set addressMoveMs, if a proxy or DNS follows each failover",
+  };
+}
+
 function checkNotices(trouble: Trouble | undefined): Check {
   if (trouble === undefined)
     return { check: "notices", verdict: "good", detail: "a waiting client was notified" };
@@ -146,17 +170,22 @@ function modeIn(info: Info): string {
   return info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
 }
 
+/** A server can fail over if it has a replica. Behind Sentinel we assume that it can, since its replicas may only be down. */
 function checkFailover(
   info: Info,
+  { sentinels }: Visited,
   { isGuarded, waitReplicas }: Settings,
   allowsStrict: boolean,
 ): Check | undefined {
   const replicas = Number(info.get("connected_slaves") ?? 0);
-  if (replicas === 0) return undefined;
-  const [check, topology] = ["failover", counted(replicas, "replica")];
+  if (replicas === 0 && sentinels === undefined) return undefined;
+  const [check, topology] = [
+    "failover",
+    counted(replicas, "replica") + (sentinels ? ", behind Sentinel" : ""),
+  ];
   if (isGuarded)
     return { check, verdict: "good", detail: `${topology}: a new primary votes after a quarantine` };
-  if (waitReplicas >= replicas)
+  if (waitReplicas >= Math.max(1, replicas))
     return { check, verdict: "good", detail: `${topology}: a lock counts once all replicas have it` };
   return {
     check,
@@ -168,19 +197,34 @@ function checkFailover(
   };
 }
 
-function checkMode(info: Info): Check | undefined {
+/** A service that hides its IDs may hide its shards too, and counts as a cluster of one (M7). */
+function checkMode(info: Info, { mode }: Settings): Check | undefined {
+  const [check, detail] = ["mode", modeIn(info)];
+  if (detail === (mode === "cluster" ? "cluster" : "standalone")) return undefined;
+  if (mode === "cluster" && lackingIds(info).length > 0) return undefined;
   const advice =
-    "a cluster spreads its keys over several servers: give --mode cluster, or standalone servers";
-  return modeIn(info) === "standalone"
-    ? undefined
-    : { check: "mode", verdict: "bad", detail: modeIn(info), advice };
+    mode === "cluster"
+      ? NO_CLUSTER
+      : "a cluster spreads its keys over several servers: give --mode cluster, or standalone servers";
+  return { check, verdict: "bad", detail, advice };
 }
 
-function checkRole(info: Info, { mode }: Settings): Check {
-  const [detail, advice] = [info.get("role") ?? "master", objectionToRole(info, mode !== "quorum")];
+const NO_CLUSTER = "it does not belong to a cluster: give --mode single";
+
+/** Of a cluster that has named no primary. */
+export function checkSeed({ state, cause = "other", detail }: NodeHealth): Check {
+  if (cause === "no-cluster")
+    return { check: "mode", verdict: "bad", detail: "standalone", advice: NO_CLUSTER };
+  if (state !== "excluded") return unreachableFinding({ cause, detail });
+  const advice = isAclError(cause) ? ACL_ADVICE : "check the cluster with `redis-cli --cluster check`";
+  return { check: "slots", verdict: "bad", detail, advice };
+}
+
+function checkRole(info: Info, { voter, sentinels }: Visited, { mode }: Settings): Check {
+  const [role, advice] = [info.get("role") ?? "master", objectionToRole(info, mode !== "quorum")];
   return advice === undefined
-    ? { check: "role", verdict: "good", detail }
-    : { check: "role", verdict: "bad", detail, advice };
+    ? { check: "role", verdict: "good", detail: sentinels ? `${role} of ${voter.name}` : role }
+    : { check: "role", verdict: "bad", detail: role, advice };
 }
 
 function checkIdentity(info: Info, settings: Settings): Check | undefined {
