@@ -87,15 +87,14 @@ data:
     protected-mode no
     user default off
     user holdfast on #$hash resetkeys resetchannels -@all ~* &holdfast:wake:* \
-      +evalsha +eval +script|load +script|exists +info +time +get +mget +set +del +pexpire +pttl \
-      +zadd +zrem +zrank +zcard +zpopmin +publish +subscribe +unsubscribe +client|setname +select \
-      +zscore +zrange +zcount +zremrangebyscore +pubsub|numsub \
-      +scan +dbsize +client|id +client|tracking +ping &__redis__:invalidate
+      +evalsha +eval +script|load +script|exists +info +time +get +mget +set +del +pttl \
+      +hget +hmget +hset +hdel +hlen +hscan +publish +subscribe +unsubscribe \
+      +client|setname +client|info +pubsub|channels +select +scan +ping
     CONFIG
 
   ready.sh: |
     reply=$(redis-cli --user holdfast --eval /etc/holdfast/ready.lua \
-      holdfast:node 'holdfast:node:{lists}' holdfast:probe:ready , \
+      holdfast:key:table holdfast:probe:ready , \
       "${MIN_UPTIME_S:-0}" "${QUARANTINE_TTL_MS:-}" "${SEEN_WITHIN_S:-2592000}" 2>&1)
     echo "$reply"
     [ "$reply" = ready ]
@@ -106,55 +105,32 @@ data:
     if not min_uptime_s or not seen_within_s or (ARGV[2] ~= '' and not given_ttl_ms) then
       return 'MIN_UPTIME_S, QUARANTINE_TTL_MS and SEEN_WITHIN_S must be plain numbers'
     end
-    local DAY_MS, SETTLE_MS = 86400000, 1000
-    local info, time = redis.call('INFO', 'server'), redis.call('TIME')
+    local DEFAULT_MS, SETTLE_MS = 10000, 1000
+    local info, time = redis.call('INFO'), redis.call('TIME')
     local now_ms = time[1] * 1000 + time[2] / 1000
-    redis.call('SET', KEYS[3], '', 'PX', 1000) -- Fails on a full server, as a lock would.
+    redis.call('SET', KEYS[2], '', 'PX', 1000) -- Fails on a full server, as a lock would.
 
-    local marker = {}
-    for field in string.gmatch((redis.call('GET', KEYS[1]) or '') .. '|', '([^|]*)|') do
-      marker[#marker + 1] = field
-    end
-    if #marker ~= 14 or string.sub(marker[3], 1, 40) ~= string.match(info, 'run_id:(%x+)') then
+    local head, mark, horizons, runs = unpack(redis.call('HMGET', KEYS[1],
+      'holdfast:key:head', 'holdfast:key:mark', 'holdfast:key:horizon', 'holdfast:key:runs'))
+    local process, date_us = string.match(head or '', '^1|[01]|([^|]+)|[^|]*|(%d+)|')
+    if not process or not string.find(info, process, 1, true) then
       return 'no client has begun the quarantine: start one, or run holdfast ok-to-stop'
     end
-    local incarnation, since_ms, declared = marker[3], marker[5] / 1000, marker[6]
-    local options, forgot_ms = marker[13], tonumber(marker[14])
-    local ahead_ms = marker[7] / 1000 - now_ms -- A clock that was set back leaves the floor in the future.
+    local ahead_ms = (mark or 0) / 1000 - now_ms -- A clock that was set back leaves the mark in the future.
     if ahead_ms > SETTLE_MS then return string.format('its fences are %d ms ahead of its clock', math.ceil(ahead_ms)) end
-    if declared == 'init' then return 'ready' end
-    local record = redis.call('GET', KEYS[2])
-    if not record and options ~= '' and not given_ttl_ms then
-      return 'no client has recorded its quarantine: run holdfast ok-to-stop, or set QUARANTINE_TTL_MS'
-    end
-    record = record or ''
+    if date_us == '0' then return 'ready' end -- Declared by `holdfast init`.
 
     local longest_ms = 0
-    local function count(guard, window_ms, ttl_ms, max_ttl_ms)
-      if guard == 'trust' and declared ~= '' then return end
-      local unknown_ms = guard == 'strict' and tonumber(max_ttl_ms) < 2 ^ 52 and math.min(max_ttl_ms, DAY_MS) or 0
-      ttl_ms = math.max(math.min(ttl_ms, DAY_MS), forgot_ms or unknown_ms)
-      longest_ms = math.max(longest_ms, math.ceil(ttl_ms * 1.01) + 2 * window_ms)
+    for ms, until_us, since_us in string.gmatch(horizons or '', '(%d+) (%d+) (%d+)') do
+      if until_us / 1000 >= now_ms and since_us + 0 <= date_us + 0 then longest_ms = math.max(longest_ms, ms) end
     end
-    local function count_words(words)
-      local guard, window_ms, ttl_ms, nodes = string.match(words,
-        '^restartGuard=(%S+) clockWindowMs=([%d.]+) quarantineTtlMs=(%d+) nodes=(%d+)')
-      if guard and nodes ~= '1' then count(guard, window_ms, ttl_ms, string.match(words, 'maxTtlMs=(%d+)') or ttl_ms) end
+    for ms, ran_us in string.gmatch(runs or '', '(%d+) (%d+)') do
+      if now_ms - ran_us / 1000 <= seen_within_s * 1000 then longest_ms = math.max(longest_ms, ms) end
     end
-    local function is_seen(last_us) return now_ms - last_us / 1000 <= seen_within_s * 1000 end
+    -- A client dates a server just before it records its quarantine.
+    longest_ms = math.max(longest_ms, given_ttl_ms or (longest_ms > 0 and 0 or DEFAULT_MS))
 
-    for kind, text, value in string.gmatch(record, '%["(%a+)","([^"]*)"%]\t(%d+)') do
-      if kind == 'quarantine' and text == incarnation then longest_ms = math.max(longest_ms, value) end
-      if is_seen(value) and (kind == 'guard' or (kind == 'guess' and not given_ttl_ms)) then count_words(text) end
-    end
-    -- A client that exits at once may leave only a marker.
-    if given_ttl_ms then
-      count('strict', 100, given_ttl_ms, given_ttl_ms)
-    else
-      if not string.find(record, '["guard","' .. options .. ' ', 1, true) then count_words(options) end
-    end
-
-    local left_ms = longest_ms > 0 and since_ms + longest_ms + SETTLE_MS - now_ms or 0
+    local left_ms = date_us / 1000 + longest_ms + SETTLE_MS - now_ms
     if left_ms > 0 then return string.format('in quarantine for %d ms more', math.ceil(left_ms)) end
     if tonumber(string.match(info, 'uptime_in_seconds:(%d+)')) < min_uptime_s then
       return 'started too recently: a client may still have its old address'

@@ -11,6 +11,7 @@ import { waitFor, waitForValue } from "../../lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../lab/chaos/servers/redis-binary.ts";
 import { SERVER_PERMISSIONS } from "../../lab/chaos/servers/users.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
+import { FIELDS, TABLE } from "../../src/table/names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { Container, type ContainerSpec, MANIFEST, readManifest, urlOf } from "../kubernetes/container.ts";
@@ -85,7 +86,7 @@ class Pods {
   }
 
   cli(...args: string[]): ReturnType<typeof runCli> {
-    return runCli([...args, "--nodes", this.urls.join(), "--ttl", "700ms"]);
+    return runCli([...args, "--nodes", this.urls.join()], { HOLDFAST_QUARANTINE_TTL_MS: "700" });
   }
 
   clients(): Redis[] {
@@ -95,7 +96,7 @@ class Pods {
   }
 
   options(more: object): LockerOptions {
-    return { mode: "quorum", nodes: this.urls, ttlMs: 700, ...more };
+    return { mode: "quorum", nodes: this.urls, quarantineTtlMs: 700, ...more };
   }
 }
 
@@ -108,8 +109,8 @@ async function runOnce(pods: Pods, more: object): Promise<void> {
   );
 }
 
-async function runRedlock(pods: Pods, maxTtlMs: number, durationMs: number): Promise<void> {
-  const redlock = new Redlock(pods.clients(), { retryCount: -1, holdfast: { maxTtlMs } });
+async function runRedlock(pods: Pods, quarantineTtlMs: number, durationMs: number): Promise<void> {
+  const redlock = new Redlock(pods.clients(), { retryCount: -1, holdfast: { quarantineTtlMs } });
   await redlock.acquire(["job"], durationMs);
 }
 
@@ -132,11 +133,17 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
   });
 
   test.each([
-    ["a cron job with a long TTL", HOUR_MS, (pods: Pods) => runOnce(pods, { maxTtlMs: HOUR_MS }), {}, []],
+    [
+      "a cron job with a long quarantine",
+      HOUR_MS,
+      (pods: Pods) => runOnce(pods, { quarantineTtlMs: HOUR_MS }),
+      {},
+      [],
+    ],
     [
       "a client without a guard",
       HOUR_MS,
-      (pods: Pods) => runOnce(pods, { maxTtlMs: HOUR_MS, restartGuard: "trust" }),
+      (pods: Pods) => runOnce(pods, { quarantineTtlMs: HOUR_MS, restartGuard: "trust" }),
       {},
       [],
     ],
@@ -145,7 +152,7 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
     [
       "a given TTL",
       2 * HOUR_MS,
-      (pods: Pods) => runOnce(pods, { maxTtlMs: HOUR_MS }),
+      (pods: Pods) => runOnce(pods, { quarantineTtlMs: HOUR_MS }),
       { QUARANTINE_TTL_MS: String(2 * HOUR_MS) },
       ["--quarantine-ttl", "2h"],
     ],
@@ -177,6 +184,7 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
       cleanUp(() => clock.close());
       clock.step(HOUR_MS);
       const pods = await Pods.start(clock);
+      await runOnce(pods, { quarantineTtlMs: 10_000 });
       clock.step(-HOUR_MS);
       // Valkey 9 caches the wall clock, so a step shows with a delay.
       for (const client of pods.clients())
@@ -195,7 +203,9 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
 
   test("the probe and ok-to-stop both overlook a client that is gone", async () => {
     const pods = await Pods.start();
-    await runOnce(pods, { maxTtlMs: HOUR_MS });
+    await runOnce(pods, { quarantineTtlMs: HOUR_MS });
+    // As 10 minutes later.
+    for (const client of pods.clients()) await client.hdel(TABLE, FIELDS.horizon);
     await pods.restart();
     expect(await pods.cli("ok-to-stop", "--wait", "1m", "--seen-within", "0")).toMatchObject({ code: 0 });
     expect(await pods.probe({ ...AT_ONCE, SEEN_WITHIN_S: "0" })).toMatchObject({ isReady: true });

@@ -15,7 +15,7 @@ import { ControlPlane, PROGRAMS } from "./control-plane.ts";
 import { Kubelet, type Pod } from "./kubelet.ts";
 
 const PASSWORD = "secret";
-/** The defaults. */
+/** The default. */
 const TTL_MS = 10_000;
 const REDLOCK_QUARANTINE_MS = 60_000;
 const PING = ["sh", "-c", '[ "$(redis-cli --user holdfast ping)" = PONG ]'];
