@@ -1,16 +1,14 @@
-/** `holdfast serve` and `top` on a server that is also a cache: a few locks among many other keys; real processes, real servers. */
+/** `holdfast serve` and `doctor` on a server that is also a cache: a few locks among many other keys; real processes, real servers. */
 import { once } from "node:events";
 
 import { Redis } from "ioredis";
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { type Rewrite, startRewritingProxy } from "../harness/rewriting-proxy.ts";
-import { hasTmux, openScreen } from "../harness/screen.ts";
 import { keysOn } from "../harness/server-facts.ts";
 
 const cleanUp = afterEachTest();
@@ -31,20 +29,6 @@ async function cache(otherKeys: number) {
     return [...stats.matchAll(/^cmdstat_([a-z|]+):/gm)].map(([, name = ""]) => name);
   };
   return { url: cluster.urls[0] ?? "", locker: lockerOf(), lockerOf, node, called };
-}
-
-async function proxied(url: string, rewrite: Rewrite): Promise<string> {
-  const proxy = await startRewritingProxy(url, rewrite);
-  cleanUp(() => proxy.stop());
-  return proxy.url;
-}
-
-/** Resets every SCAN cursor to 0, so that the scan cannot finish before `end` is called. */
-function endlessScan() {
-  let isEndless = true;
-  const rewrite: Rewrite = (command) =>
-    command[0]?.toLowerCase() === "scan" && isEndless ? ["scan", "0", ...command.slice(2)] : command;
-  return { rewrite, end: () => (isEndless = false) };
 }
 
 interface Fleet {
@@ -72,19 +56,7 @@ async function serve(node: string) {
 
 const has = (name: string) => (fleet: Fleet) => fleet.locks.some(({ key }) => key === name);
 
-test("serve shows nodes and some locks during the first scan, and all locks after it", async () => {
-  const { url, locker } = await cache(10_000);
-  await Promise.all(Array.from({ length: 400 }, (_, index) => locker.acquire(`job:${index}`)));
-  const scan = endlessScan();
-  const { seen } = await serve(await proxied(url, scan.rewrite));
-  const early = await seen(({ locks }) => locks.length > 0, "the first locks show");
-  expect(early).toMatchObject({ complete: false, nodes: [{ answered: true }] });
-  expect(early.locks.length).toBeLessThan(400);
-  scan.end();
-  expect((await seen(({ complete }) => complete, "the scan ends")).locks).toHaveLength(400);
-});
-
-test("after the first scan, serve finds new locks by client tracking, and writes only its probe locks", async () => {
+test("serve finds new locks without a scan of the database, and writes only its test locks", async () => {
   const { url, locker: first, lockerOf, node, called } = await cache(100_000);
   await (await first.acquire("before")).release();
   // From here on, only serve writes.
@@ -97,14 +69,13 @@ test("after the first scan, serve finds new locks by client tracking, and writes
   await once(monitor, "monitoring");
   const written: string[] = [];
   monitor.on("monitor", (_: string, [command = "", key = ""]: string[]) => {
-    if (/^(set|del|pexpire|zadd|zrem)$/i.test(command)) written.push(key);
+    if (/^(set|del|hset|hdel)$/i.test(command)) written.push(key);
   });
   const { seen } = await serve(url);
   await seen(({ complete }) => complete && written.length > 0, "the scan and a test lock end");
   expect(written.filter((key) => !key.includes("probe") && !own.includes(key))).toEqual([]);
   const commands = await called();
-  expect(commands).toContain("client|tracking");
-  for (const write of ["zadd", "zrem", "publish", "keys"]) expect(commands).not.toContain(write);
+  for (const command of ["publish", "keys", "scan"]) expect(commands).not.toContain(command);
 
   await node?.cli("CONFIG", "RESETSTAT");
   const locker = lockerOf();
@@ -115,31 +86,6 @@ test("after the first scan, serve finds new locks by client tracking, and writes
   await locker.acquire("later");
   await seen(has("later"), "it shows again");
   expect(await called()).not.toContain("scan");
-});
-
-test("serve falls back to scanning if the server refuses CLIENT TRACKING", async () => {
-  const { url, locker } = await cache(10_000);
-  const refusing: Rewrite = (command) => (command[1] === "TRACKING" ? ["client", "nothing"] : command);
-  const { seen } = await serve(await proxied(url, refusing));
-  await seen(({ complete }) => complete, "the scan ends");
-  await locker.acquire("later");
-  await seen(has("later"), "the new lock shows");
-});
-
-describe.skipIf(!hasTmux)("top", () => {
-  test("top shows nodes and locks during the first scan", async () => {
-    const { url, locker } = await cache(10_000);
-    await Promise.all(Array.from({ length: 400 }, (_, index) => locker.acquire(`job:${index}`)));
-    const scan = endlessScan();
-    const env = { HOLDFAST_NODES: await proxied(url, scan.rewrite) };
-    const screen = await openScreen(100, 30, env, cleanUp);
-    screen.holdfast("top", "--every", "200ms");
-    await screen.reads(/1 of 1 nodes may vote {2}\d+ locks? or more/);
-    await screen.reads(/job:\d+ +web/);
-    scan.end();
-    await screen.reads("  400 locks  ");
-    screen.type("q");
-  });
 });
 
 test("doctor advises a database for the locks alone, and only where other keys share it", async () => {

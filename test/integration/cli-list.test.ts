@@ -8,9 +8,7 @@ import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
-import { endLockOn, IS_NEXT } from "../harness/core.ts";
-
-const SCAN = IS_NEXT ? "hscan" : "scan";
+import { endLockOn } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 
@@ -155,18 +153,18 @@ describe("holdfast list", () => {
   });
 
   test.for([["list"], ["init", "--dry-run"]])(
-    "%s names the refused SCAN of a user who may only lock, and works with that permission",
+    "%s names the refused HSCAN of a user who may only lock, and works with that permission",
     async (args) => {
       const cluster = await fleet();
       const allow = (rule: string) =>
         Promise.all(cluster.nodes.map((node) => node.cli("ACL", "SETUSER", "default", rule)));
-      await allow(`-${SCAN}`);
+      await allow("-hscan");
       const { code, err } = await holdfast(cluster.urls, ...args);
       expect([code, err.match(/was not scanned: NOPERM.*'h?scan'.*grant this user/g)?.length]).toEqual([
         69, 3,
       ]);
       expect(err).not.toContain("doctor");
-      await allow(`+${SCAN}`);
+      await allow("+hscan");
       expect((await holdfast(cluster.urls, ...args)).code).toBe(0);
     },
   );
@@ -206,7 +204,7 @@ describe("holdfast list", () => {
     expect(JSON.parse(out)).toMatchObject({ state: "unknown", lastHolder: null });
   });
 
-  test("list pages through thousands of keys with SCAN, and writes nothing", async () => {
+  test("list pages through thousands of keys with HSCAN, and writes nothing", async () => {
     const cluster = await fleet(1);
     const [node] = cluster.nodes;
     await node?.cli("EVAL", "for i = 1, 40000 do redis.call('SET', 'x' .. i, i) end", 0);
@@ -218,7 +216,7 @@ describe("holdfast list", () => {
     expect((await listed(cluster.urls)).locks).toHaveLength(300);
     const stats = String(await node?.cli("INFO", "commandstats"));
     const called = [...stats.matchAll(/^cmdstat_([a-z|]+):/gm)].map(([, name]) => name);
-    expect(called).toContain(SCAN);
+    expect(called).toContain("hscan");
     for (const write of ["set", "del", "hset", "pexpire", "zadd", "zrem", "publish", "keys"])
       expect(called).not.toContain(write);
   });
@@ -330,20 +328,24 @@ test("list and inspect group the permits of a semaphore under its name", async (
   );
 });
 
-test("inspect names the last holder of a free key, and of a free permit", async () => {
+test("inspect names the holder of an expired lock or permit, and none after a release", async () => {
   const { urls } = await fleet();
   const locker = await lockerOf(urls, "billing-7");
-  const fence = await locker.using("invoice", { note: "job 4711" }, (lease) => lease.fence);
-  await locker.semaphore("api", { permits: 1 }).using(() => {});
-  await locker.close();
+  await locker.using("released", () => {});
+  const terms = { ttlMs: 3_000, autoExtend: false };
+  const lease = await locker.acquire("invoice", { ...terms, note: "job 4711" });
+  await lease.extend();
+  const { fence } = await lease.detach();
+  await (await locker.semaphore("api", { permits: 1 }).acquire(terms)).detach();
+  await waitFor(async () => (await listed(urls)).locks.length === 0, { what: "both expire" });
   const inspect = async (...args: string[]) => (await holdfast(urls, "inspect", ...args)).out;
   expect(await inspect("invoice")).toContain("last held by billing-7 (job 4711) from ");
   expect(JSON.parse(await inspect("invoice", "--json"))).toMatchObject({
     holder: null,
-    lastHolder: { owner: "billing-7", fence, expiredAt: null, isConfirmed: true },
+    lastHolder: { owner: "billing-7", fence, expiredAt: expect.any(String), isConfirmed: true },
   });
   expect(await inspect("api", "--permits", "1")).toContain("permit 0 was last held by billing-7");
-  expect(await inspect("unused")).not.toContain("last");
+  expect(await inspect("released")).not.toContain("last");
 });
 
 test("list counts each living waiter once under its own name, and names readers", async () => {

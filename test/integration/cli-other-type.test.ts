@@ -7,26 +7,26 @@ import { fleetsFor } from "../harness/fleet.ts";
 
 const startServers = fleetsFor(afterEachTest());
 
-test("list shows a hash under a lock's name as held, and release leaves it", async () => {
+test("inspect shows a hash under a lock's name as held, and release leaves it", async () => {
   const {
     nodes: [node],
     urls,
   } = await startServers(1);
   const holdfast = (...args: string[]) =>
     runCli(args, { HOLDFAST_NODES: urls.join(), HOLDFAST_NODE_TIMEOUT_MS: "5000" });
-  expect(await holdfast("run", "--key", "job", "--", "true")).toMatchObject({ code: 0 });
   await node?.cli("HSET", "job", "thread", 1);
-  expect(JSON.parse((await holdfast("list", "--json")).out)).toMatchObject({
-    locks: [{ key: "job", state: "held" }],
-  });
+  expect(JSON.parse((await holdfast("inspect", "job", "--json")).out)).toMatchObject({ state: "held" });
   for (const args of [
     ["job", "--dry-run"],
     ["job", "--force", "--yes"],
-    ["--prefix", "j", "--force", "--yes"],
   ])
     expect(await holdfast("release", ...args)).toMatchObject({
       code: 1,
       out: expect.stringContaining("left as it is"),
     });
+  expect(await holdfast("release", "--prefix", "j", "--force", "--yes")).toMatchObject({
+    code: 0,
+    out: expect.stringContaining("no such lock"),
+  });
   expect(await node?.cli("TYPE", "job")).toBe("hash");
 });

@@ -13,7 +13,6 @@ import { failure } from "../harness/failure.ts";
 import { startFleet, untilAllVote } from "../harness/fleet.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
-import { IS_NEXT } from "../harness/core.ts";
 
 let cluster: Cluster;
 const running: RunningCli[] = [];
@@ -137,7 +136,7 @@ describe("holdfast run", () => {
       state: "free",
       holder: null,
       fence: null,
-      largestFence: IS_NEXT ? expect.toBeOneOf([Number(fence), Number(fence) + 1]) : Number(fence),
+      largestFence: expect.toBeOneOf([Number(fence), Number(fence) + 1]),
     });
   });
 

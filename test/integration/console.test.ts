@@ -67,7 +67,9 @@ test("the terminal sessions in docs/cli.md match the real output", async () => {
     const exports: string[] = [];
     for (const { typed, shown } of sessionsOf("docs/cli.md")) {
       if (typed.startsWith("holdfast inspect")) {
-        await holder.acquire("report:nightly");
+        const lease = await holder.acquire("report:nightly");
+        // The servers learn the fence with the lease's next request.
+        await lease.extend();
         await cluster.nodes[2]?.kill();
       }
       const command = places.reduce(

@@ -73,12 +73,18 @@ test.each([
 });
 
 test.each([
-  ["false", "pauses new locks"],
-  ["true", "second holder"],
+  ["false", "false", "pauses new locks"],
+  ["false", "true", "pauses new locks"],
+  ["true", "false", "pauses new locks"],
+  ["true", "true", "second holder"],
 ])(
-  "with allowEviction %s, doctor says what an eviction does on a server that hides its policy",
-  async (allows, effect) => {
-    const env = { HOLDFAST_RESTART_GUARD: "strict", HOLDFAST_ALLOW_EVICTION: allows };
+  "with redlockClients %s and allowEviction %s, doctor says what an eviction does on a server that hides its policy",
+  async (hasOthers, allows, effect) => {
+    const env = {
+      HOLDFAST_RESTART_GUARD: "strict",
+      HOLDFAST_REDLOCK_CLIENTS: hasOthers,
+      HOLDFAST_ALLOW_EVICTION: allows,
+    };
     const { code, on } = await examined(await startDeclaredService("Redis Cloud"), env);
     expect([code, on("eviction")]).toMatchObject([
       0,

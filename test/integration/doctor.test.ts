@@ -309,23 +309,20 @@ function catchRequest(proxy: TestProxy, n: number, keeps: "up" | "down", caught:
   });
 }
 
-/** A test lock is acquired, waited for and released. */
+/** A test lock is acquired and released, first on each server alone and then on all together. */
 const REQUESTS = [1, 2, 3];
 
 test.each(REQUESTS)(
-  "doctor counts a server whose reply to request %i of the test lock is late",
+  "doctor counts a server that exceeds nodeTimeoutMs with request %i of its test locks",
   async (n) => {
     const { urls, nodes } = await fleet(3);
     await using proxy = await startProxy(nodes[0]!.port);
     await nodes[2]!.kill();
-    // Holds the replies until doctor has given up on that request, and sent another.
     let wasLate = false;
-    catchRequest(proxy, n, "down", () =>
-      catchRequest(proxy, 1, "down", () => {
-        wasLate = true;
-        proxy.flush();
-      }),
-    );
+    catchRequest(proxy, n, "down", () => {
+      wasLate = true;
+      setTimeout(() => proxy.flush(), 400);
+    });
     const used = urls.with(0, proxy.url);
     const report = await examined(used);
     expect([wasLate, report.canLock, await clientHasLock(used)]).toEqual([true, true, true]);
@@ -350,3 +347,21 @@ test.each(REQUESTS)(
     expect(report.voters).toBe(2);
   },
 );
+
+test("doctor names each permission that a test lock doesn't need, and a client does", async () => {
+  const { urls, nodes } = await fleet(1);
+  const denied = ["hget", "hlen", "hscan", "pubsub|channels", "client|info"];
+  await nodes[0]!.cli(
+    "ACL",
+    "SETUSER",
+    "app",
+    "on",
+    ">secret",
+    "~*",
+    "&*",
+    "+@all",
+    ...denied.map((name) => `-${name}`),
+  );
+  const { code, out } = await runCli(["doctor", "--nodes", urls.join().replace("//", "//app:secret@")]);
+  expect([code, [...out.matchAll(/grant its user \+(\S+);/g)].map(([, name]) => name)]).toEqual([1, denied]);
+});

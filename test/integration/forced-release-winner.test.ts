@@ -1,4 +1,4 @@
-/** D1 in a real cluster: `release --force` must not begin the quarantine of a winner that some primaries haven't heard of. */
+/** M7 in a real cluster: `release --force` must not begin the quarantine of a winner that some primaries haven't heard of. */
 import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
@@ -19,7 +19,7 @@ test("after a forced release, a half-announced winner grants no lock beside the 
   expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
 });
 
-test("the assumption of S1: after a forced release without the clients' guard, it does", async () => {
+test("the assumption of a guard: after a forced release without the clients' guard, it does", async () => {
   const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "trust" }, 45_000);
   expect(out).toMatch(/: released/);
   expect(holders).toHaveLength(2);

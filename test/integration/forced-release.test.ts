@@ -98,7 +98,7 @@ test.each([
     out: `${KEYS[1]}: released\n`,
   });
 
-  // An extension would reclaim a lock that the server had merely lost (E5).
+  // An extension would reclaim a lock that the server had merely lost (C6).
   for (const lease of leases) await failure(lease.extend());
   expect(await server.cli("EXISTS", ...KEYS)).toBe(0);
   expect(await isQuarantined(operator)).toBe(true);

@@ -10,14 +10,19 @@ import { startFleet } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 
-test("init, init --dry-run and doctor warn if given only one node of a three-node fleet", async () => {
+test("init, init --dry-run and doctor warn if given one node of a fleet of three that is in use", async () => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
   const [node] = cluster.nodes;
   const alone = ["--nodes", cluster.urls[0] ?? ""];
-  const terms = { mode: "quorum", nodes: cluster.urls, ttlMs: 20_000, nodeTimeoutMs: 5_000 } as const;
+  const terms = {
+    mode: "quorum",
+    nodes: cluster.urls,
+    quarantineTtlMs: 600_000,
+    nodeTimeoutMs: 5_000,
+  } as const;
   await using holder = createLocker(terms);
-  await holder.ready();
+  await holder.acquire("job");
   await node?.restartEmpty();
   await waitFor(() => holder.nodes()[0]?.state === "quarantined", { what: "a program has met it" });
   const admission = async () => (await admissions(["--nodes", cluster.urls.join()]))[0]?.detail;
@@ -30,7 +35,7 @@ test("init, init --dry-run and doctor warn if given only one node of a three-nod
   expect(whole.out).not.toContain("was used in a fleet");
   expect(await admission()).not.toContain("declared new");
 
-  const init = await runCli(["init", "--yes", ...alone]);
+  const init = await runCli(["init", "--yes", "--force", ...alone]);
   expect([init.code, init.err]).toEqual([0, expect.stringContaining("was used in a fleet of 3 nodes")]);
   expect(await admission()).toContain("declared new (init)");
 });

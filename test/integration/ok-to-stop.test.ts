@@ -8,6 +8,7 @@ import type { Cluster, ClusterOptions, ServerNode } from "../../lab/chaos/server
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { createLocker } from "../../src/index.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
+import { FIELDS, TABLE } from "../../src/table/names.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { admissions } from "../harness/findings.ts";
@@ -16,7 +17,8 @@ import { skipFor } from "../harness/system.ts";
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
 
-const SHORT = { ttlMs: 700 };
+const SHORT = { quarantineTtlMs: 700 };
+const SHORT_ENV = { HOLDFAST_QUARANTINE_TTL_MS: `${SHORT.quarantineTtlMs}` };
 const HOUR_MS = 3_600_000;
 const WAIT = ["--wait", "4m"];
 
@@ -38,11 +40,11 @@ async function startQuorum(size = 3, options?: ClusterOptions): Promise<Trio> {
 }
 
 function flagsFor({ urls }: Pick<Cluster, "urls">): string[] {
-  return ["--nodes", urls.join(), "--ttl", `${SHORT.ttlMs}ms`];
+  return ["--nodes", urls.join()];
 }
 
 async function ask(cluster: Pick<Cluster, "urls">, ...args: string[]): Promise<Answer> {
-  const { code, out, err } = await runCli(["ok-to-stop", "--json", ...flagsFor(cluster), ...args]);
+  const { code, out, err } = await runCli(["ok-to-stop", "--json", ...flagsFor(cluster), ...args], SHORT_ENV);
   return { code, err, ...(JSON.parse(out) as Omit<Answer, "code" | "err">) };
 }
 
@@ -79,23 +81,23 @@ test("without any client, it begins the quarantine of a restarted or flushed ser
       ok: true,
       reason: expect.stringContaining("any one server may stop") as string,
     });
-    // A client that allows long locks assumes one, until the servers know what this one has forgotten.
-    const env = { HOLDFAST_MAX_TTL_MS: `${HOUR_MS}`, HOLDFAST_QUARANTINE_TTL_MS: `${SHORT.ttlMs}` };
     const answeredAt = Date.now();
     const { verdict, detail = "" } =
-      (await admissions(flagsFor(cluster), env))[cluster.nodes.indexOf(node)] ?? {};
+      (await admissions(flagsFor(cluster), SHORT_ENV))[cluster.nodes.indexOf(node)] ?? {};
     expect([verdict, detail]).toEqual(["good", expect.not.stringContaining("declared")]);
     expect(answeredAt - Date.parse(/since ([^;,]+)/.exec(detail)?.[1] ?? "")).toBeGreaterThan(
-      SHORT.ttlMs + 1_000,
+      SHORT.quarantineTtlMs + 1_000,
     );
   }
 });
 
-test("waits for a cron job's long quarantine, even after every server has lost its data, until --seen-within rules the job out", async () => {
+test("waits for the long quarantine of a cron job, even after every server has lost its data, until --seen-within rules the job out", async () => {
   const cluster = await startQuorum();
-  const cron = createLocker({ mode: "quorum", nodes: cluster.urls, ...SHORT, maxTtlMs: HOUR_MS });
+  const cron = createLocker({ mode: "quorum", nodes: cluster.urls, quarantineTtlMs: HOUR_MS });
   await (await cron.acquire("report", { waitMs: Infinity })).release();
   await cron.close();
+  // As 10 minutes later.
+  for (const node of cluster.nodes) await node.cli("HDEL", TABLE, FIELDS.horizon);
   for (const node of cluster.nodes) {
     await node.restartEmpty();
     expect(await ask(cluster, "--seen-within", "1ms", ...WAIT)).toMatchObject({ code: 0 });
@@ -112,7 +114,6 @@ test("a short job records its quarantine although one server hangs", async () =>
   const cron = createLocker({
     mode: "quorum",
     nodes: cluster.urls,
-    maxTtlMs: HOUR_MS,
     quarantineTtlMs: HOUR_MS,
     connectTimeoutMs: 60_000,
   });
@@ -122,16 +123,22 @@ test("a short job records its quarantine although one server hangs", async () =>
   expect((await quarantineOf(cluster, 2)).detail).toContain(`quarantineTtlMs ${HOUR_MS} that last ran`);
 });
 
-test("waits for holdfast/redlock, and doctor agrees but still exits with 0", async () => {
+test("waits for holdfast/redlock, and doctor warns of that with exit code 0", async () => {
   const cluster = await startQuorum();
-  const redlock = new Redlock(redisClients(cluster)).on("error", () => {});
+  const redlock = new Redlock(redisClients(cluster), { holdfast: { quarantineTtlMs: HOUR_MS } }).on(
+    "error",
+    () => {},
+  );
   await redlock.acquire(["job"], 2_000, { retryCount: -1 });
+  await redlock.quit();
+  // As 10 minutes later, when only the record of its run is left.
+  for (const node of cluster.nodes) await node.cli("HDEL", TABLE, FIELDS.horizon);
   await cluster.nodes[0].restartEmpty();
-  expect((await quarantineOf(cluster, 0)).detail).toContain("quarantineTtlMs 60000");
+  expect((await quarantineOf(cluster, 0)).detail).toContain(`quarantineTtlMs ${HOUR_MS}`);
 
   let doctor = { code: null as number | null, out: "" };
   const votesForDoctor = async () =>
-    (doctor = await runCli(["doctor", ...flagsFor(cluster)])).out.includes("3 with these options");
+    (doctor = await runCli(["doctor", ...flagsFor(cluster)], SHORT_ENV)).out.includes("3 with these options");
   await waitFor(votesForDoctor, { what: "doctor's own quarantine ends", timeoutMs: 50_000 });
   expect(doctor.code).toBe(0);
   expect(doctor.out).toContain("2 of 3 nodes vote now for every client");
@@ -140,7 +147,7 @@ test("waits for holdfast/redlock, and doctor agrees but still exits with 0", asy
 
 test("waits for a lock that is longer than any client's quarantine", async () => {
   const cluster = await startQuorum();
-  const redlock = new Redlock(redisClients(cluster), { retryCount: -1, holdfast: { maxTtlMs: 700 } }).on(
+  const redlock = new Redlock(redisClients(cluster), { retryCount: -1, holdfast: SHORT }).on(
     "error",
     () => {},
   );

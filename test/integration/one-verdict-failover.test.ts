@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 
 import { freePort } from "../../lab/chaos/machine/ports.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../lab/chaos/servers/redis-cluster.ts";
 import { createLocker, loadConfig, type Locker } from "../../src/index.ts";
@@ -23,6 +24,7 @@ type Env = Readonly<Record<string, string>>;
 const STRICT = {
   HOLDFAST_MODE: "single",
   HOLDFAST_TTL_MS: "600000",
+  HOLDFAST_QUARANTINE_TTL_MS: "600000",
   HOLDFAST_NODE_TIMEOUT_MS: "5000",
   HOLDFAST_CONNECT_TIMEOUT_MS: "5000",
 };
@@ -130,6 +132,14 @@ async function declaredServer(env: Env, changes: (server: ServerNode) => Promise
   return { ...env, HOLDFAST_NODES: server.url };
 }
 
+async function watch(primary: ServerNode): Promise<void> {
+  await addReplica(primary);
+  await startSentinels(1, primary);
+  await waitFor(async () => String(await primary.cli("PUBSUB", "CHANNELS")).includes("__sentinel__"), {
+    what: "the Sentinel has subscribed",
+  });
+}
+
 const SCENES: readonly (readonly [name: string, works: boolean, words: RegExp, setUp: () => Promise<Env>])[] =
   [
     [
@@ -197,10 +207,30 @@ const SCENES: readonly (readonly [name: string, works: boolean, words: RegExp, s
       () => declaredServer(STRICT, addReplica),
     ],
     [
-      "a server in contact within staleAfterMs",
+      "the address of a primary that Sentinels watch",
+      false,
+      /bad lock Sentinels watch it/,
+      () => declaredServer(STRICT, watch),
+    ],
+    [
+      "that address with addressMoveMs",
       true,
-      /good lock granted/,
-      () => declaredServer({ ...STRICT, HOLDFAST_STALE_AFTER_MS: "600000" }, async () => {}),
+      /^(?![^]*Sentinels watch)/,
+      () => declaredServer({ ...STRICT, HOLDFAST_ADDRESS_MOVE_MS: "1000" }, watch),
+    ],
+    [
+      "a proxy before a primary that Sentinels watch",
+      true,
+      /warning sentinels Sentinels watch this server/,
+      async () => {
+        const server = await startServer();
+        const proxy = await startProxy(server.port);
+        cleanUp(() => proxy.close());
+        const env = { ...STRICT, HOLDFAST_NODES: proxy.url };
+        await declare(env);
+        await watch(server);
+        return env;
+      },
     ],
     [
       "a demoted primary",
@@ -260,8 +290,10 @@ test("doctor says through which failovers the TTL carries a lease, and names the
     expect.stringMatching(/^warning .* but may not through a crash/),
     expect.stringMatching(/^good .* through a planned failover and a crash/),
   ]);
-  const { text } = await doctor({ ...env, HOLDFAST_STALE_AFTER_MS: "600000" });
-  expect(text).toContain("warning ttl with staleAfterMs, no ttl carries a lease");
+  const { text } = await doctor({ ...env, HOLDFAST_QUARANTINE_TTL_MS: String(planned) });
+  expect(text).toContain(
+    `warning ttl quarantineTtlMs ${planned} carries a lease through a planned failover, but`,
+  );
 });
 
 describe("during the quarantine after a failover", () => {
@@ -332,30 +364,40 @@ test("doctor, list and init --dry-run change nothing on a new primary", async ()
   expect(await contents()).toEqual(before);
 });
 
-test("serve leaves a demoted primary when its address has moved, although its connections stay open", async () => {
-  const [old, next] = [await startServer(), await startServer()];
-  let { port } = old;
-  const address = createServer((client) => {
-    const server = connect(port, "127.0.0.1").on("error", () => client.destroy());
-    client
-      .on("error", () => server.destroy())
-      .pipe(server)
-      .pipe(client);
-  });
-  cleanUp(() => void address.close());
-  await once(address.listen(0, "127.0.0.1"), "listening");
-  const env = { ...TRUST, HOLDFAST_NODES: `redis://127.0.0.1:${(address.address() as AddressInfo).port}` };
-  const shows = await serve(env);
-  await shows("the first verdict", ({ verdict }) => verdict.canLock);
-  ({ port } = next);
-  // It follows no live server, and so never gets the lock.
-  await old.cli("REPLICAOF", "127.0.0.1", await freePort());
-  await lockerFor({ ...env, HOLDFAST_NODES: next.url }).acquire("job");
-  await shows(
-    "the lock on the new primary",
-    ({ verdict, locks }) => verdict.canLock && locks[0]?.key === "job",
-  );
-});
+test.for([
+  ["a demoted primary", TRUST],
+  ["a primary that still runs", STRICT],
+] as const)(
+  "serve leaves %s when its address has moved, although its connections stay open",
+  async ([, options]) => {
+    const [old, next] = [await startServer(), await startServer()];
+    let { port } = old;
+    const address = createServer((client) => {
+      const server = connect(port, "127.0.0.1").on("error", () => client.destroy());
+      client
+        .on("error", () => server.destroy())
+        .pipe(server)
+        .pipe(client);
+    });
+    cleanUp(() => void address.close());
+    await once(address.listen(0, "127.0.0.1"), "listening");
+    for (const { url } of [old, next]) await declare({ ...options, HOLDFAST_NODES: url });
+    const env = {
+      ...options,
+      HOLDFAST_NODES: `redis://127.0.0.1:${(address.address() as AddressInfo).port}`,
+    };
+    const shows = await serve(env);
+    await shows("the first verdict", ({ verdict }) => verdict.canLock);
+    ({ port } = next);
+    // It follows no live server, and so never gets the lock.
+    if (options === TRUST) await old.cli("REPLICAOF", "127.0.0.1", await freePort());
+    await lockerFor({ ...env, HOLDFAST_NODES: next.url }).acquire("job");
+    await shows(
+      "the lock on the new primary",
+      ({ verdict, locks }) => verdict.canLock && locks[0]?.key === "job",
+    );
+  },
+);
 
 test("serve follows a cluster's failover, and shows the locks of the new master", async () => {
   await using cluster = await startRedisCluster();
@@ -391,4 +433,49 @@ test("doctor and init --dry-run name a cluster's new master while a guard keeps 
   const news = expect.stringContaining(`a failover has made 127.0.0.1:${replica.port} the primary`) as string;
   expect(found).toEqual({ code: 1, canLock: false, text: news });
   expect(dryRun).toMatchObject({ code: 1, out: news });
+});
+
+test("serve reads only a part of a cluster's tables in each poll, and finds a lock in any slot", async () => {
+  await using cluster = await startRedisCluster();
+  const env = { ...TRUST, HOLDFAST_MODE: "cluster", HOLDFAST_NODES: cluster.urls.join() };
+  const shows = await serve(env);
+  await shows("three masters", ({ verdict, nodes }) => verdict.canLock && nodes.length === 3);
+  const beganMs = performance.now();
+  for (const node of cluster.nodes) await node.cli("CONFIG", "RESETSTAT");
+  const locker = lockerFor(env);
+  const leases = await Promise.all(["a", "b", "c"].map((key) => locker.acquire(key, { waitMs: 60_000 })));
+  await shows("the locks", ({ locks }) => locks.length === 3);
+  await Promise.all(leases.map((lease) => lease.release()));
+  await shows("their release", ({ locks }) => locks.length === 0);
+  const statistics = await Promise.all(cluster.nodes.map((node) => node.cli("INFO", "commandstats")));
+  const scans = statistics.map((text) => Number(/cmdstat_hscan:calls=(\d+)/.exec(String(text))?.[1] ?? 0));
+  // A poll also reads what became due during the pause before it.
+  const seconds = (performance.now() - beganMs) / 1_000 + 2;
+  expect(scans.reduce((sum, each) => sum + each)).toBeLessThan((seconds * 16_384) / 4);
+});
+
+test("doctor and list name the seeds of a cluster that has named no primary", async () => {
+  const [alone, dead] = [(await startServer()).url, `redis://127.0.0.1:${await freePort()}`];
+  const envOf = (nodes: string) => ({ HOLDFAST_MODE: "cluster", HOLDFAST_NODES: nodes });
+  const [wrong, down, list] = await Promise.all([
+    doctor(envOf(alone)),
+    doctor(envOf(dead)),
+    runCli(["list"], envOf(dead)),
+  ]);
+  expect(wrong).toEqual({ code: 1, canLock: false, text: expect.stringContaining("give --mode single") });
+  expect(down).toEqual({ code: 69, canLock: false, text: expect.stringContaining("ECONNREFUSED") });
+  expect(list).toMatchObject({ code: 69, err: expect.stringMatching(/was not scanned: .*ECONNREFUSED/) });
+});
+
+test("doctor locks where a tag in keyPrefix leads all keys of a cluster", async () => {
+  await using cluster = await startRedisCluster();
+  const env = {
+    ...STRICT,
+    HOLDFAST_MODE: "cluster",
+    HOLDFAST_NODES: cluster.urls.join(),
+    HOLDFAST_KEY_PREFIX: "{app}:",
+  };
+  await declare(env);
+  const { code, text } = await doctor(env);
+  expect([code, text.match(/granted and released/g)?.length]).toEqual([0, 1]);
 });

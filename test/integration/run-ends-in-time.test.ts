@@ -176,7 +176,7 @@ test.concurrent.each(ON_ONE)(
   },
 );
 
-test.concurrent("by default, run keeps its lock and its command through a total data loss (E5)", async () => {
+test.concurrent("by default, run keeps its lock and its command through a total data loss (C6)", async () => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
   const flags = ["--key", "job", "--nodes", cluster.urls.join()];
@@ -281,7 +281,7 @@ async function loseToRival(
 }
 
 test.concurrent.each(ON_ONE.flatMap((mode) => COVER_UPS.map((each) => [mode, ...each] as const)))(
-  "in %s mode, the command of a frozen run does no more work if %s hides that a rival has the key (E6)",
+  "in %s mode, the command of a frozen run does no more work if %s hides that a rival has the key",
   async (mode, _, coverUp) => {
     const node = (await startOne(mode)).nodes[0]!;
     const flags = ["--key", "job", "--mode", mode, "--nodes", node.url];
@@ -302,26 +302,23 @@ test.concurrent.each(ON_ONE.flatMap((mode) => COVER_UPS.map((each) => [mode, ...
   },
 );
 
-test.concurrent(
-  "a job that ends while its run is frozen beyond the validity counts as done (E6, O1)",
-  async () => {
-    const { nodes, urls } = await startOne("single");
-    const flags = ["run", "--key", "job", "--once-per", "8784h", "--ttl", "1m", "--nodes", ...urls, "--"];
-    const cli = startCli(cleanUp, [...flags, "sh", "-c", "sleep 1; kill -STOP $PPID; echo $$"]);
-    await waitFor(() => cli.out !== "", { what: "the command ends" });
-    await sleep(10_000);
-    // It learns of the command's end before any reply.
-    nodes[0]?.pause();
-    cli.child.kill("SIGCONT");
-    await waitFor(() => !existsSync(`/proc/${Number(cli.out)}`), { what: "it has seen the end" });
-    await sleep(200);
-    nodes[0]?.resume();
-    expect((await cli.end()).code).toBe(0);
-    expect(await runCli([...flags, "echo", "again"])).toMatchObject({ out: "" });
-  },
-);
+test.concurrent("a job that ends while its run is frozen beyond the validity counts as done", async () => {
+  const { nodes, urls } = await startOne("single");
+  const flags = ["run", "--key", "job", "--once-per", "8784h", "--ttl", "1m", "--nodes", ...urls, "--"];
+  const cli = startCli(cleanUp, [...flags, "sh", "-c", "sleep 1; kill -STOP $PPID; echo $$"]);
+  await waitFor(() => cli.out !== "", { what: "the command ends" });
+  await sleep(10_000);
+  // It learns of the command's end before any reply.
+  nodes[0]?.pause();
+  cli.child.kill("SIGCONT");
+  await waitFor(() => !existsSync(`/proc/${Number(cli.out)}`), { what: "it has seen the end" });
+  await sleep(200);
+  nodes[0]?.resume();
+  expect((await cli.end()).code).toBe(0);
+  expect(await runCli([...flags, "echo", "again"])).toMatchObject({ out: "" });
+});
 
-test.concurrent("by default, run keeps its command running through a cluster's failover (E4)", async () => {
+test.concurrent("by default, run keeps its command running through a cluster's failover (M3)", async () => {
   await using cluster = await startRedisCluster();
   const flags = ["--key", "job", "--mode", "cluster", "--nodes", cluster.urls.join()];
   const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
@@ -336,7 +333,7 @@ test.concurrent("by default, run keeps its command running through a cluster's f
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
 
-test.concurrent("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
+test.concurrent("run keeps its command alive when a whole quorum restarts with its data (C6)", async () => {
   await using cluster = await startCluster(3, { aof: true });
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
   await operator.init();
@@ -383,7 +380,7 @@ test.concurrent.each(["strict", "trust"])(
 );
 
 test.concurrent(
-  "a job with a long --ttl lengthens no quarantine of one server of a quorum (G3)",
+  "a job with a long --ttl lengthens no quarantine of one server of a quorum (C9)",
   async () => {
     await using fleet = await startFleet(3);
     const flags = ["--key", "job", "--ttl", "1h", "--nodes", fleet.urls.join()];
@@ -488,7 +485,7 @@ test.concurrent(
 );
 
 test.concurrent.each(COVER_UPS)(
-  "run doesn't start the command if %s hides that a rival has got the key since the acquire (E6)",
+  "run doesn't start the command if %s hides that a rival has got the key since the acquire",
   async (_, coverUp) => {
     const node = (await startOne("single")).nodes[0]!;
     const { folder, remove } = makeScratch("run");

@@ -154,7 +154,7 @@ test.each([
   ["run", 3_600_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
   ["lead", 3_600_000, ["--key", "long", "--", "sh", "-c", "echo ran; exec sleep 600"]],
   ["hold", 3_600_000, ["long"]],
-])("%s --ttl 1h lengthens no quarantine, and locks for %i ms (K13)", async (command, ttlMs, args) => {
+])("%s --ttl 1h lengthens no quarantine, and locks for %i ms", async (command, ttlMs, args) => {
   const cli = startCli(cleanUp, [command, "--ttl", "1h", ...args], { HOLDFAST_NODES: cluster.urls[0] ?? "" });
   await waitFor(() => cli.out !== "", { what: "it holds the lock" });
   await using locker = createLocker({ mode: "single", nodes: cluster.urls });

@@ -1,5 +1,5 @@
 /**
- * The command of `run` or `lead` always gets SIGTERM, and time to obey it (K16). Here it is a client of work that runs elsewhere,
+ * The command of `run` or `lead` always gets SIGTERM, and time to obey it. Here it is a client of work that runs elsewhere,
  * like `docker run`: that work ends only if the command passes a SIGTERM on.
  */
 import { expect, test } from "vitest";

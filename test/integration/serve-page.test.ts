@@ -166,9 +166,10 @@ describe.skipIf(executable === undefined)("in a browser", () => {
       .waitFor();
   });
 
-  test("the filter finds the last holder of a key that was free before serve started, and no cached value", async () => {
+  test("the filter finds the holder of a lock that expired before serve started, and no cached value", async () => {
     const { cluster, locker } = await fleet();
-    await (await locker.acquire("invoice:42", { owner: "billing-7" })).release();
+    await (await locker.acquire("invoice:42", { owner: "billing-7", ttlMs: 3_000 })).detach();
+    await locker.whenFree("invoice:42");
     for (const node of cluster.nodes) await node.cli("SET", "session:1", "a-secret");
     const { url } = await serve(cluster.urls);
     const page = await tab();

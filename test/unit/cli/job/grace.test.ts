@@ -67,7 +67,7 @@ test.each(["strict", "trust"])(
   },
 );
 
-test("a validity covers the grace period (K16), and a notice's quarantine makes all of --grace fit", async () => {
+test("a validity covers the grace period, and a notice's quarantine makes all of --grace fit", async () => {
   const ms = fc.oneof(fc.integer({ min: 500, max: 30_000 }), fc.integer({ min: 500, max: 86_400_000 }));
   const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms };
   const clocks = { clockWindowMs: fc.nat(2_000), driftFactor: fc.nat(25).map((percent) => percent / 100) };
@@ -117,24 +117,20 @@ test("a validity covers the grace period (K16), and a notice's quarantine makes 
   await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
 
-test("for a command that holds no lock, --ttl raises the configured limits that it exceeds", () => {
+test("for a command that holds no lock, --ttl raises a maxTtlMs that it exceeds, and no quarantine", () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
   vi.stubEnv("HOLDFAST_QUARANTINE_TTL_MS", "10000");
-  vi.stubEnv("HOLDFAST_FENCE_TTL_MS", "40000");
   const limitsWith = (ttl: string) => lockerOptions({ nodes: "redis://a", ttl });
-  expect(limitsWith("1m")).toMatchObject({ maxTtlMs: 60_000, quarantineTtlMs: 60_000, fenceTtlMs: 120_000 });
+  expect(limitsWith("1m")).toMatchObject({ maxTtlMs: 60_000, quarantineTtlMs: 10_000 });
   expect(limitsWith("5s")).toMatchObject({ ttlMs: 5_000, maxTtlMs: 20_000, quarantineTtlMs: 10_000 });
 });
 
-test.each(MODES)(
-  "in %s mode, --ttl changes no quarantine, and only a maxTtlMs that it exceeds (K13)",
-  (mode) => {
-    const optionsWith = (ttl: string) => splitTtl({ nodes: "redis://a", mode, ttl }).options;
-    expect(optionsWith("1h")).toEqual(optionsWith("1s"));
-    expect(() => optionsWith("0")).toThrow("ttlMs");
-    onTestFinished(() => void vi.unstubAllEnvs());
-    vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
-    expect(resolveOptions(optionsWith("1h"))).toMatchObject({ horizonMs: 20_000, maxTtlMs: 3_600_000 });
-  },
-);
+test.each(MODES)("in %s mode, --ttl changes no quarantine, and only a maxTtlMs that it exceeds", (mode) => {
+  const optionsWith = (ttl: string) => splitTtl({ nodes: "redis://a", mode, ttl }).options;
+  expect(optionsWith("1h")).toEqual(optionsWith("1s"));
+  expect(() => optionsWith("0")).toThrow("ttlMs");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv("HOLDFAST_MAX_TTL_MS", "20000");
+  expect(resolveOptions(optionsWith("1h"))).toMatchObject({ horizonMs: 10_000, maxTtlMs: 3_600_000 });
+});
