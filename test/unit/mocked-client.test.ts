@@ -1,4 +1,4 @@
-/** With ioredis mocked project-wide, memory mode still works and the other modes explain the problem. */
+/** With ioredis mocked project-wide, memory mode still works and a node that needs ioredis explains the problem. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 afterEach(() => {
@@ -30,9 +30,8 @@ describe.each(Object.entries(MOCKS))("with ioredis mocked by %s", (_, mock) => {
       await using locker = make();
       expect(await locker.using("k", () => "works")).toBe("works");
     }
-    for (const node of ["redis://127.0.0.1:1", { host: "127.0.0.1", port: 1 }])
-      expect(() => createLocker({ mode: "single", nodes: [node] })).toThrow(
-        /ioredis is replaced by a mock here.*holdfast\/testing; code: CONFIG_INVALID/,
-      );
+    expect(() => createLocker({ mode: "single", nodes: [{ host: "127.0.0.1", port: 1 }] })).toThrow(
+      /ioredis is replaced by a mock here.*holdfast\/testing; code: CONFIG_INVALID/,
+    );
   });
 });
