@@ -49,7 +49,6 @@ const sidebar = [
       { text: "How to audit holdfast", link: "/spec/audit" },
       { text: "Promises and rules", link: "/spec/algorithm" },
       { text: "Known limits", link: "/spec/limits" },
-      { text: "Scheduling", link: "/spec/scheduling" },
       { text: "Keys on a server", link: "/spec/keys" },
       { text: "Calls in detail", link: "/spec/calls" },
       { text: "Servers in detail", link: "/spec/servers" },
