@@ -11,8 +11,8 @@ interface CommonOptions {
   /** Prepended to every key, after the Redis client's own `keyPrefix`. Default none. */
   readonly keyPrefix?: string | undefined;
   /**
-   * How long a crashed holder blocks its key. It doesn't limit your work, because leases are extended. Integer, 1 … 86 400 000; default
-   * 10 000.
+   * How long a crashed holder blocks its key. It doesn't limit your work, because leases are extended. To outlast longer outages, raise
+   * `quarantineTtlMs` too. Integer, 1 … 86 400 000; default 10 000.
    */
   readonly ttlMs?: number | undefined;
   /**
@@ -42,7 +42,7 @@ interface CommonOptions {
   /**
    * Rarely needed. How much slower this client's clock may run than the nodes' clocks. Every validity is shortened by this fraction of the
    * ttl. 0 … 0.25; default 0.085 (0.01 in memory mode), because chrony can slew a clock by 8.33 % undetected. Lower it only if your clocks
-   * slew less.
+   * slew less; under a guard, no validity exceeds 91.5 % of `quarantineTtlMs`.
    */
   readonly driftFactor?: number | undefined;
   /**
@@ -71,21 +71,22 @@ interface CommonOptions {
 /** The options of the modes with Redis servers. */
 interface RedisModeOptions extends CommonOptions {
   /**
-   * How to treat a node that lost its data. `strict` quarantines it until every lock it may have forgotten has expired, and stops
+   * How to treat a node that lost its data. `strict` quarantines it until no lease relies on a lock that it has forgotten, and stops
    * counting the votes of a primary that a failover has replaced. `trust` lets it vote immediately, which can break exclusion. `first-use` is
    * `strict` with an `init` at the start if every server is there and unused; exclusion can then break if all restart empty at once.
    * Default `strict`.
    */
   readonly restartGuard?: RestartGuard | undefined;
   /**
-   * The largest accepted skew between the nodes' clocks; 0 disables the check. Every validity is shortened by three times this value. 0 …
+   * The largest accepted skew between the nodes' clocks; 0 disables the check. It shortens a validity by up to three times this value. 0 …
    * 86 400 000; default 100 in quorum mode, 0 in single mode.
    */
   readonly clockWindowMs?: number | undefined;
   /**
    * How long new connections may still reach the old primary after one has reached the new one, behind a host name, virtual address or
    * proxy. Set it to at least the DNS TTL. It lengthens the quarantine of a promoted replica and, once set, of any server at the address.
-   * It has no effect with `trust`, Sentinel or a cluster. Integer, 0 … 86 400 000; default 5 000.
+   * Setting it also says that the address follows failovers, so a primary that Sentinels watch is accepted there. It has no effect with
+   * `trust`, Sentinel or a cluster. Integer, 0 … 86 400 000; default 5 000.
    */
   readonly addressMoveMs?: number | undefined;
   /** Makes a locker that never writes or acquires, for `inspect` and `nodes`. Default false. */
@@ -97,17 +98,18 @@ interface RedisModeOptions extends CommonOptions {
   readonly waitReplicas?: number | undefined;
   /**
    * Set this if other Redlock libraries lock the same keys. They leave no trace of their locks, so a lease then ends if a quorum loses its
-   * key. Default false.
+   * key, and every eviction starts a quarantine. Default false.
    */
   readonly redlockClients?: boolean | undefined;
   /**
-   * With `restartGuard: "trust"`: whether to use a server that may evict any key, although an evicted lock then gets a second holder.
-   * Default false.
+   * Whether to ignore evictions, although an evicted lock then gets a second holder. With `redlockClients`, they then start no quarantine;
+   * with `restartGuard: "trust"`, a server that may evict locks is no longer refused. Otherwise it has no effect. Default false.
    */
   readonly allowEviction?: boolean | undefined;
   /**
-   * Rarely needed. How long a node that lost its data grants no lock, and so how long a lease is relied on after the nodes last confirmed
-   * it, whatever its ttl. Raise it in all clients to outlast longer pauses and outages. Integer, 500 … 86 400 000; default 10 000.
+   * How long a node that lost its data grants no lock, and so how long a lease is relied on after the nodes last confirmed it, whatever
+   * its ttl. Raise it in all clients to outlast longer outages. Integer, 500 … 86 400 000; default 10 000, or about six times
+   * `clockWindowMs` if that is more.
    */
   readonly quarantineTtlMs?: number | undefined;
   /**
