@@ -1,4 +1,4 @@
-/** Another library's lock is a held lock (N6). The real libraries are tested against their rows in docs/migrating.md#other-languages. */
+/** Another library's lock is a held lock (T5). The real libraries are tested against their rows in docs/migrating.md#other-languages. */
 import { readFileSync } from "node:fs";
 
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

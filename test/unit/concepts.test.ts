@@ -1,12 +1,14 @@
-/** The manual's figures on TTLs and majorities are those that the library computes. */
+/** The manual's figures on TTLs, failovers and majorities are those that the library computes. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { guardMs, quarantineMs, validityMs } from "../../src/clock/validity.ts";
+import { guardMs } from "../../src/clock/validity.ts";
+import { BEAT_FRACTION } from "../../src/lease/renewal.ts";
 import { resolveOptions } from "../../src/options/settings.ts";
+import { handOverMs, validityMs } from "../../src/rules.ts";
 
-const page = ["options", "operations"]
+const page = ["options", "operations", "servers"]
   .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8"))
   .join("\n");
 
@@ -17,18 +19,51 @@ function figuresBelow(heading: string): string[][] {
 }
 
 const seconds = (text = ""): number => Number.parseFloat(text) * 1_000;
+const integer = (text = ""): number => Number(text.replaceAll(",", ""));
+
+const nodes = ["redis://a:1"];
+const SINGLE = resolveOptions({ mode: "single", nodes });
+
+/** From the start of a round: the end of its validity, the signal, and the next round. */
+function timesOf(mode: "single" | "quorum", ttlMs: number, quarantineTtlMs: number) {
+  const validMs = validityMs(ttlMs, resolveOptions({ mode, nodes, ttlMs, quarantineTtlMs }));
+  const reliedMs = Math.min(ttlMs, quarantineTtlMs);
+  return { validMs, signalMs: validMs - guardMs(reliedMs), beatMs: BEAT_FRACTION * reliedMs };
+}
+
+/** How much longer the quarantine of a new primary is, for a row about these servers. */
+const extraMs = (servers: string): number =>
+  handOverMs(servers.includes("address") ? SINGLE.addressMoveMs : 0, SINGLE);
 
 test("the TTL table in options.md matches the computed values", () => {
   const rows = figuresBelow("Which TTL\\?");
   expect(rows.length).toBeGreaterThan(3);
-  for (const [ttl = "", valid, signal, pause, quarantine] of rows) {
-    const ttlMs = Number(ttl.replaceAll(",", ""));
-    const rules = resolveOptions({ mode: "quorum", nodes: ["redis://a:1"], ttlMs });
-    const signalMs = validityMs(ttlMs, rules) - guardMs(ttlMs);
-    expect(Math.abs(seconds(valid) - validityMs(ttlMs, rules)), ttl).toBeLessThanOrEqual(5);
+  for (const [ttl = "", quarantine, valid, signal, pause] of rows) {
+    const [ttlMs, quarantineTtlMs] = [integer(ttl), integer(quarantine)];
+    const { validMs, signalMs, beatMs } = timesOf("quorum", ttlMs, quarantineTtlMs);
+    expect(Math.abs(seconds(valid) - validMs), ttl).toBeLessThanOrEqual(5);
     expect(Math.abs(seconds(signal) - signalMs), ttl).toBeLessThanOrEqual(5);
-    expect(Math.abs(seconds(pause) - (signalMs - ttlMs / 3)), ttl).toBeLessThanOrEqual(10);
-    expect(Math.abs(seconds(quarantine) - quarantineMs(ttlMs, rules)), ttl).toBeLessThanOrEqual(50);
+    expect(Math.abs(seconds(pause) - (signalMs - beatMs)), ttl).toBeLessThanOrEqual(10);
+  }
+});
+
+test("servers.md has the pauses after a failover (M2)", () => {
+  const rows = [...page.matchAll(/^\| (\[.*?) +\| `\w+` +\| ([\d.]+ s)/gm)];
+  expect(rows).toHaveLength(3);
+  for (const [, servers = "", pause] of rows)
+    expect(Math.abs(seconds(pause) - SINGLE.quarantineTtlMs - extraMs(servers))).toBeLessThanOrEqual(50);
+});
+
+test("servers.md has the least whole seconds that carry a lease through each failover (M3)", () => {
+  const rows = [...page.matchAll(/^\| (.*?) +\| A .*\| (\d+ s) +\| ([\d,]+) +\|$/gm)];
+  expect(rows.length).toBeGreaterThan(3);
+  for (const [row, servers = "", outage, least] of rows) {
+    const isCarried = (ms: number) => {
+      const { validMs, signalMs, beatMs } = timesOf("single", ms, ms);
+      const backMs = beatMs + seconds(outage);
+      return backMs <= signalMs && backMs + extraMs(servers) <= validMs;
+    };
+    expect([isCarried(integer(least) - 1_000), isCarried(integer(least))], row).toEqual([false, true]);
   }
 });
 
@@ -43,8 +78,6 @@ test("the server table in operations.md has the right majorities", () => {
 
 test("the validity diagram shows the values for the default TTL", () => {
   const picture = readFileSync(new URL("../../docs/images/validity.svg", import.meta.url), "utf8");
-  const rules = resolveOptions({ mode: "quorum", nodes: ["redis://a:1"] });
-  const validMs = validityMs(10_000, rules);
-  for (const ms of [validMs, validMs - guardMs(10_000)])
-    expect(picture).toContain(`${(ms / 1_000).toFixed(2)} s`);
+  const { validMs, signalMs } = timesOf("quorum", SINGLE.ttlMs, SINGLE.quarantineTtlMs);
+  for (const ms of [validMs, signalMs]) expect(picture).toContain(`${(ms / 1_000).toFixed(2)} s`);
 });

@@ -4,32 +4,28 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 
 import { speedClaims } from "../../benchmarks/speed/manual.ts";
-import { HAND_OVERS_MAX, HELD_MS_MAX } from "../../src/acquire/hand-over.ts";
-import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
 import { OUTAGE_MS } from "../../cli/commands/run.ts";
 import { EXIT } from "../../cli/exit.ts";
 import { planJob } from "../../cli/job/grace.ts";
-import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
-import { INCARNATION_CHECK_MS } from "../../src/fleet/guard/node-guard.ts";
-import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
-import { FORGET_AFTER_MS } from "../../src/fleet/schedule/spent-records.ts";
 import { createLocker } from "../../src/index.ts";
-import { MAX_HOLD_MS } from "../../src/locker/compute-once.ts";
-import { MAX_HOLD_MS_MIN, PERIODS_MAX } from "../../src/locker/periods/once-per.ts";
-import { EARLY, LEAST_HOLD, PERIODS_REMEMBERED } from "../../src/locker/periods/period-rule.ts";
-import { PERIODS_STORED } from "../../src/locker/periods/stored-schedule.ts";
-import { SAMPLE_SIZE } from "../../src/locker/semaphore/waiting-calls.ts";
-import { KEYS_MAX } from "../../src/options/call-options.ts";
-import { NOTE_LENGTH_MAX } from "../../src/options/checks.ts";
-import { OPTIONS, resolveOptions } from "../../src/options/settings.ts";
 import { PART_OF_TIMEOUT, START_MS_MAX } from "../../src/integrations/plugins/application.ts";
-import { QUARANTINE_TTL_MS as REDLOCK_QUARANTINE_TTL_MS } from "../../src/integrations/redlock/settings.ts";
+import { KEYS_MAX } from "../../src/options/call-options.ts";
+import { DAY_MS } from "../../src/options/safety-terms.ts";
+import { OPTIONS, resolveOptions } from "../../src/options/settings.ts";
+import { EARLY } from "../../src/recipes/periods/period-rule.ts";
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
 const { engines, dependencies } = JSON.parse(read("package.json")) as {
   readonly engines: { readonly node: string };
   readonly dependencies: Readonly<Record<string, string>>;
 };
+
+/** A constant that its module doesn't export, or a field of one. */
+function constant(file: string, name: string): number {
+  const [, value] = new RegExp(String.raw`\b${name}(?: =|:) ([\d_.]+)\b`).exec(read(`src/${file}.ts`)) ?? [];
+  if (value === undefined) throw new Error(`src/${file}.ts has no number ${name}`);
+  return Number(value.replaceAll("_", ""));
+}
 
 const nodes = ["redis://a:1"];
 const DEFAULTS = {
@@ -56,9 +52,9 @@ test("the figures in README.md match the code", () => {
   const [prose = ""] = proseOf("README.md").split(/^## Compared$/m);
   expectFigures(prose, [
     `Node ${engines.node.replace(">=", "")}+`,
-    `Redis ${MAJOR_VERSION_MIN}+`,
+    `Redis ${constant("single/reading", "MAJOR_VERSION_MIN")}+`,
     `ioredis ${majors(dependencies["ioredis"]).split(" ")[0]}+`,
-    `first lock after ${quarantineMs(DEFAULTS.quorum.ttlMs, DEFAULTS.quorum) / 1_000} s`,
+    `first lock after ${DEFAULTS.quorum.quarantineTtlMs / 1_000} s`,
   ]);
 });
 
@@ -92,7 +88,6 @@ const RESULTS = "benchmarks/results.md";
 describe("README.md cites the measured figures", () => {
   const [, compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
   const results = (label: RegExp) => figuresOf(tableOf(RESULTS, "redlock-universal"), label).flat();
-  const measured = (head: string, label: RegExp) => figuresOf(tableOf(RESULTS, head), label);
 
   test("of a server that restarts empty", () => {
     const [own, ...others] = results(/restarts empty/);
@@ -133,13 +128,6 @@ describe("README.md cites the measured figures", () => {
       `at ${held} of the best rate if they hold it for ${heldMs} ms, and at ${empty} with empty work`,
     ]);
   });
-
-  test("of an idle process", () => {
-    const [commands = NaN] = measured("On one server", /^Commands of an idle/).flat();
-    expectFigures(compared, [
-      `about ${(100 * Math.round(commands / 100)).toLocaleString("en-US")} commands a month`,
-    ]);
-  });
 });
 
 test("the key limits in SECURITY.md match the code", async () => {
@@ -155,6 +143,8 @@ test("the key limits in SECURITY.md match the code", async () => {
 });
 
 const HOUR_MS = 3_600_000;
+const JOB_HOLD_MS = constant("recipes/periods/once-per", "MAX_HOLD_MS_MIN");
+const KEPT_MINUTES = constant("table/calls", "KEPT_US") / 60e6;
 const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`);
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
@@ -170,24 +160,27 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   },
   "jobs.md": () => [
     `opens ${100 * EARLY}% early`,
-    `${PERIODS_MAX} periods or ${MAX_HOLD_MS_MIN / HOUR_MS} hours`,
-    `blocks the others for ${days(MAX_HOLD_MS_MIN)}`,
+    `${constant("recipes/periods/once-per", "PERIODS_MAX")} periods or ${JOB_HOLD_MS / HOUR_MS} hours`,
+    `blocks the others for ${days(JOB_HOLD_MS)}`,
   ],
-  "troubleshooting.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
+  "performance.md": () => [`${KEPT_MINUTES} minutes after it has expired`],
   "integrations.md": () => [`servers for ${100 * PART_OF_TIMEOUT}%`, `at most ${START_MS_MAX / 1_000} s`],
   "migrating.md": () => [
-    `can wait ${days(DEFAULTS.single.lingerMs)}`,
-    `sits out for ${REDLOCK_QUARANTINE_TTL_MS.severalServers / 1_000} s`,
-    `up to ${days(QUARANTINE_TTL_MS_MAX)}`,
+    `sits out for ${constant("integrations/redlock/settings", "severalServers") / 1_000} s`,
+    `up to ${days(DAY_MS)}`,
   ],
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
   "options.md": () => [
-    `Up to ${NOTE_LENGTH_MAX} characters`,
+    `Up to ${constant("options/checks", "NOTE_LENGTH_MAX")} characters`,
     `the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`,
   ],
+  "../spec/keys.md": () => [
+    `for ${KEPT_MINUTES} minutes`,
+    `over ${constant("table/calls", "CROWD").toLocaleString("en-US")} fields`,
+  ],
   "../spec/limits.md": () => [
-    `within ${INCARNATION_CHECK_MS} ms`,
-    `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`,
+    `The default of ${100 * DEFAULTS.single.driftFactor}%`,
+    `up to ${constant("lease/lease-control", "DOUBT_MS") / 1_000} s more`,
   ],
   "start.md": () => {
     const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
@@ -199,18 +192,18 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "usage.md": () => [
     `up to ${KEYS_MAX} keys`,
     `up to ${KEYS_MAX} permits`,
-    `defaults to ${days(MAX_HOLD_MS)}`,
+    `defaults to ${days(constant("recipes/compute-once", "MAX_HOLD_MS"))}`,
     `${DEFAULTS.single.waitMs / 1_000} s; ${DEFAULTS.quorum.waitMs / 1_000} s on a quorum`,
   ],
   "../spec/calls.md": () => [
-    `more than ${SAMPLE_SIZE} permits`,
-    `at least ${100 * LEAST_HOLD}% of the period`,
-    `${PERIODS_REMEMBERED} late periods in a row`,
-    `${PERIODS_STORED} periods without a run`,
-    `After ${HAND_OVERS_MAX} handovers`,
-    `or ${HELD_MS_MAX} ms`,
-    `after ${BURST} consecutive failures`,
-    `one attempt every ${GAP_MS} ms`,
+    `more than ${constant("recipes/semaphore/waiting-calls", "SAMPLE_SIZE")} permits`,
+    `at least ${100 * constant("recipes/periods/period-rule", "LEAST_HOLD")}% of the period`,
+    `${constant("recipes/periods/period-rule", "PERIODS_REMEMBERED")} late periods in a row`,
+    `${constant("recipes/periods/stored-schedule", "PERIODS_STORED")} periods without a run`,
+    `After ${constant("waiting/lines", "HAND_OVERS_MAX")} handovers`,
+    `or ${constant("waiting/lines", "HAND_OVERS_MS_MAX")} ms`,
+    `after ${constant("waiting/search", "failures")} consecutive failures`,
+    `one attempt every ${constant("waiting/search", "ms")} ms`,
   ],
 };
 
@@ -218,9 +211,13 @@ test.each(Object.entries(QUANTITIES))("%s quotes the limits and defaults of the 
   expectFigures(proseOf(`docs/${page}`), phrases());
 });
 
-test("performance.md states correctly how long a released lock uses memory", () => {
-  expect(read("docs/performance.md")).toContain("until an hour after release");
-  expect(FORGET_AFTER_MS).toBe(HOUR_MS);
+test("the idle commands of a month follow from the time between check-ups", () => {
+  // A check-up sends INFO, TIME, HMGET and SCRIPT EXISTS.
+  const quietMs = constant("quorum/upkeep", "quiet");
+  const monthly = (1_000 * Math.round((4 * 30 * DAY_MS) / quietMs / 1_000)).toLocaleString("en-US");
+  expectFigures(proseOf("spec/servers.md"), [`every ${quietMs / 1_000} s, with four commands`, monthly]);
+  expectFigures(proseOf("docs/performance.md"), [`four commands every ${quietMs / 1_000} s`]);
+  expectFigures(proseOf("README.md"), [`about ${monthly} commands a month`]);
 });
 
 test("options.md lists every option, with its default in each mode", () => {
@@ -229,7 +226,7 @@ test("options.md lists every option, with its default in each mode", () => {
   expect(rows.map(([, name = ""]) => name).toSorted()).toEqual(Object.keys(OPTIONS).toSorted());
   const withoutFixedDefault = ["mode", "nodes", "shards", "owner", "minValidityMs", "retry"];
   for (const [mode, resolved] of Object.entries(DEFAULTS)) {
-    const settings: Record<string, unknown> = { ...resolved, redlockClients: resolved.lingerMs === 0 };
+    const settings: Record<string, unknown> = { ...resolved, redlockClients: resolved.hasForeignClients };
     for (const [, name = "", cell = ""] of rows) {
       if (withoutFixedDefault.includes(name)) continue;
       const [usual = "", exceptMode, exception = ""] = cell.replaceAll(/[`,]/g, "").split(/[;:] /);

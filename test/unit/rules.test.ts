@@ -1,4 +1,4 @@
-/** Every rule and promise is defined once, at its own anchor, and every cited number exists. */
+/** Every rule is defined once, and every cited number exists. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -7,26 +7,23 @@ import { expect, test } from "vitest";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** A definition is an anchor followed by the rule's number. */
-const DEFINITION = /^<a id="([^"]*)"><\/a>\*\*([A-Z]\d+)\.\*\*/gm;
+/** A definition is a paragraph that begins with the rule's number in bold. */
+const DEFINITION = /^\*\*([A-Z]\d+)\./gm;
 const PAGE = "spec/algorithm.md";
-const OTHER_PAGES = ["spec/scheduling.md", "spec/keys.md"];
 
 const FOLDERS = ["src", "lab", "cli", "test", "docs", "scripts", "spec", "benchmarks", "demo", "examples"];
 const TEXT = /\.(?:ts|mjs|pml|md|svg)$/;
 
-interface Definition {
-  readonly anchor: string;
-  readonly number: string;
+function definitions(): string[] {
+  return [...textOf(PAGE).matchAll(DEFINITION)].map(([, number = ""]) => number);
 }
 
-function definitions(text = [PAGE, ...OTHER_PAGES].map(textOf).join("\n")): Definition[] {
-  return [...text.matchAll(DEFINITION)].map(([, anchor = "", number = ""]) => ({ anchor, number }));
-}
-
-/** Strips SVG tags and base64, parts of which look like rule numbers. */
+/** Strips SVG tags and paths, and base64, parts of which look like rule numbers. */
 function textOf(file: string): string {
-  const text = readFileSync(join(root, file), "utf8").replaceAll(/[A-Za-z\d+/]{200,}/g, " ");
+  const text = readFileSync(join(root, file), "utf8").replaceAll(
+    /[A-Za-z\d+/]{200,}|(?:path\(|\bd=)"M\d+ /g,
+    " ",
+  );
   return file.endsWith(".svg") ? text.replaceAll(/<[^>]*>/g, " ") : text;
 }
 
@@ -44,29 +41,18 @@ function textFiles(): string[] {
       .filter((entry) => entry.isFile() && TEXT.test(entry.name))
       .map((entry) => join(entry.parentPath, entry.name).slice(root.length)),
   );
-  // The new core's rules have numbers of their own.
-  const ofThisCore = inFolders.filter((file) => !/^(?:spec|test)[/\\]next[/\\]/.test(file));
-  return [...ofThisCore, ...readdirSync(root).filter((name) => name.endsWith(".md"))];
+  return [...inFolders, ...readdirSync(root).filter((name) => name.endsWith(".md"))];
 }
 
-test("every rule number is defined once, with a matching anchor", () => {
+test("the rules of each letter are numbered from 1, without a gap or a repeat", () => {
   const all = definitions();
-  expect(all.length).toBeGreaterThan(60);
-  expect(
-    all.map(({ number }) => number).filter((number, i, numbers) => numbers.indexOf(number) !== i),
-  ).toEqual([]);
-  for (const { anchor, number } of all) expect(anchor).toBe(number.toLowerCase());
-});
-
-test("the letters S, L and T number the promises, and no rules", () => {
-  const sections = [PAGE, ...OTHER_PAGES].flatMap((page) => textOf(page).split(/^## /m));
-  for (const section of sections)
-    for (const { number } of definitions(section))
-      expect(/^[SLT]/.test(number), number).toBe(/^.*promises/i.test(section));
+  expect(all.length).toBeGreaterThan(30);
+  for (const [letter, numbers] of Map.groupBy(all, (number) => number.charAt(0)))
+    expect(numbers).toEqual(numbers.map((_, at) => `${letter}${at + 1}`));
 });
 
 test("every cited rule number is defined", () => {
-  const defined = new Set(definitions().map(({ number }) => number));
+  const defined = new Set(definitions());
   const letters = [...new Set([...defined].map((number) => number.charAt(0)))].join("");
   const files = textFiles();
   expect(files.length).toBeGreaterThan(200);
@@ -79,5 +65,5 @@ test("every cited rule number is defined", () => {
 });
 
 test("a range of rule numbers cites every rule in it", () => {
-  expect(citationsIn("rules N1–N3, and N9", "N")).toEqual(["N1", "N2", "N3", "N9"]);
+  expect(citationsIn("rules T1–T3, and T9", "T")).toEqual(["T1", "T2", "T3", "T9"]);
 });

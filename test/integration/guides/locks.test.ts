@@ -207,7 +207,7 @@ test.concurrent("synchronous-work: exports never overlap, and their fences grow"
     stubs: { upload },
     setup,
   });
-  // A lease outlives a restart only once the thread has adopted it (H2), and only that thread extends it.
+  // A lease outlives a restart only once the thread has adopted it, and only that thread extends it.
   const untilExtended = async () => {
     await using watcher = createLocker({ mode: "single", nodes: site.servers.urls, readOnly: true });
     let last = Infinity;
