@@ -1,4 +1,4 @@
-/** The machine's clock on Node's own event loop (L12). */
+/** The machine's clock on Node's own event loop. */
 import { setImmediate as yieldOnce } from "node:timers/promises";
 
 import { expect, test } from "vitest";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
 
-test("a waiter gets the lock after its release, with a larger fence (S1, S2)", async () => {
+test("a waiter gets the lock after its release, with a larger fence", async () => {
   // In memory mode, two lockers act like two clients of one server.
   await using alice = createLocker({ mode: "memory" });
   await using bob = createLocker({ mode: "memory" });

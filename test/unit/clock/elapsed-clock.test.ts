@@ -1,4 +1,4 @@
-/** K6: noise, pauses and small jumps of the machine's clocks. */
+/** Noise, pauses and small jumps of the machine's clocks. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
@@ -90,7 +90,7 @@ test("keeps the boot clock after short suspends that the wall clock saw", () => 
   expect(ahead() - before).toBe(5_000 + BOOT_NOISE);
 });
 
-test("a suspend never counts as shorter than it was, even if the wall clock is set back during it (S11)", async () => {
+test("a suspend never counts as shorter than it was, even if the wall clock is set back during it", async () => {
   const microseconds = (min: number, max: number) => fc.integer({ min, max }).map((us) => us / 1_000);
   const suspends = fc.tuple(microseconds(0, 20_000), microseconds(25_000, 90_000), fc.constantFrom(0, 500));
   await fc.assert(

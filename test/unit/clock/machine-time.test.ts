@@ -34,7 +34,7 @@ test("detects fake timers", () => {
   expect([{ clock: {} }, { _isMockFunction: true }, Date].map(isFake)).toEqual([true, true, false]);
 });
 
-test("K6: the wall clock is independent of the monotonic clock, so it reveals a suspend", () => {
+test("the wall clock is independent of the monotonic clock, so it reveals a suspend", () => {
   const stopped = vi.spyOn(performance, "now").mockReturnValue(-1e9);
   onTestFinished(() => stopped.mockRestore());
   expectBetween(() => Date.now(), wallMs);

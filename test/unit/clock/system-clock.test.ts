@@ -1,4 +1,4 @@
-/** The elapsed clock is never behind the monotonic, the wall or the boot clock, whatever any of them does (rule K6). */
+/** The elapsed clock is never behind the monotonic, the wall or the boot clock, whatever any of them does. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
@@ -253,7 +253,7 @@ test("re-arms a lost timer on the next use of the clock", () => {
   expect(clocks.alarms.map(({ isCancelled }) => isCancelled)).toEqual([true, true, true, false]);
 });
 
-test("L12: an alarm that is due rings although the clock is read after each long step", () => {
+test("an alarm that is due rings although the clock is read after each long step", () => {
   const { clocks, clock } = setUp();
   const rang: string[] = [];
   clock.at(clock.now() + 100, () => rang.push("due"));

@@ -36,10 +36,15 @@ class FakeCluster {
       open: ({ signal }: SessionTerms) => {
         const ended = new Promise((resolve) => signal.addEventListener("abort", resolve));
         return Promise.resolve({
-          send: (args) =>
-            this.silent.has(host)
-              ? ended.then(() => Promise.reject(new Error("ended")))
-              : Promise.resolve(args[0] === "CLUSTER" ? this.answer(host, args) : ""),
+          send: async (args) => {
+            while (this.silent.has(host) && !signal.aborted)
+              await Promise.race([
+                ended,
+                new Promise<void>((resolve) => this.clock.at(this.clock.now() + 50, resolve)),
+              ]);
+            signal.throwIfAborted();
+            return args[0] === "CLUSTER" ? this.answer(host, args) : "";
+          },
           subscribe: () => Promise.resolve(),
         });
       },

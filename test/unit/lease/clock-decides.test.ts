@@ -1,4 +1,4 @@
-/** K8: no call reports a success that expired while the process waited or was paused. */
+/** No call reports a success that expired while the process waited or was paused. */
 import { expect, test } from "vitest";
 
 import { client, reasonOf, TTL_MS, type World, world } from "../../scripted/support/sim-world.ts";

@@ -1,4 +1,4 @@
-/** K13 for the plain locks of holdfast/redlock, on simulated servers. */
+/** What happens to the plain locks of holdfast/redlock, on simulated servers. */
 import { expect, test } from "vitest";
 
 import { controlOf } from "../../../src/lease/lease.ts";

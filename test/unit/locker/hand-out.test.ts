@@ -1,4 +1,4 @@
-/** S6 is checked when the votes are counted, so a call must wait for nothing between its grant and its caller. */
+/** Validity is checked when the votes are counted, so a call must wait for nothing between its grant and its caller. */
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent, Lease, Locker } from "../../../src/index.ts";

@@ -1,4 +1,4 @@
-/** A call gets the same result whether or not the call before it came from its own locker (X4). */
+/** A call gets the same result whether or not the call before it came from its own locker. */
 import { describe, expect, test } from "vitest";
 
 import type { SimLockerOptions } from "../../../lab/sim/index.ts";

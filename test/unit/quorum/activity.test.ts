@@ -1,4 +1,4 @@
-/** G13: an idle locker's states stay current while they are being read. The production code on a virtual clock. */
+/** An idle locker's states stay current while they are being read. The production code on a virtual clock. */
 import {
   AggregationTemporality,
   InMemoryMetricExporter,

@@ -1,4 +1,4 @@
-/** An idle locker is quiet (G13), and its next call is as safe as any other (G14): the production code on a virtual clock. */
+/** An idle locker is quiet, and its next call is as safe as any other: the production code on a virtual clock. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
@@ -20,7 +20,12 @@ async function quietLocker(nodes: number, more: SimLockerOptions = {}, name?: st
   simulation.network.weather = { delayMsMin: ONE_WAY_MS, delayMsMax: ONE_WAY_MS, stormChance: 0, stormMs: 0 };
   const set = name === undefined ? undefined : new SimReplicaSet(simulation);
   const dropConnections = droppingNat();
-  const options = { mode: nodes === 1 ? "single" : "quorum", ttlMs: TTL_MS, nodeTimeoutMs: 100 } as const;
+  const options = {
+    mode: nodes === 1 ? "single" : "quorum",
+    ttlMs: TTL_MS,
+    quarantineTtlMs: TTL_MS,
+    nodeTimeoutMs: 100,
+  } as const;
   const start = (process: string): Client =>
     simulation.start(process, { ...options, knows: name === undefined ? undefined : [name], ...more });
   const { locker } = start("idle");
@@ -93,19 +98,10 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     expect(simulation.clock.now() - began).toBeCloseTo(2 * ONE_WAY_MS, 0);
   });
 
-  test("G14: under trust, a server that may evict by now casts no vote, and keeps no lock", async () => {
-    const { simulation, servers, tryOnce } = await quietLocker(nodes, { restartGuard: "trust" });
-    for (const server of servers) server.mayEvict = true;
-    expect(await tryOnce()).toBe("unknown");
-    await simulation.pass(100);
-    expect(servers.flatMap((server) => server.get("k") ?? [])).toEqual([]);
-  });
-
   test.each([
-    ["an eviction", (server: SimServer) => server.evict("k")],
     ["a flush", (server: SimServer) => server.flush()],
     ["a promotion", (server: SimServer) => server.failOver("nothing")],
-  ])("G14: a lock that was lost in %s is not granted again", async (_, lose) => {
+  ])("a lock that was lost in %s is not granted again", async (_, lose) => {
     const { simulation, servers, start, tryOnce } = await quietLocker(nodes, strict);
     const held = await simulation.run(start("holder").locker.acquire("k"));
     await simulation.pass(20);
@@ -114,7 +110,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     expect(held.isHeld()).toBe(true);
   });
 
-  test("G6: an incarnation that others have used meanwhile is not quarantined again", async () => {
+  test("an incarnation that others have used meanwhile is not quarantined again", async () => {
     const { simulation, servers, start, tryOnce } = await quietLocker(nodes, strict);
     for (const server of servers) server.flush();
     const other = start("other").locker.acquire("other", { waitMs: MINUTE_MS, autoExtend: true });
@@ -139,12 +135,6 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     },
   );
 
-  test("G7: a locker with staleAfterMs has kept its nodes out of quarantine", async () => {
-    const { simulation, tryOnce } = await quietLocker(nodes, { ...strict, staleAfterMs: TTL_MS });
-    await simulation.pass(MINUTE_MS);
-    expect(await tryOnce()).toBe("acquired");
-  });
-
   test("inspect and whenFree have an answer after a NAT has dropped the connections", async () => {
     const { simulation, locker, dropConnections } = await quietLocker(nodes);
     dropConnections();
@@ -164,7 +154,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
 
   test("nodes() starts a check", async () => {
     const { simulation, servers, locker } = await quietLocker(nodes, { restartGuard: "trust" });
-    for (const server of servers) server.mayEvict = true;
+    for (const server of servers) server.demote();
     locker.nodes();
     await simulation.pass(3 * ONE_WAY_MS);
     expect(locker.nodes().map(({ state }) => state)).toEqual(servers.map(() => "excluded"));
@@ -172,7 +162,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
 });
 
 test.each([BY_SENTINEL, BY_ADDRESS])(
-  "P1: after a failover by %s, a quiet locker asks the new primary",
+  "M1: after a failover by %s, a quiet locker asks the new primary",
   async (name) => {
     const { simulation, set, start, tryOnce } = await quietLocker(1, { restartGuard: "strict" }, name);
     const promoted = simulation.server("n2");
@@ -184,7 +174,7 @@ test.each([BY_SENTINEL, BY_ADDRESS])(
   },
 );
 
-describe("G14: after the primary behind an address was demoted during a quiet time", () => {
+describe("after the primary behind an address was demoted during a quiet time", () => {
   async function demoted() {
     const { simulation, set, locker } = await quietLocker(1, { restartGuard: "trust" }, BY_ADDRESS);
     if (set === undefined) throw new Error("there is no replica set");

@@ -1,9 +1,9 @@
-/** G6: a reply of the next incarnation is no word from the one before, so it does not begin the quarantine again. */
+/** A reply of the next incarnation is no word from the one before, so it does not begin the quarantine again. */
 import { describe, expect, test } from "vitest";
 
 import { client, world } from "../../scripted/support/sim-world.ts";
 
-const OPTIONS = { mode: "single", restartGuard: "strict", ttlMs: 500 } as const;
+const OPTIONS = { mode: "single", restartGuard: "strict", ttlMs: 500, quarantineTtlMs: 500 } as const;
 
 /** `late` holds a lease when the server is flushed, and is stopped until `other` holds one on the next incarnation. */
 async function afterFlush() {

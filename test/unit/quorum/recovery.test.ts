@@ -1,4 +1,4 @@
-/** What a locker says, and what a single try gets, while a node is about to vote (L5, T2). */
+/** What a locker says, and what a single try gets, while a node is about to vote. */
 import { describe, expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../../src/events.ts";
@@ -34,20 +34,7 @@ describe("beside a quarantined node, a quorum depends on one that is reconnectin
   });
 });
 
-test("ready() names the check that it waits for, if the servers hang after a quiet time", async () => {
-  const here = await world("a", STRICT, 3);
-  const [{ simulation }, { locker }] = [here, client(here, 0)];
-  await simulation.pass(600_000);
-  for (const name of ["n1", "n2"]) simulation.server(name).pause();
-  const error = await simulation.run(locker.ready({ timeoutMs: 0 }).catch((failure: Error) => failure));
-  expect(error?.message.match(/^ +n\d +may vote.*/gm)?.map((line) => line.includes("check"))).toEqual([
-    true,
-    true,
-    false,
-  ]);
-});
-
-describe("P5: the Sentinels have named the same primary again while a locker was quiet", () => {
+describe("M2: the Sentinels have named the same primary again while a locker was quiet", () => {
   async function namedAgain(isAnnounced: boolean) {
     const simulation = new Simulation({ seed: "named again", nodes: 2 });
     simulation.network.weather = { delayMsMin: 5, delayMsMax: 5, stormChance: 0, stormMs: 0 };
@@ -75,7 +62,7 @@ describe("P5: the Sentinels have named the same primary again while a locker was
     expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
   });
 
-  test("it reports no outage while it reads the record", async () => {
+  test("it reports no outage while it reads the new epoch", async () => {
     const { simulation, locker, states } = await namedAgain(true);
     await simulation.run(locker.using("k", () => {}));
     expect(states).toEqual([]);

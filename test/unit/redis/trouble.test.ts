@@ -39,7 +39,7 @@ test.each([
 test.each([
   "ERR This Redis command is not allowed from script script: 5c1f, on @user_script:4.",
   "ERR user_script:35: ERR This Redis command is not allowed from script script: 5c1f",
-])("asks nothing of the operator for %j, since the client then sends INFO itself (G19)", (detail) => {
+])("asks nothing of the operator for %j, since the client then sends INFO itself", (detail) => {
   expect(troubleOf(detail).cause).toBe("no-info-in-scripts");
   expect(withRemedy(troubleOf(detail))).toBe(detail);
 });
@@ -70,7 +70,7 @@ test.each([
 
 const IN_OLD_SCRIPT = "ERR Error running script (call to f_5c1f): @user_script:4: @user_script: 4: -";
 
-test("an error inside a script never says that the server has executed nothing (D2)", () => {
+test("an error inside a script never says that the server has executed nothing", () => {
   for (const word of ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "NOSCRIPT"])
     expect(troubleOf(`${IN_OLD_SCRIPT}${word} 1`).cause).toBe("error-reply");
 });

@@ -1,4 +1,4 @@
-/** L5, L10: a call outlasts a quarantine, and an explicit wait is obeyed. The production code on a virtual clock. */
+/** A call outlasts a quarantine, and an explicit wait is obeyed. The production code on a virtual clock. */
 import { describe, expect, test } from "vitest";
 
 import type { Locker } from "../../../src/index.ts";

@@ -1,4 +1,4 @@
-/** K10: `holdAtLeastMs` keeps the lock after finished work, and frees it after interrupted work. */
+/** `holdAtLeastMs` keeps the lock after finished work, and frees it after interrupted work. */
 import { describe, expect, test } from "vitest";
 
 import { client, reasonOf, timed, TTL_MS, world } from "../../scripted/support/sim-world.ts";

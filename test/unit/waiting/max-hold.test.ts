@@ -1,4 +1,4 @@
-/** K9: `maxHoldMs` ends the lock with the lease, whatever its holder does; and a lease keeps its ttl over shorter extensions. */
+/** `maxHoldMs` ends the lock with the lease, whatever its holder does; and a lease keeps its ttl over shorter extensions. */
 import { describe, expect, test } from "vitest";
 
 import { client, ROUND_TRIP_MS, TTL_MS, world } from "../../scripted/support/sim-world.ts";

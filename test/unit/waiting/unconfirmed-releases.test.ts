@@ -1,4 +1,4 @@
-/** `awaitRelease: false` in simulated time: its round trips, and that it starves no waiter (K5, Q6, X3). */
+/** `awaitRelease: false` in simulated time: its round trips, and that it starves no waiter. */
 import { describe, expect, test } from "vitest";
 
 import { sleep } from "../../../src/clock/latch.ts";

@@ -1,4 +1,4 @@
-/** K8: the clock decides whether a term was lost, because timers fire late in a paused process. */
+/** The clock decides whether a term was lost, because timers fire late in a paused process. */
 import { expect, test } from "vitest";
 
 import { client, TTL_MS, world } from "../../../scripted/support/sim-world.ts";

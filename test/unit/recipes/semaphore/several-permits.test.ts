@@ -1,4 +1,4 @@
-/** A call for several permits gets all or none, and neither starves nor deadlocks (S12). */
+/** A call for several permits gets all or none, and neither starves nor deadlocks. */
 import { expect, test } from "vitest";
 
 import type { PermitOptions } from "../../../../src/index.ts";

@@ -1,4 +1,4 @@
-/** P6: which count of the server a refused probe must have raised. */
+/** M6: which count of the server a refused probe must have raised. */
 import { expect, test } from "vitest";
 
 import type { Cause } from "../../../../src/support/cause.ts";

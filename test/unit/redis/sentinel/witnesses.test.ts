@@ -1,4 +1,4 @@
-/** P2: when the replies of Sentinels confirm a primary. */
+/** M4: when the replies of Sentinels confirm a primary. */
 import { describe, expect, test } from "vitest";
 
 import {

@@ -1,4 +1,4 @@
-/** For how long a refused login lets a new locker say that waiting will not help (T1). */
+/** For how long a refused login lets a new locker say that waiting will not help. */
 import { describe, expect, test } from "vitest";
 
 import { Simulation } from "../../../lab/sim/index.ts";

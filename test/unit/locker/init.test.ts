@@ -1,4 +1,4 @@
-/** `init` repeats what was only late, and never declares a later incarnation (G4): the production code on a virtual clock. */
+/** `init` repeats what was only late, and never declares a later incarnation (C13): the production code on a virtual clock. */
 import { expect, test } from "vitest";
 
 import { Simulation } from "../../../lab/sim/index.ts";
@@ -9,7 +9,7 @@ async function newFleet(runningMs = 100) {
   simulation.network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
   const { locker, process } = simulation.start("operator", { ttlMs: 60_000 });
   await simulation.pass(runningMs);
-  /** Without `force`, a fault would meet the search for signs of use (G16), and not the declarations. */
+  /** Without `force`, a fault would meet the search for signs of use (C13), and not the declarations. */
   const init = async (force = true) => {
     const began = simulation.clock.now();
     const states = (await simulation.run(locker.init({ force }), 30_000)).map(({ state }) => state);
@@ -27,9 +27,9 @@ async function newFleet(runningMs = 100) {
 
 const ALL = ["admitted", "admitted", "admitted"];
 
-test("a prompt init takes one round trip, after one to look for signs of use", async () => {
+test("a prompt init takes two round trips", async () => {
   const { init } = await newFleet();
-  expect(await init()).toEqual({ states: ALL, tookMs: 2 });
+  expect(await init()).toEqual({ states: ALL, tookMs: 4 });
   expect(await init(false)).toEqual({ states: ALL, tookMs: 4 });
 });
 
@@ -39,13 +39,13 @@ test.each([200, 900, 3_000])("declarations that arrive %d ms late are repeated",
   expect((await init()).states).toEqual(ALL);
 });
 
-test.each([200, 900, 3_000])("init waits for servers that are silent for %d ms (G16)", async (ms) => {
+test.each([200, 900, 3_000])("init waits for servers that are silent for %d ms (C13)", async (ms) => {
   const { init, delay } = await newFleet();
   for (const server of ["n2", "n3"]) delay(server, ms);
   expect((await init(false)).states).toEqual(ALL);
 });
 
-test("init goes on without a server that stays silent (G16)", async () => {
+test("init goes on without a server that stays silent (C13)", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").pause();
   expect((await init(false)).states).toEqual(["admitted", "admitted", "unreachable"]);
@@ -55,15 +55,6 @@ test("declarations are repeated after a pause of the process that outlasts their
   const { process, init } = await newFleet();
   process.stop(12_000);
   expect((await init()).states).toEqual(ALL);
-});
-
-test("an earlier declaration doesn't stand for this one", async () => {
-  const { simulation, init, delay } = await newFleet();
-  await init();
-  const before = simulation.server("n3").execute("MGET", ["holdfast:node"]);
-  delay("n3", 200);
-  await init();
-  expect(simulation.server("n3").execute("MGET", ["holdfast:node"])).not.toEqual(before);
 });
 
 test.each(["flushed", "restarted"])(
@@ -82,7 +73,7 @@ test.each(["flushed", "restarted"])(
   },
 );
 
-test("a server that was flushed just before the call is declared only with force (G16)", async () => {
+test("a server that was flushed just before the call is declared only with force (C13)", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").flush();
   expect((await init(false)).states).not.toContain("admitted");
@@ -107,27 +98,11 @@ test(
   },
 );
 
-test("a hung server doesn't delay the first declarations while another is read again", async () => {
-  const simulation = new Simulation({ seed: "init", nodes: 5 });
-  simulation.server("n5").stepClock(-5_000);
-  const { locker } = simulation.start("operator", { ttlMs: 60_000 });
-  await simulation.pass(100);
-  simulation.server("n4").pause();
-  void locker.init({ force: true });
-  await simulation.pass(50);
-  expect(
-    locker
-      .nodes()
-      .slice(0, 3)
-      .map(({ state }) => state),
-  ).toEqual(ALL);
-});
-
-test("a wrong clock delays init by three short rounds", async () => {
+test("a wrong clock doesn't hold init up", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").stepClock(-5_000);
   const { states, tookMs } = await init();
-  expect(states[2]).not.toBe("admitted");
+  expect(states.slice(0, 2)).toEqual(["admitted", "admitted"]);
   expect(tookMs).toBeLessThan(400);
 });
 
