@@ -80,13 +80,17 @@ describe.each<[SimLockerOptions, number]>([
   [{ mode: "single", restartGuard: "strict" }, 1],
   [{ mode: "quorum", restartGuard: "strict" }, 3],
   [{ mode: "quorum", restartGuard: "first-use" }, 3],
-])("after another program's lock for two minutes, with %j", (options, nodes) => {
+])("after a lock of another program with a horizon of two minutes, with %j", (options, nodes) => {
   const LONG_MS = 120_000;
 
   async function restarted() {
     const here = await world("web", { ...options, ttlMs: 10_000 }, nodes);
     const { simulation } = here;
-    const nightly = simulation.start("nightly", { ...options, ttlMs: LONG_MS }).locker;
+    const nightly = simulation.start("nightly", {
+      ...options,
+      ttlMs: LONG_MS,
+      quarantineTtlMs: LONG_MS,
+    }).locker;
     await simulation.run(nightly.using("nightly", work));
     await simulation.run(nightly.close());
     await simulation.run(client(here, 0).locker.using("k", work));

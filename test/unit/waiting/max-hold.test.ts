@@ -110,7 +110,7 @@ describe("extend() with a different TTL", () => {
   });
 
   test("extend() with a longer TTL makes it the default for later extensions", async () => {
-    const here = await world("a", { ttlMs: 2_000, maxTtlMs: 20_000 }, 3);
+    const here = await world("a", { ttlMs: 2_000, quarantineTtlMs: 20_000 }, 3);
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: false }));
     await here.simulation.run(lease.extend(20_000));
     await here.simulation.pass(10_000);
