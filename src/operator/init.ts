@@ -72,7 +72,9 @@ export async function planInit(
   const hasQuarantine = view.nodes.some(({ state }) => state === "quarantined" || state === "unadmitted");
   const declined =
     force || !(hasQuarantine || resetFences) ? undefined : await onlooker.objectionToInit(resetFences);
-  const seesAll = missing.length + failovers.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
+  const seesAll =
+    missing.length + failovers.length === 0 &&
+    view.nodes.every((node) => node.isScanned && !isRefusedAdmission(node));
   const effects = view.nodes.map((node) =>
     declined !== undefined && node.answered ? "change nothing" : describeEffect(node, resetFences),
   );
