@@ -34,7 +34,7 @@ function sessionsOf(page: string): { readonly typed: string; readonly shown: str
 function inGeneral(text: string): string {
   return text
     .replaceAll(/\b\d{16}\b/g, "FENCE")
-    .replaceAll(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "ID")
+    .replaceAll(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\.\w+/g, "ID")
     .replaceAll(/\d+(\.\d+)? m?s\b/g, "TIME")
     .replaceAll(/ {2,}/g, " ")
     .trim();

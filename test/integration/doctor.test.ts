@@ -12,7 +12,6 @@ import { admissions, type Finding } from "../harness/findings.ts";
 import { initialize } from "../harness/fleet.ts";
 import type { Cluster } from "../harness/index.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
-import { MORE_RIGHTS } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -191,11 +190,7 @@ test("doctor fails a cluster-enabled server outside cluster mode", async () => {
 });
 
 const MANUAL = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
-const RULES = /ACL SETUSER holdfast on >secret ([^`]+)/
-  .exec(MANUAL)![1]!
-  .trim()
-  .split(/\s+/)
-  .concat(MORE_RIGHTS);
+const RULES = /ACL SETUSER holdfast on >secret ([^`]+)/.exec(MANUAL)![1]!.trim().split(/\s+/);
 const LOCK_PATTERNS = /replace `~\*` by `([^`]+)`/.exec(MANUAL)![1]!.split(" ");
 
 async function withRules(cluster: Cluster, rules: readonly string[]): Promise<readonly string[]> {

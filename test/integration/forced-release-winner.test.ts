@@ -12,23 +12,24 @@ const KEY = "b";
 const OPTIONS = { mode: "cluster" } as const;
 /** Another program's lock in the same slot, which the operator releases. */
 const STUCK = "stuck:642";
+/** Exceeds a new primary's quarantine. */
+const WAIT_MS = 16_000;
 
 test("after a forced release, a half-announced winner grants no lock beside the old primary", async () => {
-  const { out, holders } = await afterForcedRelease({}, 16_000);
+  const { out, holders } = await afterForcedRelease({});
   expect(out).toMatch(/: (not released: "stuck:642" may not be released|unknown)/);
   expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
 });
 
-test("the assumption of a guard: after a forced release without the clients' guard, it does", async () => {
-  const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "trust" }, 45_000);
+test("nor does it after a forced release without the clients' guard, which dates nothing", async () => {
+  const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "trust" });
   expect(out).toMatch(/: released/);
-  expect(holders).toHaveLength(2);
+  expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
 });
 
-/** Returns what the command printed, and which of two strict clients then hold the key. `waitMs` must exceed a new primary's quarantine. */
+/** Returns what the command printed, and which of two strict clients then hold the key. */
 async function afterForcedRelease(
   guard: Record<string, string>,
-  waitMs: number,
 ): Promise<{ out: string; holders: string[] }> {
   await using cluster = await startRedisCluster({ args: ["--cluster-node-timeout", "60000"] });
   const old = (await cluster.ownerOf(slotOf(KEY)))!;
@@ -55,7 +56,7 @@ async function afterForcedRelease(
 
   const nodes = [{ host: winner.host, port: winner.port, connectionName: "another process" }];
   await using bob = createLocker({ ...OPTIONS, nodes, owner: "bob" });
-  const calls = [alice, bob].map((locker) => locker.acquire(KEY, { autoExtend: true, waitMs }));
+  const calls = [alice, bob].map((locker) => locker.acquire(KEY, { autoExtend: true, waitMs: WAIT_MS }));
   const leases = (await Promise.allSettled(calls)).flatMap((call) => ("value" in call ? call.value : []));
   const holders = leases.filter((lease) => lease.isHeld()).map(({ holder }) => holder);
   await Promise.all(leases.map((lease) => lease.release()));

@@ -20,7 +20,6 @@ import { type Cluster, startCluster } from "../../lab/chaos/servers/cluster.ts";
 import { CLI_MAIN, runCli } from "../harness/cli.ts";
 import { OPERATIONS as PAGE, REPLACEMENTS, STEP_WAIT_MS, stepsOf } from "../harness/maintenance-steps.ts";
 import { alarmsOf, startLockProcess } from "../harness/lock-process.ts";
-import { MORE_RIGHTS } from "../harness/core.ts";
 
 /** A pause of this process must look like no distant server. */
 const TIMES = { ttlMs: 6_000, quarantineTtlMs: 6_000, nodeTimeoutMs: 2_000, clockWindowMs: 0 };
@@ -120,7 +119,7 @@ describe.concurrent.each([3, 5])("%i servers", (size) => {
   test("the manual's rolling restart waits for holdfast/redlock, whose quarantine is longer than the command's", async () => {
     await using cluster = await startServers(size, size);
     const clients = cluster.urls.map((url) => new Redis(url).on("error", () => {}));
-    const redlock = new Redlock(clients, { holdfast: { maxTtlMs: REDLOCK_QUARANTINE_MS } }).on(
+    const redlock = new Redlock(clients, { holdfast: { quarantineTtlMs: REDLOCK_QUARANTINE_MS } }).on(
       "error",
       () => {},
     );
@@ -170,6 +169,7 @@ test.concurrent.each([1, 3])(
       nodes: cluster.urls,
       restartGuard: "strict",
       ttlMs: 600_000,
+      quarantineTtlMs: 600_000,
     } as const;
     const holder = createLocker(options);
     try {
@@ -183,7 +183,7 @@ test.concurrent.each([1, 3])(
       const env = {
         HOLDFAST_NODES: cluster.urls.join(),
         HOLDFAST_RESTART_GUARD: "strict",
-        HOLDFAST_TTL_MS: "600000",
+        HOLDFAST_QUARANTINE_TTL_MS: "600000",
       };
       expect(await runCli(["release", "--force", "--yes", "job"], env)).toMatchObject({
         code: 0,
@@ -203,7 +203,7 @@ test.skipIf(!hasChannelAcl())(
   "the manual's ACL user survives a restart, whichever way it is stored",
   async () => {
     const [, rules = ""] = /ACL SETUSER (holdfast [^`]+)```/.exec(PAGE) ?? [];
-    const words = [...rules.trim().split(/\s+/), ...MORE_RIGHTS];
+    const words = rules.trim().split(/\s+/);
     await using rewritten = await startCluster(1, { config: [] });
     await using configured = await startCluster(1, { config: [`user ${words.join(" ")}`] });
     await rewritten.nodes[0]?.cli("ACL", "SETUSER", ...words);

@@ -351,12 +351,17 @@ describe("during the quarantine after a failover", () => {
 
 test("doctor, list and init --dry-run change nothing on a new primary", async () => {
   const { promoted, nodes } = await failedOver();
+  // A mere read may reorder a hash.
+  const fieldsOf = async (key: string) => {
+    const names = ((await promoted.cli("HKEYS", key)) as string[]).sort();
+    return [names, await promoted.cli("HMGET", key, ...names)];
+  };
   // The keys of doctor's test lock expire at once.
   const contents = async () => {
     const keys = ((await promoted.cli("KEYS", "*")) as string[]).filter(
       (key) => !key.includes("holdfast-probe:"),
     );
-    return Promise.all(keys.sort().map(async (key) => [key, await promoted.cli("DUMP", key)]));
+    return Promise.all(keys.sort().map(async (key) => [key, await fieldsOf(key)]));
   };
   const before = await contents();
   const env = { ...STRICT, HOLDFAST_NODES: nodes };

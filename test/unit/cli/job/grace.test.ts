@@ -6,7 +6,7 @@ import { OUTAGE_MS as OF_LEAD } from "../../../../cli/commands/lead.ts";
 import { OUTAGE_MS as OF_RUN } from "../../../../cli/commands/run.ts";
 import { lockerOptions, splitTtl } from "../../../../cli/flags.ts";
 import { type JobPlan, planJob, type WantedTimes } from "../../../../cli/job/grace.ts";
-import { reliableMs, validityMs } from "../../../../src/clock/validity.ts";
+import { validityMs, validityMs } from "../../../../src/rules.ts";
 import { formatDuration } from "../../../../src/for-cli.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";
@@ -23,7 +23,7 @@ function planOf(options: object, wanted: Partial<WantedTimes> = {}): JobPlan {
 
 /** From the start of an outage to SIGTERM, at the worst moment. */
 function outageMsOf({ options, ttlMs, extendEveryMs, outageGraceMs, marginMs }: JobPlan): number {
-  return reliableMs(ttlMs, resolveOptions(options)) - extendEveryMs - outageGraceMs - marginMs;
+  return validityMs(ttlMs, resolveOptions(options)) - extendEveryMs - outageGraceMs - marginMs;
 }
 
 test.each<[object, Partial<WantedTimes>, string]>([
