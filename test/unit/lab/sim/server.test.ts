@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { type Client, Simulation, type SimLockerOptions, type SimServer } from "../../../../lab/sim/index.ts";
+import { TABLE } from "../../../../src/table/names.ts";
 
 const TTL_MS = 2_000;
 
@@ -16,7 +17,7 @@ interface Here {
 async function holding(seed: string, options: SimLockerOptions = {}): Promise<Here> {
   const simulation = new Simulation({ seed, nodes: 2 });
   const strict = { mode: "single", knows: ["n1"], restartGuard: "strict", ttlMs: TTL_MS } as const;
-  const a = simulation.start("a", { ...strict, ...options });
+  const a = simulation.start("a", { ...strict, quarantineTtlMs: TTL_MS, ...options });
   const [server, other] = [simulation.server("n1"), simulation.server("n2")];
   server.replicas = 1;
   await simulation.run(a.locker.init());
@@ -130,12 +131,15 @@ describe("a simulated server", () => {
     ).toEqual(["served", "CROSSSLOT", "CROSSSLOT", "MOVED", "non local", "served", "same slot"]);
   });
 
-  test("a simulated server with an eviction policy votes until it evicts", async () => {
+  test("a simulated server with an eviction policy votes until it evicts the table", async () => {
     const here = await holding("policy");
     here.server.mayEvict = true;
     await here.simulation.pass(6_000);
     expect(stateOf(here)).toBe("admitted");
     here.server.evict("k");
+    await here.simulation.pass(TTL_MS / 2);
+    expect([stateOf(here), here.server.get("k")]).toEqual(["admitted", expect.any(String)]);
+    here.server.evict(TABLE);
     await here.simulation.pass(TTL_MS / 2);
     expect(stateOf(here)).toBe("quarantined");
   });
@@ -174,16 +178,14 @@ test("a simulated address redirect affects only the process it was set for", asy
   expect([other.get("x"), server.get("y")]).not.toContain(undefined);
 });
 
-test("S5: a server that has granted a key early is open to others only once its clock nears that fence", async () => {
+test("a lone server whose clock steps back goes on counting its fences (C4)", async () => {
   const { simulation, server, a } = await holding("early", { restartGuard: "trust" });
   a.crash();
   server.stepClock(5_000);
   const b = simulation.start("b", { mode: "single", knows: ["n1"], ttlMs: TTL_MS });
-  await simulation.run(b.locker.using("k", () => {}));
+  const nextFence = () => simulation.run(b.locker.using("k", ({ fence }) => fence));
+  const early = await nextFence();
   server.setClockRight();
-  const isOpen = () => simulation.run(b.locker.tryAcquire("k", { waitMs: 10 }).then(Boolean, () => false));
-  await simulation.pass(3_800);
-  expect(await isOpen()).toBe(false);
-  await simulation.pass(2_000);
-  expect(await isOpen()).toBe(true);
+  expect(await nextFence()).toBeGreaterThan(early);
+  expect(server.nowUs()).toBeLessThan(early);
 });

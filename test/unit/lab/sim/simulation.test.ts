@@ -61,7 +61,7 @@ describe("a simulation", () => {
 
 describe("batched requests", () => {
   test("batched acquires whose replies were lost are released after a reconnect, long before their TTL", async () => {
-    const { simulation, client } = await firstClient("half", 3, { ttlMs: 20_000 });
+    const { simulation, client } = await firstClient("half", 3, { quarantineTtlMs: 20_000 });
     const { network, servers } = simulation;
     for (const server of servers.slice(0, 2)) network.path(server.name, "a").cut();
     const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
@@ -127,51 +127,36 @@ describe("timing rules", () => {
     expect(lease.remainingMs()).toBeLessThanOrEqual(granted + 0.001);
   });
 
-  test("a node isn't admitted unless other nodes confirm its clock (G3)", async () => {
+  test("a node's quarantine begins only when a quorum's clocks date it (C7)", async () => {
     const simulation = new Simulation({ seed: "alone", nodes: 3 });
     simulation.server("n3").stepClock(HOUR_MS);
     for (const name of ["n1", "n2"]) simulation.network.cut("a", name);
-    const client = simulation.start("a", { ttlMs: TTL_MS });
-    await simulation.pass(1_000);
+    const client = simulation.start("a", { quarantineTtlMs: TTL_MS });
+    await simulation.pass(2 * TTL_MS);
     expect(client.locker.nodes()[2]).toMatchObject({ state: "unadmitted" });
-    // Nor once the other nodes are reachable and show that its clock is wrong.
     for (const name of ["n1", "n2"]) simulation.network.heal("a", name);
-    await simulation.pass(10_000);
-    expect(client.locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "unadmitted"]);
+    const healedAt = simulation.clock.now();
+    const { fence } = await simulation.run(client.locker.acquire("k", { waitMs: 10_000 }));
+    expect(simulation.clock.now() - healedAt).toBeGreaterThan(TTL_MS);
+    expect(fence).toBeLessThanOrEqual(simulation.server("n1").nowUs());
   });
 });
 
-test("reports by how much an admission missed the clock window, and admits the node once latency drops (G3)", async () => {
-  const simulation = new Simulation({ seed: "slow", nodes: 3 });
-  simulation.network.weather = { ...CALM, delayMsMin: 150, delayMsMax: 150 };
-  const client = simulation.start("a", { ttlMs: TTL_MS });
-  await simulation.pass(3_000);
-  const [node] = client.locker.nodes();
-  expect(node).toMatchObject({
-    state: "unadmitted",
-    detail: expect.stringContaining(
-      "not admitted: the request came 150 ms late, as after a stall of this process, the network or the server (see clockWindowMs, 100 ms); it is too far",
-    ) as string,
-  });
-  simulation.network.weather = CALM;
-  await simulation.run(client.locker.ready());
-});
-
-test("a client polls an unadmitted node less often when all replies are slow", async () => {
+test("a client whose replies are all slow gets its nodes admitted, and then polls them rarely", async () => {
   const simulation = new Simulation({ seed: "slow", nodes: 3 });
   simulation.network.weather = { ...CALM, delayMsMin: 400, delayMsMax: 400 };
-  simulation.start("a", { ttlMs: TTL_MS });
+  simulation.start("a", { ttlMs: TTL_MS, quarantineTtlMs: TTL_MS });
   await simulation.pass(10_000);
   const asked = simulation.servers.map((server) => vi.spyOn(server, "execute"));
   await simulation.pass(24_000);
-  // Every introduction of a node sends TIME.
+  // Every reading of a node sends TIME.
   for (const { mock } of asked)
     expect(mock.calls.filter(([command]) => command === "TIME").length).toBeLessThanOrEqual(10);
 });
 
 test("during a quarantine a client polls rarely, yet notices within 1 s that another client ended it", async () => {
   const simulation = new Simulation({ seed: "back", nodes: 3 });
-  const { locker } = simulation.start("a", { ttlMs: 20_000 });
+  const { locker } = simulation.start("a", { quarantineTtlMs: 20_000 });
   await simulation.run(locker.init());
   simulation.server("n1").kill();
   simulation.server("n1").start("nothing");
@@ -181,25 +166,9 @@ test("during a quarantine a client polls rarely, yet notices within 1 s that ano
   expect(asked.mock.calls.filter(([command]) => command === "INFO").length).toBeLessThanOrEqual(5);
   const states = () => locker.nodes().map(({ state }) => state);
   expect(states()).toEqual(["quarantined", "admitted", "admitted"]);
-  await simulation.run(simulation.start("b", { ttlMs: 20_000 }).locker.init());
+  await simulation.run(simulation.start("b", { quarantineTtlMs: 20_000 }).locker.init({ force: true }));
   await simulation.pass(1_010);
   expect(states()).toEqual(["admitted", "admitted", "admitted"]);
-});
-
-test("init() is recorded on all nodes however long the client was idle before (G4)", async () => {
-  for (let idleMs = 5_000; idleMs < 10_000; idleMs += 700) {
-    const simulation = new Simulation({ seed: "idle", nodes: 3 });
-    const { locker } = simulation.start("a", { ttlMs: TTL_MS, restartGuard: "first-use" });
-    await simulation.run(locker.ready());
-    await simulation.pass(idleMs);
-    await simulation.run(locker.init());
-    const markers = simulation.servers.map((server) => server.execute("MGET", ["holdfast:node"]));
-    expect(markers.map((marker) => /first-use|init/.exec(JSON.stringify(marker))?.[0])).toEqual([
-      "init",
-      "init",
-      "init",
-    ]);
-  }
 });
 
 describe("liveness", () => {
