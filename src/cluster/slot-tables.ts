@@ -15,6 +15,8 @@ import { tableOf } from "./slots.ts";
 
 /** A larger batch would delay locks on the same connection by more than a few ms. */
 const SLOTS_AT_ONCE = 64;
+/** No lock waits for `init`. */
+const INIT_SLOTS = 512;
 /** After a batch that another client has seen to. It doubles, so that many clients share the work. */
 const PAUSE_MS = { least: 50, most: 2_000 } as const;
 
@@ -83,10 +85,11 @@ export class SlotTables {
     if (!this.#isWalking) outside(() => void this.#walk());
   }
 
-  /** For `init`: the heads of all slots, after it has begun those that were due. */
+  /** For `init`: the heads of all slots, after it has begun those that were due. It ends the walk, whose dates `init` would replace. */
   async readAll(): Promise<SlotHead[]> {
     const found: SlotHead[] = [];
-    for (const slots of inBatches(this.#owner.slots))
+    this.#left = [];
+    for (const slots of inBatches(this.#owner.slots, INIT_SLOTS))
       found.push(...(await this.#begin(slots).catch(() => [])));
     return found;
   }
@@ -100,7 +103,7 @@ export class SlotTables {
         await this.#amend(found, { ...(found.head as calls.Head), dateUs: 0 });
       this.#owner.noteHead(found);
     };
-    for (const batch of inBatches(seen)) await Promise.all(batch.map(declare));
+    for (const batch of inBatches(seen, INIT_SLOTS)) await Promise.all(batch.map(declare));
   }
 
   close(): void {
@@ -206,6 +209,6 @@ export class SlotTables {
   }
 }
 
-function* inBatches<T>(all: readonly T[], size: number = SLOTS_AT_ONCE): Generator<T[]> {
+function* inBatches<T>(all: readonly T[], size: number): Generator<T[]> {
   for (let from = 0; from < all.length; from += size) yield all.slice(from, from + size);
 }

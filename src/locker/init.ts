@@ -5,9 +5,10 @@ import { PrimaryVoter } from "../cluster/primary-voter.ts";
 import type { SlotHead } from "../cluster/slot-tables.ts";
 import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
 import { isSnapshot } from "../quorum/reads.ts";
+import type { Link } from "../redis/link.ts";
 import { REDIAL_MS_MAX } from "../redis/session/dialled-connection.ts";
 import { leadUs } from "../rules.ts";
-import { readStatistics, wasPromoted } from "../single/reading.ts";
+import { type Info, readStatistics, wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Scan } from "../single/voter.ts";
 import { printable } from "../support/text.ts";
@@ -47,6 +48,7 @@ export async function init(
   const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences, slots);
   if (sign === undefined) await declare(shards, young, slots, resetsFences, context);
   else context.onInitDeclined?.(sign);
+  if (sign !== undefined) resumeWalks(slots);
   if (sign !== undefined && (young.length > 0 || resetsFences))
     context.warn(
       "HOLDFAST_INIT",
@@ -75,6 +77,7 @@ export async function initIfUnused(shards: readonly Shard[], context: ShardConte
   const [young, slots] = [seenYoung(voters), await slotsOn(voters)];
   if (areNew(voters) && (await signOfUse(shards, voters, slots)) === undefined)
     await declare(shards, young, slots, false, context);
+  else resumeWalks(slots);
 }
 
 export function fleetsOf(shards: readonly Shard[]): Fleet[] {
@@ -135,6 +138,10 @@ function seenYoung(voters: readonly RedisVoter[]): Seen[] {
 /** By primary of a cluster. */
 type Slots = ReadonlyMap<RedisVoter, readonly SlotHead[]>;
 
+function resumeWalks(slots: Slots): void {
+  for (const voter of slots.keys()) if (voter instanceof PrimaryVoter) voter.tables.walk(voter.slots);
+}
+
 async function slotsOn(voters: readonly RedisVoter[]): Promise<Slots> {
   const primaries = voters.filter((voter) => voter instanceof PrimaryVoter);
   return new Map(
@@ -193,11 +200,16 @@ async function signOn(
   if (wasPromoted(info) && (hasLost || slots !== undefined))
     return "has replaced a primary that may have granted locks";
   if (hasLost) return "lost its data while a client was using locks";
+  return signInStatistics(link, info, slots !== undefined);
+}
+
+async function signInStatistics(link: Link, info: Info, isOfCluster: boolean): Promise<string | undefined> {
   if (Number(info.get("evicted_keys")) > 0) return "has evicted keys, and may have lost locks";
   const statistics = await readStatistics(link, info);
   if (FLUSHED.test(statistics)) return "has been flushed, and may have lost locks";
-  if (slots === undefined || JOINED.test(statistics)) return undefined;
-  return "has restarted since it joined its cluster, and may have lost locks";
+  return isOfCluster && !JOINED.test(statistics)
+    ? "has restarted since it joined its cluster, and may have lost locks"
+    : undefined;
 }
 
 /** Only the incarnations that were seen before the search for signs. A later one may have lost a lock that was granted meanwhile. */

@@ -145,11 +145,18 @@ export class ByAddress implements Source {
       this.#past = "standalone";
   }
 
+  /** Whether the next process is one. A promoted replica that has restarted shows no trace of its promotion. */
+  get #leavesSuccessor(): boolean {
+    const left = this.#link.probe?.leftRunId;
+    return (
+      this.#past === "replicated" ||
+      (left !== undefined && this.#last !== undefined && left === runIdOf(this.#last.info))
+    );
+  }
+
   #pastAfter(info: Info, isSameProcess: boolean): Past {
     const [past, last] = [this.#past, this.#last?.info];
-    const wasLeft = last !== undefined && runIdOf(last) === (this.#link.probe?.leftRunId ?? "");
-    // A promoted replica that has restarted shows no trace of its promotion.
-    if (past === "successor" || wasPromoted(info) || (!isSameProcess && (past === "replicated" || wasLeft)))
+    if (past === "successor" || wasPromoted(info) || (!isSameProcess && this.#leavesSuccessor))
       return "successor";
     if (past === "replicated" || replicasIn(info) > 0) return "replicated";
     // With a new replication ID, a backlog may have come and gone while this client was quiet.

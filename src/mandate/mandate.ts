@@ -35,6 +35,8 @@ export interface Source {
 
 interface Held {
   readonly session: number;
+  /** Of its question, and from when it counts. */
+  readonly calledAt: Instant;
   readonly askedAt: Instant;
   readonly hasSlot?: ((slot: number) => boolean) | undefined;
 }
@@ -102,7 +104,10 @@ export class Mandate {
     const isFirst = this.#held?.session !== session || runId !== this.#runId;
     this.#runId = runId;
     this.restate();
-    if (isFirst) [this.#held, this.#denial] = [{ session, askedAt: reachedAt ?? -Infinity }, undefined];
+    if (isFirst) {
+      this.#held = { session, calledAt: reachedAt ?? -Infinity, askedAt: reachedAt ?? -Infinity };
+      [this.#denial, this.#open] = [undefined, []];
+    }
     if (this.lastsMs === undefined || (this.#denial === undefined && this.#dueAt > this.#clock.now())) return;
     const replied = this.#ask(-Infinity);
     if (isFirst && reachedAt === undefined && this.#terms.isGuarded) await replied;
@@ -152,7 +157,8 @@ export class Mandate {
   get #dueAt(): Instant {
     const { lastsMs = Infinity } = this;
     const afterMs = Math.max(lastsMs / 2, lastsMs - LEAD_MS - 2 * this.#tookMs);
-    return (this.#held?.askedAt ?? -Infinity) + Math.min(RENEWAL_MS.most, afterMs);
+    const { askedAt = -Infinity, calledAt = -Infinity } = this.#held ?? {};
+    return Math.min(askedAt, calledAt) + Math.min(RENEWAL_MS.most, afterMs);
   }
 
   #plan(): void {
@@ -172,11 +178,13 @@ export class Mandate {
   #ask(since: Instant): Promise<void> {
     const known = this.#open.find(({ askedAt }) => askedAt >= since) ?? this.#open[OPEN_MAX - 1];
     if (known !== undefined) return known.replied;
-    const [askedAt, { session }] = [this.#clock.now(), this.#link];
-    const replied = outside(() => this.source.confirm(this.#runId)).then((reply) => {
+    const [askedAt, { session }, runId] = [this.#clock.now(), this.#link, this.#runId];
+    // A new session may have another process.
+    if (this.#held?.session !== session) return Promise.resolve();
+    const replied = outside(() => this.source.confirm(runId)).then((reply) => {
       this.#open = this.#open.filter((each) => each.replied !== replied);
       this.#tookMs = this.#clock.now() - askedAt;
-      if (session === this.#link.session) this.#note(reply, askedAt);
+      if (session === this.#link.session && runId === this.#runId) this.#note(reply, askedAt);
     });
     this.#open = [...this.#open, { askedAt, replied }];
     return replied;
@@ -185,11 +193,13 @@ export class Mandate {
   #note(reply: Confirmation, calledAt: Instant): void {
     const wasDenied = this.#denial !== undefined;
     this.#denial = reply.fault === undefined ? undefined : reply;
-    if (reply.fault === undefined) {
-      const { askedAt = calledAt, hasSlot } = reply;
-      if (!this.covers(askedAt) || askedAt === this.#held?.askedAt)
-        this.#held = { session: this.#link.session, askedAt, hasSlot };
-    }
+    if (reply.fault === undefined && calledAt >= Number(this.#held?.calledAt))
+      this.#held = {
+        session: this.#link.session,
+        calledAt,
+        askedAt: reply.askedAt ?? calledAt,
+        hasSlot: reply.hasSlot,
+      };
     if (wasDenied || reply.fault !== undefined || this.lastsMs !== this.source.lastsMs) this.#onChange();
   }
 }

@@ -5,6 +5,7 @@
  */
 import type { Words } from "../table/words.ts";
 import type { Clock } from "../clock/clock.ts";
+import { within } from "../clock/latch.ts";
 import { AddressProbe, type UnsentProbes } from "./address/address-probe.ts";
 import { type AddressOwner, SeveralServers } from "./address/several-servers.ts";
 import type { Confirmation } from "./authority.ts";
@@ -24,6 +25,8 @@ export interface ServerUser extends ConnectionEvents, AddressOwner {
 
 /** Bounds the memory for closed lockers. Further locks expire by themselves. */
 const OWED_MAX = 4_096;
+/** How long a server that its address has left gets to show that it still runs. */
+const LAST_REPLY_MS = 100;
 const ROLE: Query<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
 
 const NOT_CONNECTED: Confirmation = { fault: "not connected" };
@@ -44,12 +47,14 @@ export class Server {
   readonly #owed: (readonly Words[])[] = [];
   /** Undefined where Sentinels or a cluster name the server. */
   readonly #several: SeveralServers | undefined;
+  readonly #clock: Clock;
   #runId: string | undefined;
 
   constructor(first: ServerUser, clock: Clock, chance: () => number, probes: UnsentProbes) {
     const { dialler, times, identity } = first;
     this.#identity = identity();
     this.#dialledIdentity = identity;
+    this.#clock = clock;
     const skipBackoff = () => this.connection.isReady || this.connection.open();
     const sentinels =
       dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock, skipBackoff);
@@ -111,10 +116,22 @@ export class Server {
     return dialled !== this.#identity && dialled !== user.identity();
   }
 
-  #leave(runId: string, reason: string): boolean {
-    const isOpen = runId === this.#runId;
-    if (isOpen) this.connection.break(reason);
-    return isOpen;
+  /** Resolves to whether the process still replies. After a restart, only the end of its connection may be unread. */
+  async #leave(runId: string, reason: string): Promise<boolean> {
+    if (runId !== this.#runId) return false;
+    const { connection } = this;
+    const { session } = connection;
+    const replies = connection.call("TIME").then(
+      () => true,
+      () => false,
+    );
+    const isAlive = await within(
+      this.#clock,
+      LAST_REPLY_MS + 2 * (connection.health?.roundTripMs ?? 0),
+      replies,
+    );
+    if (session === connection.session) connection.break(reason);
+    return isAlive === true;
   }
 
   /** For a user that has left: runs the script once, in the next session. */

@@ -152,7 +152,7 @@ export class RedisVoter extends Admission implements Voter {
       requests[index]?.hear(this.index, "reason" in answers ? answers : (answers[index] as Answer), at);
   }
 
-  /** M1, M3 */
+  /** M1, M3. A refusal needs one too, since a replaced primary knows nothing of the present holder. */
   #tellUnderMandate(
     batch: Batch<Ballot>,
     answers: readonly Answer[],
@@ -161,18 +161,15 @@ export class RedisVoter extends Admission implements Voter {
   ): void {
     const { kind } = batch.requests[0];
     const since = kind === "lock" || kind === "adopt" ? this.mandate.untilReply(sentSince) : sentSince;
-    if (this.mandate.covers(since, batch.slot) || answers.every(({ reason }) => reason !== undefined))
-      return this.#tell(batch, answers, at);
-    void this.mandate.obtain(since, batch.slot).then((denial) => {
-      const fault = {
-        reason: "not-admitted",
-        detail: `granted, but without a mandate: ${denial?.fault}`,
-      } as const;
-      this.#tell(
-        batch,
-        denial ? answers.map((answer) => (answer.reason === undefined ? fault : answer)) : answers,
+    if (this.mandate.covers(since, batch.slot)) return this.#tell(batch, answers, at);
+    void this.mandate
+      .obtain(since, batch.slot)
+      .then((denial) =>
+        this.#tell(
+          batch,
+          denial ? { reason: "not-admitted", detail: `no mandate: ${denial.fault}` } : answers,
+        ),
       );
-    });
   }
 
   #endRefusal(): void {

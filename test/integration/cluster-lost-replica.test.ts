@@ -39,9 +39,9 @@ test("calls for a primary without its replica don't poll, hold up no other, and 
   );
   waiting.catch(() => {}); // If an expectation fails, closing the locker ends them.
 
-  // Polling would make about 20 attempts. This call makes one at its start, and one before its deadline.
+  // Polling would make about 20 attempts. This call makes one at its start, and one after each check-up.
   expect(await failure(lock("a", 2_000))).toMatchObject({ code: "QUORUM_UNREACHABLE" });
-  expect(attempts).toBeLessThanOrEqual(3);
+  expect(attempts).toBeLessThanOrEqual(1 + 2_000 / 500 + 1);
   await lock("b");
   expect(served).toBe(0);
 

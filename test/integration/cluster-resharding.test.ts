@@ -238,7 +238,10 @@ test("a move that is called off with all its keys in place costs no quarantine",
   const lease = await frozen(await client(), false)(unusedKey("intact"));
   const rival = await client();
   const { callOff } = await open(lease.key);
-  expect(await failure(rival.acquire(lease.key, { waitMs: 1_000 }))).toBeInstanceOf(QuorumUnreachableError);
+  expect(await rival.tryAcquire(lease.key), "the slot has both keys, so it names the holder").toBeUndefined();
+  expect(await failure(rival.acquire(`{${lease.key}}:new`, { waitMs: 1_000 }))).toBeInstanceOf(
+    QuorumUnreachableError,
+  );
   await callOff();
   await lease.release();
   await rival.using(lease.key, { waitMs: 60_000 }, () => {});

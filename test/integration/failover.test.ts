@@ -77,8 +77,10 @@ async function contend(locker: Locker): Promise<"acquired" | "refused" | "quaran
 
 describe("a failover that loses the lock", () => {
   test("with restartGuard trust, a failover that loses the lock admits a second holder with a larger fence", async () => {
-    const { way, client, failOver } = await site();
-    const [mine, theirs] = [await client({ restartGuard: "trust" }), await client({ restartGuard: "trust" })];
+    const { master, way, client, failOver } = await site();
+    // A holder that reaches the new master puts its lock back there.
+    const mine = await client({ restartGuard: "trust", nodes: [master.url] });
+    const theirs = await client({ restartGuard: "trust" });
     way.hold("down");
     const lease = await mine.acquire("account");
     await failOver();
@@ -107,7 +109,7 @@ describe("waitReplicas: 1", () => {
     way.hold("down");
     const error = await failure(locker.tryAcquire("account", { waitMs: 1 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
-    expect(error.message).toMatch(/0 of 1 replicas have it|no answer within/);
+    expect(error.message).toMatch(/0 of 1 replicas acknowledge writes|no answer within/);
     await waitFor(async () => (await master.cli("EXISTS", "account")) === 0, { what: "nothing is left" });
     way.pass();
     await waitFor(async () => (await locker.attempt("account")).outcome === "acquired", {

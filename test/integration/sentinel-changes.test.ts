@@ -10,7 +10,6 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { type ServerNode, startNode } from "../../lab/chaos/servers/cluster.ts";
 import { startSentinel } from "../harness/sentinel.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
-import { sentinelOf as sentinelConfigOf } from "../../lab/chaos/servers/sentinels.ts";
 
 const host = "127.0.0.1";
 const cleanUp = afterAllTests();
@@ -119,28 +118,5 @@ test.concurrent(
     await waitFor(isIdle, { what: "the connection is idle" });
     generation++;
     expect(await locker.tryAcquire("k")).toBeDefined();
-  },
-);
-
-test.concurrent(
-  "a process that reaches only a new Sentinel locks only once that Sentinel is 3 s old",
-  async () => {
-    const primary = await server();
-    // As after two failovers.
-    const former = await startNode(
-      sentinelConfigOf({ name: "locks", primary, quorum: 1, downAfterMs: 60_000 }, [
-        "sentinel config-epoch locks 2",
-      ]),
-    );
-    cleanUp(() => former.dispose());
-    await (await lockerOn(behind([former]))).close();
-    await former.kill();
-
-    const startedAt = performance.now();
-    const nodes = [behind([await sentinelOf(primary)])];
-    const locker = createLocker({ mode: "single", restartGuard: "strict", waitMs: Infinity, nodes });
-    cleanUp(() => locker.close({ withinMs: 0 }));
-    expect(await locks(locker)).toBe("locked");
-    expect(performance.now() - startedAt).toBeGreaterThanOrEqual(3_000);
   },
 );

@@ -28,9 +28,15 @@ async function masterWithTwo() {
   return { master, first, second };
 }
 
-test("when one of two replicas is promoted, the old master grants no new lock but still extends existing ones", async () => {
+test("under trust, when one of two replicas is promoted, the old master grants no new lock but still extends existing ones", async () => {
   const { master, first } = await masterWithTwo();
-  const locker = createLocker({ mode: "single", nodes: [master.url], ...PATIENT, waitReplicas: 1 });
+  const locker = createLocker({
+    mode: "single",
+    nodes: [master.url],
+    ...PATIENT,
+    restartGuard: "trust",
+    waitReplicas: 1,
+  });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
   const lease = await locker.acquire("account");

@@ -43,21 +43,21 @@ export type UnsentProbes = Map<string, { readonly finding: Promise<Finding>; rea
 
 export class AddressProbe {
   readonly kind = "address";
-  /** The last process that the address has left while its session was open. */
+  /** The last process that the address has left while it still ran. */
   leftRunId: string | undefined;
   readonly #prober: Prober;
   readonly #unsent: UnsentProbes;
   readonly #clock: Clock;
-  readonly #leave: (runId: string, reason: string) => boolean;
+  readonly #leave: (runId: string, reason: string) => Promise<boolean>;
   #reachedAt: Instant = -Infinity;
   readonly #closing = new AbortController();
 
-  /** `leave` ends the session to a process to which the address no longer leads, and returns whether there was one. */
+  /** `leave` ends the session to a process to which the address no longer leads, and resolves to whether that still runs. */
   constructor(
     prober: Prober,
     unsent: UnsentProbes,
     clock: Clock,
-    leave: (runId: string, reason: string) => boolean,
+    leave: (runId: string, reason: string) => Promise<boolean>,
   ) {
     this.#prober = prober;
     this.#unsent = unsent;
@@ -87,7 +87,7 @@ export class AddressProbe {
       return { fault, refusal: found.refusal };
     }
     if (processIdIn(found.info) !== runId) {
-      if (this.#leave(runId, MOVED)) this.leftRunId = runId;
+      if (await this.#leave(runId, MOVED)) this.leftRunId = runId;
       return { fault: MOVED, hasMoved: true };
     }
     this.#reachedAt = Math.max(this.#reachedAt, askedAt);
