@@ -5,15 +5,10 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import {
-  EARLY,
-  LEAST_HOLD,
-  PERIODS_REMEMBERED,
-  refusalAt,
-  runAt,
-  type Schedule,
-} from "../../src/recipes/periods/period-rule.ts";
+import { EARLY, refusalAt, runAt, type Schedule } from "../../src/recipes/periods/period-rule.ts";
 
+/** The share of a period for which a run keeps its lock at least, and how many late periods move a schedule. */
+const [LEAST_HOLD, PERIODS_REMEMBERED] = [0.04, 7];
 const HOUR = 3_600_000;
 const P = 24 * HOUR;
 const START = Date.UTC(2027, 0, 1);

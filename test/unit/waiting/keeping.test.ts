@@ -55,7 +55,7 @@ test.each([
   expect(here.now() - began).toBeLessThan(closes ? 34_000 : 30_100);
 });
 
-test("a holdAtLeastMs lock that expired in an outage blocks no later call", async () => {
+test("a holdAtLeastMs lock that expired in an outage is put back (T3), and ends in time", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("job", { holdAtLeastMs: 50_000 }));
@@ -65,6 +65,8 @@ test("a holdAtLeastMs lock that expired in an outage blocks no later call", asyn
   for (const server of here.simulation.servers) server.resume();
   await here.simulation.run(released);
   await here.simulation.pass(1_000);
+  expect(await here.simulation.run(b.tryAcquire("job"))).toBeUndefined();
+  await here.simulation.pass(50_000 - 2 * TTL_MS);
   for (const locker of [b, a]) {
     const next = await here.simulation.run(locker.acquire("job", { waitMs: 500 }));
     await here.simulation.run(next.release());

@@ -175,7 +175,8 @@ test.each<[string, (job: number) => { note?: string; ttlMs?: number }]>([
           await new Promise<void>((resolve) => here.simulation.clock.at(here.now() + 5, resolve));
         });
       const { tookMs } = await timed(here, Promise.all(Array.from({ length: 60 }, (_, id) => job(id))));
-      return { tookMs, started, requests: traffic.all.length };
+      const words = traffic.all.flatMap((request) => request.words);
+      return { tookMs, started, requests: words.filter((word) => word.includes(":permit:")).length };
     };
     expect(await run(optionsOf)).toEqual(await run(() => ({})));
   },

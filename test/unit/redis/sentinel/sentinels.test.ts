@@ -232,7 +232,7 @@ describe("a failover", () => {
     const confirmed = sentinels.confirm("run");
     expect(await site.after(300, confirmed)).toBe("late");
     site.failOver("b");
-    expect(await site.after(110, confirmed)).toEqual({ epoch: 1 });
+    expect([await site.after(110, confirmed), sentinels.epoch]).toEqual([{}, 1]);
   });
 
   test.each([100, 60_000])("is followed although all connections were dropped after %d ms", async (ms) => {
