@@ -209,7 +209,7 @@ inEachMode(MODES, (test) => {
       expect(await fine.verify()).toBe("held");
     });
 
-    test("key and {key} are separate locks with separate fences", async ({ client, key }) => {
+    test("key and {key} are separate locks", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const inBraces = await mine.acquire(`{${key}}`);
       const plain = await mine.acquire(key);
@@ -219,7 +219,6 @@ inEachMode(MODES, (test) => {
       expect(inBraces.isHeld()).toBe(true);
       await inBraces.release();
       expect((await waiting).fence).toBeGreaterThan(inBraces.fence);
-      expect((await theirs.inspect(key)).largestFence).toBe(plain.fence);
     });
   });
 

@@ -11,7 +11,6 @@ import { runCli } from "../harness/cli.ts";
 import { startContest } from "../harness/contest.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { alarmsOf, startLockProcess } from "../harness/lock-process.ts";
-import { untilIdleFor } from "../harness/server-facts.ts";
 import { collectWarnings } from "../harness/warnings.ts";
 
 const cleanUp = afterEachTest();
@@ -152,16 +151,14 @@ test("of two lists that start together, at most one gets the key", async () => {
   }
 });
 
-test("an idle client keeps its list in use until its connection ends", async () => {
+test("an idle client's list lapses, and it then gets no lock beside a rival list", async () => {
   const cluster = await startFleetOf(3);
-  const idle = client(cluster.urls);
-  await idle.using("other", () => {});
-  // Longer than the manual waits for a list to be out of use.
-  await untilIdleFor(Math.ceil(14 + TTL_MS / 1_000), cluster.nodes);
-  const next = client(cluster.urls.slice(0, 1), { owner: "another process" });
-  expect(await refusalOf(next)).toContain("may not overlap");
-  await idle.close();
-  await next.using("invoice", { waitMs: 60_000 }, () => {});
+  const short = { quarantineTtlMs: TTL_MS };
+  const idle = client(cluster.urls, short);
+  await idle.using("other", { waitMs: 60_000 }, () => {});
+  const next = client(cluster.urls.slice(0, 1), { ...short, owner: "another process" });
+  await next.acquire("invoice", { waitMs: 80_000, autoExtend: true });
+  expect(await refusalOf(idle)).toContain("may not overlap");
 });
 
 test("init --these-are-all ends the wait for a list whose clients have stopped", async () => {

@@ -198,6 +198,22 @@ describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) =>
   const args = ["--maxmemory", "3mb", "--maxmemory-policy", policy];
 
   test.each(["Redis 6.0", "Redis Cloud"] as const)(
+    "C14: with redlockClients, %s is quarantined once it has evicted a plain key",
+    async (dialect) => {
+      const { node, locker } = await serverLike(dialect, ...args);
+      const options = { ...STRICT, redlockClients: true };
+      const [mine, theirs] = [locker(options), locker(options)];
+      await mine.init();
+      await mine.acquire("k");
+      await theirs.using("other", () => {});
+      await evict(node, "k");
+      await node.cli("CONFIG", "SET", "maxmemory", "100mb");
+      await expect.poll(() => stateAfterTry(theirs), PATIENTLY).toBe("quarantined");
+      expect(theirs.nodes()[0]?.quarantine?.cause).toBe("eviction");
+    },
+  );
+
+  test.each(["Redis 6.0", "Redis Cloud"] as const)(
     "a lock that %s evicts gets no second holder",
     async (dialect) => {
       const { node, locker } = await serverLike(dialect, ...args);
@@ -205,12 +221,13 @@ describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) =>
       await mine.init();
       await mine.acquire("k");
       await theirs.using("other", () => {});
-      // It doesn't linger, since its record may be evicted.
-      expect(await node.cli("PTTL", "k")).toBeLessThanOrEqual(PATIENT.ttlMs);
       await evict(node, "k");
       await node.cli("CONFIG", "SET", "maxmemory", "100mb");
-      await expect.poll(() => stateAfterTry(theirs), PATIENTLY).toBe("quarantined");
-      expect(theirs.nodes()[0]?.quarantine?.cause).toBe("eviction");
+      // Only `allkeys` may have taken the table too.
+      const codes = ["ACQUIRE_TIMEOUT", ...(policy === "allkeys-lru" ? ["QUORUM_UNREACHABLE"] : [])];
+      expect(await failure(theirs.acquire("k", { waitMs: 0 }))).toMatchObject({
+        code: expect.toBeOneOf(codes),
+      });
     },
   );
 });
@@ -266,10 +283,9 @@ describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] a
   },
 );
 
-test("under trust, a service that evicts keys requires allowEviction, and the error names that option", async () => {
+test("under trust, a service that may evict keys grants locks without allowEviction", async () => {
   const { locker } = await serverLike("Memorystore");
-  expect((await failure(locker().acquire("k"))).message).toContain("(or allowEviction)");
-  expect(await locker({ allowEviction: true }).using("k", ({ fence }) => fence)).toBeGreaterThan(0);
+  expect(await locker().using("k", ({ fence }) => fence)).toBeGreaterThan(0);
 });
 
 test("infoInScripts: false interoperates with auto-detection, under the guard", async () => {

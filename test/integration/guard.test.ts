@@ -24,7 +24,6 @@ import { failure } from "../harness/failure.ts";
 import { statesSeenAnew, untilAllContacted, untilAllVote } from "../harness/fleet.ts";
 import { replicates } from "../harness/sentinel.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { stall } from "../harness/stall.ts";
 
 const KEY = "account";
 
@@ -248,10 +247,10 @@ describe("T1: detecting a data loss", () => {
     },
   );
 
-  test("quarantines a node that evicted keys between two health checks", async () => {
+  test("with redlockClients, quarantines a node that evicted keys between two health checks", async () => {
     const cluster = await servers(1);
     const node = nth(cluster, 0);
-    const client = single(node.url);
+    const client = single(node.url, { redlockClients: true });
     await client.init();
     await client.ready();
     await node.cli("DEBUG", "POPULATE", 2_000, "filler", 1_000);
@@ -339,38 +338,6 @@ describe("an address that switches servers and back", () => {
     const late = single(name.url);
     await reaches(late, "quarantined");
   });
-
-  test("with staleAfterMs, even a new client quarantines a server whose address switched away and back", async () => {
-    const cluster = await servers(2);
-    const [a, b] = [nth(cluster, 0), nth(cluster, 1)];
-    const name = await proxyTo(a);
-    const more = { ttlMs: 2_000, nodeTimeoutMs: 1_000, staleAfterMs: 1_500 };
-    const mine = single(name.url, more);
-    await mine.init();
-    await mine.ready();
-    name.leadTo(b.port);
-    await reaches(mine, "quarantined");
-    await mine.ready();
-    await mine.close();
-    name.leadTo(a.port);
-    const fresh = single(name.url, more);
-    await reaches(fresh, "quarantined");
-    await fresh.ready();
-    // Check-ups keep the incarnation valid for later clients.
-    const next = single(name.url, more);
-    await waitFor(() => ["admitted", "quarantined"].includes(stateOf(next) ?? ""), { what: "it is met" });
-    expect(stateOf(next)).toBe("admitted");
-  });
-
-  test("a client that stalls for longer than staleAfterMs quarantines the node", async () => {
-    const cluster = await servers(1);
-    const mine = single(nth(cluster, 0).url, { staleAfterMs: 1_000 });
-    await mine.init();
-    await mine.using(KEY, () => {});
-    stall(1_500);
-    expect((await mine.attempt(KEY, { waitMs: 1 })).outcome).toBe("unknown");
-    await reaches(mine, "quarantined");
-  });
 });
 
 describe.skipIf(clockShimUnavailable())("clock corrections", () => {
@@ -411,16 +378,11 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     await mine.ready({ timeoutMs: 60_000 });
   });
 
-  test("a key whose fence came from a clock an hour ahead is blocked until init({ resetFences: true })", async () => {
+  test("fences from a lone clock that was an hour ahead go on rising until init({ resetFences: true })", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
-    // C3: a client that has just begun the incarnation would correct the marker for the step, and so raise the floor of all keys.
-    const first = single(node.url, { restartGuard: "trust" });
-    await first.ready();
-    await first.close();
     const mine = single(node.url, { restartGuard: "trust" });
     await mine.ready();
-    await mine.using("untouched", () => {});
     node.clock?.step(HOUR_MS);
     let ahead = 0;
     // The client learns of the step from the first answer.
@@ -430,10 +392,9 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
     await waitFor(async () => Number(((await node.cli("TIME")) as string[])[0]) < Date.now() / 1_000 + 60, {
       what: "the server sees the right time",
     });
-    expect((await mine.attempt(KEY, { waitMs: 1 })).outcome).not.toBe("acquired");
-    expect((await mine.attempt("untouched")).outcome).toBe("acquired");
+    expect(await mine.using(KEY, ({ fence }) => fence)).toBeGreaterThan(ahead);
     await mine.init();
-    expect((await mine.attempt(KEY, { waitMs: 1 })).outcome).not.toBe("acquired");
+    expect(await mine.using(KEY, ({ fence }) => fence)).toBeGreaterThan(ahead);
     await mine.init({ resetFences: true });
     const lease = await mine.acquire(KEY);
     expect(lease.fence).toBeLessThan(ahead);

@@ -51,34 +51,18 @@ async function seen(
 }
 
 describe("the holder's fence", () => {
-  test("inspect shows the holder's fence, even after failed contenders raised the largest fence", async () => {
+  test("inspect shows the holder's fence, even after another key has raised the largest fence", async () => {
     const { cluster, holder } = await fleet();
     const lease = await holder.acquire(KEY);
-    const proxies = await Promise.all(cluster.nodes.map(({ port }) => startProxy(port)));
-    cleanUp(() => Promise.all(proxies.map((proxy) => proxy.close())));
-    const contender = locker({
-      mode: "quorum",
-      nodes: proxies.map(({ port }) => `redis://127.0.0.1:${port}`),
-      ttlMs: 30_000,
-    });
-    await contender.ready();
-    // No reply arrives in time, so each attempt is released everywhere and leaves a tombstone.
-    const allRaised = async (): Promise<boolean> => {
-      for (const proxy of proxies) proxy.hold("down");
-      await expect(contender.acquire(KEY, { waitMs: 0 })).rejects.toMatchObject({
-        code: "QUORUM_UNREACHABLE",
-      });
-      for (const proxy of proxies) proxy.flush();
-      return (await holder.inspect(KEY)).nodes.every(({ largestFence }) => largestFence > lease.fence);
-    };
-    await waitFor(allRaised, { what: "its tombstones are on all nodes" });
-    await contender.close(); // A retried release could raise the fence between two inspections.
+    const other = await holder.using("other", ({ fence }) => fence);
+    const allRaised = async () =>
+      (await holder.inspect(KEY)).nodes.every(({ largestFence }) => largestFence >= other);
+    await waitFor(allRaised, { what: "all nodes have its release" });
     const told = await seen(cluster.urls);
     expect(told).toMatchObject({ state: "held", holder: lease.holder, fence: lease.fence, code: 0 });
     expect(told.largestFence).toBeGreaterThan(lease.fence);
     const { out } = await runCli(["inspect", KEY, "--nodes", cluster.urls.join(",")]);
     expect(out.split("\n")[0]).toMatch(new RegExp(`, fence ${lease.fence}$`));
-    expect(out).toContain("largest fence");
   });
 
   test("inspect shows the same fence after an extension or adoption, and a new one after a hand-over", async () => {

@@ -1,7 +1,7 @@
 /** A call survives one request that reaches the nodes more than `clockWindowMs` after it was written. */
 import { describe, expect, test } from "vitest";
 
-import { createLocker, type Locker, LockerClosedError, QuorumUnreachableError } from "../../src/index.ts";
+import { createLocker, type Locker, LockerClosedError } from "../../src/index.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { proxied, type Trigger } from "../../lab/chaos/network/proxy.ts";
 import { scriptFlush } from "../../lab/chaos/servers/commands.ts";
@@ -93,19 +93,8 @@ test.concurrent(
   },
 );
 
-test.concurrent.each(["extend", "adopt"] as const)(
-  "%s fails after two late requests, and names the window",
-  async (name) => {
-    const { locker, delay } = await fleet("quorum");
-    const call = await CALLS[name](locker);
-    const [, error] = await Promise.all([delay(REQUEST, 2), failure(call())]);
-    expect(error).toBeInstanceOf(QuorumUnreachableError);
-    expect(error.message).toContain("clockWindowMs");
-  },
-);
-
 test.concurrent.each(["its signal aborts", "its locker closes"])(
-  "adopt doesn't retry once %s",
+  "adopt rejects if %s while its request is late, and the token stays valid",
   async (end) => {
     const { cluster, locker, delay } = await fleet("quorum");
     const token = await (await locker.acquire("late", OWNER)).detach();
@@ -115,16 +104,16 @@ test.concurrent.each(["its signal aborts", "its locker closes"])(
       delay(REQUEST, 1, () => (aborts ? giveUp.abort() : void locker.close())),
       failure(locker.adopt(token, { ttlMs: TTL_MS, signal: giveUp.signal })),
     ]);
-    const watcher = createLocker({
+    const other = createLocker({
       mode: "quorum",
       nodes: cluster.urls,
       nodeTimeoutMs: 30_000,
       ttlMs: 120_000,
+      quarantineTtlMs: 300_000,
+      clockWindowMs: WINDOW_MS,
     });
-    cleanUp(() => watcher.close());
-    const { holder, remainingMs } = await watcher.inspect("late");
-    expect(holder).toBe(token.holder);
-    expect(remainingMs).toBeLessThanOrEqual(token.ttlMs);
+    cleanUp(() => other.close({ withinMs: 0 }));
+    expect((await other.adopt(token)).fence).toBe(token.fence);
     if (aborts) expect(error).toBe(giveUp.signal.reason);
     else expect(error).toBeInstanceOf(LockerClosedError);
   },

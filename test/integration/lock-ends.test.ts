@@ -1,6 +1,5 @@
 /**
- * T3 on real servers: a clock that jumps ahead and back ends no lock. Other Redlock clients and ours exclude each other as
- * `redlockClients` specifies.
+ * T3 on real servers: a clock that jumps ahead and back ends no lock. Other Redlock clients and ours exclude each other (T5).
  */
 import { describe, expect, test } from "vitest";
 
@@ -58,17 +57,22 @@ async function touch(cluster: Cluster): Promise<void> {
 
 describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahead and back", () => {
   test.each([
-    { nodes: 3, wrong: [1] },
-    { nodes: 5, wrong: [1, 2] },
+    { nodes: 3, wrong: [1], redlockClients: false },
+    { nodes: 3, wrong: [1], redlockClients: true },
+    { nodes: 5, wrong: [1, 2], redlockClients: false },
   ])(
-    "a lock on a bare quorum survives a clock jump and correction on nodes $wrong of $nodes",
-    async ({ nodes, wrong }) => {
+    "a lock on a bare quorum survives a clock jump and correction on nodes $wrong of $nodes (redlockClients: $redlockClients)",
+    async ({ nodes, wrong, redlockClients }) => {
       const cluster = await servers(nodes, { clockShim: true });
-      const [mine, theirs] = [client(cluster), client(cluster)];
+      const [mine, theirs] = [client(cluster, { redlockClients }), client(cluster, { redlockClients })];
       await theirs.ready();
       const spare = cluster.nodes.slice(Math.floor(nodes / 2) + 1);
       // An extension could meet the jump.
       const lease = await heldEverywhere(mine, { autoExtend: false });
+      // The request that brings the servers the fence would put the lock back (C4).
+      const knowFence = async () =>
+        (await mine.inspect(KEY)).nodes.every(({ largestFence }) => largestFence >= lease.fence);
+      await waitFor(knowFence, { what: "all servers know the fence" });
       // The other nodes lose the lock, so only those with the clock jump can still deny a contender.
       for (const node of spare) await endLockOn(node, KEY);
       for (const direction of [1, -1, 1, -1]) {
@@ -84,20 +88,6 @@ describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahea
       expect(await lease.verify()).toBe("held");
     },
   );
-
-  test("with redlockClients, a forward clock jump on a server expires the lock early, as documented", async () => {
-    const cluster = await servers(3, { clockShim: true });
-    const [mine, theirs] = [client(cluster, { redlockClients: true }), client(cluster)];
-    await theirs.ready();
-    const lease = await heldEverywhere(mine);
-    for (const node of cluster.nodes.slice(2)) await endLockOn(node, KEY);
-    const [, leaping] = cluster.nodes;
-    leaping?.clock?.step(MINUTE_MS);
-    await touch(cluster);
-    leaping?.clock?.step(-MINUTE_MS);
-    expect((await theirs.attempt(KEY)).outcome).toBe("acquired");
-    expect(lease.remainingMs()).toBeGreaterThan(0);
-  });
 });
 
 describe("clients of other Redlock libraries on the same keys", () => {
@@ -105,12 +95,9 @@ describe("clients of other Redlock libraries on the same keys", () => {
   const takenBySetNx = (cluster: Cluster) =>
     Promise.all(cluster.nodes.map((node) => node.cli("SET", KEY, "theirs", "NX", "PX", PATIENT.ttlMs)));
 
-  test.each([
-    { redlockClients: true, afterwards: "OK", when: "as soon as a dead holder's TTL ends" },
-    { redlockClients: false, afterwards: null, when: "only long after a dead holder's TTL ends" },
-  ])(
-    "with redlockClients: $redlockClients, a SET NX client gets the key $when",
-    async ({ redlockClients, afterwards }) => {
+  test.each([true, false])(
+    "with redlockClients: %s, a SET NX client gets the key as soon as a dead holder's TTL ends",
+    async (redlockClients) => {
       const cluster = await servers(3);
       const mine = client(cluster, { redlockClients, ...PATIENT });
       const long = await heldEverywhere(mine);
@@ -119,16 +106,11 @@ describe("clients of other Redlock libraries on the same keys", () => {
       const lease = await heldEverywhere(mine, { ttlMs: TTL_MS });
       await waitFor(async () => (await mine.inspect(KEY)).state === "free", { what: "the lock ends" });
       expect(lease.isHeld()).toBe(false);
-      // `inspect` reads the expiry in the record. Redis deletes the key later: at once, or after more than an hour.
-      for (const node of cluster.nodes)
-        await waitFor(
-          async () => {
-            const leftMs = Number(await node.cli("PTTL", KEY));
-            return leftMs < 0 || leftMs > 60 * MINUTE_MS;
-          },
-          { what: "the key is not about to expire" },
-        );
-      expect(await takenBySetNx(cluster)).toEqual([afterwards, afterwards, afterwards]);
+      for (const node of cluster.nodes) {
+        expect(Number(await node.cli("PTTL", KEY))).toBeLessThanOrEqual(TTL_MS);
+        await waitFor(async () => (await node.cli("EXISTS", KEY)) === 0, { what: "the plain key expires" });
+      }
+      expect(await takenBySetNx(cluster)).toEqual(["OK", "OK", "OK"]);
     },
   );
 

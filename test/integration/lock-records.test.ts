@@ -1,4 +1,4 @@
-/** How a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
+/** How a lock ends after a forced release, or beside keys that were changed from outside. The tests step the servers' clocks. */
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
@@ -9,7 +9,6 @@ import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
-import { deleteKeysWith } from "../harness/server-facts.ts";
 
 const TTL_MS = PATIENT.ttlMs;
 const HOUR_MS = 3_600_000;
@@ -28,11 +27,6 @@ async function client({ urls }: Cluster, more: Partial<QuorumOptions> = {}): Pro
 
 function onAll({ nodes }: Cluster, ...command: [string, ...string[]]): Promise<unknown[]> {
   return Promise.all(nodes.map((node) => node.cli(...command)));
-}
-
-/** Deletes whatever else is stored under a name that contains the key. */
-async function keepOnlyTheKey({ nodes }: Cluster): Promise<void> {
-  for (const node of nodes) await deleteKeysWith(node, KEY, [KEY]);
 }
 
 function pass({ nodes }: Cluster, ms: number): void {
@@ -56,7 +50,7 @@ describe.skipIf(clockShimUnavailable())("T3 on real servers", () => {
     expect((await locker.inspect(KEY)).holder).toBe("client-7");
   });
 
-  test("can force-release a lock taken while the clocks were ahead, even after resetFences", async () => {
+  test("can force-release a lock taken while the clocks were ahead, and resetFences then brings locks back", async () => {
     const cluster = await servers(3, { clockShim: true });
     pass(cluster, HOUR_MS);
     // The test waits for a quarantine. The lock lasts an hour longer than its TTL.
@@ -70,38 +64,20 @@ describe.skipIf(clockShimUnavailable())("T3 on real servers", () => {
     const { holder } = await (await client(cluster, short)).acquire(KEY);
     pass(cluster, -HOUR_MS);
     const locker = await client(cluster, short);
+    expect(await locker.forceRelease({ key: KEY, holder })).toBe(true);
     await locker.init({ resetFences: true });
-    expect(await locker.forceRelease({ key: KEY, holder })).toBe(true);
     expect(await locker.acquire(KEY)).toBeDefined();
-  });
-
-  test("can force-release a lock whose fence record was deleted", async () => {
-    const cluster = await servers(3, { clockShim: true });
-    const locker = await client(cluster);
-    const { holder } = await (await locker.acquire(KEY)).detach();
-    await untilOnAllNodes(cluster, KEY);
-    await keepOnlyTheKey(cluster);
-    expect(await locker.forceRelease({ key: KEY, holder })).toBe(true);
-    expect(await locker.tryAcquire(KEY)).toBeDefined();
-  });
-
-  test("with allowEviction, a dead holder's lock expires even if its fence record was evicted", async () => {
-    const cluster = await servers(1, { clockShim: true, args: ["--maxmemory-policy", "allkeys-lru"] });
-    const locker = await client(cluster, { allowEviction: true });
-    await (await locker.acquire(KEY)).detach();
-    await keepOnlyTheKey(cluster);
-    pass(cluster, 2 * TTL_MS);
-    expect(await locker.tryAcquire(KEY)).toBeDefined();
   });
 
   test.each([
     ["the first key", ["odd", KEY]],
     ["the last key", [KEY, "odd"]],
   ])("an expired lock stays free after a multi-key acquire fails on a wrong type in %s", async (_, keys) => {
-    const cluster = await servers(1, { clockShim: true });
+    const cluster = await servers(3, { clockShim: true });
     const locker = await client(cluster);
     // Never released, as if its holder had died.
     await (await locker.acquire(KEY)).detach();
+    await untilOnAllNodes(cluster, KEY);
     pass(cluster, 2 * TTL_MS);
     await onAll(cluster, "HSET", "odd", "field", "value");
     const error = await failure(locker.acquire(keys, { waitMs: 0 }));

@@ -113,7 +113,7 @@ test("a start script goes on beside a quarantine that init leaves, and init says
 });
 
 test.each(["quorum", "cluster"] as const)(
-  "%s: a lock on another server stops init until it has expired (C13)",
+  "%s: a lock on another server stops init, also once it has expired (C13)",
   async (mode) => {
     skipFor(clockShimUnavailable());
     const { servers, nodes, open, flags } = await fleetOf(mode, 3, true);
@@ -139,7 +139,8 @@ test.each(["quorum", "cluster"] as const)(
     });
     await operator.close();
     for (const { clock } of servers.nodes) clock?.step(700_000);
-    await initialize(open(3_600_000));
+    const later = open(3_600_000);
+    expect((await later.init()).filter(({ state }) => state === "admitted").length).toBeLessThan(2);
   },
 );
 
@@ -220,10 +221,10 @@ test.each([
   expect(await open().init()).toMatchObject([{ state: "quarantined" }]);
 });
 
-test("doctor names the quarantine that a long ttl costs", async () => {
+test("doctor names the pause that a long quarantineTtlMs costs", async () => {
   const { flags } = await fleetOf("quorum", 3);
-  const { out } = await runCli(["doctor", "--ttl", "30s", ...flags]);
+  const { out } = await runCli(["doctor", ...flags], { HOLDFAST_QUARANTINE_TTL_MS: "30000" });
   expect(out.replaceAll(/\s+/g, " ")).toContain(
-    "with ttlMs 30000, a restarted server stays in quarantine for 30.5 s",
+    "quarantineTtlMs 30000, so a restarted server stays in quarantine for 30 s",
   );
 });

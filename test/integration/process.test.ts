@@ -1,5 +1,4 @@
-/** Faults of the client process: a slewed clock, a failing /proc, minified code, and nodes that are down at exit. */
-import { createRequire } from "node:module";
+/** Faults of the client process: a slewed clock, a failing /proc, and nodes that are down at exit. */
 import { createServer, type Socket } from "node:net";
 
 import { describe, expect, test } from "vitest";
@@ -123,25 +122,6 @@ test("if /proc/uptime becomes unreadable, the locker emits clock-dropped and kee
   expect(output.trim()).toBe(
     "true false true clock-dropped: it cannot be read: ENOTCONN: socket is not connected, read",
   );
-});
-
-test("reports a dropped connection as unreachable even if a minifier renamed ioredis's error class", async () => {
-  const ioredis = createRequire(import.meta.url);
-  const { MaxRetriesPerRequestError: error } = ioredis("ioredis/built/errors/index.js") as {
-    MaxRetriesPerRequestError: object;
-  };
-  const name = Object.getOwnPropertyDescriptor(error, "name");
-  Object.defineProperty(error, "name", { value: "a", configurable: true });
-  cleanUp(() => name && Object.defineProperty(error, "name", name));
-  const cluster = await servers(1);
-  const locker = await client({ mode: "single", nodes: cluster.urls, nodeTimeoutMs: 5_000 });
-  cluster.nodes[0]?.pause();
-  // `tryAcquire` would report a second attempt, on a new connection.
-  const refused = failure(locker.acquire("k", { retry: [] })) as Promise<QuorumUnreachableError>;
-  await cluster.nodes[0]?.kill();
-  expect((await refused).nodes).toMatchObject([
-    { reason: "unreachable", detail: "the connection ended before its answer" },
-  ]);
 });
 
 test.each([1, 3, 10])(

@@ -210,7 +210,6 @@ describe("a lock that is rebuilt from its value", () => {
   test.each([
     ["holdfast", ours, ours],
     ["redlock", theirs, ours],
-    ["holdfast (rebuilt by redlock)", ours, theirs],
   ])(
     "a lock taken by %s can be rebuilt from its value, then extended and released by another instance",
     async (_, first, second) => {

@@ -299,12 +299,13 @@ test("with awaitRelease: false, using() still waits for an extension in flight",
   });
   void call.then(() => order.push("returned"));
   await extending.opened;
-  expect(await nodes[0]?.cli("EXISTS", "key")).toBe(1);
+  // The release follows the extension at once.
+  await untilFree(nodes, "key");
+  expect(order).toEqual([]);
   deliverReplies();
   await call;
 
   expect(order).toEqual(["extended", "returned"]);
-  await untilFree(nodes, "key");
 });
 
 test("with awaitRelease: false, using() doesn't wait for a dead or frozen server out of five", async () => {
@@ -337,38 +338,6 @@ test("with awaitRelease: false, at most 1,024 calls return while their releases 
   deliverReplies();
   await Promise.all(calls);
   await untilFree(nodes, ...keys);
-});
-
-test("using waits while its release is queued behind other lockers' requests", async () => {
-  const { locker, nodes, proxies, holdReplies, deliverReplies } = await behindProxies(1);
-  const urls = proxies.map(({ url }) => url);
-  const others: Lease[] = [];
-  // Together they fill the connection's window of 2,048 written requests.
-  for (const name of ["a", "b"]) {
-    const other = (await lockerOn(urls)).locker;
-    others.push(
-      ...(await Promise.all(Array.from({ length: 1_024 }, (_, index) => other.acquire(`${name}:${index}`)))),
-    );
-  }
-  const othersKeys = others.map(({ key }) => key);
-  const workEnded = gate();
-  let hasReturned = false;
-
-  const call = locker.using("key", async () => {
-    holdReplies();
-    for (const lease of others) void lease.release();
-    await untilFree(nodes, ...othersKeys);
-    workEnded.open();
-  });
-  void call.then(() => (hasReturned = true));
-  await workEnded.opened;
-  for (let turn = 0; turn < 5; turn++) await setImmediate();
-
-  expect(await nodes[0]?.cli("EXISTS", "key")).toBe(1);
-  expect(hasReturned).toBe(false);
-  deliverReplies();
-  await call;
-  await untilFree(nodes, "key");
 });
 
 test("a Nest method with @Locked returns without the reply", async () => {

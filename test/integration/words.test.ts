@@ -30,9 +30,7 @@ test("with two of three nodes dead, the error says that too few clocks are known
   for (const node of cluster.nodes.slice(1)) await node.kill();
   const client = locker({ mode: "quorum", nodes: cluster.urls });
   const message = await messageOf(client.acquire("k", { waitMs: 300 }));
-  expect(message).toContain(
-    "not admitted yet: the clocks of 2 nodes, its own among them, must agree within 100 ms, and only 1 of 3 is known",
-  );
+  expect(message).toContain("its quarantine begins once a majority of the nodes has told the time");
   expect(message).not.toContain("ms off");
 });
 
@@ -76,8 +74,8 @@ test("extend() and refresh() errors name the keys and count only the nodes that 
   expect(await messageOf(lease.extend())).toMatch(
     /^extension of "a", "b" not confirmed: 2 of 3 nodes must vote and 0 can:\n {2}127/,
   );
-  expect(wordsOf(await failure(lease.refresh()))).toBe(
-    '"a", "b" not verified: fewer than 2 nodes answered in time',
+  expect(wordsOf(await failure(lease.refresh()))).toMatch(
+    /"a", "b" not confirmed: 2 of 3 nodes must vote and 0 can/,
   );
 });
 

@@ -5,10 +5,10 @@ import type { Lease } from "../../src/index.ts";
 import { type Client, Simulation, type SimLockerOptions } from "../../lab/sim/index.ts";
 import { CALM } from "../../lab/sim/network.ts";
 import { extent } from "../harness/extent.ts";
+import { endLock } from "./support/sim-world.ts";
 import { Traffic } from "./support/traffic.ts";
 
 const TTL_MS = 2_000;
-const FENCE_TTL_MS = 2 * TTL_MS;
 const HOUR_MS = 3_600_000;
 /** The options of holdfast/redlock in quorum mode. */
 const FACADE: SimLockerOptions = {
@@ -236,36 +236,28 @@ describe("a hung node doesn't delay contenders", () => {
   });
 });
 
-describe("clocks that run ahead until fences expire, and are then corrected", () => {
-  /** By how much the next fence of an idle key is larger than its last one, in µs. */
-  async function grownUs(seed: string, aheadMs: number): Promise<number> {
-    const terms = { ttlMs: TTL_MS, fenceTtlMs: FENCE_TTL_MS };
-    const { simulation, a } = await fleet(seed, 3, terms);
-    const jump = async (ms: number): Promise<void> => {
-      for (const each of simulation.servers) each.stepClock(ms);
-      await simulation.pass(400);
-    };
-    const take = async ({ locker }: Client): Promise<number> => {
-      const lease = await simulation.run(locker.acquire("k", { waitMs: 3_000 }));
-      await simulation.run(lease.release());
-      return lease.fence;
-    };
-    await jump(aheadMs);
-    const before = await take(a);
-    await simulation.pass(2 * FENCE_TTL_MS);
-    for (const each of simulation.servers) each.expire();
-    await jump(-aheadMs);
-    return (await take(simulation.start("c", terms))) - before;
-  }
-
-  it("fences still increase if all clocks step back by at most fenceTtlMs", async () => {
-    for (const part of [0.2, 0.5, 1])
-      expect(await grownUs(`back by ${part}`, part * FENCE_TTL_MS)).toBeGreaterThan(0);
-  });
-
-  it("an idle key's fence can decrease if all clocks step back by more than fenceTtlMs, as documented", async () => {
-    expect(await grownUs("back by an hour", HOUR_MS)).toBeLessThan(0);
-  });
+describe("T4: clocks that run ahead, and are corrected when a key has long been idle", () => {
+  it.each([800, 4_000, 60_000])(
+    "the key's fences still increase if all clocks step back by %i ms",
+    async (aheadMs) => {
+      const { simulation, a } = await fleet(`back by ${aheadMs}`);
+      const jump = async (ms: number): Promise<void> => {
+        for (const each of simulation.servers) each.stepClock(ms);
+        await simulation.pass(400);
+      };
+      const take = async ({ locker }: Client): Promise<number> => {
+        const lease = await simulation.run(locker.acquire("k", { waitMs: 3_000 + aheadMs }));
+        await simulation.run(lease.release());
+        return lease.fence;
+      };
+      await jump(aheadMs);
+      const before = await take(a);
+      await simulation.pass(4 * TTL_MS);
+      for (const each of simulation.servers) each.expire();
+      await jump(-aheadMs);
+      expect(await take(simulation.start("c", { ttlMs: TTL_MS }))).toBeGreaterThan(before);
+    },
+  );
 });
 
 describe("a client whose clock is slewed", () => {
@@ -464,15 +456,10 @@ describe("detaching during a lock repair", () => {
   it("no lock remains if a lease is detached, adopted and released while it is being restored on a node", async () => {
     const here = await fleet("orphan", 3, { ttlMs: 20_000 });
     const { simulation, a, b } = here;
-    simulation.server("n3").pause();
     const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     await simulation.pass(400);
-    simulation.server("n3").resume();
-    await simulation.pass(100);
-    // n3 lacks the lock and gets a top-up.
-    await simulation.run(held.extend());
-    await simulation.pass(100);
-    expect(simulation.server("n3").get("k")).toBeUndefined();
+    endLock(simulation.server("n3"), "k");
+    // The extension that puts the lock back is slower than the adoption and its release.
     simulation.network.distanceMs.set("n3", 80);
     await simulation.run(held.extend());
     const token = await simulation.run(held.detach());

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
-import { client, world } from "./support/sim-world.ts";
+import { client, endLock, world } from "./support/sim-world.ts";
 
 test.each([{ permits: 2 }, { all: true }])(
   "a call with %j resolves at its grant, although the release of a collected slot waits for a paused server",
@@ -27,14 +27,10 @@ test.each([{ permits: 2 }, { all: true }])(
     await simulation.pass(10);
     released.length = 0;
 
-    // Alice collects the free slot without n3, so its release will need both n1 and n2.
-    n3.isFull = true;
-    alice.disconnect("n3");
-    await simulation.pass(10);
+    // Alice collects the free slot, and n3 loses it, so its release will need n2.
     const call = alice.locker.semaphore("pool", { permits: 2 }).acquire({ ...wanted, waitMs: 60_000 });
-    await simulation.pass(100);
-    n3.isFull = false;
     await simulation.pass(2_000);
+    endLock(n3, freeSlot);
     expect([n2.get(freeSlot), n3.get(freeSlot)]).toEqual([expect.stringMatching(/^alice/), undefined]);
 
     // n1 and n3 grant her the other slot, and then both.

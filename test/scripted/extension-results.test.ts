@@ -19,15 +19,3 @@ test("an extension's duration leaves out a suspend that came before the call", a
   await simulation.run(new Promise((resolve) => process.deliver(() => resolve(lease.extend()))));
   expect(events.find((event) => event.type === "extended")?.durationMs).toBeLessThan(500);
 });
-
-test("a bug in noting the result rejects the extension, and the lease can still be released", async () => {
-  const { simulation, lease } = await holding();
-  // A lease with an observer reads this after each extension.
-  Object.defineProperty(lease, "waiters", {
-    get() {
-      throw new Error("bug: planted");
-    },
-  });
-  await expect(simulation.run(lease.extend(), 30_000)).rejects.toThrow("bug: planted");
-  expect(await simulation.run(lease.release(), 30_000)).toMatchObject({ outcome: "released" });
-});

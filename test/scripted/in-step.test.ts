@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent, Lease, LeaseLostError } from "../../src/index.ts";
-import { client, reasonOf, timed, TTL_MS, type World, world } from "./support/sim-world.ts";
+import { client, endLock, reasonOf, timed, TTL_MS, type World, world } from "./support/sim-world.ts";
 
 const LEASES = 50;
 /** For nodes that answer after 300 ms. */
@@ -69,10 +69,10 @@ test("a batched extension restores a lock that one node lost, and no lease is lo
   expect(lostOf(leases)).toEqual([]);
 });
 
-test("an evicted lock ends only its own lease in an extension batch", async () => {
-  const here = await world("a", { allowEviction: true }, 1);
+test("a lock that is gone ends only its own lease in an extension batch", async () => {
+  const here = await world("a", {}, 1);
   const leases = await manyOf(here);
-  here.simulation.servers[0]?.evict("k7");
+  endLock(here.simulation.server("n1"), "k7");
   await here.simulation.pass(TTL_MS);
   const lost = lostOf(leases);
   expect(lost).toHaveLength(1);
@@ -125,15 +125,11 @@ test("extension replies that are read after the leases expired don't revive them
   expect(leases.map(causeOf)).toEqual(leases.map(() => "expired"));
 });
 
-test("one evicted lock doesn't endanger the other leases in its batch, even at high latency", async () => {
-  const here = await world(
-    "a",
-    { allowEviction: true, nodeTimeoutMs: 600, clockWindowMs: 400, ttlMs: FAR_TTL_MS },
-    1,
-  );
+test("one lock that is gone doesn't endanger the other leases in its batch, even at high latency", async () => {
+  const here = await world("a", { nodeTimeoutMs: 600, clockWindowMs: 400, ttlMs: FAR_TTL_MS }, 1);
   const leases = await manyOf(here);
   here.simulation.network.weather = { delayMsMin: 150, delayMsMax: 150, stormChance: 0, stormMs: 0 };
-  here.simulation.servers[0]?.evict("k7");
+  endLock(here.simulation.server("n1"), "k7");
   await here.simulation.pass(5 * FAR_TTL_MS);
   expect(lostOf(leases)).toHaveLength(1);
 });

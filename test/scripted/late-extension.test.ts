@@ -50,7 +50,7 @@ test.each([...new Set(FLEETS.map(onTime))])(
 );
 
 // The wait could use up the validity.
-test.each(["g* g* g~", "g* g* g* g~ M", "g g* g* m~ M"])(
+test.each(["g* g* g~", "g* g* g* g~ M"])(
   "extend() on the servers %s retries without a wait for the silent one",
   async (servers) => {
     const { sim, lease } = await leaseOn(servers.split(" "));
@@ -60,16 +60,18 @@ test.each(["g* g* g~", "g* g* g* g~ M", "g g* g* m~ M"])(
   },
 );
 
-// A top-up of the server in quarantine would complete a quorum that has lacked the lock (C5).
+test("two calls of extend() succeed if a server that lacks the lock replies within the node timeout", async () => {
+  const { sim, lease } = await leaseOn(["g*", "m~", "M"], 0.5 * NODE_TIMEOUT_MS);
+  expect(await sim.run(Promise.all([outcomeOf(lease), outcomeOf(lease)]))).toEqual(["extended", "extended"]);
+});
+
+// Only all five can show that no rival has had a quorum (C6).
 test.each([
-  ["g g m m~ M", 1.7 * NODE_TIMEOUT_MS, 1],
-  ["g* g m m~ M", 2.7 * NODE_TIMEOUT_MS, 1],
-  ["g* m~ M", 0.5 * NODE_TIMEOUT_MS, 2],
-])(
-  "on the servers %s, a MISSING after %d ms loses nothing (calls of extend(): %d)",
-  async (servers, ms, calls) => {
-    const { sim, lease } = await leaseOn(servers.split(" "), ms);
-    const outcomes = await sim.run(Promise.all(Array.from({ length: calls }, () => outcomeOf(lease))));
-    expect(outcomes).toEqual(Array.from({ length: calls }, () => "extended"));
-  },
-);
+  ["g g m m~ M", 1.7 * NODE_TIMEOUT_MS],
+  ["g* g m m~ M", 2.7 * NODE_TIMEOUT_MS],
+])("on the servers %s, a reply after %d ms fails one extension, and loses no lease", async (servers, ms) => {
+  const { sim, lease } = await leaseOn(servers.split(" "), ms);
+  const first = await sim.run(outcomeOf(lease));
+  await sim.pass(ms);
+  expect([first, await sim.run(outcomeOf(lease))]).toEqual(["QuorumUnreachableError", "extended"]);
+});

@@ -1,5 +1,5 @@
 /**
- * W4: a process that waits for hundreds of keys polls them in batches.
+ * W4: a process that waits for hundreds of keys asks for each less often.
  *
  * @module-tag slow
  */
@@ -10,8 +10,10 @@ import { client, TTL_MS, type World, world } from "./support/sim-world.ts";
 import { slowDown } from "./support/traffic.ts";
 
 const KEYS = Array.from({ length: 600 }, (_, index) => `k${index}`);
-/** A round begins every 500 ms, and asks for 500 keys in 50 ms. */
-const ROUND_MS_MAX = 500 + 2 * 50 + 20;
+/** How long a waiter may need to find that a lock has expired. */
+const ROUND_MS_MAX = 620;
+/** The mean time between two attempts of a waiter (W4). Each pause is between half of it and one and a half times. */
+const RECHECK_MS = 500 + KEYS.length;
 
 /** One at first, one again, and one to join the queue when the client has subscribed. */
 const ATTEMPTS_TO_QUEUE = 3;
@@ -57,26 +59,27 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
     await here.simulation.run(Promise.all(held.map((lease) => lease.release())));
   }
 
-  test("hundreds of waiters make no attempts while their keys are held, and all acquire promptly on release", async () => {
+  test("hundreds of waiters make few attempts while their keys are held, and all acquire promptly on release", async () => {
     await here.simulation.pass(10_000);
     expect(served).toEqual([]);
     await releaseAll();
     await here.simulation.pass(100);
     expect(served).toHaveLength(KEYS.length);
     expect(Math.max(...served)).toBeLessThan(50);
-    expect(Math.max(...refusedAttempts)).toBeLessThanOrEqual(ATTEMPTS_TO_QUEUE);
+    const attempts = refusedAttempts.reduce((sum, count) => sum + count) / KEYS.length;
+    expect(attempts).toBeLessThan(ATTEMPTS_TO_QUEUE + 12_000 / RECHECK_MS);
   });
 
-  test("hundreds of waiters acquire within a second even if all notifications are lost", async () => {
+  test("hundreds of waiters acquire at their next attempt if all notifications are lost", async () => {
     for (const server of here.simulation.servers)
       server.noticeWeather = { lossChance: 1, doublingChance: 0, delayMsMax: 0 };
     await releaseAll();
-    await here.simulation.pass(1_500);
+    await here.simulation.pass(2 * RECHECK_MS);
     expect(served).toHaveLength(KEYS.length);
-    expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 50);
+    expect(Math.max(...served)).toBeLessThan(1.5 * RECHECK_MS + 50);
   });
 
-  test("hundreds of waiters acquire within one polling round after a dead holder's locks expire", async () => {
+  test("hundreds of waiters acquire soon after a dead holder's locks expire", async () => {
     client(here, 0).crash();
     releasedAt = here.now() + Math.max(...held.map((lease) => lease.remainingMs()));
     await here.simulation.pass(TTL_MS + 2_000);
@@ -84,7 +87,7 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 100);
   });
 
-  test("waiters still find expired locks promptly after their process paused with a poll in flight", async () => {
+  test("waiters still find expired locks promptly after their process paused with attempts in flight", async () => {
     client(here, 0).crash();
     slowDown(here.simulation.servers, 1, /^k\d+$/);
     await here.simulation.pass(200); // A round has begun, and its requests are still in flight.
@@ -107,7 +110,7 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
     expect(refusals[0]).toBeInstanceOf(LockerClosedError);
   });
 
-  test.runIf(nodes === 3)("a slow node doesn't hold up the polling of hundreds of waiters", async () => {
+  test.runIf(nodes === 3)("a slow node doesn't hold up hundreds of waiters", async () => {
     slowDown(here.simulation.servers.slice(0, 1), 5, /^k\d+$/);
     client(here, 0).crash();
     releasedAt = here.now() + Math.max(...held.map((lease) => lease.remainingMs()));
@@ -128,7 +131,7 @@ describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
   });
 });
 
-describe("when hundreds wait, further calls start in the queue", () => {
+describe("when 1,600 calls wait", () => {
   const COUNT = 1_600;
 
   async function crowd(nodes = 1) {
@@ -158,7 +161,8 @@ describe("when hundreds wait, further calls start in the queue", () => {
       const leases = await simulation.run(settled);
       expect(leases.every(({ status }) => status === "fulfilled")).toBe(true);
       expect(here.now() - releasedAt).toBeLessThan(500);
-      expect(Math.max(...refusedAttempts)).toBeLessThanOrEqual(ATTEMPTS_TO_QUEUE);
+      // The 2 s of waiting have room for one more attempt (W4).
+      expect(Math.max(...refusedAttempts)).toBeLessThanOrEqual(ATTEMPTS_TO_QUEUE + 1);
     },
   );
 
@@ -170,7 +174,7 @@ describe("when hundreds wait, further calls start in the queue", () => {
     expect(here.now() - before).toBeLessThan(100);
   });
 
-  test("calls that queue without an attempt keep their FIFO position, and leave the queue when aborted", async () => {
+  test("calls keep their FIFO position, and leave the queue when aborted", async () => {
     const { here, simulation, held, served, other, patience, settled } = await crowd();
     const [passed, given] = [held.at(-1), held.at(-2)];
     const later = [passed, given].map((lease) => other.acquire(lease?.key ?? "", { waitMs: 60 * TTL_MS }));
@@ -231,7 +235,6 @@ test("no subscription remains after all calls have ended, however they ended", a
   const options = { waitMs: 60 * TTL_MS };
   const served = held.map(async ({ key }) => (await waiter.acquire(key, options)).release());
   await simulation.pass(100);
-  // By now, new calls join the queue without an attempt.
   const free = Array.from({ length: 50 }, async (_, index) =>
     (await waiter.acquire(`free${index}`, options)).release(),
   );

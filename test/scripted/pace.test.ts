@@ -34,7 +34,7 @@ async function setRight(here: World, servers: readonly SimServer[] = here.simula
 }
 
 describe("nodes whose fences are in the future", () => {
-  test.each([[1], [3], [5]])(
+  test.each([[3], [5]])(
     "retries slowly if the fences are ahead of the clock, and the error says by how much (%i nodes)",
     async (nodes) => {
       const here = await world("a b", {}, nodes);
@@ -54,7 +54,13 @@ describe("nodes whose fences are in the future", () => {
     await setRight(here);
     const attempt = await here.simulation.run(client(here, 1).locker.attempt("k"));
     expect(attempt).toMatchObject({ outcome: "unknown", error: { code: "QUORUM_UNREACHABLE" } });
-    expect(await here.simulation.run(client(here, 1).locker.acquire("another"))).toBeDefined();
+  });
+
+  test("a lone server goes on counting", async () => {
+    const here = await world("a b", {}, 1);
+    await setRight(here);
+    const { fence } = await here.simulation.run(client(here, 1).locker.acquire("k", { waitMs: 0 }));
+    expect(fence - here.simulation.server("n1").nowUs()).toBeGreaterThan(0.99 * HOUR_MS * 1_000);
   });
 });
 

@@ -475,12 +475,12 @@ test.each(["refresh", "verify", "adopt"] as const)(
   },
 );
 
-test("a request that a stall has made late is not blamed on a clock", async () => {
+test("an extension that a stall has delayed beyond the clock window counts", async () => {
   const { simulation, lease } = await start("quorum", 3, { nodeTimeoutMs: 1_000 });
   for (const { name } of simulation.servers) simulation.network.path("a", name).delayMs = 300;
   const beganAt = simulation.clock.now();
-  await expect(simulation.run(lease.extend())).rejects.toThrow(/the request came 30\d ms late/);
-  expect(simulation.clock.now() - beganAt, "two rounds").toBeCloseTo(600, -2);
+  await simulation.run(lease.extend());
+  expect(simulation.clock.now() - beganAt, "one round").toBeCloseTo(300, -2);
 });
 
 test("a single try outlasts a stall that follows seconds of late requests", async () => {

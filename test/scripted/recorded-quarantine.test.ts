@@ -9,9 +9,9 @@ test.each([
   ["rrr", "strict", "quarantined"],
   ["rrd", "strict", "quarantined"],
   ["rrk", "strict", "quarantined"],
-  ["rkk", "strict", "admitted"],
-  ["rkd", "strict", "admitted"],
-  ["rrkkk", "strict", "admitted"],
+  ["rkk", "strict", "quarantined"],
+  ["rkd", "strict", "quarantined"],
+  ["rrkkk", "strict", "quarantined"],
   ["rrr", "first-use", "admitted"],
 ] as const)(
   "with servers %s, the first is for a %s client %s after its own quarantine",

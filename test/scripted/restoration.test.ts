@@ -73,7 +73,7 @@ test.each([
   },
 );
 
-test("readers are extended in batches, also after a downgrade, and stay readers", async () => {
+test("readers are extended in batches, and stay readers, also after a downgrade", async () => {
   const here = await world("a b", STRICT, 3);
   const { simulation } = here;
   const [mine, theirs] = [client(here, 0).locker, client(here, 1).locker];
@@ -86,11 +86,11 @@ test("readers are extended in batches, also after a downgrade, and stay readers"
   here.traffic.clear();
   await simulation.pass(3 * TTL_MS);
 
-  // Nine rounds, each for all three.
-  const extensions = here.traffic.all.filter(({ words }) =>
-    leases.some(({ holder }) => words.join().includes(holder)),
-  );
-  expect(extensions.filter(({ server }) => server === "n1").length).toBeLessThan(12);
+  // Nine rounds, each for both readers that began together.
+  const readersIn = here.traffic.all
+    .filter(({ server }) => server === "n1")
+    .map(({ words }) => leases.slice(1).filter(({ holder }) => words.join().includes(holder)).length);
+  expect(readersIn.filter((count) => count > 0)).toEqual(Array(9).fill(2));
   expect(leases.map((lease) => lease.isHeld())).toEqual([true, true, true]);
   for (const key of ["w", "r"]) {
     expect(await simulation.run(theirs.tryAcquire(key))).toBeUndefined();

@@ -2,12 +2,11 @@
 import { expect, test } from "vitest";
 
 import { QuorumUnreachableError } from "../../src/index.ts";
-import { client, reasonOf, TTL_MS, world } from "./support/sim-world.ts";
-import { type SimLockerOptions } from "../../lab/sim/index.ts";
+import { client, endLock, reasonOf, TTL_MS, world } from "./support/sim-world.ts";
 
 /** `holder` has the key on every server, and extends it automatically. */
-async function held(nodes: number, options: SimLockerOptions = {}) {
-  const here = await world("holder rival", options, nodes);
+async function held(nodes: number) {
+  const here = await world("holder rival", {}, nodes);
   const { simulation } = here;
   const lease = await simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
   await simulation.pass(10);
@@ -35,10 +34,9 @@ test("if a majority hangs, acquire fails and the holder is signalled before its 
   expect(leftAtSignalMs).toBeGreaterThanOrEqual(50);
 });
 
-test("the holder is signalled at its next extension if the key was deleted on a quorum", async () => {
-  // Otherwise the guard would quarantine servers that evict.
-  const { simulation, servers, lease } = await held(3, { allowEviction: true });
-  for (const server of servers) server.evict("k");
+test("the holder is signalled at its next extension if a quorum has lost the lock", async () => {
+  const { simulation, servers, lease } = await held(3);
+  for (const server of servers) endLock(server, "k");
   await simulation.pass(TTL_MS / 3);
   expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
   expect(lease.isHeld()).toBe(false);

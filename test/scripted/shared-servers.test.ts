@@ -25,13 +25,13 @@ async function twoLockers(options: SimLockerOptions = {}) {
   events.length = 0;
   const connections = () => mock.calls.filter(([{ signal }]) => !signal.aborted).length;
   /** For one ttl, each lock of `second` takes two round trips, a held lease survives, and only its own calls are reported. */
-  const expectUndisturbed = async (...otherEvents: string[]) => {
+  const expectUndisturbed = async () => {
     const held = await simulation.run(second.acquire("held", { autoExtend: true }));
     for (const end = here.now() + TTL_MS; here.now() < end; await simulation.pass(20))
       expect((await timed(here, lockOnce(second, "own"))).tookMs).toBeCloseTo(2 * ROUND_TRIP_MS);
     expect(held.signal.aborted).toBe(false);
     const subjects = events.map((event) => ("keys" in event ? event.keys.join() : event.type));
-    expect(new Set(subjects)).toEqual(new Set(["held", "own", ...otherEvents]));
+    expect(new Set(subjects)).toEqual(new Set(["held", "own"]));
   };
   const remote = client(here, 0).locker;
   return { here, simulation, host, add, first, second, remote, connections, expectUndisturbed };
@@ -56,18 +56,15 @@ test("20 lockers share one connection per server, add a second while they wait, 
   expect([connections(), simulation.clock.pending]).toEqual([0, 0]);
 });
 
-test("after a server restart, lockers with equal options share one admission request", async () => {
-  const { here, simulation, host, add, first, second } = await twoLockers();
-  const lockers = [first, second, add({ allowEviction: true }), ...Array.from({ length: 17 }, () => add())];
+test("after a server restart, each of 20 lockers quarantines it at once", async () => {
+  const { simulation, host, add, first, second } = await twoLockers();
+  const lockers = [first, second, ...Array.from({ length: 18 }, () => add())];
   await simulation.pass(100);
-  here.traffic.clear();
   simulation.server("n1").kill();
   simulation.server("n1").start("nothing");
   host.disconnect("n1");
   await simulation.pass(90);
   expect(lockers.map((locker) => locker.nodes()[0]?.state)).toEqual(lockers.map(() => "quarantined"));
-  // Two for each set of options, and not one for each locker.
-  expect(here.traffic.of("app").filter(({ server }) => server === "n1").length).toBeLessThanOrEqual(4);
 });
 
 test(
@@ -171,8 +168,7 @@ test("a locker whose keyPrefix the ACL forbids fails without affecting other loc
       args.includes("app:k") ? { error: "NOPERM No permissions to access a key" } : execute(command, args);
   }
   const failure = reasonOf(first.acquire("k", { waitMs: TTL_MS }));
-  // NOPERM replaces the shared session, in case the credentials have changed, so each locker reads the clocks again.
-  await expectUndisturbed("node-clock");
+  await expectUndisturbed();
   expect(String(await simulation.run(failure))).toContain("NOPERM");
 });
 

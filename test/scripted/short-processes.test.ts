@@ -146,12 +146,3 @@ describe.each(Object.entries(JOBS))("each process makes %s", { tags: "slow" }, (
     });
   });
 });
-
-test("C3: if no process lives long enough to store `forgot`, a quarantine ends after `maxTtlMs`", async () => {
-  const site = siteOf(3, { quarantineTtlMs: TTL_MS, maxTtlMs: 45_000 });
-  await use(site);
-  restart(site.servers[1]);
-  expect(await runOnce(site, JOBS["a single try"], { keyPrefix: "other" })).toBe(true);
-  site.servers[2].kill();
-  expect(await firstLockMs(site, JOBS["a single try"])).toBe(50_000);
-});

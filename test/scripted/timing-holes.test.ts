@@ -1,6 +1,5 @@
 /**
- * Counterexamples of the models in spec/timing, played against the real Locker. Each gives two holders without its rule. The last ones do
- * anyway: they break an assumption of S1, and spec/limits.md lists them.
+ * Clocks, pauses and delays that are timed against a rule, played against the real Locker. None may give two holders.
  */
 import { describe, expect, test } from "vitest";
 
@@ -179,7 +178,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     return [site, alice];
   }
 
-  test("C3: a right clock whose reply takes 1.8 s doesn't confirm it", async () => {
+  test("C7: a right clock whose reply takes 1.8 s doesn't confirm it", async () => {
     const [site, alice] = await withoutN3();
     delayTime(site, site.servers[1], "carol", 1_800);
     const carol = site.start("carol");
@@ -188,7 +187,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("C3: a clock that was as far behind 3 s ago doesn't confirm it, although a paused client has only just taken the reply", async () => {
+  test("C7: a clock that was as far behind 3 s ago doesn't confirm it, although a paused client has only just taken the reply", async () => {
     const [site, alice] = await withoutN3();
     const [, n2] = site.servers;
     const { clock, network } = site.simulation;
@@ -214,7 +213,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     site.expectOneHolderAtATime();
   });
 
-  test("the assumption of S1: a second clock that was as far behind within the last second does confirm it", async () => {
+  test("C7: a second clock that was as far behind just before the restart doesn't confirm it", async () => {
     const [site, alice] = await withoutN3();
     const [, n2] = site.servers;
     await site.simulation.pass(2_000);
@@ -224,7 +223,7 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     n2.setClockRight();
     site.cut("carol", n2);
     await restart(site, alice, carol);
-    expect(site.overlapMs).toBeGreaterThan(0);
+    site.expectOneHolderAtATime();
   });
 });
 
@@ -272,39 +271,6 @@ test("C3: a slow request and two clocks that are ahead 6 s apart don't cut a pro
   void site.ask(bob);
   await site.watch(3_000);
   site.expectOneHolderAtATime();
-});
-
-test("the assumption of S1: a node is flushed while an ADMIT is in transit, and its clock is behind by that delay", async () => {
-  const site = new Site(3, { ...TWO_SECONDS });
-  const { network } = site.simulation;
-  const [n1, n2, n3] = site.servers;
-  // Carol has read the new n1, and her ADMIT is held up.
-  const path = network.path("carol", "n1");
-  // Her last query is the third INFO, on the second connection of G18.
-  let infos = 0;
-  const execute = n1.execute.bind(n1);
-  n1.execute = (command, args) => {
-    if (command === "INFO" && ++infos === 3) path.cut();
-    return execute(command, args);
-  };
-  const carol = site.start("carol");
-  await site.until(100);
-  const alice = await site.open("alice");
-  site.cut("alice", n3);
-  await site.until(900);
-  await site.take(alice);
-  site.cut("alice", n1);
-  n1.flush();
-  n1.stepClock(-900);
-  path.heal();
-  await site.watch(20);
-  carol.crash();
-  n1.setClockRight();
-  await site.watch(1_300);
-  site.cut("bob", n2);
-  void site.ask(site.start("bob"));
-  await site.watch(3_000);
-  expect(site.overlapMs).toBeGreaterThan(0);
 });
 
 test("C3: with round trips of 1, 150 and 180 ms, restarted nodes are admitted and a lease goes on", async () => {

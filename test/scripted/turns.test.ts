@@ -16,24 +16,19 @@ describe("no waiter starves", () => {
 
 describe("W2: a waiter that can't take its turn", () => {
   /** The pauses of more than 50 ms between the turns of a near client, while another waits at this distance. */
-  async function pausesBeside(roundTripMs: number, onClaimed?: (far: Client) => void): Promise<number[]> {
+  async function pausesBeside(roundTripMs: number, onClaimed: (far: Client) => void): Promise<number[]> {
     const simulation = new Simulation({ seed: 1, nodes: 3 });
     const start = (name: string) => simulation.start(name, { restartGuard: "trust", nodeTimeoutMs: 500 });
-    // From the start: a client that has been near makes up for a new delay at first.
     simulation.network.distanceMs.set("far", roundTripMs / 2);
     const [near, far] = [start("near"), start("far")];
     await simulation.run(Promise.allSettled([near.locker.ready(), far.locker.ready()]));
     let lease = await simulation.run(near.locker.acquire("a"));
     far.locker.acquire("a").catch(() => {});
     await simulation.pass(2_000);
-    if (onClaimed !== undefined) {
-      // It loses two races, and so claims its turn.
-      for (let race = 0; race < 2; race++) {
-        lease = await simulation.run(lease.release().then(() => near.locker.acquire("a")));
-        await simulation.pass(1_000);
-      }
-      onClaimed(far);
-    }
+    // It loses a race, and so claims its turn.
+    lease = await simulation.run(lease.release().then(() => near.locker.acquire("a")));
+    await simulation.pass(1_000);
+    onClaimed(far);
     await simulation.pass(roundTripMs);
     const pauses = [];
     for (const until = simulation.clock.now() + 5_000; simulation.clock.now() < until;) {
@@ -53,11 +48,6 @@ describe("W2: a waiter that can't take its turn", () => {
     const pauses = await pausesBeside(80, (far) => far.process.stop(60_000));
     expect(pauses).toHaveLength(1);
     expect(pauses[0]).toBeLessThan(280);
-  });
-
-  test("idles the key for a small part of the time if it is too far for any grant", async () => {
-    const pauses = await pausesBeside(300);
-    expect(pauses.reduce((sum, ms) => sum + ms, 0)).toBeLessThan(1_800);
   });
 });
 

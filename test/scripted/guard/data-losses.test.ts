@@ -202,8 +202,8 @@ story(
   },
 );
 
-test("processes with staleAfterMs lock one quarantine after a restart, and after 20 idle seconds at once", async () => {
-  const { scene, server } = single({ staleAfterMs: 3_000 });
+test("processes lock one quarantine after a restart, and after 20 idle seconds at once", async () => {
+  const { scene, server } = single();
   await scene.declare();
   const clients = range(3).map((index) => {
     scene.simulation.network.distanceMs.set(`c${index}`, 5 * index);

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Lease } from "../../../src/index.ts";
 import { Simulation } from "../../../lab/sim/index.ts";
+import { commandThatEnds } from "../../kernel/end-lock.ts";
 
 const [TTL_MS, MAX_TTL_MS, WINDOW_MS] = [10_000, 20_000, 100];
 const REQUEST_MS = 1;
@@ -124,7 +125,7 @@ describe.each([
   const REFUSALS = keys.flatMap((key) => [[key, 0] as const, [key, 400] as const]);
 
   describe.each([
-    ["was deleted", (key: string) => ["DEL", key]],
+    ["has lost its lock", commandThatEnds],
     ["has another library's value", (key: string) => ["SET", key, "another", "PX", String(TTL_MS)]],
   ])("if its key %s", (__, commandFor) => {
     test.each(REFUSALS)(
@@ -174,9 +175,9 @@ describe.each([
   });
 });
 
-test("a restarted server has no vote for 1.01 H + 2 W (C3), and has one soon after", async () => {
+test("a restarted server has no vote for H (C3), and has one soon after", async () => {
   const { simulation, rival, restart } = await start();
-  const votesAt = simulation.clock.now() + 1.01 * MAX_TTL_MS + 2 * WINDOW_MS;
+  const votesAt = simulation.clock.now() + MAX_TTL_MS;
   restart("n1");
   await simulation.pass(MAX_TTL_MS - 1_000);
   simulation.server("n2").kill();

@@ -72,14 +72,13 @@ testStories({
   },
 
   async "the clock goes back when a dead reader is long gone"(stage) {
-    const role = { ...SINGLE, fenceTtlMs: 2_000 };
-    await stage.init(role);
-    await stage.take(await stage.start(role), { isShared: true });
+    await stage.init(SINGLE);
+    await stage.take(await stage.start(SINGLE), { isShared: true });
     await stage.pass(2_800);
-    await stage.tryOnce(await stage.start(role), { isShared: true });
+    await stage.tryOnce(await stage.start(SINGLE), { isShared: true });
     await stage.pass(400);
     stage.node("n2").expire();
-    await askInThePast(stage, 1_000, role);
+    await askInThePast(stage, 1_000);
   },
 
   async "a reader's token is adopted after a writer"(stage) {

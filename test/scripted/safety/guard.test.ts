@@ -139,23 +139,6 @@ testStories({
     await stage.besiege(rival, lease, 200);
   },
 
-  async "a paused client misses that a name led away"(stage) {
-    const role = { ...STRICT_SINGLE, staleAfterMs: 1_000 };
-    await stage.init(role, 0);
-    const [holder, rival] = [await stage.start(role), await stage.start(role)];
-    await stage.tryOnce(rival);
-    rival.process.stop(1_600);
-    holder.redirect("n2", "n3");
-    await stage.pass(1_599);
-    // The attempt goes out before the rival's overdue check has a reply. It must not outwait the quarantine: no rule covers a name that
-    // leads to two servers for good.
-    const bid = new Promise((resolve) =>
-      rival.process.deliver(() => resolve(stage.bid(rival, { waitMs: 500 }))),
-    );
-    const held = stage.bid(holder);
-    await stage.run(Promise.all([bid, held]));
-  },
-
   async "a long lock is known from another node"(stage) {
     await stage.init();
     const lease = await longLock(stage);

@@ -141,8 +141,8 @@ testStories({
   },
 
   // C6: the name is back before the first server looks stale.
-  async "with staleAfterMs, a holder's name leads to an empty server for a moment"(stage) {
-    const [holder, rival] = await stage.pair({ ...SINGLE, ...HORIZON, staleAfterMs: 1_000 });
+  async "a holder's name leads to an empty server for a moment"(stage) {
+    const [holder, rival] = await stage.pair({ ...SINGLE, ...HORIZON });
     const lease = await stage.take(holder);
     holder.redirect("n2", "n3");
     for (let round = 0; round < 5; round++) {

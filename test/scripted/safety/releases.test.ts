@@ -146,12 +146,12 @@ testStories({
   },
 
   // A release that leaves a tombstone must keep the end of the other lock, and for as long as that lock stays.
-  async "a client that keeps fences briefly gives up a call for a dead holder's key"(stage) {
+  async "a client with a short timeout gives up a call for a dead holder's key"(stage) {
     await stage.init(ROLE);
     const holder = await stage.start(ROLE);
     const lease = await stage.take(holder);
     holder.crash();
-    const brief = await stage.start({ ...ROLE, fenceTtlMs: 2_000, nodeTimeoutMs: 50 });
+    const brief = await stage.start({ ...ROLE, nodeTimeoutMs: 50 });
     stage.world.network.path("n2", brief.process.name).delayMs = 100;
     await stage.tryOnce(brief);
     await stage.pass(300);

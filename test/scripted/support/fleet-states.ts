@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 
 import { Simulation } from "../../../lab/sim/index.ts";
+import { endLock } from "./sim-world.ts";
 
 export const WINDOW_MS = 100;
 export const NODE_TIMEOUT_MS = 10 * WINDOW_MS;
@@ -29,7 +30,7 @@ export async function leaseOn(fleet: string[], slowReplyMs = SLOW_REPLY_MS) {
   const client = sim.start("a", {
     mode: "quorum",
     ttlMs: 60_000,
-    maxTtlMs: 60_000,
+    quarantineTtlMs: 60_000,
     clockWindowMs: WINDOW_MS,
     nodeTimeoutMs: NODE_TIMEOUT_MS,
   });
@@ -48,8 +49,7 @@ export async function leaseOn(fleet: string[], slowReplyMs = SLOW_REPLY_MS) {
   const inQuarantine = client.locker.nodes().map(({ state }) => state === "quarantined");
   expect(inQuarantine).toEqual(fleet.map((state) => /[GM]/.test(state)));
 
-  // As after a DEL, which no counter shows.
-  for (const server of serversThat(/m/i)) server.deleteIfEqual("k", lease.holder);
+  for (const server of serversThat(/m/i)) endLock(server, "k");
   for (const server of serversThat(/f/)) {
     server.kill();
     client.disconnect(server.name);

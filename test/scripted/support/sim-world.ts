@@ -1,5 +1,6 @@
 /** Simulated clients and servers on a virtual clock, with a constant network delay, for tests of waiting. */
-import { type Client, Simulation, type SimLockerOptions } from "../../../lab/sim/index.ts";
+import { type Client, Simulation, type SimLockerOptions, type SimServer } from "../../../lab/sim/index.ts";
+import { commandThatEnds } from "../../kernel/end-lock.ts";
 import { Traffic } from "./traffic.ts";
 
 export const TTL_MS = 2_000;
@@ -44,6 +45,13 @@ export function reasonOf(work: Promise<unknown>): Promise<unknown> {
     () => undefined,
     (error: unknown) => error,
   );
+}
+
+/** Ends a key's lock on one server, behind its holder's back. */
+export function endLock(server: SimServer, key: string): void {
+  const [command, ...args] = commandThatEnds(key);
+  const reply = server.execute(command, args);
+  if ("error" in reply) throw new Error(reply.error);
 }
 
 /** By server, the holder of a lock that has not expired. The plain key may outlast its lock, so a new process inspects it. */
