@@ -14,7 +14,6 @@ import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster
 import { isWhole } from "../harness/extent.ts";
 import { failure } from "../harness/failure.ts";
 import { inEachMode, type Mode, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
-import { MORE_RIGHTS } from "../harness/core.ts";
 
 /** `npm run test:docker` runs this on servers in containers. */
 const isInContainers = process.env["HOLDFAST_TEST_SERVERS"] === "docker";
@@ -51,7 +50,7 @@ function documentedRights(): string[] {
   const [, rules = ""] = /ACL SETUSER holdfast ([^`]+)```/.exec(page) ?? [];
   const [, patterns = ""] = /replace `~\*` by `(~lock:[^`]+)`/.exec(page) ?? [];
   if (rules === "" || patterns === "") throw new Error("docs/operations.md has no access rules any more");
-  return rules.trim().replace("~*", patterns).split(/\s+/).concat(MORE_RIGHTS);
+  return rules.trim().replace("~*", patterns).split(/\s+/);
 }
 
 /** `npm test` has each mode; the others differ from them by the number of nodes. */

@@ -1,10 +1,8 @@
-/** For the tests that must tell the two cores apart, since the new one gives something up (spec/model). */
+/** What tests of behaviour may do to the core's stored data. */
 import { commandThatEnds } from "../kernel/end-lock.ts";
 
-export const IS_NEXT = true;
-
 /** What an ACL user needs beyond the manual's list. */
-export const MORE_RIGHTS = IS_NEXT ? ["+hget", "+hmget", "+hset", "+hdel", "+hlen", "+hscan"] : [];
+export const MORE_RIGHTS = ["+hget", "+hmget", "+hset", "+hdel", "+hlen", "+hscan"];
 
 /** Ends a key's lock on one server, behind its holder's back. Deleting the plain key would free nothing (T5). */
 export async function endLockOn(

@@ -104,20 +104,23 @@ async function withoutInfoInScripts(node: ServerNode): Promise<ClientAdapter> {
   };
 }
 
-test.each([true, false])(
-  "a server that forbids INFO in scripts works with infoInScripts: %s",
-  async (infoInScripts) => {
-    const node = await oneServer();
-    const adapter = await withoutInfoInScripts(node);
-    const [mine, theirs] = [1, 2].map(() => locker({ nodes: [adapter], ...WITHOUT_INFO, infoInScripts }));
-    const lease = await mine?.acquire("k", { ttlMs: PATIENT.ttlMs / 2 });
-    await lease?.extend(PATIENT.ttlMs);
-    expect((await theirs?.inspect("k"))?.remainingMs).toBeGreaterThan(PATIENT.ttlMs / 2);
-    expect([lease?.isHeld(), await theirs?.tryAcquire("k")]).toEqual([true, undefined]);
-    expect(await lease?.release()).toMatchObject({ outcome: "released" });
-    expect((await theirs?.acquire(["k", "l"]))?.fence).toBeGreaterThan(lease?.fence ?? Infinity);
-  },
-);
+test("a server that forbids INFO in scripts works with infoInScripts: false", async () => {
+  const node = await oneServer();
+  const adapter = await withoutInfoInScripts(node);
+  const refused = await failure(
+    locker({ nodes: [adapter], restartGuard: "trust" }).acquire("k", { waitMs: 1_000 }),
+  );
+  expect(refused.message).toMatch(
+    /(can.t run this command|no permissions to run the 'info' command).*; grant this user the permissions/,
+  );
+  const [mine, theirs] = [1, 2].map(() => locker({ nodes: [adapter], ...WITHOUT_INFO }));
+  const lease = await mine?.acquire("k", { ttlMs: PATIENT.ttlMs / 2 });
+  await lease?.extend(PATIENT.ttlMs);
+  expect((await theirs?.inspect("k"))?.remainingMs).toBeGreaterThan(PATIENT.ttlMs / 2);
+  expect([lease?.isHeld(), await theirs?.tryAcquire("k")]).toEqual([true, undefined]);
+  expect(await lease?.release()).toMatchObject({ outcome: "released" });
+  expect((await theirs?.acquire(["k", "l"]))?.fence).toBeGreaterThan(lease?.fence ?? Infinity);
+});
 
 test("with infoInScripts: false, fences keep increasing after FLUSHALL", async () => {
   const node = await oneServer();

@@ -11,7 +11,6 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { fleetsFor, initialize } from "../harness/fleet.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { MORE_RIGHTS } from "../harness/core.ts";
 
 const cleanUp = afterEachTest();
 const servers = fleetsFor(cleanUp);
@@ -32,7 +31,7 @@ test("the ACL user from operations.md can lock in any database", async () => {
   const page = readFileSync("docs/operations.md", "utf8");
   const [, rights = ""] = /ACL SETUSER holdfast ([^`]+)```/.exec(page) ?? [];
   const node = await oneServer();
-  await node.cli("ACL", "SETUSER", "holdfast", ...rights.trim().split(/\s+/), ...MORE_RIGHTS);
+  await node.cli("ACL", "SETUSER", "holdfast", ...rights.trim().split(/\s+/));
   const url = node.url.replace("//", "//holdfast:secret@");
   for (const nodes of [[url], [`${url}/3`]])
     expect(await lockerOf({ mode: "single", nodes }).using("k", ({ fence }) => fence)).toBeGreaterThan(0);
