@@ -11,6 +11,7 @@ import { guardMs } from "../clock/validity.ts";
 import { LeaseLostError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";
 import { verify } from "../quorum/reads.ts";
+import type { Round } from "../quorum/round.ts";
 import type { Acquisition } from "../waiting/acquirer.ts";
 import { despitePauses } from "../waiting/patience.ts";
 import { Handle } from "./handle.ts";
@@ -393,7 +394,10 @@ export class LeaseControl {
     const { lock, terms } = this;
     await this.resolveDoubt();
     // An extension on its way could put the lock back after the adopter's release.
-    while (lock.round?.isDecided === false) await lock.round.decided;
+    for (let round: Round | undefined; round !== lock.round;) {
+      round = lock.round;
+      if (round?.kind !== "lock") await round?.complete();
+    }
     this.loseIfInDoubt();
     this.throwIfEnded();
     this.onYield?.("release");
