@@ -14,6 +14,7 @@ import type { LeaseToken } from "../lease/terms.ts";
 import type { ListOptions } from "../recipes/lock-filter.ts";
 import type { FleetNodeState } from "../quorum/fleet.ts";
 import { ownerIn } from "../table/holder.ts";
+import { proposalIn } from "../upgrade/stored.ts";
 import type { Inspection } from "../recipes/inspection.ts";
 import { checkCallOptions, closeWithinMs, readyTerms } from "../options/call-options.ts";
 import { flag, namedOptions } from "../options/checks.ts";
@@ -243,6 +244,7 @@ export class Locker implements AsyncDisposable {
    */
   async adopt(token: LeaseToken, options: AcquireOptions = NO_OPTIONS): Promise<Lease> {
     const { keys, holder, ttlMs, shared } = checkToken(token);
+    proposalIn(token);
     const given = checkCallOptions(options);
     const owner = ownerIn(holder) ?? given.owner;
     // The token's ttl is no time limit that this call has chosen.

@@ -12,6 +12,7 @@ import { type Horizon, mayMiss, quorumOf, reliedSinceUs } from "../rules.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
 import { enlist, type Run } from "../table/calls.ts";
+import { Bridge } from "../upgrade/bridge.ts";
 import type { Fleet } from "./fleet.ts";
 import type { FleetContext } from "./shared.ts";
 import type { Upkeep } from "./upkeep.ts";
@@ -117,12 +118,15 @@ export class Lists {
   }
 
   /** A young table has lost what other clients had stored too. */
-  #horizonsFor({ table }: RedisVoter): Horizon[] {
+  #horizonsFor({ link, table }: RedisVoter): Horizon[] {
     const [now, { horizons, terms }] = [this.#context.clock.coarseNow(), this.#fleet.shared];
     const sinceUs = (this.#sinceUs ??= this.#earliestUs(now));
     const own = { ms: terms.horizonMs, sinceUs: table.head ? reliedSinceUs(sinceUs, table.head) : sinceUs };
     const whole = now < this.#whole.until ? [this.#whole] : [];
-    return terms.isGuarded ? [own, ...whole, ...(table.isYoung ? horizons : [])] : [];
+    const dateUs = table.head?.dateUs ?? Infinity;
+    const oldMs = Bridge.quarantineMs(this.#upkeep.bridges, dateUs, link);
+    const lost = [...horizons, ...(oldMs > own.ms ? [{ ms: oldMs, sinceUs: 0 }] : [])];
+    return terms.isGuarded ? [own, ...whole, ...(table.isYoung ? lost : [])] : [];
   }
 
   /** Those of all servers, at their last readings. */
@@ -272,6 +276,7 @@ export class Lists {
     const { own } = this;
     const parse = (reply: unknown) =>
       (reply as [string, number][]).map(([text, leftUs]) => ({ list: JSON.parse(text) as List, leftUs }));
+    const announced = this.#upkeep.bridges[voter.index]?.announce(own, this.#horizonMs, lastsMs > NOTED_MS);
     const earlier = await voter.run(
       enlist(
         this.#horizonsFor(voter),
@@ -284,6 +289,8 @@ export class Lists {
       parse,
     );
     if ("reason" in earlier || (lastsMs <= NOTED_MS && this.refusal === undefined)) return;
+    for (const { list, leftUs } of announced ? await announced : [])
+      earlier.push({ list: { ...list, options: "" }, leftUs });
     for (const each of earlier.filter(({ list }) => areRivals(own, list))) this.#yieldTo({ ...each, voter });
   }
 

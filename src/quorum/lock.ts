@@ -8,6 +8,7 @@ import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
 import type { Answer } from "../single/voter.ts";
 import { FIRST_KEEPER, type Grant, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
+import { meetOldLocks } from "../upgrade/bridge.ts";
 import type { Fleet, Fleets } from "./fleet.ts";
 import { Releasing } from "./release.ts";
 import { type Claimant, endsLease, isByRival, Round } from "./round.ts";
@@ -21,8 +22,8 @@ export interface Wish {
   readonly ttlMs: number;
   /** A grant with less validity is given back. */
   readonly minValidityMs: number;
-  /** Another library's lock, which it takes over (C11). */
-  readonly foreign?: Pick<Lock, "holder" | "keeper">;
+  /** Another library's lock, which it takes over (C11). Only one of 0.8.0 has a fence, and keeps it (U6). */
+  readonly foreign?: Pick<Lock, "holder" | "keeper" | "fence">;
   /** A command's test lock on one key. */
   readonly isProbe?: boolean;
 }
@@ -54,7 +55,7 @@ function ask(fleets: Fleets, wish: Wish, place: Place | undefined): Promise<Held
   const fleet = fleets.of(keys);
   const enlisted = fleet.upkeep?.beforeLock(ttlMs);
   const holder = foreign?.holder ?? holderOf(wish.owner, fleet.shared.unique(), wish.note);
-  const shape = foreign ? "t".repeat(keys.length) : wish.isProbe ? "p" : shapeOf(keys, sharedKeys);
+  const shape = foreign ? takingShapeOf(wish) : wish.isProbe ? "p" : shapeOf(keys, sharedKeys);
   const keeper = foreign?.keeper ?? FIRST_KEEPER;
   const round = new Round(fleet, {
     kind: "lock",
@@ -62,7 +63,7 @@ function ask(fleets: Fleets, wish: Wish, place: Place | undefined): Promise<Held
     shape,
     holder,
     ttlMs,
-    fence: 0,
+    fence: foreign?.fence ?? 0,
     keeper,
     from: keeper,
     place,
@@ -76,12 +77,18 @@ function ask(fleets: Fleets, wish: Wish, place: Place | undefined): Promise<Held
   });
 }
 
-function outcomeOf(fleet: Fleet, wish: Wish, round: Round, mayLock: boolean): HeldLock | Round {
+function outcomeOf(
+  fleet: Fleet,
+  wish: Wish,
+  round: Round,
+  mayLock: boolean,
+): HeldLock | Round | Promise<HeldLock | Round> {
   if (mayLock && round.win !== undefined && round.validUntil - fleet.clock.now() > wish.minValidityMs)
     return new HeldLock(fleet, round, wish.sharedKeys, round);
   if (wish.foreign === undefined) undo(fleet, round);
   else if (round.keeper !== FIRST_KEEPER) void fleet.shared.undoing.during(disown(fleet, round));
-  return round;
+  const holders = round.rivals.flatMap(({ reason, holder }) => (reason === "foreign" ? holder : []));
+  return meetOldLocks(fleet.upkeep?.bridges, holders) ? attempt(fleet, wish, round.place) : round;
 }
 
 /** Where a quorum has refused, the other servers will too, so only their answers call for a release. */
@@ -122,6 +129,10 @@ function shapeOf(keys: readonly string[], sharedKeys: SharedKeys): string {
   let shape = "";
   for (const key of keys) shape += isShared(sharedKeys, key) ? "s" : "x";
   return shape;
+}
+
+function takingShapeOf({ nodeKeys, sharedKeys, foreign }: Wish): string {
+  return nodeKeys.map((key) => (foreign?.fence !== 0 && isShared(sharedKeys, key) ? "r" : "t")).join("");
 }
 
 export class HeldLock implements Claimant, Lock {
@@ -171,7 +182,7 @@ export class HeldLock implements Claimant, Lock {
     this.#fleet = fleet;
     this.nodeKeys = lock.keys;
     this.holder = lock.holder;
-    this.fence = (origin instanceof Round ? origin.win?.fence : undefined) ?? lock.fence;
+    this.fence = lock.fence || (origin instanceof Round ? (origin.win?.fence ?? 0) : 0);
     this.keeper = lock.keeper;
     this.sharedKeys = sharedKeys;
     this.from = lock.from;

@@ -2,6 +2,7 @@
 import { fenceIn } from "../rules.ts";
 import type { Fault } from "../single/voter.ts";
 import { isHeldBy, type KeySnapshot, leftMs, type Snapshot } from "../table/snapshot.ts";
+import { NO_KEEPER } from "../upgrade/stored.ts";
 import type { Fleet } from "./fleet.ts";
 
 /** By server. Undefined where the others have sufficed. */
@@ -59,7 +60,8 @@ export async function fenceOf(
 ): Promise<number | undefined> {
   const snapshots = (await readAll(fleet, nodeKeys)).filter(isSnapshot);
   const entries = snapshots.flatMap(
-    ({ keys }) => keys[0]?.entries.find((entry) => entry.holder === holder) ?? [],
+    ({ keys }) =>
+      keys[0]?.entries.find((entry) => entry.holder === holder && entry.keeper !== NO_KEEPER) ?? [],
   );
   if (snapshots.length - entries.length > fleet.voters.length - fleet.quorum) return 0;
   return fenceIn(entries, fleet.terms);

@@ -8,13 +8,14 @@ import type { Settings } from "../options/settings.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { hostIn } from "../redis/address/name-lookups.ts";
 import type { ConnectionTimes } from "../redis/connection.ts";
-import { Link } from "../redis/link.ts";
+import type { Link } from "../redis/link.ts";
 import { dateOf, type Horizon, type Terms } from "../rules.ts";
 import { type Moment, readTime, runIdOf } from "../single/reading.ts";
 import type { Admission, Peers } from "../single/admission.ts";
 import { RedisVoter } from "../single/redis-voter.ts";
 import { outside } from "../support/callbacks.ts";
 import { SWEEP_STEP } from "../table/calls.ts";
+import { Bridge } from "../upgrade/bridge.ts";
 import type { Equipment, Fleet } from "./fleet.ts";
 import { Lists } from "./lists.ts";
 import type { Outbox } from "./outbox.ts";
@@ -56,6 +57,8 @@ export function timesOf({
 
 export class Upkeep implements Peers, Watchable {
   readonly voters: readonly RedisVoter[];
+  /** Their links. */
+  readonly bridges: readonly Bridge[];
   readonly settings: Settings;
   readonly terms: Terms;
   readonly clock: Clock & Paced;
@@ -95,7 +98,8 @@ export class Upkeep implements Peers, Watchable {
     this.#context = context;
     this.#inUseUntil = clock.coarseNow() + IN_USE_MS.called;
     const [servers, times] = [context.servers(), timesOf(settings)];
-    this.voters = nodes.map((node, index) => voterOf(new Link(servers, node, times), index, this));
+    this.bridges = nodes.map((node) => new Bridge(servers, node, times, context));
+    this.voters = this.bridges.map((link, index) => voterOf(link, index, this));
     const twin = this.voters.find((voter) =>
       this.voters.some((other) => other.index < voter.index && other.name === voter.name),
     );
@@ -133,8 +137,8 @@ export class Upkeep implements Peers, Watchable {
     this.#fleet.shared.noteHorizons(read);
   }
 
-  horizonMs(dateUs?: number): number {
-    return this.#fleet.shared.horizonMs(dateUs);
+  horizonMs(dateUs: number = Infinity, link?: Link): number {
+    return Math.max(this.#fleet.shared.horizonMs(dateUs), Bridge.quarantineMs(this.bridges, dateUs, link));
   }
 
   timeUs(now: Instant): number {

@@ -9,6 +9,7 @@ import type { Fault, Scan } from "../single/voter.ts";
 import { noteIn, ownerIn } from "../table/holder.ts";
 import { slotIn } from "../table/names.ts";
 import { sleep } from "../clock/latch.ts";
+import { scanWithOldLocks } from "../upgrade/listing.ts";
 import { hasOwner, hasPrefix, type ListOptions } from "./lock-filter.ts";
 import { holdingsOf, isInEveryQuorum, isScan, keysOf, readingsOf, waitersIn } from "./lock-view.ts";
 
@@ -83,7 +84,7 @@ async function readFleet(
   prefix: string,
   { settings: { keyPrefix } }: LockerParts,
 ): Promise<ListedLock[] | QuorumUnreachableError> {
-  const scans = await fleet.askAll((voter) => voter.scan(keyPrefix));
+  const scans = await fleet.askAll((voter) => scanWithOldLocks(voter, keyPrefix));
   const states = fleet.state();
   if (!isInEveryQuorum(scans, isScan)) {
     const reports = reportsOfStates(states.map((state, server) => withFault(state, scans[server])));

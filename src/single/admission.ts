@@ -17,6 +17,7 @@ import { isMendedByRedial, otherTrouble, type Trouble, TroubleError, troubleOf }
 import type { Horizon, Terms } from "../rules.ts";
 import * as calls from "../table/calls.ts";
 import { TABLE } from "../table/names.ts";
+import { Bridge, type Traces } from "../upgrade/bridge.ts";
 import { isRight, nextHead } from "./incarnations.ts";
 import * as reading from "./reading.ts";
 import {
@@ -45,7 +46,7 @@ export interface Peers {
   random(): number;
   noteHorizons(read: readonly Horizon[]): void;
   /** The length of the quarantine of an incarnation with this date (C9). */
-  horizonMs(dateUs: number): number;
+  horizonMs(dateUs: number, link?: Link): number;
   /** The servers' estimated time. */
   timeUs(now: Instant): number;
   /** An earlier voter that has the same server. */
@@ -68,7 +69,8 @@ const UNDATED =
   "it is new or has lost its data, and its quarantine begins once a majority of the nodes has told the time";
 const OTHER_VERSION = "its table was written by a later version of holdfast: upgrade this client";
 
-type Examination = [PromiseSettledResult<reading.Info>, PromiseSettledResult<reading.Reading>];
+type Found = reading.Reading & { readonly traces?: Traces | undefined };
+type Examination = [PromiseSettledResult<reading.Info>, PromiseSettledResult<Found>];
 
 export abstract class Admission {
   readonly name: string;
@@ -109,7 +111,7 @@ export abstract class Admission {
     this.link = link;
     const { clock, terms } = peers;
     this.reckoning = terms.servers === 1 ? new Reckoning(terms) : undefined;
-    this.table = new TableWatch(terms, this.reckoning, clock, (dateUs) => peers.horizonMs(dateUs));
+    this.table = new TableWatch(terms, this.reckoning, clock, (dateUs) => peers.horizonMs(dateUs, link));
     this.standing = unconnected(link, false, false);
     this.peers = peers;
     const named = () =>
@@ -186,10 +188,17 @@ export abstract class Admission {
   }
 
   #readAll(server: Reader): Promise<Examination> {
-    return Promise.allSettled([
-      reading.readInfo(server),
+    return Promise.allSettled([reading.readInfo(server), this.#readTable(server)]);
+  }
+
+  /** In a cluster, 0.8.0 keeps up the marker of a primary's middle slot. */
+  async #readTable(server: Reader): Promise<Found> {
+    const { link, slots = [] } = this as { readonly link: Link; readonly slots?: readonly number[] };
+    const [found, traces] = await Promise.all([
       reading.readTable(server, this.peers.clock, this.tableOf(undefined)),
+      link instanceof Bridge ? link.readTraces(server, this.tableOf(slots[slots.length >> 1])) : undefined,
     ]);
+    return { ...found, traces };
   }
 
   protected troubleOfReading(error: unknown): Trouble {
@@ -211,7 +220,7 @@ export abstract class Admission {
     return this.#admitUnderMandate(info.value, found.value);
   }
 
-  async #admitUnderMandate(info: reading.Info, found: reading.Reading): Promise<Standing | undefined> {
+  async #admitUnderMandate(info: reading.Info, found: Found): Promise<Standing | undefined> {
     const { link, mandate, table } = this;
     const { session } = link;
     const objection = await mandate.source.noteReading?.(info, found.nowUs);
@@ -239,12 +248,14 @@ export abstract class Admission {
     return role === undefined ? undefined : excluded(role);
   }
 
-  async #admit(info: reading.Info, found: reading.Reading): Promise<void> {
+  async #admit(info: reading.Info, found: Found): Promise<void> {
     const { table, link } = this;
     const mayRefuse = this.#noteRefusal(info, found);
     this.found = found;
     this.noteTime(found);
     this.peers.noteHorizons(found.horizons);
+    if (link instanceof Bridge && link.note(found.traces, info, found.nowUs, calls.parseHead(found.head)))
+      table.hasSeenUse = true;
     // A vote may have shown a later head of this incarnation, but the next one would correct that.
     table.see(found.head, found.nowUs);
     if (table.text !== "" && table.head === undefined) return;

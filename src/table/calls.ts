@@ -6,15 +6,17 @@ import { hash } from "node:crypto";
 
 import type { Reckoned } from "../clock/reckoning.ts";
 import { type Horizon, type Incarnation, leadUs, quarantineUs, type Terms, type Vote } from "../rules.ts";
+import { withBridge } from "../upgrade/script.ts";
 import { TABLE } from "./names.ts";
 import { LUA } from "./script.ts";
 import { Words } from "./words.ts";
 
-const sha = hash("sha1", LUA);
-export const SCRIPT: { readonly lua: string; readonly sha: string } = { lua: LUA, sha };
+const lua = withBridge(LUA);
+const sha = hash("sha1", lua);
+export const SCRIPT: { readonly lua: string; readonly sha: string } = { lua, sha };
 /** How a command begins that runs it. The second is for a server that has replied NOSCRIPT. */
 export const BY_HASH: Words = new Words(["EVALSHA", sha]);
-export const IN_FULL: Words = new Words(["EVAL", LUA]);
+export const IN_FULL: Words = new Words(["EVAL", lua]);
 
 /** The keeper of a lock that nobody has adopted. */
 export const FIRST_KEEPER = "-";
@@ -107,7 +109,7 @@ export interface Place {
 export interface Request extends Lock {
   readonly kind: Kind;
   readonly ttlMs: number;
-  /** One letter for each key: `x` if it is exclusive, `s` if it is shared, `t` if a new lock takes another library's over (C11), and `p` for a command's test lock, which is no sign of use. */
+  /** One letter for each key: `x` if it is exclusive, `s` if it is shared, `t` if a new lock takes another library's over (C11), `r` if it does so as a reader (U6), and `p` for a command's test lock, which is no sign of use. */
   readonly shape: string;
   /** A new lock that is refused takes this place. */
   readonly place?: Place | undefined;
@@ -205,7 +207,7 @@ function addRequest(words: string[], request: Request, hasPlaces: boolean): void
   words.push(request.holder);
   if (request.kind !== "lock")
     words.push(`${request.ttlMs}`, `${request.fence}`, request.keeper, request.from);
-  else if (request.shape[0] === "t") words.push(request.keeper);
+  else if (request.shape[0] === "t" || request.shape[0] === "r") words.push(request.keeper);
   else if (hasPlaces) words.push(placeText(request.place));
 }
 

@@ -1,4 +1,5 @@
 /** What `holdfast chaos` needs to know of commands and stored keys, where it has a connection or a proxy, but no locker. */
+import { BRIDGE } from "../upgrade/script.ts";
 import { TABLE } from "./names.ts";
 
 /** Sends one command to a server. */
@@ -14,9 +15,10 @@ export interface LockRequest {
 /** Undefined unless holdfast has sent this command about locks. */
 export function lockRequestIn([name = "", , count, table, ...words]: readonly string[]):
   LockRequest | undefined {
-  const keys = words.slice(0, Number(count) - 1);
+  const isBridged = words[Number(count) - 1] === BRIDGE;
+  const keys = words.slice(0, isBridged ? (Number(count) - 2) / 3 : Number(count) - 1);
   if (!/^eval/i.test(name) || table?.startsWith(TABLE) !== true || keys.length === 0) return undefined;
-  const [operation, , , , terms = ""] = words.slice(keys.length);
+  const [operation, , , , terms = ""] = words.slice(Number(count) + (isBridged ? 1 : -1));
   if (operation === "take") return { keys, steps: [terms.startsWith("lock ") ? "acquire" : "extend"] };
   return { keys, steps: operation === "give" || operation === "revoke" ? ["release"] : [] };
 }

@@ -4,11 +4,13 @@ import { LeaseLostError, LockerClosedError, QuorumUnreachableError } from "../er
 import { IN_USE, type LeaseToken } from "../lease/terms.ts";
 import type { AcquireCall } from "../locker/call.ts";
 import type { Fleet } from "../quorum/fleet.ts";
-import { attempt, HeldLock } from "../quorum/lock.ts";
+import { attempt, HeldLock, type Wish } from "../quorum/lock.ts";
 import { fenceOf } from "../quorum/reads.ts";
 import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
 import { FIRST_KEEPER, type Kind } from "../table/calls.ts";
+import { meetOldLocks } from "../upgrade/bridge.ts";
+import { proposalIn } from "../upgrade/stored.ts";
 import type { Home } from "./acquirer.ts";
 import { despitePauses, PATIENCE_MS } from "./patience.ts";
 
@@ -19,6 +21,7 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
   const { nodeKeys: keys, sharedKeys, signal, ttlMs } = call;
   const [{ clock }, fleet] = [home, home.fleets.of(keys)];
   const { holder, keeper: from = FIRST_KEEPER, stamps = [] } = token;
+  const proposal = token.keeper === undefined ? proposalIn(token) : undefined;
   const persist = async <T>(ask: () => Promise<T>, isDecided: (result: T) => boolean) =>
     within(
       clock,
@@ -34,19 +37,10 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
     ));
   const isInUse = IN_USE in token;
   const keeper = isInUse ? from : fleet.shared.unique();
-  if (fence === 0) {
-    const ask = () => attempt(fleet, { ...call, foreign: { holder, keeper } });
-    return takenOver(
-      await despitePauses(home, () => fleet.of(keys), {
-        ask,
-        isDecided: (each) => isFinal(each, fleet),
-        signal,
-        withinMs: PATIENCE_MS,
-      }),
-      call,
-      home,
-    );
-  }
+  if (fence === 0) return takeOver(call, { holder, keeper, fence }, home);
+  // The servers compare the proposal with their markers (U6).
+  if (proposal !== undefined)
+    return takeOver(call, { holder, keeper: `${keeper}@${proposal}`, fence: token.fence }, home);
   const lock = new HeldLock(fleet, { keys, holder, fence: fence ?? 0, keeper, from }, sharedKeys, stamps);
   const ask = () => askFor(lock, ttlMs, isInUse ? "confirm" : "adopt");
   const round =
@@ -79,15 +73,32 @@ function isFinal(outcome: HeldLock | Round, fleet: Fleet): boolean {
 }
 
 /** Another library's lock has no entry, so it becomes a new lock with the same value (C11). */
-async function takenOver(outcome: HeldLock | Round, call: AcquireCall, home: Home): Promise<HeldLock> {
-  const [{ closing }, fleet] = [home, home.fleets.of(call.nodeKeys)];
+async function takeOver(
+  call: AcquireCall,
+  foreign: NonNullable<Wish["foreign"]>,
+  home: Home,
+): Promise<HeldLock> {
+  const fleetOf = () => home.fleets.of(call.nodeKeys);
+  const ask = () => {
+    meetOldLocks(fleetOf().upkeep?.bridges, [foreign.holder], foreign.fence > 0);
+    return attempt(fleetOf(), { ...call, foreign });
+  };
+  const isDecided = (each: HeldLock | Round) => isFinal(each, fleetOf());
+  const outcome = await despitePauses(home, fleetOf, {
+    ask,
+    isDecided,
+    signal: call.signal,
+    withinMs: PATIENCE_MS,
+  });
+  const [{ closing }, fleet] = [home, fleetOf()];
   if (hasAborted([call.signal, closing])) {
     if (outcome instanceof HeldLock && outcome.keeper !== FIRST_KEEPER) await outcome.disown();
     throw abortOf(call.signal, home);
   }
   if (outcome instanceof HeldLock) return outcome;
   const nodes = reportsOf(fleet, outcome);
-  if (isFinal(outcome, fleet)) throw new LeaseLostError({ keys: call.keys, fence: 0 }, "gone", nodes);
+  if (isFinal(outcome, fleet))
+    throw new LeaseLostError({ keys: call.keys, fence: foreign.fence }, "gone", nodes);
   throw new QuorumUnreachableError("adoption not confirmed", fleet.quorum, nodes);
 }
 

@@ -8,7 +8,7 @@ if operation == 'take' then
   local kind, shape, quarantine, horizon, lead, needs_plain, id, reckoning =
     match(ARGV[5], '^(%a+) (%a+) (%d+) (%d*) (%d+) (%d) (%S*) (.*)')
   local used, process = match(head or '', '^1|([01])|([^|]*)')
-  local is_new, takes_over = kind == 'lock', find(shape, 't')
+  local is_new, takes_over = kind == 'lock', find(shape, '[tr]')
   local may_create = kind ~= 'confirm' and kind ~= 'adopt' and (kind ~= 'mend' or used == '0')
   local reply = { now, mark, false, false }
   local function finish(word)
@@ -220,7 +220,8 @@ if operation == 'take' then
   local count = (#KEYS - 1) / size
   local stride = (#ARGV - 7) / count
   local function is_shared_at(at)
-    return string.sub(shape, at, at) == 's'
+    local letter = string.sub(shape, at, at)
+    return letter == 's' or letter == 'r'
   end
 
   -- The reply has one mark, so that must stand before a lone server computes the first fence from it.
