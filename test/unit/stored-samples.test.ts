@@ -1,46 +1,56 @@
-/** Today's parsers read the samples of test/stored without loss. */
-import { readFileSync } from "node:fs";
+/** src/upgrade reads the samples of test/stored. */
+import { describe, expect, test } from "vitest";
 
-import { expect, test } from "vitest";
-
-import { readRecord } from "../../src/fleet/lists/list-record.ts";
-import { parseSchedule, scheduleText } from "../../src/locker/periods/stored-schedule.ts";
-import { markerText, parseMarker } from "../../src/node/marker-text.ts";
-import { decodeEntry } from "../../src/node/wire/upkeep-codec.ts";
-import { mandateText, parseMandate } from "../../src/redis/mandate/record.ts";
+import * as stored from "../../src/upgrade/stored.ts";
 import { MODES } from "../stored/sample.ts";
-import { MANDATE, MARKER, sampleOf, valuesOf, VERSIONS } from "../stored/versions.ts";
+import { MARKER, sampleOf, valuesOf, VERSIONS } from "../stored/versions.ts";
 
-test.each(VERSIONS.flatMap((version) => MODES.map((mode) => [version, mode] as const)))(
-  "the markers, mandate records and lists of %s in %s mode are read without loss",
-  async (version, mode) => {
-    const { keys } = sampleOf(version, mode);
-    const markers = valuesOf(keys, MARKER);
-    expect(markers).not.toEqual([]);
-    for (const text of markers) expect(markerText(parseMarker(text)!)).toBe(text);
-    for (const text of valuesOf(keys, MANDATE)) expect(mandateText(parseMandate(text)!)).toBe(text);
-    for (const text of valuesOf(keys, /\{lists\}$/)) {
-      const { entries, notes } = await readRecord({ call: () => Promise.resolve([text]) });
-      const values = text.split("\n").map((line): unknown => JSON.parse(line.split("\t")[1] ?? ""));
-      expect([...notes.map(({ value }) => value), ...entries]).toEqual(values);
-    }
-    const listed = valuesOf(keys, /\{records\}$/).filter((member) => member.startsWith("{t}"));
-    for (const key of listed.flatMap((entry) => decodeEntry(entry).keys))
-      expect(Object.keys(keys)).toContain(`${key}:fence`);
+describe.each(VERSIONS.flatMap((version) => MODES.map((mode) => [version, mode] as const)))(
+  "the data of %s in %s mode",
+  (version, mode) => {
+    const { keys, place, tokens } = sampleOf(version, mode);
+
+    test("its markers name their server and a horizon", () => {
+      const markers = valuesOf(keys, MARKER).map((text) => stored.parseMarker(text, 1e6 * place.seconds));
+      expect(markers).not.toEqual([]);
+      for (const marker of markers) {
+        expect(marker).toMatchObject({ replicationId: place.replicationId, sinceUs: -Infinity, evicted: 0 });
+        expect(marker?.horizonMs).toBeGreaterThanOrEqual(40_000);
+      }
+    });
+
+    test("its tokens lead to their locks, records and readers", () => {
+      for (const token of Object.values(tokens)) {
+        expect(stored.proposalIn(token)).toBe(token.fence);
+        for (const key of token.keys) expect(stored.isOldLock(keys[key]?.value)).toBe(true);
+        for (const key of token.keys) expect(keys).toHaveProperty([stored.recordOf(key)]);
+        for (const key of token.shared ?? [])
+          expect(keys[stored.readersOf(key)]?.value).toContain(token.holder);
+      }
+    });
   },
 );
 
-test("a marker that `first-use` declared before 0.8.0 opens, and counts as undeclared (G4)", () => {
-  const [text = ""] = valuesOf(sampleOf("0.1.0", "quorum").keys, MARKER);
-  expect(parseMarker(text.replace("|init|", "|first-use|"))).toEqual({
-    ...parseMarker(text),
-    declared: undefined,
-  });
-  expect(parseMarker(text)?.declared).toBe("init");
+test("the record of clients has their lists and horizons", () => {
+  const text = String(sampleOf("0.8.0", "quorum").keys[stored.CLIENTS]?.value);
+  const lists = stored.listsIn(text);
+  expect(lists.map(({ prefix, nodes }) => [prefix, nodes.length])).toEqual([
+    ["", 1],
+    ["other:", 2],
+  ]);
+  for (const list of lists) expect(stored.listIdOf(list)).toBe(list.id);
+  expect(stored.notesIn(text).map(({ ms }) => ms)).toEqual([40_000, 40_000]);
 });
 
-test("the schedule in spec/keys.md is read without loss, also with a further field", () => {
-  const [text = ""] =
-    /period=.*/.exec(readFileSync(new URL("../../spec/keys.md", import.meta.url), "utf8")) ?? [];
-  for (const more of ["", " later=1"]) expect(scheduleText(parseSchedule(text + more)!)).toBe(text);
+test("today's note is no sign of 0.8.0", () => {
+  const id = stored.noteIdOf("restartGuard=strict clockWindowMs=0 quarantineTtlMs=1", 1, 10_000);
+  expect(id).toContain("quarantineTtlMs=10000 nodes=1");
+  expect(stored.notesIn(`${id}\t1`)).toEqual([]);
 });
+
+test.each(["a", "{a}", "{a}b", "a{b}", "{}", "{{a}}", "a:fence"])(
+  "the record of %s leads back to it",
+  (key) => {
+    expect(stored.keyWithRecord(stored.recordOf(key))).toBe(key);
+  },
+);

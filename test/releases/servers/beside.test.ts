@@ -70,6 +70,7 @@ describe.concurrent.each(MODES.map((mode, index) => [mode.mode, mode, index] as 
           mode,
           servers,
           key,
+          buildOf,
           options,
           async start(which, more) {
             const locker = start(buildOf(which), more);

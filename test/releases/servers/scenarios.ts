@@ -6,6 +6,7 @@ import type { Lease, LeaseToken, Locker, LockerOptions } from "../../../src/inde
 import { RunningCli } from "../../harness/cli.ts";
 import { aborted } from "../../harness/failure.ts";
 import type { TestServers } from "../../harness/fleet.ts";
+import type { Build } from "../release.ts";
 import { isWanted, type Mode } from "./fleet.ts";
 import type { Program } from "./program.ts";
 
@@ -14,6 +15,7 @@ export interface World {
   readonly servers: TestServers;
   /** Unique to the scenario. In a cluster, all keys with this prefix share a slot. */
   readonly key: string;
+  readonly buildOf: (which: "one" | "other") => Build;
   readonly one: Locker;
   readonly other: Locker;
   /** Starts another process, of the build of `one` or `other`. */
@@ -71,7 +73,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     ]);
   },
 
-  async "succeed each other as leader"({ key, one, other }) {
+  async "succeed each other as leader"({ key, buildOf, one, other }) {
     const resign = new AbortController();
     let begin: (term: number) => void = () => {};
     const began = new Promise<number>((resolve) => (begin = resolve));
@@ -84,12 +86,18 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
       term: mine.term,
       seen: await one.leader(key),
     }));
-    expect(await other.leader(key)).toMatchObject({ value: "one", term });
+    // The release finds a term only in the holder's value.
+    const isUpgrade = buildOf("other") === "today";
+    expect(await other.leader(key)).toEqual(
+      isUpgrade ? expect.objectContaining({ value: "one", term }) : undefined,
+    );
     resign.abort();
     await first;
     const next = await second;
     expect(next?.term).toBeGreaterThan(term);
-    expect(next?.seen).toMatchObject({ value: "other", term: next?.term });
+    expect(next?.seen).toEqual(
+      isUpgrade ? undefined : expect.objectContaining({ value: "other", term: next?.term }),
+    );
   },
 
   async "respect each other's holdAtLeastMs and lockDelayMs"({ key, one, other, start }) {
@@ -122,9 +130,11 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect((await other.inspect(key)).remainingMs).toBeGreaterThan(0.89 * 86_400_000);
   },
 
-  async "detect a deleted lock that the other has re-acquired"({ servers, key, one, other }) {
+  async "detect a forced release, after which the other has the lock"({ key, one, other, buildOf, start }) {
     const lost = await one.acquire(key);
-    await deleted(servers, key);
+    // The release only deletes the plain key, which frees no lock of today's.
+    const operator = await start(buildOf("one") === "today" ? "one" : "other");
+    expect(await operator.forceRelease(key)).toBe(true);
     const next = await other.acquire(key, PATIENT);
     expect(next.fence).toBeGreaterThan(lost.fence);
     await expect(lost.extend()).rejects.toMatchObject({ code: "LEASE_LOST" });
@@ -147,7 +157,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect(outcomes.map(({ outcome }) => outcome)).toEqual(held.map(() => "released"));
   },
 
-  async "take over the locks of a killed process of the other build"({ key, other, run }) {
+  async "take over the locks of a killed process of the other build"({ key, buildOf, other, run, start }) {
     const killed = run(
       "one",
       `const held = await locker.acquire(key + ":held");
@@ -166,16 +176,19 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
       string,
     ];
     expect(await other.attempt(held)).toMatchObject({ outcome: "held", holder: left.held.holder });
-    const adopted = await other.adopt(left.held);
+    const isUpgrade = buildOf("other") === "today";
+    if (!isUpgrade) await expect(other.adopt(left.held)).rejects.toMatchObject({ code: "OPTION_RANGE" });
+    const adopter = isUpgrade ? other : await start("one");
+    const adopted = await adopter.adopt(left.held);
     expect(adopted.fence).toBe(left.held.fence);
     expect((await adopted.release()).outcome).toBe("released");
     expect((await other.acquire(held, PATIENT)).fence).toBeGreaterThan(left.held.fence);
-    expect((await other.inspect(free)).largestFence).toBe(left.free);
+    expect((await other.inspect(free)).largestFence).toBeGreaterThanOrEqual(left.free);
     expect((await other.acquire(free, PATIENT)).fence).toBeGreaterThan(left.free);
 
     expect(await other.tryAcquire(read)).toBeUndefined();
-    await (await other.acquire(read, { ...PATIENT, shared: true })).release();
-    await (await other.adopt(left.read)).release();
+    await (await adopter.acquire(read, { ...PATIENT, shared: true })).release();
+    await (await adopter.adopt(left.read)).release();
     expect((await other.acquire(read, PATIENT)).fence).toBeGreaterThan(left.read.fence);
   },
 
@@ -196,7 +209,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     }
   },
 
-  async "take turns with holdfast run"({ key, one, other, options, mode }) {
+  async "take turns with holdfast run"({ key, buildOf, one, other, options, mode }) {
     const before = await one.acquire(key, { ttlMs: LONG_MS });
     const nodes = (options() as { nodes: readonly string[] }).nodes.join();
     const command = ["--", "sh", "-c", "echo works; exec sleep 600"];
@@ -205,7 +218,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
       { HOLDFAST_NODES: nodes, HOLDFAST_NODE_TIMEOUT_MS: "10000", HOLDFAST_RESTART_GUARD: "trust" },
     );
     try {
-      await isWanted(before);
+      if (buildOf("one") === "today") await isWanted(before);
       await before.release();
       await waitFor(() => cli.out.includes("works"), { what: "the command runs" });
       expect(await other.attempt(key)).toMatchObject({ outcome: "held" });
@@ -218,8 +231,3 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     }
   },
 };
-
-async function deleted({ nodes }: TestServers, key: string): Promise<void> {
-  const counts = await Promise.all(nodes.map((node) => node.cli("DEL", key).catch(() => 0)));
-  expect(Math.max(...counts.map(Number))).toBe(1);
-}

@@ -1,4 +1,4 @@
-/** D5 between the builds: what one writes in a hash slot must not look like a lost key to the other. */
+/** What one writes in a hash slot must not look like a lost key to the other. */
 import { expect, test } from "vitest";
 
 import { startRedisCluster } from "../../../lab/chaos/servers/redis-cluster.ts";
@@ -34,8 +34,10 @@ test.concurrent.each(ORDERS)(
     const limited = () => ({ signal: AbortSignal.timeout(60_000) });
     const one = start(first);
     await initialize(one, { force: true });
-    events.length = 0;
     const other = start(second);
+    await initialize(other, { force: true });
+    events.length = 0;
+    const [released, today] = first === "today" ? [other, one] : [one, other];
 
     const kept = await one.acquire(KEPT, limited());
     const fences: number[] = [];
@@ -49,11 +51,11 @@ test.concurrent.each(ORDERS)(
       await kept.extend();
     }
     const readers = [];
-    for (const locker of [other, one, other])
+    for (const locker of [released, today, released, today])
       readers.push(await locker.acquire(KEY, { ...limited(), shared: true }));
     for (const reader of readers) await reader.extend();
     for (const reader of readers) await reader.release();
-    const adopted = await other.adopt(await kept.detach());
+    const adopted = await today.adopt(await kept.detach());
     await write(one);
     expect(await adopted.release()).toMatchObject({ outcome: "released" });
     // A new client reads the slot without any memory of it.

@@ -1,6 +1,5 @@
 /**
- * A rolling upgrade, and its rollback: processes of a release and of today's code use the same keys of the same servers. Whichever of them came
- * first has written the marker that the others read.
+ * A rolling upgrade, and its rollback: processes of a release and of today's code use the same keys of the same servers.
  */
 import { expect } from "vitest";
 
@@ -14,6 +13,11 @@ import { initialize } from "../../harness/fleet.ts";
 /** The processes in the order of their start: an upgrade, and a rollback from it. */
 const UPGRADE: readonly Build[] = ["released", "today", "released"];
 const DOWNGRADE: readonly Build[] = ["today", "released", "today"];
+
+interface Client {
+  readonly build: Build;
+  readonly locker: Locker;
+}
 
 export interface Story {
   readonly restartGuard: "strict" | "trust";
@@ -45,31 +49,33 @@ export async function told(
   start: (build: Build) => Locker,
   heard: readonly string[],
 ): Promise<void> {
-  const running: Locker[] = [];
+  const running: Client[] = [];
   let fence = 0;
   for (const build of order) {
     const locker = start(build);
-    // The first client runs `init`, which needs `force` after a flush. All others must be able to read its marker.
-    if (running.length === 0 && restartGuard === "strict") await initialize(locker, { force: true });
+    // Each build begins with a quarantine of its own, and `init` needs `force` after a flush.
+    const isFirst = running.every((each) => each.build !== build);
+    if (isFirst && restartGuard === "strict") await initialize(locker, { force: true });
     // Two processes may start on new servers at the same time.
     const twin = running.length === 0 ? start(build) : undefined;
     await Promise.all([locker.ready(), twin?.ready()]);
     await twin?.close();
+    const client = { build, locker };
     for (const other of running) {
-      fence = await takeTurns(other, locker, fence, heard);
-      fence = await takeTurns(locker, other, fence, heard);
+      fence = await takeTurns(other, client, fence, heard);
+      fence = await takeTurns(client, other, fence, heard);
     }
-    running.push(locker);
+    running.push(client);
   }
-  for (const locker of running)
+  for (const { locker } of running)
     expect(locker.nodes().filter(({ state }) => state !== "admitted")).toEqual([]);
-  await Promise.all(running.map((locker) => locker.close({ withinMs: 0 })));
+  await Promise.all(running.map(({ locker }) => locker.close({ withinMs: 0 })));
 }
 
 /** Passes a key between two lockers in every possible way, checks that fences increase, and returns the last one. */
 async function takeTurns(
-  one: Locker,
-  other: Locker,
+  { locker: one, build: ones }: Client,
+  { locker: other, build: others }: Client,
   before: number,
   heard: readonly string[],
 ): Promise<number> {
@@ -77,22 +83,30 @@ async function takeTurns(
   const first = await one.acquire(key, { owner: "first" });
   expect(first.fence).toBeGreaterThan(before);
   expect(await other.attempt(key)).toMatchObject({ outcome: "held", owner: "first", holder: first.holder });
-  expect(await other.inspect(key)).toMatchObject({ state: "held", holder: first.holder, fence: first.fence });
+  await first.extend();
+  // The release finds a fence only in the holder's value.
+  const fence = ones === "today" && others === "released" ? undefined : first.fence;
+  expect(await other.inspect(key)).toMatchObject({ state: "held", holder: first.holder, fence });
 
   const waiting = other.acquire(key, { waitMs: 60_000 });
-  await isWanted(first);
+  // Each build has its own lines, so a waiter of the other one polls.
+  if (ones === others) await isWanted(first);
   const told = heard.length;
   expect((await first.release()).outcome).toBe("released");
   const second = await waiting;
-  await waitFor(() => heard.includes(key, told), { what: "the release is told to the client that waits" });
+  if (ones === others)
+    await waitFor(() => heard.includes(key, told), { what: "the release is told to the client that waits" });
   expect(second.fence).toBeGreaterThan(first.fence);
 
-  const adopted = await moved(second, one);
+  // The release refuses today's tokens.
+  const adopter = ones === "released" && others === "today" ? other : one;
+  const adopted = await moved(second, adopter);
   await adopted.extend();
-  expect(await other.tryAcquire(key)).toBeUndefined();
+  for (const each of [one, other]) expect(await each.tryAcquire(key)).toBeUndefined();
   expect(await other.verify(adopted)).toBe("held");
   await adopted.release();
-  return shared(one, other, adopted.fence);
+  // Today's readers join those of the release, whose readers wait for today's.
+  return ones === "today" ? shared(other, one, adopted.fence) : shared(one, other, adopted.fence);
 }
 
 /** A token travels as JSON. */
@@ -110,7 +124,8 @@ async function shared(one: Locker, other: Locker, before: number): Promise<numbe
   const second = await other.acquire(keys[0] ?? "", { shared: true });
   expect(Math.min(reader.fence, second.fence)).toBeGreaterThan(before);
   await reader.release();
-  expect(await one.tryAcquire(keys)).toBeUndefined();
+  for (const each of [one, other]) expect(await each.tryAcquire(keys)).toBeUndefined();
+  await second.extend();
   await second.release();
   const writer = await one.acquire(keys);
   expect(writer.fence).toBeGreaterThan(Math.max(reader.fence, second.fence));
