@@ -253,7 +253,7 @@ describe("U7", () => {
         return earlierLists(String(text), listIdOf(NEW), nowUs, HORIZON_MS).length === 0;
       },
       "0.8.0"() {
-        const text = String(run("GET", CLIENTS) || "");
+        const text = (run("GET", CLIENTS) as string | false) || "";
         const entries = listsIn(text).filter(isInUse);
         const firstUs = entries.find(({ table }) => !table)?.firstUs ?? nowUs;
         if (entries.some((each) => each.table && each.firstUs <= firstUs)) return false;

@@ -1,5 +1,5 @@
 /** What `holdfast chaos` needs to know of commands and stored keys, where it has a connection or a proxy, but no locker. */
-import { BRIDGE } from "../upgrade/script.ts";
+import { withoutBridge } from "../upgrade/script.ts";
 import { TABLE } from "./names.ts";
 
 /** Sends one command to a server. */
@@ -15,10 +15,9 @@ export interface LockRequest {
 /** Undefined unless holdfast has sent this command about locks. */
 export function lockRequestIn([name = "", , count, table, ...words]: readonly string[]):
   LockRequest | undefined {
-  const isBridged = words[Number(count) - 1] === BRIDGE;
-  const keys = words.slice(0, isBridged ? (Number(count) - 2) / 3 : Number(count) - 1);
+  const [keys, args] = withoutBridge(words.slice(0, Number(count) - 1), words.slice(Number(count) - 1));
   if (!/^eval/i.test(name) || table?.startsWith(TABLE) !== true || keys.length === 0) return undefined;
-  const [operation, , , , terms = ""] = words.slice(Number(count) + (isBridged ? 1 : -1));
+  const [operation, , , , terms = ""] = args;
   if (operation === "take") return { keys, steps: [terms.startsWith("lock ") ? "acquire" : "extend"] };
   return { keys, steps: operation === "give" || operation === "revoke" ? ["release"] : [] };
 }

@@ -95,25 +95,21 @@ export class Bridge extends Link {
 
   /** Returns whether the server may have lost locks that 0.8.0 still relies on. */
   note(traces: Traces | undefined, info: Info, nowUs: number, head: Head | undefined): boolean {
+    const [text, clients] = traces ?? [];
+    const marker = (this.#marker = stored.parseMarker(text ?? "", nowUs));
     this.#intactSinceUs = Infinity;
-    if (traces === undefined) return false;
-    const marker = (this.#marker = stored.parseMarker(traces[0] ?? "", nowUs));
     if (marker === undefined) return false;
-    const notes = stored.notesIn(traces[1] ?? "");
+    const notes = stored.notesIn(clients ?? "");
     const agoMs = (nowUs - Math.max(marker.writtenUs, ...notes.map(({ atUs }) => atUs))) / 1_000;
-    // A client in use shows itself only once the marker has a TTL to forget, and the first of today's clients gives it one.
-    const firstMs = head === undefined ? 0 : head.past === "new" ? (nowUs - head.beganUs) / 1_000 : Infinity;
-    this.meet(IN_USE_MS - Math.max(0, Math.min(agoMs, firstMs)));
+    this.meet(IN_USE_MS - Math.max(0, Math.min(agoMs, sinceFirstTableMs(head, nowUs))));
     if (!this.isInUse) return false;
-    const isIntact =
-      processOf(info).endsWith(marker.replicationId) && Number(evictedOf(info)) <= marker.evicted;
-    // One slot's marker says nothing of another slot's losses.
-    if (isIntact && this.#settings.mode !== "cluster") this.#intactSinceUs = marker.sinceUs;
     const recent = notes.filter(({ ms, atUs }) => nowUs < atUs + 1_000 * (ms + HORIZON_LASTS_MS));
     const longestMs = Math.max(marker.longestMs, marker.horizonMs, ...recent.map(({ ms }) => ms));
     this.#noteHorizon(longestMs, head?.isUsed === true ? nowUs : 0);
-    const isYoung = !isIntact || nowUs < marker.sinceUs + 1_000 * marker.longestMs;
-    return isYoung && marker.longestMs > 0 && agoMs < IN_USE_MS;
+    const sinceUs = intactSinceUs(marker, info);
+    // One slot's marker says nothing of another slot's losses.
+    if (this.#settings.mode !== "cluster") this.#intactSinceUs = sinceUs;
+    return nowUs < sinceUs + 1_000 * marker.longestMs && marker.longestMs > 0 && agoMs < IN_USE_MS;
   }
 
   /** An incarnation that has granted locks is not quarantined again for a client that comes later. */
@@ -152,6 +148,17 @@ export class Bridge extends Link {
     const [nowUs, text] = Array.isArray(reply) ? (reply as unknown[]) : [];
     return stored.earlierLists(String(text), isListed ? id : undefined, Number(nowUs), this.#old.ms);
   }
+}
+
+/** A client of 0.8.0 may leave no sign until a marker has a TTL for it to forget, and the first of today's clients records one. */
+function sinceFirstTableMs(head: Head | undefined, nowUs: number): number {
+  if (head === undefined) return 0;
+  return head.past === "new" ? (nowUs - head.beganUs) / 1_000 : Infinity;
+}
+
+/** Infinity if the server may have lost data since the marker was written. */
+function intactSinceUs({ replicationId, evicted, sinceUs }: stored.Marker, info: Info): number {
+  return processOf(info).endsWith(replicationId) && Number(evictedOf(info)) <= evicted ? sinceUs : Infinity;
 }
 
 /** What is left of a quarantine for locks of `ttlMs`, on a server that had lost none for `intactUs`. A marker's time may be 3.5 W early. */

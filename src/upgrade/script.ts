@@ -257,6 +257,11 @@ record_horizon(KEYS[count + 2], marker, ARGV[2])
 return { reply, joined_ms }
 `;
 
+/** Of a call's keys after the table, and its arguments: those that the table's script gets. */
+export function withoutBridge(keys: string[], args: string[]): [keys: string[], args: string[]] {
+  return args[0] === BRIDGE ? [keys.slice(0, (keys.length - 1) / 3), args.slice(2)] : [keys, args];
+}
+
 /** A call that doesn't begin with `BRIDGE` runs only the table's script. */
 export function withBridge(tableScript: string): string {
   return `local function table_script(KEYS, ARGV)

@@ -70,25 +70,27 @@ export interface Marker {
   readonly horizonMs: number;
 }
 
+/** In their stored order. */
+const MARKER_FIELDS =
+  "version id name history since declared floor ttl earlier turn evicted contact options forgot".split(" ");
+
 export function parseMarker(text: string, nowUs: number): Marker | undefined {
   const fields = text.split("|");
-  const [version, id = "", name = "", , , declared] = fields;
-  if (version !== "1" || fields.length !== 14) return undefined;
-  const [sinceUs = 0, , , ttlMs = 0, earlierMs = 0, turnUs = 0, evicted = 0, contactUs = 0, , forgotMs = 0] =
-    fields.slice(4).map((field) => Number(field) || 0);
-  const admittedUs = Number(name.slice(name.lastIndexOf(":") + 1)) || 0;
+  if (fields[0] !== "1" || fields.length !== MARKER_FIELDS.length) return undefined;
+  const textOf = (name: string) => String(fields[MARKER_FIELDS.indexOf(name)]);
+  // The ID follows a label, and the incarnation's name ends with the time of its admission.
+  const endOf = (name: string) => textOf(name).replace(/.*:/, "");
+  const numberOf = (name: string) => Number(endOf(name)) || 0;
+  const earlierMs = nowUs < numberOf("turn") ? numberOf("earlier") : 0;
+  const forgotMs = nowUs < numberOf("since") + 1_000 * numberOf("forgot") ? numberOf("forgot") : 0;
   return {
-    replicationId: id.slice(id.indexOf(":") + 1),
-    evicted,
-    sinceUs: declared === "init" ? -Infinity : sinceUs,
-    writtenUs: Math.max(admittedUs, sinceUs, turnUs, contactUs),
-    ttlMs,
-    longestMs: Math.max(
-      ttlMs,
-      nowUs < turnUs ? earlierMs : 0,
-      nowUs < sinceUs + 1_000 * forgotMs ? forgotMs : 0,
-    ),
-    horizonMs: horizonIn(fields[12] ?? ""),
+    replicationId: endOf("id"),
+    evicted: numberOf("evicted"),
+    sinceUs: textOf("declared") === "init" ? -Infinity : numberOf("since"),
+    writtenUs: Math.max(...["name", "since", "turn", "contact"].map(numberOf)),
+    ttlMs: numberOf("ttl"),
+    longestMs: Math.max(numberOf("ttl"), earlierMs, forgotMs),
+    horizonMs: horizonIn(textOf("options")),
   };
 }
 

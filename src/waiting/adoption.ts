@@ -21,7 +21,6 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
   const { nodeKeys: keys, sharedKeys, signal, ttlMs } = call;
   const [{ clock }, fleet] = [home, home.fleets.of(keys)];
   const { holder, keeper: from = FIRST_KEEPER, stamps = [] } = token;
-  const proposal = token.keeper === undefined ? proposalIn(token) : undefined;
   const persist = async <T>(ask: () => Promise<T>, isDecided: (result: T) => boolean) =>
     within(
       clock,
@@ -37,10 +36,8 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
     ));
   const isInUse = IN_USE in token;
   const keeper = isInUse ? from : fleet.shared.unique();
-  if (fence === 0) return takeOver(call, { holder, keeper, fence }, home);
-  // The servers compare the proposal with their markers (U6).
-  if (proposal !== undefined)
-    return takeOver(call, { holder, keeper: `${keeper}@${proposal}`, fence: token.fence }, home);
+  const foreign = foreignLockOf(token, fence, keeper);
+  if (foreign !== undefined) return takeOver(call, foreign, home);
   const lock = new HeldLock(fleet, { keys, holder, fence: fence ?? 0, keeper, from }, sharedKeys, stamps);
   const ask = () => askFor(lock, ttlMs, isInUse ? "confirm" : "adopt");
   const round =
@@ -48,6 +45,15 @@ export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): P
   const isWon = round?.win !== undefined && lock.fleet.canRenew;
   if (isWon && isUsable(lock, call, home)) return lock;
   throw await giveUp(call, lock, round, { token, isWon }, home);
+}
+
+/** Undefined for a lock that has entries. The servers compare the proposal in a token of 0.8.0 with their markers (U6). */
+function foreignLockOf(token: LeaseToken, fence: number | undefined, keeper: string): Wish["foreign"] {
+  if (fence === 0) return { holder: token.holder, keeper, fence };
+  const proposal = token.keeper === undefined && token.fence > 0 ? proposalIn(token) : undefined;
+  return proposal === undefined
+    ? undefined
+    : { holder: token.holder, keeper: `${keeper}@${proposal}`, fence: token.fence };
 }
 
 /** A refusal as late has corrected the client's estimate of the time, and votes at times too far apart may fit the next time. */
