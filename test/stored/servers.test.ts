@@ -25,17 +25,21 @@ const SAMPLES = VERSIONS.flatMap((version) =>
   MODES.map((mode) => [version, mode, sampleOf(version, mode)] as const),
 );
 
-/** A new server with the sample, and a strict client that is ready on it. */
-async function takenOver(mode: Mode, recorded: Sample, agoMs = 0) {
+/** A new server with the sample, and a client that is ready on it. A guard takes seconds to begin a cluster's slots, so few tests have one. */
+async function takenOver(mode: Mode, recorded: Sample, agoMs = 0, isGuarded = mode !== "cluster") {
   await using stack = new AsyncDisposableStack();
   const server = stack.use(await startServer(mode));
   const sample = await restore(recorded, server, agoMs);
   const events: HoldfastEvent[] = [];
   const locker = stack.use(
-    createLocker({ ...optionsFor(mode, server), observer: (event) => events.push(event) }),
+    createLocker({
+      ...optionsFor(mode, server),
+      restartGuard: isGuarded ? "strict" : "trust",
+      observer: (event) => events.push(event),
+    }),
   );
   // A table begins with a quarantine, which ../releases/simulated/restarts.test.ts measures.
-  await initialize(locker, { force: true });
+  await (isGuarded ? initialize(locker, { force: true }) : locker.ready({ timeoutMs: PATIENT.waitMs }));
   events.length = 0;
   const nextFence = (keys: string | readonly string[]) => locker.using(keys, PATIENT, ({ fence }) => fence);
   return Object.assign(stack.move(), { server, sample, events, locker, nextFence });
@@ -43,7 +47,7 @@ async function takenOver(mode: Mode, recorded: Sample, agoMs = 0) {
 
 describe.concurrent.each(SAMPLES)("the data of %s in %s mode", (_, mode, recorded) => {
   test("locks, readers and permits are respected, and their tokens adopted", async () => {
-    await using world = await takenOver(mode, recorded);
+    await using world = await takenOver(mode, recorded, 0, true);
     const { locker, sample, nextFence } = world;
     expect(await locker.list()).toContainEqual(
       expect.objectContaining({ key: "{t}:held", owner: "recorder", fence: sample.tokens.held.fence }),

@@ -23,8 +23,7 @@ const STEPS: readonly (readonly Build[])[] = [
 const WRITES_PER_STEP = 20;
 
 const SITES: Record<string, (stack: AsyncDisposableStack) => Promise<LockerOptions>> = {
-  "one server": async (stack) =>
-    ({ mode: "single", nodes: stack.use(await startCluster(1)).urls }) as LockerOptions,
+  "one server": async (stack) => ({ mode: "single", nodes: stack.use(await startCluster(1)).urls }),
   "a quorum": async (stack) => ({ mode: "quorum", nodes: stack.use(await startCluster(3)).urls }),
   async Sentinel(stack) {
     const [primary, replica] = stack.use(await startCluster(2)).nodes as [ServerNode, ServerNode];

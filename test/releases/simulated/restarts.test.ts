@@ -89,7 +89,8 @@ describe.each(SIZES)("on %i servers", (nodes) => {
     await lockOnce(fleet, client);
     const words: string[] = [];
     for (const server of fleet.servers)
-      server.onCommand = (command) => void (command.client === client.name && words.push(...command.words));
+      server.onCommand = (command) =>
+        void words.push(...(command.client === client.name ? command.words : []));
     await lockOnce(fleet, client);
     expect(words).toContain("job");
     return words.includes("{job}:fence");
