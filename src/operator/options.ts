@@ -7,7 +7,7 @@ import { DAY_MS } from "../options/safety-terms.ts";
 import { checkTtl, resolveOptions, type Settings } from "../options/settings.ts";
 import { checkNames } from "../options/variable-names.ts";
 import { addressesIn } from "../redis/address/redis-url.ts";
-import { lastingMs } from "../rules.ts";
+import { validityMs } from "../rules.ts";
 import { variable, type Variables } from "../support/variables.ts";
 
 /** These override the environment, which overrides the config file. */
@@ -82,7 +82,7 @@ export interface Terms {
   readonly horizonMs: number;
   /** By then, each server has been reached and judged, or has failed. */
   readonly openingMs: number;
-  /** How long a new lease with this ttl is valid. */
+  /** How long a new lease with this ttl is valid, if the horizon is raised to cover it. */
   readonly validityMs: (ttlMs: number) => number;
   /** How long before the end of its validity a lease stops extending, and signals the loss. */
   readonly guardMs: (ttlMs: number) => number;
@@ -101,7 +101,7 @@ export function termsOf(options: LockerOptions): Terms {
     quarantineTtlMsMax: DAY_MS,
     horizonMs: settings.isGuarded ? settings.horizonMs : Infinity,
     openingMs: openingMs(settings),
-    validityMs: (ttlMs) => lastingMs(ttlMs, settings),
+    validityMs: (ttlMs) => validityMs(ttlMs, { ...settings, horizonMs: Math.max(ttlMs, settings.horizonMs) }),
     guardMs,
     storedTtlMs: (ttlMs) => storedTtlMs(ttlMs, settings),
     checkTtl: (ttlMs) => checkTtl(settings, ttlMs),

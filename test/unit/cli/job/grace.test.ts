@@ -6,7 +6,7 @@ import { OUTAGE_MS as OF_LEAD } from "../../../../cli/commands/lead.ts";
 import { OUTAGE_MS as OF_RUN } from "../../../../cli/commands/run.ts";
 import { lockerOptions, splitTtl } from "../../../../cli/flags.ts";
 import { type JobPlan, planJob, type WantedTimes } from "../../../../cli/job/grace.ts";
-import { validityMs, validityMs } from "../../../../src/rules.ts";
+import { lastingMs, validityMs } from "../../../../src/rules.ts";
 import { formatDuration } from "../../../../src/for-cli.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";
@@ -91,7 +91,7 @@ test("a validity covers the grace period, and a notice's quarantine makes all of
   const flags = fc.record({ graceMs: flag, ttlMs: flag, outageMs: fc.constantFrom(OF_RUN, OF_LEAD) });
   const property = fc.property(configurations, flags, (options, wanted) => {
     const [settings, { ttlMs }] = [settingsOf(options), wanted];
-    fc.pre(settings !== undefined && (ttlMs === undefined || validityMs(ttlMs, settings) >= ttlMs / 2));
+    fc.pre(settings !== undefined && (ttlMs === undefined || lastingMs(ttlMs, settings) >= ttlMs / 2));
     const plan = planOf(options, wanted);
     const own = resolveOptions(plan.options);
     checkTtl(own, plan.ttlMs);
