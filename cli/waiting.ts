@@ -1,5 +1,7 @@
 /** Reports what a command is waiting for, so that it does not seem to hang. */
-import { formatDuration } from "../src/for-cli.ts";
+import { hostname } from "node:os";
+
+import { formatDuration, holderParts } from "../src/for-cli.ts";
 import type { Inspection, Locker } from "../src/index.ts";
 import { formatRemaining } from "./commands/inspect/inspect.ts";
 import { describeNonVoters, watchObstacles } from "./obstacles.ts";
@@ -85,14 +87,20 @@ function describeWait({ keys, waitMs }: Wait, waitedMs: number): string {
   return `waits for ${keys.map(printableKey).join(", ")} (${time})`;
 }
 
+/** On a busy machine, the servers show an attempt well before this process has counted its votes. */
+function isOwnAttempt({ holder = "" }: Inspection): boolean {
+  return holderParts(holder).owner === `${hostname()}:${process.pid}`;
+}
+
 function reasonIn(inspections: readonly Inspection[], { locker, keys }: Wait): string | undefined {
-  const held = inspections.find(({ state }) => state === "held");
+  const held = inspections.find((each) => each.state === "held" && !isOwnAttempt(each));
   if (held !== undefined) {
     const { key, holder = "", remainingMs } = held;
     const which = inspections.length > 1 ? `${printableKey(key)} is ` : "";
     return `${which}held by ${printable(holder)} for ${formatRemaining(remainingMs)}`;
   }
-  const isFree = inspections.filter(({ state }) => state === "free").length === keys.length;
+  const isFree =
+    inspections.filter((each) => each.state === "free" || isOwnAttempt(each)).length === keys.length;
   const ungranted = isFree ? "the key looks free, and the servers have not granted it yet" : undefined;
   return describeNonVoters(locker.nodes()) ?? ungranted;
 }
