@@ -32,8 +32,8 @@ stops the command if the lock is lost.
                  the end
 
 exit codes: 0 the lock was held and released; ${EXIT.lost} the lock was lost: too few
-nodes answered, or it was deleted; ${EXIT.held} another client holds the lock; ${EXIT.unreachable} too few
-nodes answer; ${EXIT.interrupted} Ctrl-C before the lock was acquired; ${EXIT.failed} too few nodes
+nodes answered, or it was released by force; ${EXIT.held} another client holds the lock; ${EXIT.unreachable}
+too few nodes answer; ${EXIT.interrupted} Ctrl-C before the lock was acquired; ${EXIT.failed} too few nodes
 confirmed the release, and the lock expires with its ttl
 
   coproc holdfast hold deploy --wait 1m       # bash: the fence, then the work,

@@ -28,7 +28,7 @@ it afterwards. If the lock cannot be extended, because too few nodes answer, the
 command gets SIGTERM, and SIGKILL after the grace, both before the lock expires.
 By default, the servers may be silent for 5.6 s before that, and the grace is
 then 2.8 s. To lengthen both, raise quarantineTtlMs in all clients. If the lock
-was deleted, the command gets SIGTERM at once, and the same grace.
+was released by force, the command gets SIGTERM at once, and the same grace.
 
   --key KEY       the key to lock. Several (--key A --key B) are locked
                   together, or none of them
