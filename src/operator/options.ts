@@ -82,7 +82,7 @@ export interface Terms {
   readonly horizonMs: number;
   /** By then, each server has been reached and judged, or has failed. */
   readonly openingMs: number;
-  /** How long a new lease with this ttl is valid, if the horizon is raised to cover it. */
+  /** How long a new lease with this ttl is valid at least, if the horizon covers it. */
   readonly validityMs: (ttlMs: number) => number;
   /** How long before the end of its validity a lease stops extending, and signals the loss. */
   readonly guardMs: (ttlMs: number) => number;
@@ -101,7 +101,7 @@ export function termsOf(options: LockerOptions): Terms {
     quarantineTtlMsMax: DAY_MS,
     horizonMs: settings.isGuarded ? settings.horizonMs : Infinity,
     openingMs: openingMs(settings),
-    validityMs: (ttlMs) => validityMs(ttlMs, { ...settings, horizonMs: Math.max(ttlMs, settings.horizonMs) }),
+    validityMs: (ttlMs) => validityMs(ttlMs, { ...settings, horizonMs: ttlMs }),
     guardMs,
     storedTtlMs: (ttlMs) => storedTtlMs(ttlMs, settings),
     checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
