@@ -57,6 +57,8 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
   readonly #cluster: Slots;
   readonly #handOverMs: number;
   readonly #move: Move;
+  /** Replies that have waited for those of plain keys. */
+  readonly #outOfOrder = new WeakSet<object>();
   #home: number;
   /** Of the home, when the other slots were last considered. */
   #walked = "";
@@ -159,7 +161,8 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     const head = calls.parseHead(text);
     if (refusal === "changed" || head === undefined || head.process !== this.table.head?.process)
       return this.#tend(slot);
-    if (this.#cluster.marks.isRolledBack(slot, head, mark)) return this.#tend(slot, text);
+    if (!this.#outOfOrder.has(reply) && this.#cluster.marks.isRolledBack(slot, head, mark))
+      return this.#tend(slot, text);
     if (head.isUsed) this.#lastSlot = slot;
     const quarantine = this.#quarantineOf(head, nowUs);
     if (quarantine?.endsAt === Infinity) return this.tables.tend(slot).then(() => UNDATED);
@@ -231,7 +234,12 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     if (kind === "lock" || kind === "adopt" || kind === "confirm") return undefined;
     const timeUs = () => this.clock.estimateUs(this.peers.clock.coarseNow());
     const needsPlainKeys = this.peers.terms.hasForeignClients;
-    return takeApart(this.#move, words.slice(1), requests as Ballot[], { needsPlainKeys, timeUs });
+    return takeApart(this.#move, words.slice(1), requests as Ballot[], { needsPlainKeys, timeUs }).then(
+      (reply) => {
+        if (calls.isTaken(reply)) this.#outOfOrder.add(reply);
+        return reply;
+      },
+    );
   }
 
   /** One slot's trouble says nothing of the server. */

@@ -7,7 +7,12 @@ import { Latch } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { atAddress } from "../redis/address/other-address.ts";
 import type { Confirmation } from "../redis/authority.ts";
-import type { Address, ConnectionTimes, NodeInput } from "../redis/connection.ts";
+import {
+  type Address,
+  ConnectionEndedError,
+  type ConnectionTimes,
+  type NodeInput,
+} from "../redis/connection.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../redis/trouble.ts";
@@ -132,6 +137,7 @@ export class Topology {
 
   /** The server to which `source` has redirected a request, once it is connected or has had the time for that. */
   async reach({ host, port }: Address, source: Member): Promise<Member> {
+    if (this.#isClosed) throw new ConnectionEndedError();
     const address = { host: host || hostOf(source), port };
     const link = this.#links.get(`${address.host}:${port}`) ?? this.#linkTo(atAddress(source.input, address));
     link.wantedUntil = this.#clock.coarseNow() + TARGET_MS;
@@ -166,7 +172,10 @@ export class Topology {
     const agreed = this.#isAgreed ? this.#owners : undefined;
     return {
       askedAt,
-      hasSlot: (slot) => agreed?.[slot] === link || this.#witnesses.confirmedAt(slot, link.id) >= askedAt,
+      holds: (slot) =>
+        slot === undefined ||
+        agreed?.[slot] === link ||
+        this.#witnesses.confirmedAt(slot, link.id) >= askedAt,
     };
   }
 

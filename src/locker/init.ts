@@ -12,7 +12,7 @@ import { type Info, readStatistics, wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import type { Scan } from "../single/voter.ts";
 import { printable } from "../support/text.ts";
-import { newHead } from "../table/calls.ts";
+import { type Head, newHead } from "../table/calls.ts";
 import { FIELDS } from "../table/names.ts";
 import type { Shard, ShardContext } from "./shard.ts";
 
@@ -195,7 +195,8 @@ async function signOn(
 ): Promise<string | undefined> {
   const heads = [due ?? table.head, ...(slots ?? []).map(({ head }) => head)];
   if (heads.some((head) => head?.isUsed === true)) return "has granted locks";
-  if (!table.isYoung && heads[0]?.dateUs !== Infinity) return undefined;
+  const isPending = (head: Head | undefined) => head !== undefined && head.dateUs > 0 && head.past !== "new";
+  if (!table.isYoung && heads[0]?.dateUs !== Infinity && !heads.slice(1).some(isPending)) return undefined;
   const hasLost = heads.some((head) => head !== undefined && head.past !== "new");
   if (wasPromoted(info) && (hasLost || slots !== undefined))
     return "has replaced a primary that may have granted locks";

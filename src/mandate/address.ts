@@ -27,6 +27,9 @@ const UNSEEN_MS = 60_000;
 /** For how long after its quarantine a restarted server may be replaced by a replica that it no longer shows. */
 const SETTLING_MS = 60_000;
 
+/** In connect timeouts. */
+const SLOWEST_PROBE = 2.5;
+
 const WATCHED =
   "Sentinels watch it, and after their failover this address would still lead to the old primary: give the Sentinels, as in redis+sentinel://host:26379/name; or set addressMoveMs, if this address follows each failover";
 
@@ -100,8 +103,10 @@ export class ByAddress implements Source {
     const reply = await (refused?.confirm(probe, this.#headOf()?.dateUs === 0) ?? probe(false));
     if (reply.fault === undefined && last !== undefined) this.#noteReached(last);
     if (reply.fault === undefined || reply.hasMoved === true || this.#mayHaveReplicas) return reply;
-    // No other client gets through either. It counts until the next probe can have failed as slowly, so that no vote waits for that.
-    return { askedAt: 2 * this.#clock.now() - askedAt };
+    // It counts until the next probe can have failed as slowly, so that no vote waits for that. A longer time was a pause of this process.
+    const tookMs = this.#clock.now() - askedAt;
+    const aheadMs = tookMs <= SLOWEST_PROBE * this.#settings.connectTimeoutMs ? 2 * tookMs : 0;
+    return { askedAt: askedAt + aheadMs, holds: () => !this.#mayHaveReplicas };
   }
 
   get #knownRoute(): Route | undefined {

@@ -5,7 +5,7 @@
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import type { Confirmation, Denial } from "../redis/authority.ts";
 import type { Link } from "../redis/link.ts";
-import { mandateMs, type Terms } from "../rules.ts";
+import type { Terms } from "../rules.ts";
 import type { Info } from "../single/reading.ts";
 import { outside } from "../support/callbacks.ts";
 
@@ -26,7 +26,7 @@ export interface Source {
   /** Set if the session itself was a confirmation then. */
   readonly reachedAt?: Instant | undefined;
   /** Takes each reading of the server. Resolves to why it must not vote, if anything speaks against it. */
-  noteReading?(info: Info, nowUs: number): Promise<string | undefined>;
+  noteReading?(info: Info, nowUs: number, head?: string): Promise<string | undefined>;
   /** Never rejects. */
   confirm(runId: string): Promise<Confirmation>;
   /** Whether a quarantine of these slots may begin, if that needs more than a confirmation. */
@@ -38,7 +38,7 @@ interface Held {
   /** Of its question, and from when it counts. */
   readonly calledAt: Instant;
   readonly askedAt: Instant;
-  readonly hasSlot?: ((slot: number) => boolean) | undefined;
+  readonly holds?: ((slot: number | undefined) => boolean) | undefined;
 }
 
 interface Question {
@@ -123,13 +123,13 @@ export class Mandate {
 
   /** The same for a new lease, which a primary must also have granted in time (M3). */
   untilReply(since: Instant): Instant {
-    return this.#terms.isGuarded ? Math.max(since, this.#clock.now() - mandateMs(this.#terms)) : since;
+    return this.#terms.isGuarded ? Math.max(since, this.#clock.now() - (this.lastsMs ?? Infinity)) : since;
   }
 
   covers(since: Instant, slot?: number): boolean {
     const held = this.#held;
-    if (held?.session !== this.#link.session || held.askedAt < since) return since === -Infinity;
-    return slot === undefined || held.hasSlot === undefined || held.hasSlot(slot) || since === -Infinity;
+    if (since === -Infinity) return true;
+    return held?.session === this.#link.session && held.askedAt >= since && held.holds?.(slot) !== false;
   }
 
   /** Resolves once a confirmation from `since` on covers this session, or to why none does. */
@@ -198,7 +198,7 @@ export class Mandate {
         session: this.#link.session,
         calledAt,
         askedAt: reply.askedAt ?? calledAt,
-        hasSlot: reply.hasSlot,
+        holds: reply.holds,
       };
     if (wasDenied || reply.fault !== undefined || this.lastsMs !== this.source.lastsMs) this.#onChange();
   }

@@ -12,12 +12,13 @@ export class BySentinels implements Source {
   readonly lastsMs: number;
   succession: Succession | undefined;
   readonly #link: Link;
-  readonly #terms: Terms;
+  readonly #handOverMs: number;
 
-  constructor(link: Link, terms: Terms) {
+  /** `moveMs`: how long an address takes to follow the Sentinels, if other clients use one. */
+  constructor(link: Link, terms: Terms, moveMs = 0) {
     this.lastsMs = mandateMs(terms);
     this.#link = link;
-    this.#terms = terms;
+    this.#handOverMs = handOverMs(moveMs, terms);
   }
 
   /** Clients may list different Sentinels, but they share the primary's name. */
@@ -26,7 +27,7 @@ export class BySentinels implements Source {
     const epoch = sentinels?.epoch ?? 0;
     const key = `${dialler.sentinels?.primaryName} ${epoch}`;
     this.succession =
-      epoch > 0 || wasPromoted(info) ? { key, epoch, handOverMs: handOverMs(0, this.#terms) } : undefined;
+      epoch > 0 || wasPromoted(info) ? { key, epoch, handOverMs: this.#handOverMs } : undefined;
     return Promise.resolve(undefined);
   }
 

@@ -10,8 +10,8 @@ export type Confirmation =
       readonly fault?: undefined;
       /** Set if it doesn't count from its question. */
       readonly askedAt?: Instant;
-      /** Set if it is for some hash slots only. */
-      readonly hasSlot?: (slot: number) => boolean;
+      /** Set if it is only for some hash slots, or only until something is learned. */
+      readonly holds?: (slot: number | undefined) => boolean;
     }
   | Denial;
 

@@ -56,7 +56,7 @@ class FakeCluster {
     const reply = topology.confirm(link);
     await this.clock.advance(1_100);
     const found = await reply;
-    return found.fault === undefined && found.hasSlot?.(5) === true;
+    return found.fault === undefined && found.holds?.(5) === true;
   }
 
   async client(restartGuard: "strict" | "trust", seed = "a"): Promise<Topology> {
