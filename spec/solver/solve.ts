@@ -3,22 +3,39 @@ import { init, Z3_error_code, Z3_lbool } from "z3-solver";
 
 import type { Formula } from "./formula.ts";
 
-/** Z3 gives up after this many of its own steps. Unlike a timeout, that doesn't depend on the machine's load. */
-const STEPS_MAX = 20_000_000;
+/** Z3 gives up after so many of its own steps. Unlike a timeout, that doesn't depend on the machine's load. */
+const STEPS_MAX = { brief: 1_000_000, long: 20_000_000 };
 
 const { Z3 } = await init();
-Z3.global_param_set("rlimit", String(STEPS_MAX));
 
-/** The values of the model's unknowns, or undefined if there are none. Throws if Z3 can't tell. */
-export async function solve(formula: Formula): Promise<Record<string, string> | undefined> {
+type Solution = Record<string, string> | undefined;
+
+class Undecided extends Error {}
+
+/**
+ * The values of the model's unknowns, or undefined if there are none. Throws if Z3 can't tell. Its general solver is much faster on our
+ * products of unknowns, but only nlsat is complete for them. The default solver would switch between them by the time that has passed.
+ */
+export async function solve(formula: Formula): Promise<Solution> {
+  if (formula.isLinear) return solveBy("general", STEPS_MAX.long, formula);
+  try {
+    return await solveBy("general", STEPS_MAX.brief, formula);
+  } catch (error) {
+    if (!(error instanceof Undecided)) throw error;
+    return solveBy("nlsat", STEPS_MAX.long, formula);
+  }
+}
+
+async function solveBy(method: "general" | "nlsat", stepsMax: number, formula: Formula): Promise<Solution> {
+  Z3.global_param_set("rlimit", String(stepsMax));
   const config = Z3.mk_config();
   const context = Z3.mk_context(config);
   Z3.del_config(config);
   try {
-    // The default solver switches its strategy by the time that has passed.
-    const solver = formula.isLinear
-      ? Z3.mk_simple_solver(context)
-      : Z3.mk_solver_from_tactic(context, Z3.mk_tactic(context, "qfnra-nlsat"));
+    const solver =
+      method === "general"
+        ? Z3.mk_simple_solver(context)
+        : Z3.mk_solver_from_tactic(context, Z3.mk_tactic(context, "qfnra-nlsat"));
     Z3.solver_inc_ref(context, solver);
     Z3.solver_from_string(context, solver, formula.text);
     const error = Z3.get_error_code(context);
@@ -26,7 +43,7 @@ export async function solve(formula: Formula): Promise<Record<string, string> | 
     const result = await Z3.solver_check(context, solver);
     if (result === Z3_lbool.Z3_L_FALSE) return undefined;
     if (result !== Z3_lbool.Z3_L_TRUE)
-      throw new Error(`Z3 can't decide: ${Z3.solver_get_reason_unknown(context, solver)}`);
+      throw new Undecided(`Z3 can't decide: ${Z3.solver_get_reason_unknown(context, solver)}`);
     const model = Z3.solver_get_model(context, solver);
     Z3.model_inc_ref(context, model);
     const values = [...formula.unknowns].map(([name, sort]) => {

@@ -27,10 +27,10 @@ async function newFleet(runningMs = 100) {
 
 const ALL = ["admitted", "admitted", "admitted"];
 
-test("a prompt init takes two round trips", async () => {
+test("a prompt init takes two round trips, and a repeated one only one", async () => {
   const { init } = await newFleet();
   expect(await init()).toEqual({ states: ALL, tookMs: 4 });
-  expect(await init(false)).toEqual({ states: ALL, tookMs: 4 });
+  expect(await init(false)).toEqual({ states: ALL, tookMs: 2 });
 });
 
 test.each([200, 900, 3_000])("declarations that arrive %d ms late are repeated", async (ms) => {

@@ -48,7 +48,13 @@ function setUp(sharesChannels = true) {
     },
   };
   const link = (times: Partial<ConnectionTimes> = {}, input = dialler) => {
-    const made = new Link(servers, input, { connectTimeoutMs: 100, silenceMs: 1_000, ...times });
+    // Outside a cluster, further dials would check whether the address has several servers.
+    const made = new Link(servers, input, {
+      connectTimeoutMs: 100,
+      silenceMs: 1_000,
+      isOfCluster: true,
+      ...times,
+    });
     const events: string[] = [];
     made.open({ up: () => events.push("up"), down: ({ detail }) => events.push(detail) });
     return Object.assign(made, { events });
