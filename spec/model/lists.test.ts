@@ -6,7 +6,7 @@ import { enlist } from "../../src/table/calls.ts";
 import { FIELDS, TABLE } from "../../src/table/names.ts";
 import { LUA } from "../../src/table/script.ts";
 import { horizonsIn } from "../../src/table/snapshot.ts";
-import { edited } from "../exhaustive/weakened.ts";
+import { weakened } from "./weakened.ts";
 import { sequencesOf } from "./sequences.ts";
 import { EMPTY, Servers } from "./servers.ts";
 import type { Rules } from "./world.ts";
@@ -60,7 +60,7 @@ describe("C9", () => {
 
   test("each needs its clause", async () => {
     const withClause = (text: string) =>
-      edited<Rules>("../src/rules.ts", "sinceUs <= dateUs", text).then(errorsMs);
+      weakened<Rules>("rules.ts", "sinceUs <= dateUs", text).then(errorsMs);
     expect(Math.min(...(await withClause("false")))).toBeLessThan(0);
     expect(Math.max(...(await withClause("true")))).toBeGreaterThan(0);
   });

@@ -1,7 +1,7 @@
 /** Each takes one clause out of the rules or the Lua, and names the search that must then find a counterexample. */
 import * as rules from "../../src/rules.ts";
 import { LUA } from "../../src/table/script.ts";
-import { edited } from "../exhaustive/weakened.ts";
+import { weakened } from "./weakened.ts";
 import { Servers } from "./servers.ts";
 import type { THEMES } from "./themes.ts";
 import type { Rules, Setting } from "./world.ts";
@@ -266,7 +266,7 @@ export const WEAKENINGS: readonly Weakening[] = [
 /** The clauses of T are in the Lua, and those of C in the rules. */
 export async function without([clause, text, replacement]: Weakening): Promise<Omit<Setting, "terms">> {
   if (clause.startsWith("C"))
-    return { rules: await edited<Rules>("../src/rules.ts", text, replacement), redis: new Servers(LUA) };
+    return { rules: await weakened<Rules>("rules.ts", text, replacement), redis: new Servers(LUA) };
   const parts = LUA.split(text);
   if (parts.length !== 2) throw new Error(`the Lua has ${text} ${parts.length - 1} times, not once`);
   return { rules, redis: new Servers(parts.join(replacement)) };
