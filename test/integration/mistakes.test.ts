@@ -221,10 +221,13 @@ test.each([
   expect(await open().init()).toMatchObject([{ state: "quarantined" }]);
 });
 
-test("doctor names the pause that a long quarantineTtlMs costs", async () => {
-  const { flags } = await fleetOf("quorum", 3);
-  const { out } = await runCli(["doctor", ...flags], { HOLDFAST_QUARANTINE_TTL_MS: "30000" });
+test("doctor names the pause that a client's long quarantineTtlMs costs", async () => {
+  const { open, flags } = await fleetOf("quorum", 3);
+  const locker = open(30_000);
+  await initialize(locker);
+  await locker.using("job", () => {});
+  const { out } = await runCli(["doctor", ...flags]);
   expect(out.replaceAll(/\s+/g, " ")).toContain(
-    "quarantineTtlMs 30000, so a restarted server stays in quarantine for 30 s",
+    "quarantineTtlMs 30000, so a restarted server stays in quarantine for 30.0 s",
   );
 });

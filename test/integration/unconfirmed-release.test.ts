@@ -283,29 +283,19 @@ test("with awaitRelease: false, using() returns before a local hand-over is conf
   expect((await waiting).fence).toBeGreaterThan(fence);
 });
 
-test("with awaitRelease: false, using() still waits for an extension in flight", async () => {
-  const { locker, nodes, holdReplies, deliverReplies, proxies } = await behindProxies(1);
-  const [proxy] = proxies;
-  const order: string[] = [];
-  const extending = gate();
+test("with awaitRelease: false, using() frees its key although an extension is in flight", async () => {
+  const { locker, nodes, holdReplies, deliverReplies } = await behindProxies(1);
+  let extension: Promise<unknown> | undefined;
 
-  const call = locker.using("key", (lease) => {
+  await locker.using("key", (lease) => {
     holdReplies();
-    proxy?.catchNext(
-      { from: "client", mark: new RegExp(RegExp.escape(lease.holder)), keeps: "down" },
-      extending.open,
-    );
-    void lease.extend().then(() => order.push("extended"));
+    extension = lease.extend().catch(() => {});
   });
-  void call.then(() => order.push("returned"));
-  await extending.opened;
-  // The release follows the extension at once.
-  await untilFree(nodes, "key");
-  expect(order).toEqual([]);
-  deliverReplies();
-  await call;
 
-  expect(order).toEqual(["extended", "returned"]);
+  await untilFree(nodes, "key");
+  deliverReplies();
+  await extension;
+  expect(await nodes[0]?.cli("EXISTS", "key")).toBe(0);
 });
 
 test("with awaitRelease: false, using() doesn't wait for a dead or frozen server out of five", async () => {

@@ -357,7 +357,12 @@ describe.each([
 });
 
 test("M1: behind Sentinel, a lease outlives synchronous steps that are longer than a mandate", async () => {
-  const site = new Site(3, { mode: "single", knows: [SimReplicaSet.BY_SENTINEL], ttlMs: 60_000 });
+  const site = new Site(3, {
+    mode: "single",
+    knows: [SimReplicaSet.BY_SENTINEL],
+    ttlMs: 60_000,
+    quarantineTtlMs: 60_000,
+  });
   const { simulation } = site;
   expect(new SimReplicaSet(simulation).sentinels).toHaveLength(3);
   const alice = await site.open("alice");

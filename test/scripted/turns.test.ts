@@ -25,9 +25,7 @@ describe("W2: a waiter that can't take its turn", () => {
     let lease = await simulation.run(near.locker.acquire("a"));
     far.locker.acquire("a").catch(() => {});
     await simulation.pass(2_000);
-    // It loses a race, and so claims its turn.
-    lease = await simulation.run(lease.release().then(() => near.locker.acquire("a")));
-    await simulation.pass(1_000);
+    // By now it has claimed its turn.
     onClaimed(far);
     await simulation.pass(roundTripMs);
     const pauses = [];
