@@ -46,7 +46,7 @@ test.concurrent(
     const app = `import { createLocker, loadConfig } from "holdfast";
     import { setTimeout as sleep } from "node:timers/promises";
     const observer = ({ type }) => type === "mixed-options" && appendFileSync("wrong", type);
-    const locker = createLocker({ ...loadConfig(), restartGuard: "strict", maxTtlMs: 2_000, observer });
+    const locker = createLocker({ ...loadConfig(), restartGuard: "strict", quarantineTtlMs: 2_000, observer });
     for (;; await sleep(50)) await locker.using("a", () => sleep(20)).catch(() => {});`;
     const { code, said } = await run(app, `--only no-lock ${STRICT}`);
     expect([code, said]).toEqual([
