@@ -36,7 +36,7 @@ export const WEAKENINGS: readonly Weakening[] = [
   ],
   [
     "T3: a live entry refuses a rival",
-    "has_expired(other) or",
+    "(has_expired(other) and hides_until(other) < now) or",
     "true or",
     "one server whose plain key is deleted under a reader",
   ],
@@ -70,12 +70,7 @@ export const WEAKENINGS: readonly Weakening[] = [
     "entry.ends < now",
     "one server whose clock jumps ahead",
   ],
-  [
-    "T9: so it does in a sweep",
-    "before and entry.relied < reckoned",
-    "before",
-    "one server whose clock jumps ahead",
-  ],
+  ["T9: so it does in a sweep", "\nand entry.relied < reckoned", "", "one server whose clock jumps ahead"],
   [
     "T3: a writer waits for every reader",
     "set(key, left > 0 and tostring(left))",

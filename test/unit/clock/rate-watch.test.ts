@@ -27,6 +27,10 @@ class World implements Paced {
     return this.#monotonicMs * this.pace + this.#ahead;
   }
 
+  steadyNow(): number {
+    return this.#monotonicMs;
+  }
+
   follow(pace: number, lostMs: number): void {
     this.#ahead += this.#monotonicMs * (this.pace - pace) + lostMs;
     this.pace = pace;
@@ -161,6 +165,7 @@ describe("measurements that change the rate (C8)", () => {
     const followed: number[][] = [];
     const clock = {
       pace,
+      steadyNow: () => 0,
       follow(next: number, lostMs: number) {
         clock.pace = next;
         followed.push([next, lostMs].map((value) => Number(value.toFixed(4))));

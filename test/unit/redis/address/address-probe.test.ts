@@ -35,7 +35,7 @@ function setUp() {
     });
   const unsent: UnsentProbes = new Map();
   const authority = (probeIdentity?: string) =>
-    new AddressProbe({ dialler: diallerOf(), times: TIMES, probeIdentity }, unsent, clock, () => false);
+    new AddressProbe({ dialler: diallerOf(), times: TIMES, probeIdentity }, unsent, clock, async () => false);
   const settled = async (replies: Promise<unknown>[]) => (await clock.advance(50), Promise.all(replies));
   const areClosed = () => probes.map(({ aborted }) => aborted);
   return { clock, hosts, diallerOf, authority, settled, areClosed };
@@ -147,7 +147,7 @@ test("M6: a probe that knocks does so beside its dial, and is shared with no pro
     { dialler, times: TIMES, probeIdentity: "url" },
     new Map(),
     clock,
-    () => false,
+    async () => false,
   );
   const replies = await settled([false, true, true].map((knocks) => probe.confirm(OLD, knocks)));
   expect(replies).toMatchObject([{ refusal: "knock" }, { refusal: "knock" }, { refusal: "knock" }]);
