@@ -11,6 +11,7 @@ import type { Settings } from "../options/settings.ts";
 import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
 import { wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
+import type { Past } from "../table/calls.ts";
 import { formatDuration } from "./duration.ts";
 import { openingMs } from "./options.ts";
 import type { NodeHealth } from "./verdict.ts";
@@ -114,19 +115,17 @@ export class Onlooker implements AsyncDisposable {
   /** What the next client will make of a server that none has dated. */
   #pending(health: NodeHealth, voter: RedisVoter, horizonMs: number): NodeHealth {
     const [{ isGuarded, initsIfUnused }, { due, table }] = [this.settings, voter];
-    const head = due === undefined || due.name === table.head?.name ? table.head : due;
+    const head = due?.name === table.head?.name ? table.head : (due ?? table.head);
     if (head?.dateUs !== Infinity) return health;
     const isNew = () =>
       votersOf(this.#parts.shards.all).every((each) => each.isFit && each.table.head === undefined);
     const waits = "waits for its admission: the next client that uses it";
     if (!isGuarded || (initsIfUnused && isNew()))
       return { ...health, votes: true, detail: `${waits} admits it, and it votes at once` };
-    const { epoch = 0, handOverMs = 0 } = table.succession ?? {};
-    const isFailover = head.past !== "eviction" && (epoch > 0 || (head.past === "new" && isPromoted(voter)));
-    const remainingMs = horizonMs + handOverMs;
+    const remainingMs = horizonMs + (table.succession?.handOverMs ?? 0);
     return {
       ...health,
-      quarantine: { cause: isFailover ? "failover" : head.past, remainingMs },
+      quarantine: { cause: causeOf(head.past, voter), remainingMs },
       detail: `${waits} begins a quarantine of ${formatDuration(remainingMs)}`,
     };
   }
@@ -135,6 +134,12 @@ export class Onlooker implements AsyncDisposable {
 /** A state hides its cause from a copy. */
 function healthOf(state: FleetNodeState): NodeHealth {
   return { ...state, ...(state.cause && { cause: state.cause }), votes: state.state === "admitted" };
+}
+
+/** Of the quarantine that the next client will begin. */
+function causeOf(past: Past, voter: RedisVoter): Past {
+  const isFailover = Number(voter.table.succession?.epoch) > 0 || (past === "new" && isPromoted(voter));
+  return isFailover && past !== "eviction" ? "failover" : past;
 }
 
 /** With a table, which shows that clients have reached it or its predecessor. */

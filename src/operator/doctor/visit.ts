@@ -52,7 +52,7 @@ export interface Visited extends Member {
 export async function visit({ voter, health }: Member, settings: Settings): Promise<Visited> {
   const [{ link }, { low, high }] = [voter, voter.clock];
   const clock = { offsetMs: (low + high) / 2_000, uncertaintyMs: (high - low) / 2_000 };
-  const isReached = link.isReady && health.state !== "unreachable" && health.state !== "connecting";
+  const isReached = link.isReady && !["unreachable", "connecting"].includes(health.state);
   const seen = { voter, health, clock, info: isReached ? voter.info : undefined };
   const sentinels = await link.sentinels?.report();
   if (seen.info === undefined) return { ...seen, sentinels };

@@ -3,17 +3,17 @@ import { expect, test } from "vitest";
 
 import { lockCells } from "../../../cli/output/lock-rows.ts";
 import { createLocker } from "../../../src/index.ts";
-import { lockView } from "../../../src/listing/lock-view.ts";
-import { fenceIn, noteIn, ownerIn, withoutNote } from "../../../src/node/holder-parts.ts";
-import { holderOf } from "../../../src/node/holder.ts";
+import { lockView } from "../../../src/recipes/lock-view.ts";
+import { holderOf, noteIn, ownerIn, withoutNote } from "../../../src/table/holder.ts";
+import { readingOf } from "../operator/readings.ts";
 
 const NOTE = "job 17, https://log.example/17#end 100%23";
 
-test("a value with a note still shows its owner and fence", () => {
-  const holder = holderOf("web-3:812", 1_700_000, "a-b", NOTE);
-  expect([ownerIn(holder), fenceIn(holder), noteIn(holder)]).toEqual(["web-3:812", 1_700_000, NOTE]);
-  expect(withoutNote(holder)).toBe(holderOf("web-3:812", 1_700_000, "a-b"));
-  expect(noteIn(holderOf("a b", 1, "c"))).toBeUndefined();
+test("a value with a note still shows its owner", () => {
+  const holder = holderOf("web-3:812", "a-b.1", NOTE);
+  expect([ownerIn(holder), noteIn(holder)]).toEqual(["web-3:812", NOTE]);
+  expect(withoutNote(holder)).toBe(holderOf("web-3:812", "a-b.1"));
+  expect(noteIn(holderOf("a b", "c.1"))).toBeUndefined();
 });
 
 test("inspect() and the CLI's lock table show the note", async () => {
@@ -22,13 +22,7 @@ test("inspect() and the CLI's lock table show the note", async () => {
   await using _ = await locker.acquire("other");
   expect(await locker.inspect("report")).toMatchObject({ holder: lease.holder, note: NOTE });
   expect("note" in (await locker.inspect("other"))).toBe(false);
-  const seen = {
-    nowUs: 1,
-    holder: holderOf("web-3", 1, "a", "b\u202Ec"),
-    remainingMs: 1,
-    fence: 1,
-    waiters: [],
-  };
+  const seen = readingOf({ holder: holderOf("web-3", "a.1", "b\u202Ec"), remainingMs: 1 });
   const health = { node: "n", answered: true, state: "admitted", detail: "" } as never;
   const lock = lockView("report", "", [health], [seen]);
   expect(lock && lockCells(lock)[1]).toMatch(/^web-3 \(b\\u/);

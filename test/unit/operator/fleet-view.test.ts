@@ -1,23 +1,27 @@
 /** What a fleet is said to look like, from what its nodes said. */
 import { expect, test } from "vitest";
 
-import { matchesFilter } from "../../../src/listing/lock-filter.ts";
-import { type KeyReading, type LockView, lockView } from "../../../src/listing/lock-view.ts";
 import { clockSkews, isComplete, withWaitersOnce } from "../../../src/operator/fleet-view.ts";
+import { hasOwner } from "../../../src/recipes/lock-filter.ts";
+import { type LockView, lockView, type Readings } from "../../../src/recipes/lock-view.ts";
+import { holderOf } from "../../../src/table/holder.ts";
+import { entryOf, readingOf } from "./readings.ts";
 
 const NOW_US = 1_000_000_000_000;
 /** Five seconds before that. */
 const FENCE = NOW_US - 5_000_000;
 const LARGEST = NOW_US - 1_000_000;
-const HOLDERS: Readonly<Record<string, string>> = { f: "foreign", o: "old#a7864fb6" };
 
-/** `-`: free · `!`: free, and it lost its memory · `?`: no answer · a letter: held by that owner. */
-function nodes(picture: string, clocksMs: readonly number[] = []): (KeyReading | undefined)[] {
+/** `-`: free · `!`: free, and it lost its memory · `?`: no answer · a letter: held by that owner · `f`: by another library. */
+function nodes(picture: string, clocksMs: readonly number[] = []): Readings {
   return picture.split("").map((sign, index) => {
     if (sign === "?") return undefined;
-    const holder = "-!".includes(sign) ? undefined : (HOLDERS[sign] ?? `${sign}#${FENCE}.1`);
-    const nowUs = NOW_US + (clocksMs[index] ?? 0) * 1_000;
-    return { nowUs, holder, remainingMs: 1_000 * (index + 1), fence: LARGEST, waiters: [] };
+    const [nowUs, remainingMs] = [NOW_US + (clocksMs[index] ?? 0) * 1_000, 1_000 * (index + 1)];
+    const free = { nowUs, mark: LARGEST };
+    if ("-!".includes(sign)) return readingOf(free);
+    if (sign === "f") return readingOf({ ...free, holder: "foreign", remainingMs });
+    const entry = entryOf(sign, { firstUs: FENCE, endsUs: nowUs + 1_000 * remainingMs, fence: FENCE });
+    return readingOf({ ...free, holder: entry.holder, remainingMs, entries: [entry] });
   });
 }
 
@@ -56,22 +60,18 @@ test("a lock's remaining time is how long a quorum still holds it", () => {
   expect(view("--a")?.remainingMs).toBe(3_000);
 });
 
-test("takes a lock's fence from its value, and derives its age from the fence", () => {
+test("takes a lock's fence and age from its entries", () => {
   expect(view("aa-")).toMatchObject({ ageMs: 5_000, fence: FENCE, largestFence: LARGEST });
   expect(view("aaa", [90_000, 20, 10])).toMatchObject({ ageMs: 5_020, fence: FENCE });
-  expect(view("aaa", [-60_000, -60_000, -60_000])).toMatchObject({ ageMs: undefined, fence: FENCE });
+  expect(view("aaa", [-60_000, -60_000, -60_000])).toMatchObject({ ageMs: 0, fence: FENCE });
   expect(view("fff")).toMatchObject({ ageMs: undefined, fence: undefined, owner: undefined });
-  expect(view("ooo")).toMatchObject({ ageMs: undefined, fence: undefined, owner: "old" });
 });
 
 test("counts a waiter queued on several nodes once, with its longest wait", () => {
-  const queue = (waitedMs: number) => [{ waiter: "w#1", owner: "w", waitedMs }];
-  const [a, b, c] = nodes("aaa") as KeyReading[];
-  const seen = [
-    { ...(a as KeyReading), waiters: queue(300) },
-    { ...(b as KeyReading), waiters: queue(700) },
-    c,
-  ];
+  const seen = nodes("aaa").map((reading, server) => {
+    const waiters = [{ waiter: "w#1", owner: "w", sinceUs: NOW_US - 1_000 * ([300, 700, 0][server] ?? 0) }];
+    return readingOf({ ...reading, waiters });
+  });
   expect(lockView("k", "", healths("aaa"), seen)).toMatchObject({
     waiters: [{ waiter: "w#1", owner: "w", waitedMs: 700 }],
   });
@@ -98,8 +98,7 @@ test("measures clock skew against the median of the known clocks", () => {
 });
 
 test("the owner filter matches the whole name, with * as its only wildcard", () => {
-  const lock = view("aaa") as LockView;
-  const is = (owner: string, name: string) => matchesFilter({ ...lock, owner: name }, { owner });
+  const is = (owner: string, name: string) => hasOwner(holderOf(name, "x.1"), owner);
   expect([is("a.b", "a.b"), is("a.b", "axb"), is("a*", "abc"), is("a", "abc"), is("*c", "abc")]).toEqual([
     true,
     false,
