@@ -109,8 +109,8 @@ async function runOnce(pods: Pods, more: object): Promise<void> {
   );
 }
 
-async function runRedlock(pods: Pods, quarantineTtlMs: number, durationMs: number): Promise<void> {
-  const redlock = new Redlock(pods.clients(), { retryCount: -1, holdfast: { quarantineTtlMs } });
+async function runRedlock(pods: Pods, maxTtlMs: number, durationMs: number): Promise<void> {
+  const redlock = new Redlock(pods.clients(), { retryCount: -1, holdfast: { maxTtlMs } });
   await redlock.acquire(["job"], durationMs);
 }
 

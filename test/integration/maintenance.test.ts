@@ -119,7 +119,7 @@ describe.concurrent.each([3, 5])("%i servers", (size) => {
   test("the manual's rolling restart waits for holdfast/redlock, whose quarantine is longer than the command's", async () => {
     await using cluster = await startServers(size, size);
     const clients = cluster.urls.map((url) => new Redis(url).on("error", () => {}));
-    const redlock = new Redlock(clients, { holdfast: { quarantineTtlMs: REDLOCK_QUARANTINE_MS } }).on(
+    const redlock = new Redlock(clients, { holdfast: { maxTtlMs: REDLOCK_QUARANTINE_MS } }).on(
       "error",
       () => {},
     );

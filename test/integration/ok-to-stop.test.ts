@@ -125,7 +125,7 @@ test("a short job records its quarantine although one server hangs", async () =>
 
 test("waits for holdfast/redlock, and doctor warns of that with exit code 0", async () => {
   const cluster = await startQuorum();
-  const redlock = new Redlock(redisClients(cluster), { holdfast: { quarantineTtlMs: HOUR_MS } }).on(
+  const redlock = new Redlock(redisClients(cluster), { holdfast: { maxTtlMs: HOUR_MS } }).on(
     "error",
     () => {},
   );
@@ -147,7 +147,7 @@ test("waits for holdfast/redlock, and doctor warns of that with exit code 0", as
 
 test("waits for a lock that is longer than any client's quarantine", async () => {
   const cluster = await startQuorum();
-  const redlock = new Redlock(redisClients(cluster), { retryCount: -1, holdfast: SHORT }).on(
+  const redlock = new Redlock(redisClients(cluster), { retryCount: -1, holdfast: { maxTtlMs: 700 } }).on(
     "error",
     () => {},
   );
