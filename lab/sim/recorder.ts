@@ -110,7 +110,8 @@ export class LockerRecorder {
     const until = this.#untilOf(lease);
     // S6 judges the validity at the grant, so a pause since then is added back.
     const pausedMs = (process.localNow - simulation.clock.now()) * process.rateOf(name);
-    const remainingMs = process.undisturbed(() => lease.remainingMs()) + pausedMs;
+    const leftMs = process.undisturbed(() => lease.remainingMs());
+    const remainingMs = leftMs + pausedMs;
     const [held, keys, shared] = [
       { lease, process: process.name, until },
       this.nodeKeys(lease.keys),
@@ -119,8 +120,9 @@ export class LockerRecorder {
     this.#held.set(op, held);
     this.#holders.set(op, lease.holder);
     recorder.leases.set(lease.holder, held);
+    // If the pause has outlasted the validity, that sum is only an upper bound, and S7 needs a lower one.
     recorder.votes.acquired(
-      { holder: lease.holder, fence: lease.fence, keys, shared, remainingMs },
+      { holder: lease.holder, fence: lease.fence, keys, shared, remainingMs: leftMs > 0 ? remainingMs : 0 },
       this.#beganAt.get(op) ?? 0,
     );
     this.add({
