@@ -179,3 +179,35 @@ describe("objections", () => {
     ]);
   });
 });
+
+describe("C12: in a cluster", () => {
+  const member = infoOf({ cluster_enabled: "1" });
+  const QUIET = "cmdstat_info:calls=1\ncluster_state:ok";
+
+  test.each([
+    ["cluster_stats_messages_auth-req_sent:1", true],
+    ["cmdstat_cluster|failover:calls=1", true],
+    ["cmdstat_cluster|replicate:calls=1", true],
+    ["cmdstat_cluster|reset:calls=1", true],
+    ["cmdstat_cluster|nodes:calls=1", false],
+  ])("%s changes the lineage: %s", (line, changes) => {
+    expect(reading.lineageOf(member, `${QUIET}\n${line}`) !== reading.lineageOf(member, QUIET)).toBe(changes);
+  });
+
+  test("a lineage needs the cluster's counts too, which only its servers are asked for", async () => {
+    const server = serverOf({
+      "INFO commandstats": "cmdstat_info:calls=1",
+      "CLUSTER INFO": "cluster_state:ok",
+    });
+    const [both, one] = [
+      await reading.readStatistics(server, member),
+      await reading.readStatistics(server, infoOf()),
+    ];
+    expect([both, one, reading.lineageOf(member, one)]).toEqual([QUIET, "cmdstat_info:calls=1", ""]);
+  });
+
+  test("a server votes only for a client in that mode", () => {
+    const settings = resolveOptions({ mode: "cluster", nodes: ["redis://a"] });
+    expect(reading.objectionTo(infoOf({ redis_mode: "cluster" }), settings, true)).toBeUndefined();
+  });
+});

@@ -7,7 +7,7 @@ import { at, LONE, QUORUM } from "./table/server.ts";
 const TRUST = { ...QUORUM, isGuarded: false };
 const OLD = { name: "old", firstMark: 10, dateUs: 0, isUsed: true };
 const YOUNG = { name: "young", firstMark: 10, dateUs: at(-1), isUsed: false };
-const CLAIM = { fence: at(-50), stamps: [], isValid: true, isAdoption: false };
+const CLAIM = { fence: at(-50), stamps: [], isValid: true, validUntil: 500, isAdoption: false };
 
 const vote = (server: number, rest: Partial<rules.Vote> = {}) => ({
   server,
@@ -193,4 +193,36 @@ test("C11: a fence comes from a quorum's entries, or from a bound of which one c
     7,
     20,
   ]);
+});
+
+describe("failovers", () => {
+  test("C1: a validity ends 8.5% of the horizon early, however small ρ is", () => {
+    expect(rules.validityMs(10_000, { ...LONE, driftFactor: 0.001 })).toBe(9_147);
+  });
+
+  test("M1: a mandate lasts 2 s on a slow clock", () => {
+    expect([LONE, { driftFactor: 0 }].map(rules.mandateMs)).toEqual([1_830, 2_000]);
+  });
+
+  test.each([
+    [LONE, 751],
+    [QUORUM, 551],
+    [{ ...LONE, driftFactor: 0.001 }, 841],
+    [{ ...LONE, horizonMs: 60_000 }, 1_830],
+  ])(
+    "M5: a brief mandate lasts as long as the horizon outlasts a lease, and no longer than others (%#)",
+    (terms, ms) => {
+      expect(rules.briefMandateMs(terms)).toBe(ms);
+    },
+  );
+
+  test("M2: a successor waits for a mandate, and for the address on a fast clock", () => {
+    expect([0, 915, 5_000].map((ms) => rules.handOverMs(ms, LONE))).toEqual([2_000, 3_000, 7_465]);
+  });
+
+  test("M3: a lease outlives a failover only if the old primary's last grant is within its validity", () => {
+    const wins = (contestedUntil: number) =>
+      rules.count([vote(0, { incarnation: { ...YOUNG, contestedUntil } })], LONE, CLAIM) !== undefined;
+    expect([500, 501].map(wins)).toEqual([true, false]);
+  });
 });

@@ -28,6 +28,10 @@ export const LOCK = {
   keeper: "-",
   from: "-",
 } as const;
+const { kind: _kind, ...RELEASED } = LOCK;
+
+type VoterOf = (link: Link, peers: Peers, source: Source | undefined) => RedisVoter;
+const redisVoterOf: VoterOf = (link, peers, source) => new RedisVoter(link, 2, peers, source);
 
 export class Site {
   readonly clock = new VirtualClock();
@@ -52,7 +56,7 @@ export class Site {
   readonly peers;
   events!: ConnectionEvents;
 
-  constructor(head = headOf(), options = {}, terms = LONE) {
+  constructor(head = headOf(), options = {}, terms = LONE, voterOf = redisVoterOf) {
     const settings = resolveOptions({ mode: "single", nodes: ["redis://a"], ...options });
     this.server = new Server(terms, head);
     const say = (step: string) => () => void this.log.push(step);
@@ -99,6 +103,8 @@ export class Site {
       twin: undefined as object | undefined,
       objection: undefined as string | undefined,
       clock: Object.assign(this.clock, { steadyNow: () => this.clock.now() }),
+      background: this.clock,
+      random: () => 0,
       unique: () => `${this.log.length}`,
       noteHorizons: (read: unknown[]) => read.length > 0 && this.log.push("horizons"),
       horizonMs: () => terms.horizonMs,
@@ -116,8 +122,8 @@ export class Site {
       onMarkAhead: (_: unknown, ms: number) => this.log.push(`ahead ${ms}`),
       onChange: () => this.voter.restate(),
     };
-    this.voter = new RedisVoter(this.link as unknown as Link, 2, this.peers as unknown as Peers, this.source);
-    voters[2] = this.voter;
+    this.voter = voterOf(this.link as unknown as Link, this.peers as unknown as Peers, this.source);
+    voters[this.voter.index] = this.voter;
     this.voter.open();
   }
 
@@ -162,9 +168,9 @@ export class Site {
           {
             ...LOCK,
             ...request,
-            hear: (server, answer) => void (expect(server).toBe(2), answers.push(answer)),
+            hear: (server, answer) => void (expect(server).toBe(this.voter.index), answers.push(answer)),
           },
-          1 << 2,
+          1 << this.voter.index,
         ),
       ms,
     );
@@ -176,8 +182,8 @@ export class Site {
     await this.during(
       () =>
         this.peers.outbox.give(
-          { ...LOCK, wakes: true, until, hear: (_, receipt) => void receipts.push(receipt) },
-          1 << 2,
+          { ...RELEASED, wakes: true, until, hear: (_, receipt) => void receipts.push(receipt) },
+          1 << this.voter.index,
         ),
       ms,
     );
@@ -200,9 +206,13 @@ export class Site {
       "SCRIPT EXISTS": [this.hasScript],
       "SCRIPT LOAD": "",
       WAIT: this.replicas,
+      CLUSTER: "",
     };
     this.server.process = info;
     if (name === "take") this.lastWords = words;
-    return replies[name] ?? this.server.to(this.clock.now() + this.aheadMs).run(...words);
+    this.server.to(this.clock.now() + this.aheadMs);
+    return (
+      replies[name] ?? (name === "EVAL" ? this.server.evaluate(words.slice(1)) : this.server.run(...words))
+    );
   }
 }

@@ -1,8 +1,9 @@
 /** C3, C8 and C12: what one client makes of the heads and marks that it reads. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { Reckoning } from "../../src/clock/reckoning.ts";
 import { TableWatch } from "../../src/single/table-watch.ts";
+import { digestOf } from "../../src/table/calls.ts";
 import { at, LONE, QUORUM } from "./table/server.ts";
 
 const headOf = ({ name = "one", isUsed = false, dateUs = at(0), past = "new" } = {}) =>
@@ -15,7 +16,7 @@ function watching(terms = LONE, horizon = { ms: terms.horizonMs }) {
   const table = new TableWatch(
     terms,
     reckoning,
-    { steadyNow: () => now, coarseNow: () => now + 7 },
+    { steadyNow: () => now, coarseNow: () => now + 7, now: () => now + 9 },
     () => horizon.ms,
   );
   /** At the client's time `ms`, with the server's clock ahead by `aheadMs`. */
@@ -151,4 +152,101 @@ test("C12: so does one of the last eight incarnations", () => {
     return see(0, headOf({ name })).isRolledBack;
   };
   expect("abiz".split("").map(returns)).toEqual([false, true, true, false]);
+});
+
+test("C12: a return from another slot's table is no rollback", () => {
+  const { see, table } = watching();
+  see(0);
+  see(0, headOf({ name: "two" }));
+  table.forgetNames();
+  expect(see(0).isRolledBack).toBe(false);
+});
+
+describe("M2: a successor", () => {
+  const namesOf = (dates: Record<string, number>) =>
+    Object.fromEntries(Object.entries(dates).map(([key, us]) => [digestOf(key), us]));
+  const named = (dates: Record<string, number>, head = {}) =>
+    `${headOf(head)}|${JSON.stringify(namesOf(dates))}`;
+
+  function succeeding(succession = {}, ...given: Parameters<typeof watching>) {
+    const all = watching(...given);
+    all.table.succession = { key: "a", epoch: 0, handOverMs: 2_000, ...succession };
+    return all;
+  }
+
+  test("waits longer, from the date of this client's name for it", () => {
+    const { see } = succeeding();
+    const head = named({ a: at(1_000), b: at(-60_000) }, { dateUs: at(-60_000) });
+    expect(see(1_500, head)).toMatchObject({
+      head: { dateUs: at(1_000) },
+      incarnation: { name: "one", dateUs: at(3_000), contestedUntil: 3_009 },
+      quarantine: { past: "new", endsAt: 13_007, longerMs: undefined },
+    });
+    expect(see(12_999, head).isYoung).toBe(true);
+    expect(see(13_000, head).incarnation).toMatchObject({ isOld: true, contestedUntil: undefined });
+  });
+
+  test("M3: only a successor is contested", () => {
+    expect(watching().see(0).incarnation).toMatchObject({ dateUs: at(0), contestedUntil: undefined });
+  });
+
+  test("C9: names a longer horizon without its own extra time", () => {
+    const { see } = succeeding({}, LONE, { ms: 11_000 });
+    expect(see(0, named({ a: at(0) })).quarantine).toMatchObject({ endsAt: 13_007, longerMs: 11_000 });
+  });
+
+  test.each([
+    [{}, at(-60_000), Infinity, true],
+    [{}, 0, 0, false],
+    [{ epoch: 1 }, 0, Infinity, true],
+    [{ key: undefined }, at(-11_999), at(-11_999), true],
+  ])(
+    "with %j, in a table of the date %d without its name, has the date %d",
+    (succession, dateUs, is, isYoung) => {
+      const table = succeeding(succession).see(0, headOf({ dateUs }));
+      expect([table.head?.dateUs, table.isYoung]).toEqual([is, isYoung]);
+    },
+  );
+
+  test("that init has declared has no extra time, and keeps its stamps", () => {
+    const table = succeeding({ epoch: 1 }).see(0, named({ a: 0 }));
+    expect(table.incarnation).toMatchObject({ name: "one", dateUs: 0, isOld: true });
+  });
+
+  test("begins again at each epoch, which no stamp outlives", () => {
+    const { see, table } = succeeding({ epoch: 1 });
+    const head = named({ a: at(0), b: at(20_000) }, { isUsed: true });
+    expect(see(20_000, head).incarnation).toMatchObject({ name: "one 1", isOld: true });
+    table.succession = { key: "b", epoch: 2, handOverMs: 2_000 };
+    expect(see(20_000, head)).toMatchObject({
+      incarnation: { name: "one 2", isOld: false },
+      quarantine: { past: "failover", endsAt: 32_007 },
+    });
+    expect(see(20_000, named({ b: at(20_000) }, { past: "eviction" })).quarantine?.past).toBe("eviction");
+  });
+
+  test("is dated under its name, which only lowers the incarnation's date", () => {
+    const table = succeeding().see(0, named({ b: 7 }, { dateUs: 7 }));
+    expect([9, 5, 0].map((us) => table.dated(us)).map((head) => [head?.dateUs, head?.names])).toEqual([
+      [7, namesOf({ b: 7, a: 9 })],
+      [5, namesOf({ b: 7, a: 5 })],
+      [0, namesOf({ b: 0, a: 0 })],
+    ]);
+  });
+
+  test("and any other server by the incarnation's date, while init dates all names", () => {
+    const { see, table } = watching();
+    expect(table.dated(9)).toBeUndefined();
+    see(0, named({ b: 7 }, { dateUs: 7 }));
+    expect([9, 0].map((us) => table.dated(us)).map((head) => [head?.dateUs, head?.names])).toEqual([
+      [9, namesOf({ b: 7 })],
+      [0, namesOf({ b: 0 })],
+    ]);
+  });
+
+  test("keeps the last eight names", () => {
+    const datesOf = (keys: string) => Object.fromEntries(keys.split("").map((key) => [key, 7]));
+    const table = succeeding().see(0, named(datesOf("bcdefghi")));
+    expect(table.dated(7)?.names).toEqual(namesOf(datesOf("cdefghia")));
+  });
 });

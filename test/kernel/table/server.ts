@@ -1,5 +1,5 @@
 /** The real script on one simulated Redis, whose time a test moves. */
-import type { Surroundings } from "../../../lab/sim/redis/command.ts";
+import { ErrorReply, type Surroundings } from "../../../lab/sim/redis/command.ts";
 import { Commands } from "../../../lab/sim/redis/commands.ts";
 import { Keyspace } from "../../../lab/sim/redis/keyspace.ts";
 import { isFailure } from "../../../lab/sim/redis/lua.ts";
@@ -32,18 +32,24 @@ export type Asked = Partial<calls.Request> & { readonly key?: string };
 export class Server {
   nowUs = at(0);
   process = PROCESS;
+  /** What a script reads of `INFO commandstats`. Undefined if it may not. */
+  statistics: string | undefined = "";
   isFull = false;
+  /** Whether calls come as in a half moved slot, with the table as their only key (M8). */
+  isApart = false;
   script = LUA;
   /** The waiters that listen, and what they have heard. */
   readonly heard = new Map<string, string[]>();
   /** Those of the last call. */
   commands: string[] = [];
+  readonly table: string;
   readonly #data = new Keyspace();
   readonly #terms: Terms;
 
-  constructor(terms = LONE, head = USED) {
+  constructor(terms = LONE, head = USED, table: string = TABLE) {
     this.#terms = terms;
-    if (head !== "") this.run("HSET", TABLE, FIELDS.head, head, FIELDS.mark, "5");
+    this.table = table;
+    if (head !== "") this.run("HSET", table, FIELDS.head, head, FIELDS.mark, "5");
   }
 
   to(ms: number): this {
@@ -59,18 +65,38 @@ export class Server {
     const server: Surroundings = {
       refuses,
       isReplica: false,
-      info: () => this.process,
+      info: (section) => this.#info(section),
       cluster: () => "",
       publish,
       random: () => 0,
     };
     const commands = new Commands(this.#data, server, this.nowUs);
     const isScript = /^\d/.test(words[0] ?? "");
-    const reply = isScript ? commands.evaluate(this.script, words) : commands.run(words);
+    const call = this.isApart
+      ? ["1", this.table, "apart", `${Number(words[0]) - 1}`, ...words.slice(2)]
+      : words;
+    const reply = isScript ? commands.evaluate(this.script, call) : commands.run(words);
     if (isScript)
       this.commands = commands.calls.map(([name = ""]) => name).filter((name) => !/^\d/.test(name));
     if (isFailure(reply)) throw new Error(reply.err);
     return reply;
+  }
+
+  /** The words after EVAL. */
+  evaluate([script = "", ...words]: readonly string[]): unknown {
+    const own = this.script;
+    this.script = script;
+    try {
+      return this.run(...words);
+    } finally {
+      this.script = own;
+    }
+  }
+
+  #info(section: string | undefined): string {
+    const text = section === "commandstats" ? this.statistics : this.process;
+    if (text === undefined) throw new ErrorReply("NOPERM");
+    return text;
   }
 
   /** The raw reply. By default, alice takes a new lock on `k` for 1 s. */
@@ -95,7 +121,7 @@ export class Server {
       keeper,
       ...rest,
     }));
-    const own = { terms, self: calls.selfOf(terms, waiter), prefix: "", ...caller };
+    const own = { terms, self: calls.selfOf(terms, waiter), prefix: "", table: this.table, ...caller };
     const known = new calls.Known(head, checksProcess ? (calls.parseHead(head)?.process ?? PROCESS) : "");
     return this.run(...calls.take(requests as [calls.Request], own).list, ...known.list) as calls.Taken;
   }
@@ -114,7 +140,7 @@ export class Server {
     return this.take(...given).reason ?? "granted";
   }
 
-  give(...given: (Partial<calls.Release> & { key?: string })[]): unknown {
+  give(...given: (Partial<calls.Release> & { key?: string; mayHaveEnded?: boolean })[]): unknown {
     const releases = (given.length > 0 ? given : [{}]).map(({ key = "k", keeper = "-", ...rest }) => ({
       keys: [key],
       holder: "alice",
@@ -124,19 +150,20 @@ export class Server {
       wakes: true,
       ...rest,
     }));
-    return this.run(...calls.give(releases as [calls.Release]).list) || [];
+    const words = calls.give(releases as [calls.Release], "", this.table, given[0]?.mayHaveEnded);
+    return this.run(...words.list) || [];
   }
 
   order(order: calls.Order, waiter = "me"): unknown {
-    return this.run(...calls.order(order, { prefix: "", waiter }).list);
+    return this.run(...calls.order(order, { prefix: "", table: this.table, waiter }).list);
   }
 
   read(...keys: string[]) {
-    return snapshotIn(this.run(...calls.read(keys, "").list));
+    return snapshotIn(this.run(...calls.read(keys, "", this.table).list));
   }
 
   field(name: string): string | undefined {
-    return (this.run("HGET", TABLE, name) as string | null) ?? undefined;
+    return (this.run("HGET", this.table, name) as string | null) ?? undefined;
   }
 
   get head(): string | undefined {
@@ -148,7 +175,7 @@ export class Server {
   }
 
   get fields(): Map<string, string> {
-    const words = this.run("HGETALL", TABLE) as string[];
+    const words = this.run("HGETALL", this.table) as string[];
     return new Map(
       words.flatMap((field, index) => (index % 2 === 0 ? [[field, words[index + 1] ?? ""] as const] : [])),
     );

@@ -1,0 +1,309 @@
+/** M5: which server behind an address is a successor, which needs a mandate, and what a probe confirms. */
+import { describe, expect, test } from "vitest";
+
+import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
+import type { Clock } from "../../src/clock/clock.ts";
+import { ByAddress } from "../../src/mandate/address.ts";
+import { resolveOptions } from "../../src/options/settings.ts";
+import type { Confirmation } from "../../src/redis/authority.ts";
+import type { Route } from "../../src/redis/connection.ts";
+import type { Link } from "../../src/redis/link.ts";
+import type { Query } from "../../src/redis/reader.ts";
+import type { Head } from "../../src/table/calls.ts";
+import { FIRST, RUN, SECOND } from "./site.ts";
+import { at, LONE } from "./table/server.ts";
+
+type Fields = Record<string, string | undefined>;
+
+const [USUAL_MS, BRIEF_MS] = [1_830, 751];
+const REPLICA = { slave0: "ip=b,state=online,offset=1", repl_backlog_active: "1" };
+const BACKLOG = { repl_backlog_active: "1" };
+const RESTARTED = { run_id: "d".repeat(40), master_replid: SECOND };
+const PROMOTED = { master_replid2: SECOND };
+const FAILED = { fault: "no route" };
+
+/** A server that `init` has declared, at an address that the client has just reached. */
+function behind(route: Route | undefined, options = {}) {
+  const clock = new VirtualClock();
+  const settings = resolveOptions({ mode: "single", nodes: ["redis://a"], ...options });
+  const world = {
+    head: { dateUs: 0 } as Partial<Head> | undefined,
+    reachedAgoMs: 0,
+    reply: {} as Confirmation,
+    probeMs: 0,
+    /** Whether each probe has knocked. */
+    knocks: [] as boolean[],
+    /** By command. */
+    replies: { PUBSUB: ["__sentinel__:hello"] } as Record<string, unknown>,
+    calls: [] as string[],
+  };
+  const link = {
+    name: "a:6379",
+    session: 1,
+    dialler: { route },
+    server: { connection: { way: { endpoint: { host: "10.0.0.1", port: 6_379 }, ends: "addr=c laddr=s" } } },
+    probe: { reachedAgoMs: () => world.reachedAgoMs, leftRunId: undefined as string | undefined },
+    async call(command: string) {
+      world.calls.push(command);
+      const reply = world.replies[command];
+      return typeof reply === "function" ? (reply as () => unknown)() : reply;
+    },
+    read: <T>({ ask }: Query<T>): Promise<T> => ask(link),
+    async confirm(_: string, knocks: boolean) {
+      world.knocks.push(knocks);
+      clock.skip(world.probeMs);
+      return world.reply;
+    },
+  };
+  const peers = { settings, terms: LONE, clock: clock as Clock };
+  const source = new ByAddress(link as unknown as Link, peers, () => world.head as Head | undefined);
+  const read = (fields: Fields = {}) => {
+    const all = { run_id: RUN, master_replid: FIRST, master_replid2: "000", tcp_port: "6379", ...fields };
+    const lines = Object.entries<string | undefined>(all).filter(([, value]) => value !== undefined);
+    return source.noteReading(new Map(lines as [string, string][]), at(clock.now()));
+  };
+  return { clock, world, link, source, read, probe: () => source.confirm(RUN) };
+}
+
+describe("a successor", () => {
+  test.each<[string, Fields[], boolean]>([
+    ["has not been read", [], false],
+    ["is the first", [{}], false],
+    ["has a replica", [REPLICA, REPLICA], false],
+    ["has restarted", [{}, RESTARTED], false],
+    ["follows one with only a backlog", [BACKLOG, RESTARTED], false],
+    ["was promoted", [PROMOTED], true],
+    ["was promoted, and has restarted since", [PROMOTED, RESTARTED], true],
+    ["follows one with a replica", [REPLICA, RESTARTED], true],
+    ["follows one whose replica had left", [REPLICA, {}, RESTARTED], true],
+    ["would hide a promotion", [{ master_replid: undefined, master_replid2: undefined }], true],
+    ["hides only its run ID", [{ run_id: undefined }], false],
+    ["has both IDs, and no field for an earlier one", [{ master_replid2: undefined }], false],
+  ])("is a server that %s: %j, %s", async (_, readings, is) => {
+    const { source, read } = behind("direct");
+    for (const fields of readings) await read(fields);
+    expect(source.succession).toEqual(is ? { key: "a:6379", epoch: 0, handOverMs: 7_465 } : undefined);
+  });
+
+  test("is any server once the user has set addressMoveMs, and waits for that on a fast clock", async () => {
+    const { source, read } = behind("direct", { addressMoveMs: 915 });
+    await read();
+    expect(source.succession).toEqual({ key: "a:6379", epoch: 0, handOverMs: 3_000 });
+  });
+
+  test.each([
+    [RUN, true],
+    [FIRST, false],
+  ])("has taken the address from the last server while that still ran (%#)", async (leftRunId, is) => {
+    const { link, source, read } = behind("direct");
+    link.probe.leftRunId = leftRunId;
+    await read();
+    await read();
+    expect(source.succession).toBeUndefined();
+    await read(RESTARTED);
+    expect(source.succession !== undefined).toBe(is);
+  });
+});
+
+describe("a mandate", () => {
+  test.each<[Route | undefined, object, Fields, number | undefined]>([
+    ["direct", {}, {}, BRIEF_MS],
+    ["forwarded", {}, REPLICA, BRIEF_MS],
+    [undefined, {}, {}, BRIEF_MS],
+    ["direct", { addressMoveMs: 0 }, {}, USUAL_MS],
+    ["fixed", {}, {}, undefined],
+    ["fixed", { addressMoveMs: 0 }, {}, USUAL_MS],
+    ["fixed", {}, REPLICA, USUAL_MS],
+    ["fixed", {}, BACKLOG, USUAL_MS],
+    ["fixed", {}, PROMOTED, USUAL_MS],
+    ["direct", { restartGuard: "trust" }, REPLICA, undefined],
+    ["direct", { readOnly: true }, REPLICA, undefined],
+  ])("on the route %s with %j, for a server with %j, lasts %s ms", async (route, options, fields, ms) => {
+    const { source, read } = behind(route, options);
+    await read(fields);
+    expect(source.lastsMs).toBe(ms);
+  });
+
+  test("begins with the connection, if the client knows when that was opened", () => {
+    const { world, link, source } = behind("direct");
+    world.reachedAgoMs = 30;
+    expect(source.reachedAt).toBe(-30);
+    Object.assign(link, { probe: undefined });
+    expect(source.reachedAt).toBe(-Infinity);
+  });
+
+  test("is brief in each session until a probe has found that the address can't move", async () => {
+    const { clock, world, link, source, read, probe } = behind(undefined);
+    world.replies["CLIENT"] = "addr=c laddr=s";
+    await probe();
+    await read();
+    expect([source.lastsMs, world.calls]).toEqual([BRIEF_MS, []]);
+    for (const _ of [1, 2]) await Promise.all([probe(), clock.advance(0)]);
+    expect([source.lastsMs, world.calls]).toEqual([undefined, ["CLIENT"]]);
+    link.session++;
+    expect(source.lastsMs).toBe(BRIEF_MS);
+  });
+});
+
+describe("a server at a fixed address may have a replica", () => {
+  test.each<[string, Fields[], boolean]>([
+    ["without a sign of one", [{}, {}], false],
+    ["after a restart that has changed its replication ID", [{}, RESTARTED], false],
+    ["after a restart that has ended its backlog", [BACKLOG, RESTARTED], false],
+    ["after its backlog has gone", [BACKLOG, {}], true],
+    ["with a new replication ID", [{}, { master_replid: SECOND }], true],
+  ])("%s: %j, %s", async (_, readings, may) => {
+    const { source, read } = behind("fixed");
+    for (const fields of readings) await read(fields);
+    expect(source.lastsMs).toBe(may ? USUAL_MS : undefined);
+  });
+
+  test.each<[Fields[], Confirmation, boolean]>([
+    [[BACKLOG, {}], {}, false],
+    [[BACKLOG, {}], FAILED, true],
+    [[BACKLOG], {}, true],
+    [[REPLICA, {}], {}, true],
+  ])("until a probe follows the end of a mere backlog (%#)", async (readings, reply, may) => {
+    const { world, source, read, probe } = behind("fixed");
+    for (const fields of readings) await read(fields);
+    world.reply = reply;
+    await probe();
+    expect(source.lastsMs).toBe(may ? USUAL_MS : undefined);
+  });
+
+  test.each([
+    [BACKLOG, {}],
+    [{ master_replid: SECOND }, BACKLOG],
+  ])("if it had a backlog at any time of that probe (%#)", async (before, during) => {
+    const { source, read, probe } = behind("fixed");
+    await read();
+    await read(before);
+    await Promise.all([probe(), read(during)]);
+    expect(source.lastsMs).toBe(USUAL_MS);
+  });
+
+  test("if its connection was over a minute old at the first reading", async () => {
+    const lastsMsAfter = async (reachedAgoMs: number) => {
+      const { world, source, read } = behind("fixed");
+      world.reachedAgoMs = reachedAgoMs;
+      await read();
+      return source.lastsMs;
+    };
+    expect([await lastsMsAfter(60_000), await lastsMsAfter(60_001)]).toEqual([undefined, USUAL_MS]);
+  });
+
+  test("and an old connection hides no promotion", async () => {
+    const { world, source, read } = behind("fixed");
+    world.reachedAgoMs = 60_001;
+    await read(PROMOTED);
+    expect(source.succession).toBeDefined();
+  });
+
+  test.each([
+    [undefined, USUAL_MS],
+    [{ dateUs: at(-70_499) }, USUAL_MS],
+    [{ dateUs: at(-70_500) }, undefined],
+  ])("unless the address has led to it a minute after its quarantine (%#)", async (head, ms) => {
+    const { world, source, read } = behind("fixed");
+    Object.assign(world, { head, reachedAgoMs: 500 });
+    await read();
+    expect(source.lastsMs).toBe(ms);
+  });
+
+  test("which neither time nor a reading shows, but a probe after that reading", async () => {
+    const { clock, world, source, read, probe } = behind("fixed");
+    world.head = { dateUs: at(0) };
+    await read();
+    clock.skip(70_000);
+    await probe();
+    await read();
+    expect(source.lastsMs).toBe(USUAL_MS);
+    await probe();
+    expect(source.lastsMs).toBeUndefined();
+  });
+});
+
+describe("a probe", () => {
+  test.each<[Fields, Confirmation, Confirmation]>([
+    [{}, {}, {}],
+    [{}, FAILED, { askedAt: 700 }],
+    [{}, { ...FAILED, refusal: "login" }, { askedAt: 700 }],
+    [{}, { ...FAILED, hasMoved: true }, { ...FAILED, hasMoved: true }],
+    [REPLICA, {}, {}],
+    [REPLICA, FAILED, FAILED],
+  ])("of a server with %j that ends with %j counts as %j", async (fields, reply, counts) => {
+    const { clock, world, read, probe } = behind("direct");
+    await read(fields);
+    clock.skip(100);
+    Object.assign(world, { reply, probeMs: 300 });
+    expect([await probe(), world.knocks]).toEqual([counts, [false]]);
+  });
+
+  /** Each INFO shows one more refusal, and a replica that has acknowledged the stream as it was at the last. */
+  function refusing(syncs: number) {
+    const all = behind("direct");
+    let count = 0;
+    all.world.reply = { fault: "full", refusal: "connection" };
+    all.world.replies["INFO"] = () =>
+      `uptime_in_seconds:1\nrejected_connections:${++count}\nsync_full:${syncs}\nsync_partial_ok:0\nconnected_slaves:1\n` +
+      `slave0:ip=b,state=online,offset=${count}\nmaster_repl_offset:${count}`;
+    const isConfirmed = async () => {
+      const [{ fault }] = await Promise.all([all.probe(), all.clock.advance(2_000)]);
+      return fault === undefined;
+    };
+    return { ...all, isConfirmed };
+  }
+
+  test.each([
+    [0, true],
+    [1, false],
+  ])("M6: that a new process refuses confirms it only if init has declared it (%#)", async (dateUs, is) => {
+    const { world, read, isConfirmed } = refusing(1);
+    world.head = { dateUs };
+    await read(REPLICA);
+    expect(await isConfirmed()).toBe(is);
+  });
+
+  test.each([
+    [3, true],
+    [4, false],
+  ])(
+    "M6: that is refused confirms a server if no replica has left since a reading (%#)",
+    async (syncs, is) => {
+      const { clock, world, read, probe, isConfirmed } = refusing(syncs);
+      const { reply } = world;
+      await read({ ...REPLICA, sync_full: "2", sync_partial_ok: "1", connected_slaves: "1" });
+      clock.skip(5_000);
+      world.reply = {};
+      await probe();
+      world.reply = reply;
+      expect(await isConfirmed()).toBe(is);
+    },
+  );
+});
+
+describe("Sentinels that watch a server", () => {
+  const WATCHED = { ...REPLICA, pubsub_channels: "1" };
+
+  test("take its vote, since the address may not follow their failover", async () => {
+    expect(await behind("direct").read(WATCHED)).toMatch(/^Sentinels watch it.*addressMoveMs/);
+    expect(await behind(undefined).read(WATCHED)).toMatch(/^Sentinels watch it/);
+  });
+
+  test.each<[string, Route | undefined, object, Fields]>([
+    ["behind a proxy", "forwarded", {}, WATCHED],
+    ["behind another port", undefined, {}, { ...WATCHED, tcp_port: "7000" }],
+    ["with addressMoveMs", "direct", { addressMoveMs: 0 }, WATCHED],
+    ["without a guard", "direct", { restartGuard: "trust" }, WATCHED],
+    ["if it has no replica", "direct", {}, { pubsub_channels: "1" }],
+    ["if it has no subscriber", "direct", {}, { ...WATCHED, pubsub_channels: "0" }],
+  ])("aren't looked for %s", async (_, route, options, fields) => {
+    expect(await behind(route, options).read(fields)).toBeUndefined();
+  });
+
+  test("are told from other subscribers by their channel", async () => {
+    const { world, read } = behind("direct");
+    world.replies["PUBSUB"] = [];
+    expect(await read(WATCHED)).toBeUndefined();
+  });
+});
