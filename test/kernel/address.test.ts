@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
-import type { Clock } from "../../src/clock/clock.ts";
 import { ByAddress } from "../../src/mandate/address.ts";
 import { resolveOptions } from "../../src/options/settings.ts";
 import type { Confirmation } from "../../src/redis/authority.ts";
@@ -55,7 +54,7 @@ function behind(route: Route | undefined, options = {}) {
       return world.reply;
     },
   };
-  const peers = { settings, terms: LONE, clock: clock as Clock };
+  const peers = { settings, terms: LONE, clock };
   const source = new ByAddress(link as unknown as Link, peers, () => world.head as Head | undefined);
   const read = (fields: Fields = {}) => {
     const all = { run_id: RUN, master_replid: FIRST, master_replid2: "000", tcp_port: "6379", ...fields };
@@ -226,8 +225,8 @@ describe("a server at a fixed address may have a replica", () => {
 describe("a probe", () => {
   test.each<[Fields, Confirmation, Confirmation]>([
     [{}, {}, {}],
-    [{}, FAILED, { askedAt: 700 }],
-    [{}, { ...FAILED, refusal: "login" }, { askedAt: 700 }],
+    [{}, FAILED, { askedAt: 700, holds: expect.any(Function) }],
+    [{}, { ...FAILED, refusal: "login" as const }, { askedAt: 700, holds: expect.any(Function) }],
     [{}, { ...FAILED, hasMoved: true }, { ...FAILED, hasMoved: true }],
     [REPLICA, {}, {}],
     [REPLICA, FAILED, FAILED],
@@ -237,6 +236,29 @@ describe("a probe", () => {
     clock.skip(100);
     Object.assign(world, { reply, probeMs: 300 });
     expect([await probe(), world.knocks]).toEqual([counts, [false]]);
+  });
+
+  test.each([
+    [2_500, 5_000],
+    [2_501, 0],
+  ])(
+    "that fails after %i ms counts from %i: over 2.5 connect timeouts were a pause",
+    async (probeMs, askedAt) => {
+      const { world, read, probe } = behind("direct", { connectTimeoutMs: 1_000 });
+      await read();
+      Object.assign(world, { reply: FAILED, probeMs });
+      expect(await probe()).toMatchObject({ askedAt });
+    },
+  );
+
+  test("that has failed stops counting once the server shows a replica", async () => {
+    const { world, read, probe } = behind("direct");
+    await read();
+    world.reply = FAILED;
+    const { holds } = (await probe()) as { holds: (slot: undefined) => boolean };
+    expect(holds(undefined)).toBe(true);
+    await read(REPLICA);
+    expect(holds(undefined)).toBe(false);
   });
 
   /** Each INFO shows one more refusal, and a replica that has acknowledged the stream as it was at the last. */

@@ -1,4 +1,4 @@
-/** Which requests may share a call, and which replies count. test/next/table has the calls themselves. */
+/** Which requests may share a call, and which replies count. table/ has the calls themselves. */
 import { expect, test } from "vitest";
 
 import * as calls from "../../src/table/calls.ts";

@@ -41,8 +41,12 @@ describe("an attempt", () => {
     [{ nodeKeys: ["a", "b"], sharedKeys: ["b"] }, { shape: "xs" }],
     [{ isProbe: true }, { shape: "p" }],
     [
-      { foreign: { holder: "theirs", keeper: "me" } },
+      { foreign: { holder: "theirs", keeper: "me", fence: 0 }, sharedKeys: ["k"] },
       { shape: "t", holder: "theirs", keeper: "me", from: "me" },
+    ],
+    [
+      { foreign: { holder: "theirs", keeper: "me", fence: 7 }, nodeKeys: ["a", "b"], sharedKeys: ["b"] },
+      { shape: "tr", fence: 7 },
     ],
   ])("for %j asks for %j", async (wish, request) => {
     expect((await tried("g", wish)).voters[0]?.ballots).toMatchObject([request]);
@@ -101,7 +105,7 @@ describe("an attempt", () => {
   ])(
     "C11: that fails to take a lock over as %s releases nothing, and disowns it %i times",
     async (keeper, orders) => {
-      const { released, voters } = await tried("gmm", { foreign: { holder: "theirs", keeper } });
+      const { released, voters } = await tried("gmm", { foreign: { holder: "theirs", keeper, fence: 0 } });
       expect([released(), voters[0]?.orders]).toEqual([
         "000",
         Array(orders).fill({ op: "disown", keys: ["k"], holder: "theirs", keeper }),

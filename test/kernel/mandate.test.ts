@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
-import type { Clock } from "../../src/clock/clock.ts";
 import { Mandate } from "../../src/mandate/mandate.ts";
 import type { Confirmation } from "../../src/redis/authority.ts";
 import type { Link } from "../../src/redis/link.ts";
@@ -33,7 +32,7 @@ function named({ lastsMs = 1_830, isGuarded = true } = {}) {
     },
   };
   const terms = { ...LONE, isGuarded };
-  const mandate = new Mandate(source, link as Link, { terms, clock: clock as Clock }, () => source.changes++);
+  const mandate = new Mandate(source, link as Link, { terms, clock }, () => source.changes++);
   /** Resolves to the result, or to "open" if `ms` don't suffice for one. */
   const within = async <T>(ms: number, work: Promise<T>) => {
     await clock.advance(ms);
@@ -69,14 +68,10 @@ describe("a confirmation", () => {
 
   test("counts from the time that its source gives, and only for the slots that it names", async () => {
     const { source, mandate, check } = named();
-    source.reply = { askedAt: -500, hasSlot: (slot) => slot === 7 };
+    source.reply = { askedAt: -500, holds: (slot) => slot === 7 };
     await check();
-    expect([mandate.covers(-500), mandate.covers(-499)]).toEqual([true, false]);
-    expect([mandate.covers(-500, 7), mandate.covers(-500, 8), mandate.covers(-Infinity, 8)]).toEqual([
-      true,
-      false,
-      true,
-    ]);
+    expect([mandate.covers(-500, 7), mandate.covers(-499, 7)]).toEqual([true, false]);
+    expect([mandate.covers(-500, 8), mandate.covers(-Infinity, 8)]).toEqual([false, true]);
     expect((await confirmed()).mandate.covers(0, 8)).toBe(true);
   });
 
@@ -233,10 +228,10 @@ describe("M1: a request", () => {
     expect(source.asked).toEqual([2_000, 2_501, 3_002, 3_503]);
   });
 
-  test("M3: for a new lease needs one until its reply, for as long as a successor allows for", async () => {
+  test("M3: for a new lease needs one until its reply, however long the request took", async () => {
     const { clock, mandate } = await confirmed({ lastsMs: 750 });
     await clock.advance(2_000);
-    expect([mandate.untilReply(169), mandate.untilReply(171)]).toEqual([170, 171]);
+    expect([mandate.untilReply(1_249), mandate.untilReply(1_251)]).toEqual([1_250, 1_251]);
   });
 
   test("without a guard needs none, but asks so that the client finds a new primary", async () => {
@@ -265,7 +260,7 @@ describe("M1: a vote", () => {
 
   test.each([
     [{}, [100]],
-    [{ hasSlot: () => false }, [100, 110]],
+    [{ holds: () => false }, [100, 110]],
   ])("waits for the open question, and asks again if its slot isn't confirmed (%#)", async (reply, asked) => {
     const { clock, source, mandate, within } = await confirmed();
     await clock.advance(100);

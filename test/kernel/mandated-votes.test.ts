@@ -104,7 +104,7 @@ describe("an admission", () => {
 
   test("writes nothing by a reading whose session has ended while the source looked at it", async () => {
     const site = new Site("");
-    site.source.noteReading = async () => void site.link.session++;
+    site.source.noteReading = async () => (site.link.session++, undefined);
     await site.during(() => site.events.up());
     expect([site.head, site.voter.isFit]).toEqual([undefined, false]);
   });

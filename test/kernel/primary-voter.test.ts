@@ -105,10 +105,10 @@ describe("M8: a slot", () => {
 
   test.each([
     ["is missing", "", {}],
-    ["has come from another process", headOf().replace(FIRST as string, SECOND as string), {}],
+    ["has come from another process", headOf().replace(FIRST, SECOND), {}],
     [
       "has come from another process, and the client checks that",
-      headOf().replace(FIRST as string, SECOND as string),
+      headOf().replace(FIRST, SECOND),
       { infoInScripts: false },
     ],
   ])("begins an incarnation if its table %s", async (_, head, options) => {
@@ -246,7 +246,7 @@ describe("M7: every incarnation is a successor", () => {
 
 test("M7: a vote needs a mandate for its own slot", async () => {
   const { site, topology, verdict } = await primaryWith();
-  topology.reply = { hasSlot: (slot) => slot === 3 };
+  topology.reply = { holds: (slot) => slot === 3 };
   await site.clock.advance(2_000);
   expect([await verdict(), await verdict({ keys: ["k3"] })]).toEqual(["not-admitted", "granted"]);
 });
@@ -341,6 +341,20 @@ describe("M8: a slot that is leaving", () => {
       is,
       is === "granted" ? 2_000 : 1_000,
     ]);
+  });
+
+  test("takes no extension's late reply for a rollback", async () => {
+    const { site, verdict } = await primaryWith();
+    await verdict();
+    const { call } = site.link;
+    site.link.call = async (...words) => {
+      if (words[3] === "k") await site.take({ ...EXTEND, keys: ["l2"], fence: at(1) });
+      return call(...words);
+    };
+    site.instead.set("take", ASK);
+    const answers = await site.take(EXTEND, 5);
+    await site.clock.advance(5);
+    expect(answers).toMatchObject([{ mark: at(0) }]);
   });
 
   test.each([

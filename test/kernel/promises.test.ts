@@ -1,4 +1,4 @@
-/** What only the new core promises (spec/next), on virtual time. */
+/** What the rules promise beyond the contract of every mode, on virtual time. */
 import { describe, expect, test } from "vitest";
 
 import { reasonOf } from "../scripted/support/sim-world.ts";

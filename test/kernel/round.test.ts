@@ -22,7 +22,7 @@ const REQUEST = {
 function begun(kind: Kind, site = fleetOf(), claim?: Partial<Claim>) {
   const heard: Round[] = [];
   const claimant = claim && {
-    claim: () => ({ fence: at(0), stamps: [], isValid: true, isAdoption: false, ...claim }),
+    claim: () => ({ fence: at(0), stamps: [], isValid: true, validUntil: 0, isAdoption: false, ...claim }),
     onAnswer: (each: Round) => heard.push(each),
   };
   return { ...site, heard, round: new Round(site.fleet, { ...REQUEST, kind }, claimant) };

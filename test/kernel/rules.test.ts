@@ -1,4 +1,4 @@
-/** Each rule at its bounds. spec/next shows that the rules are enough. */
+/** Each rule at its bounds. spec/model shows that the rules are enough. */
 import { describe, expect, test } from "vitest";
 
 import * as rules from "../../src/rules.ts";

@@ -15,7 +15,7 @@ import { parseHead } from "../../src/table/calls.ts";
 import { type Words, wordsOf } from "../../src/table/words.ts";
 import { at, LONE, Server } from "./table/server.ts";
 
-export const [RUN, FIRST, SECOND] = "abc".split("").map((digit) => digit.repeat(40));
+export const [RUN, FIRST, SECOND] = ["a".repeat(40), "b".repeat(40), "c".repeat(40)];
 export const headOf = (state = "1", name = "old", dateUs: number | "" = 0) =>
   `1|${state}|master_replid:${FIRST}|${name}|${dateUs}|new||`;
 export const LOCK = {

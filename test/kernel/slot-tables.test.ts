@@ -11,7 +11,7 @@ import { FIRST, headOf, SECOND, Site } from "./site.ts";
 import { at } from "./table/server.ts";
 
 const UNDATED = headOf("0", "young", "");
-const FORMER = headOf().replace(FIRST as string, SECOND as string);
+const FORMER = headOf().replace(FIRST, SECOND);
 const range = (count: number) => Array.from({ length: count }, (_, slot) => slot);
 
 /** A primary that has one slot for each head. An empty one is a missing table. */

@@ -248,6 +248,16 @@ describe("C11", () => {
     ]);
   });
 
+  test("U6: a reader's lock is taken over as a reader's, with its keeper", () => {
+    const server = new Server();
+    server.run("SET", "k", READERS, "PX", "5000");
+    server.take({ shape: "s", kind: "extend", fence: 9 });
+    expect([server.verdict({ ...TAKE_OVER, shape: "r" }), server.entry("theirs")]).toMatchObject([
+      "granted",
+      { isShared: true, keeper: "one" },
+    ]);
+  });
+
   test("a takeover that fails leaves the plain key", () => {
     const server = new Server();
     server.run("SET", "k", "theirs", "PX", "5000");
