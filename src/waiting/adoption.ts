@@ -74,6 +74,11 @@ function isUsable(
   return validUntil - clock.now() > minValidityMs && !hasAborted([signal, closing]);
 }
 
+/** A slot that had no table has one now, and a refusal as late has corrected the client's estimate of the time. */
+function mayWinNextTime({ answers, isMisfit }: Round): boolean {
+  return isMisfit || answers.some((answer) => answer?.reason === "late" || answer?.reason === "not-admitted");
+}
+
 function isFinal(outcome: HeldLock | Round, fleet: Fleet): boolean {
   return outcome instanceof HeldLock || outcome.refusals > fleet.voters.length - fleet.quorum;
 }
@@ -85,17 +90,17 @@ async function takeOver(
   home: Home,
 ): Promise<HeldLock> {
   const fleetOf = () => home.fleets.of(call.nodeKeys);
-  const ask = () => {
-    meetOldLocks(fleetOf().upkeep?.bridges, [foreign.holder], foreign.fence > 0);
-    return attempt(fleetOf(), { ...call, foreign });
-  };
   const isDecided = (each: HeldLock | Round) => isFinal(each, fleetOf());
-  const outcome = await despitePauses(home, fleetOf, {
-    ask,
-    isDecided,
-    signal: call.signal,
-    withinMs: PATIENCE_MS,
-  });
+  const ask = async (tries = TRIES): Promise<HeldLock | Round> => {
+    meetOldLocks(fleetOf().upkeep?.bridges, [foreign.holder], foreign.fence > 0);
+    const each = await attempt(fleetOf(), { ...call, foreign });
+    return !(each instanceof HeldLock) && !isDecided(each) && tries > 1 && mayWinNextTime(each)
+      ? ask(tries - 1)
+      : each;
+  };
+  // A long lock of 0.8.0 outlasts the first table's quarantine.
+  const withinMs = Math.max(PATIENCE_MS, foreign.fence > 0 ? call.ttlMs : 0);
+  const outcome = await despitePauses(home, fleetOf, { ask, isDecided, signal: call.signal, withinMs });
   const [{ closing }, fleet] = [home, fleetOf()];
   if (hasAborted([call.signal, closing])) {
     if (outcome instanceof HeldLock && outcome.keeper !== FIRST_KEEPER) await outcome.disown();

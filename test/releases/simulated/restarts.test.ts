@@ -37,6 +37,16 @@ describe.each(SIZES)("on %i servers", (nodes) => {
     },
   );
 
+  test("the first of today's clients adopts a token that outlasts its quarantine (U6)", async () => {
+    const { simulation, start, released } = await usedByRelease("token", nodes, 10_000);
+    const lease = await simulation.run(released.locker.acquire("job", { ttlMs: 60_000 }));
+    const token = await simulation.run(lease.detach());
+    const adopted = await simulation.run(start("today", {}).locker.adopt(token, { autoExtend: true }));
+    await simulation.pass(70_000);
+    expect([adopted.isHeld(), adopted.fence]).toEqual([true, token.fence]);
+    expect(await simulation.run(released.locker.tryAcquire("job"))).toBeUndefined();
+  });
+
   const LOSSES = (["nothing", "old-snapshot"] as const).flatMap((disk) =>
     [...new Set([1, nodes])].map((lost) => [lost, disk] as const),
   );
