@@ -19,7 +19,7 @@ import * as stored from "./stored.ts";
 const IN_USE_MS = 3_600_000;
 /** After one of its locks has been in the way. A reading follows within 5 s. */
 const MET_MS = 30_000;
-const OPERATIONS: ReadonlySet<string | undefined> = new Set(["take", "give", "revoke", "read"]);
+const OPERATIONS: ReadonlySet<string | undefined> = new Set(["take", "give", "revoke", "note", "read"]);
 
 /** The texts of a marker and of the record of clients. */
 export type Traces = readonly (string | null)[];
@@ -171,10 +171,15 @@ export function bridgedCall(command: readonly Words[], horizonMs: number): Words
   const [count, table = "", ...rest] = wordsOf(command.slice(1));
   const keys = rest.splice(0, Number(count) - 1);
   if (command[0] !== BY_HASH || keys.length === 0 || !OPERATIONS.has(rest[0])) return undefined;
-  const more = [stored.markerBeside(table), ...keys.map(stored.recordOf), ...keys.map(stored.readersOf)];
+  const more = [
+    stored.markerBeside(table),
+    ...keys.map(stored.recordOf),
+    ...keys.map(stored.readersOf),
+    stored.ledgerBeside(table),
+  ];
   return [
     BY_HASH,
-    new Words([`${3 * keys.length + 2}`, table, ...keys, ...more, BRIDGE, `${horizonMs}`, ...rest]),
+    new Words([`${3 * keys.length + 3}`, table, ...keys, ...more, BRIDGE, `${horizonMs}`, ...rest]),
   ];
 }
 

@@ -26,19 +26,34 @@ local now = time[1] * 1e6 + time[2]
 `;
 
 /*
- * KEYS  the table's script's, the marker, each key's record, and each key's readers
+ * KEYS  the table's script's, the marker, each key's record, each key's readers, and the ledger
  * ARGV  `bridge`, the client's horizon, and the table's script's
  * Reply  that script's, and for how many ms the client must go on using the bridge
  */
 const KEYS_OF_BOTH = `
 local call, try, find, match, max = redis.call, redis.pcall, string.find, string.match, math.max
 local OLD_READERS, READERS, MARK = 'readers#shared', 'readers#table', 'holdfast:key:mark'
-local TABLE, operation, count = KEYS[1], ARGV[3], (#KEYS - 2) / 3
+local TABLE, operation, count = KEYS[1], ARGV[3], (#KEYS - 3) / 3
 local now_ms, marker = math.floor(now / 1000), text_of(KEYS[count + 2]) or ''
 local names, words, keys, by_name, joined_ms = { TABLE }, {}, {}, {}, 0
 
 local function digits(number)
   return string.format('%.0f', number)
+end
+
+-- What a slot's ledger has for a key. 0.8.0 takes any other state of that key for the loss of a move.
+local function listed_for(key)
+  local fence, ends, holder = match(text_of(key.record) or '', '^(%d+) ?(%d*) ?(.*)')
+  fence = tonumber(fence) or 0
+  return text_of(key.name) == holder and max(fence, (tonumber(ends) or 0) * 1000) + 1 or fence
+end
+
+local function keep_ledger()
+  for name, key in pairs(by_name) do
+    if key.is_listed then
+      try('ZADD', KEYS[#KEYS], digits(listed_for(key)), name)
+    end
+  end
 end
 
 for at = 3, #ARGV do
@@ -52,6 +67,7 @@ for at = 1, count do
     local key = { name = name, record = record, readers = KEYS[2 * count + 2 + at], value = text_of(name) }
     -- Only a lock that its record names has an end. Another program's data under that name stays.
     key.fence, key.ends, key.is_foreign = tonumber(fence) or 0, key.value == holder and tonumber(ends), is_there and not fence
+    key.is_listed = fence and find(TABLE, '{', 1, true) and tonumber(try('ZSCORE', KEYS[#KEYS], name)) == listed_for(key)
     by_name[name] = key
   end
   names[at + 1], keys[at] = name, by_name[name]
@@ -148,7 +164,9 @@ if operation ~= 'take' then
   for at, key in ipairs(keys) do
     if key.ends and key.value == OLD_READERS then
       call('ZREM', key.readers, operation == 'give' and words[at + 3] or words[2])
-      local _ = key.is_parted or part_readers(key)
+      if not key.is_parted then
+        part_readers(key)
+      end
     end
   end
   local reply = table_script(names, words)
@@ -165,6 +183,7 @@ if operation ~= 'take' then
       raise_record(key, first and first + (tonumber(fence) or tonumber(bound) or 0) or 0)
     end
   end
+  keep_ledger()
   return { reply, joined_ms }
 end
 `;
@@ -253,13 +272,14 @@ for at = 5, #reply, 5 do
     reply[at + 2], reply[at + 3] = key.value == OLD_READERS and READERS or key.value, key.ends - now_ms + 1
   end
 end
+keep_ledger()
 record_horizon(KEYS[count + 2], marker, ARGV[2])
 return { reply, joined_ms }
 `;
 
 /** Of a call's keys after the table, and its arguments: those that the table's script gets. */
 export function withoutBridge(keys: string[], args: string[]): [keys: string[], args: string[]] {
-  return args[0] === BRIDGE ? [keys.slice(0, (keys.length - 1) / 3), args.slice(2)] : [keys, args];
+  return args[0] === BRIDGE ? [keys.slice(0, (keys.length - 2) / 3), args.slice(2)] : [keys, args];
 }
 
 /** A call that doesn't begin with `BRIDGE` runs only the table's script. */

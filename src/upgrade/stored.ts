@@ -18,6 +18,11 @@ export function markerBeside(table: string): string {
   return `holdfast:node${table.slice(TABLE.length)}`;
 }
 
+/** Only a slot has one. */
+export function ledgerBeside(table: string): string {
+  return `${markerBeside(table)}:{ledger}`;
+}
+
 function stemOf(key: string): string {
   if (!hasHashTag(key)) return `{${key}}`;
   return key.startsWith("{") && key.endsWith("}") ? OWN_PREFIX + key : key;

@@ -1,9 +1,11 @@
 /** Today's code opens the files of every release. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 
 import { describe, expect, test } from "vitest";
 
+import { makeScratch } from "../../lab/chaos/machine/scratch.ts";
 import { check, CHECKERS, type Property } from "../../lab/history/checkers.ts";
 import { type History, leasesOf } from "../../lab/history/history.ts";
 import { loadConfig } from "../../src/index.ts";
@@ -12,9 +14,25 @@ import { askJudge } from "../judge/ask-judge.ts";
 import { pathOf, VERSIONS } from "./versions.ts";
 
 describe.concurrent.each(VERSIONS)("the files of %s", (version) => {
-  test("a config file with every option loads unchanged", () => {
-    const file = pathOf(version, "config.json");
-    expect(loadConfig({ file, env: {} })).toEqual(JSON.parse(readFileSync(file, "utf8")));
+  test("a config file with every option loads unchanged, except for the two that are gone", ({
+    onTestFinished,
+  }) => {
+    const config = JSON.parse(readFileSync(pathOf(version, "config.json"), "utf8")) as Record<
+      string,
+      unknown
+    >;
+    const scratch = makeScratch("config");
+    onTestFinished(() => scratch.remove());
+    const file = join(scratch.folder, "config.json");
+    const load = () => {
+      writeFileSync(file, JSON.stringify(config));
+      return loadConfig({ file, env: {} });
+    };
+    for (const gone of ["fenceTtlMs", "staleAfterMs"]) {
+      expect(load).toThrow(gone);
+      Reflect.deleteProperty(config, gone);
+    }
+    expect(load()).toEqual(config);
   });
 
   test.each(["sim", "chaos"])("both checkers accept a history of holdfast %s", async (command) => {

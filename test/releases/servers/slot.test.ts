@@ -55,9 +55,10 @@ test.concurrent.each(ORDERS)(
       readers.push(await locker.acquire(KEY, { ...limited(), shared: true }));
     for (const reader of readers) await reader.extend();
     for (const reader of readers) await reader.release();
-    const adopted = await today.adopt(await kept.detach());
+    const adopted = await today.adopt(await kept.detach(), limited());
     await write(one);
     expect(await adopted.release()).toMatchObject({ outcome: "released" });
+    await released.using(KEPT, limited(), () => {});
     // A new client reads the slot without any memory of it.
     for (const build of [first, second]) await write(start(build));
 
