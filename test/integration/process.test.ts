@@ -11,10 +11,8 @@ import {
   type HoldfastEvent,
   type Locker,
   type LockerOptions,
-  type QuorumUnreachableError,
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import { failure } from "../harness/failure.ts";
 import { runProgram } from "../harness/program.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
 import { PATIENT } from "../harness/patient.ts";

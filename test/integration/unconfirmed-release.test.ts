@@ -5,7 +5,6 @@
 import "reflect-metadata";
 
 import { execFileSync } from "node:child_process";
-import { setImmediate } from "node:timers/promises";
 
 import { Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
