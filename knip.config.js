@@ -26,11 +26,7 @@ export default {
       ],
     },
     test: {
-      entry: [
-        ...programsIn("test").map((file) => posix.relative("test", file)),
-        "{harness,releases}/*.mjs",
-        "next/left-out.ts",
-      ],
+      entry: [...programsIn("test").map((file) => posix.relative("test", file)), "{harness,releases}/*.mjs"],
       project: ["**/*.ts"],
       ignore: ["projects/*/**"],
       // Of examples, benchmarks, scripts and spec, which knip takes for another package.

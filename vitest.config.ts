@@ -46,7 +46,7 @@ const common = {
   globalSetup: ["scripts/build-before-tests.mjs", "test/harness/leave-nothing.ts"],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
-  setupFiles: ["test/harness/seed-properties.ts", "test/kernel/left-out.ts"],
+  setupFiles: ["test/harness/seed-properties.ts"],
   maxConcurrency: 4,
 };
 
