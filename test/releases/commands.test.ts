@@ -6,17 +6,17 @@ import { text } from "node:stream/consumers";
 
 import { expect, test } from "vitest";
 
-import { createLocker } from "../../src/index.ts";
-import { startFleet } from "../harness/fleet.ts";
+import { initialize, startFleet } from "../harness/fleet.ts";
 import { type Build, CHECKOUTS, RELEASE } from "./release.ts";
+import { BUILDS } from "./servers/fleet.ts";
 
 /** Extensions are late on a busy machine. */
 const RUN = ["run", "--key", "k", "--ttl", "10s", "--"];
 const NODE = [process.execPath, "-e"];
 const HAS_VARIABLES = `process.exit(["KEY", "FENCE", "HOLDER"].every((name) => process.env["HOLDFAST_" + name]) ? 3 : 4)`;
-/** Deletes the key on the server, and waits to be stopped. */
+/** Overwrites the key on the server, and waits to be stopped. */
 const LOSES_LOCK = `const { hostname, port } = new URL(process.env.HOLDFAST_NODES);
-require("node:net").connect(port, hostname).write("DEL lost\\r\\n"); setInterval(() => {}, 1_000)`;
+require("node:net").connect(port, hostname).write("SET lost other\\r\\n"); setInterval(() => {}, 1_000)`;
 
 /** Another client holds the key `held`, until the last call. */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
@@ -51,12 +51,13 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
 /** A line for each exit code and JSON field. */
 async function observed(build: Build): Promise<string[]> {
   await using servers = await startFleet(1);
-  await using holder = createLocker({
+  await using holder = BUILDS[build].createLocker({
     mode: "single",
     nodes: servers.urls,
     nodeTimeoutMs: 5_000,
     maxTtlMs: 600_000,
   });
+  await initialize(holder, { force: true });
   await (await holder.acquire("held", { ttlMs: 600_000 })).detach();
   const env = {
     PATH: process.env["PATH"],
