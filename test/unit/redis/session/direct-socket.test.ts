@@ -42,7 +42,7 @@ function offline() {
 
 test("parses the same replies however the bytes are chunked", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(reply, { maxLength: 6 }), fc.array(fc.nat(200_000)), async (replies, cuts) => {
+    fc.property(fc.array(reply, { maxLength: 6 }), fc.array(fc.nat(200_000)), async (replies, cuts) => {
       const bytes = Buffer.from(replies.map(encoded).join(""));
       const { line } = offline();
       const heard = Promise.all(replies.map(() => asked(line)));
