@@ -178,7 +178,8 @@ export function mayHaveHadRival(vote: Vote, claim: Claim, terms: Terms): boolean
 
 /** Counts the votes so far, at most one of each server. Without a `claim`, they are for a new lock (C2 to C6). */
 export function count(votes: readonly Vote[], terms: Terms, claim?: Claim): Win | undefined {
-  for (const { nowUs: earliestUs } of votes) {
+  // The earliest first, since a vote before the chosen one would get no stamp.
+  for (const { nowUs: earliestUs } of votes.length > 1 ? votes.toSorted(byTime) : votes) {
     const fitting = fittingOf(votes, earliestUs, terms, claim);
     let counting = 0;
     let largestMark = 0;
@@ -190,6 +191,10 @@ export function count(votes: readonly Vote[], terms: Terms, claim?: Claim): Win 
       return new Win(fitting, fenceOf(earliestUs, largestMark));
   }
   return undefined;
+}
+
+function byTime(one: Vote, other: Vote): number {
+  return one.nowUs - other.nowUs;
 }
 
 /** C2. Usually all of them fit. */

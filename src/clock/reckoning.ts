@@ -19,7 +19,7 @@ export interface Reckoned {
 }
 
 export class Reckoning {
-  readonly #clock = new ServerClock();
+  #clock = new ServerClock();
   readonly #horizonMs: number;
   readonly #driftFactor: number;
   /** The least offset since the last step. */
@@ -47,6 +47,12 @@ export class Reckoning {
     this.#floor = isStep ? offset : Math.min(floor, offset);
     while ((this.#former.at(-1)?.floor ?? -Infinity) >= Math.min(floor, offset)) this.#former.pop();
     if (isStep) this.#former.push({ floor, until: at + this.#horizonMs });
+  }
+
+  /** Call for another process, whose machine has another clock. */
+  forget(): void {
+    [this.#clock, this.#floor, this.#proved] = [new ServerClock(), Infinity, { low: -Infinity, at: 0 }];
+    this.#former.length = 0;
   }
 
   /** Undefined before the first reply. */

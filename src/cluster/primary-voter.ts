@@ -3,7 +3,7 @@
  * a healthy slot but its mark. The table of one slot, its home, stands for the server in check-ups and reports.
  * Kernel: one holder and rising fences depend on this file.
  */
-import type { Source } from "../mandate/mandate.ts";
+import { type Source, successionAfter } from "../mandate/mandate.ts";
 import type { AnsweredAt, Failed } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { otherTrouble, redirectionIn, refusesLogin, type Trouble, troubleOf } from "../redis/trouble.ts";
@@ -67,7 +67,7 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
 
   constructor(link: Link, member: Member, peers: Peers, cluster: Slots) {
     const { topology } = cluster;
-    const succession = { key: undefined, epoch: 0, handOverMs: handOverMs(0, peers.terms) };
+    const succession = successionAfter(handOverMs(0, peers.terms));
     const source: Source = {
       lastsMs: mandateMs(peers.terms),
       succession,

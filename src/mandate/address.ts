@@ -9,10 +9,10 @@ import type { Confirmation } from "../redis/authority.ts";
 import type { Route } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
-import { type Info, lackingIds, runIdOf, wasPromoted } from "../single/reading.ts";
+import { type Info, lackingIds, processOf, runIdOf, wasPromoted } from "../single/reading.ts";
 import { replicasIn } from "../single/replicas.ts";
 import type { Head } from "../table/calls.ts";
-import type { Source, Succession } from "./mandate.ts";
+import { type Source, type Succession, successionAfter } from "./mandate.ts";
 import { RefusedProbes } from "./refused-probes.ts";
 
 /** What the readings under this address have shown. */
@@ -66,19 +66,17 @@ export class ByAddress implements Source {
   }
 
   get succession(): Succession | undefined {
-    if (!this.#isSuccessor) return undefined;
-    return {
-      key: this.#link.name,
-      epoch: 0,
-      handOverMs: handOverMs(this.#settings.addressMoveMs, this.#terms),
-    };
+    const [key, terms] = [this.#link.name, this.#terms];
+    if (this.#isSuccessor) return successionAfter(handOverMs(this.#settings.addressMoveMs, terms), key);
+    const contestMs = briefMandateMs(terms) / (1 - terms.driftFactor);
+    return this.#knownRoute === "fixed" ? undefined : { key, epoch: 0, handOverMs: 0, contestMs };
   }
 
   get reachedAt(): Instant {
     return this.#clock.now() - (this.#link.probe?.reachedAgoMs() ?? Infinity);
   }
 
-  async noteReading(info: Info, nowUs: number): Promise<string | undefined> {
+  async noteReading(info: Info, nowUs: number, head: Head | undefined): Promise<string | undefined> {
     const { isAddressMovable, needsIds } = this.#settings;
     const isSameProcess = this.#last !== undefined && runIdOf(info) === runIdOf(this.#last.info);
     this.#past = this.#pastAfter(info, isSameProcess);
@@ -89,6 +87,9 @@ export class ByAddress implements Source {
       Number(info.get("sync_full")) + Number(info.get("sync_partial_ok")),
     ];
     this.#refused?.noteReading({ replicas, departedReplicas: syncs - Number(info.get("connected_slaves")) });
+    // The route decides how a young table is dated. Otherwise it can wait until after the first lock.
+    const isSettled = head?.process === processOf(info) && (head.isUsed || head.dateUs === 0);
+    if (!isSettled && this.#settings.isGuarded) await this.#findRoute(info);
     // Each Sentinel subscribes to a channel.
     if (!needsIds || isAddressMovable || !(Number(info.get("pubsub_channels")) > 0)) return undefined;
     if (this.#past === "standalone" || (await this.#findRoute(info)) === "forwarded") return undefined;

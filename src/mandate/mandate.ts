@@ -7,6 +7,7 @@ import type { Confirmation, Denial } from "../redis/authority.ts";
 import type { Link } from "../redis/link.ts";
 import type { Terms } from "../rules.ts";
 import type { Info } from "../single/reading.ts";
+import type { Head } from "../table/calls.ts";
 import { outside } from "../support/callbacks.ts";
 
 /** A server may have replaced another primary under this client's name for it (M2). */
@@ -15,7 +16,14 @@ export interface Succession {
   readonly key: string | undefined;
   /** Above 0 if the name may have led to the same incarnation before, and elsewhere in between. */
   readonly epoch: number;
+  /** 0 if nothing shows a predecessor. The name then needs a date only until the incarnation is used. */
   readonly handOverMs: number;
+  /** For how long after its date a predecessor may grant locks (M3). */
+  readonly contestMs: number;
+}
+
+export function successionAfter(handOverMs: number, key?: string, epoch: number = 0): Succession {
+  return { key, epoch, handOverMs, contestMs: handOverMs };
 }
 
 /** Whoever names the primary: its address, its Sentinels or its cluster. */
@@ -26,7 +34,7 @@ export interface Source {
   /** Set if the session itself was a confirmation then. */
   readonly reachedAt?: Instant | undefined;
   /** Takes each reading of the server. Resolves to why it must not vote, if anything speaks against it. */
-  noteReading?(info: Info, nowUs: number, head?: string): Promise<string | undefined>;
+  noteReading?(info: Info, nowUs: number, head: Head | undefined): Promise<string | undefined>;
   /** Never rejects. */
   confirm(runId: string): Promise<Confirmation>;
   /** Whether a quarantine of these slots may begin, if that needs more than a confirmation. */

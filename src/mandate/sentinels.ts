@@ -6,7 +6,7 @@ import type { Confirmation } from "../redis/authority.ts";
 import type { Link } from "../redis/link.ts";
 import { handOverMs, mandateMs, type Terms } from "../rules.ts";
 import { type Info, wasPromoted } from "../single/reading.ts";
-import type { Source, Succession } from "./mandate.ts";
+import { type Source, type Succession, successionAfter } from "./mandate.ts";
 
 export class BySentinels implements Source {
   readonly lastsMs: number;
@@ -15,7 +15,7 @@ export class BySentinels implements Source {
   readonly #handOverMs: number;
 
   /** `moveMs`: how long an address takes to follow the Sentinels, if other clients use one. */
-  constructor(link: Link, terms: Terms, moveMs = 0) {
+  constructor(link: Link, terms: Terms, moveMs: number) {
     this.lastsMs = mandateMs(terms);
     this.#link = link;
     this.#handOverMs = handOverMs(moveMs, terms);
@@ -27,7 +27,7 @@ export class BySentinels implements Source {
     const epoch = sentinels?.epoch ?? 0;
     const key = `${dialler.sentinels?.primaryName} ${epoch}`;
     this.succession =
-      epoch > 0 || wasPromoted(info) ? { key, epoch, handOverMs: this.#handOverMs } : undefined;
+      epoch > 0 || wasPromoted(info) ? successionAfter(this.#handOverMs, key, epoch) : undefined;
     return Promise.resolve(undefined);
   }
 

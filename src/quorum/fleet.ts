@@ -1,5 +1,5 @@
 /** The voters that decide a key together: whether a quorum of them can vote, and if not, since and until when. */
-import type { Clock, Instant } from "../clock/clock.ts";
+import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import { type Ends, hasAborted, Latch } from "../clock/latch.ts";
 import type { ConfigError } from "../errors.ts";
 import { watchable } from "../events.ts";
@@ -228,8 +228,11 @@ export class Fleet implements Fleets {
     this.#states = this.state();
     for (const look of this.#looks) look.settle();
     if (haveChanged) this.wake();
-    if (this.youth === undefined)
-      this.report(this.#states.filter(({ state }, server) => state !== former[server]?.state));
+    if (this.youth !== undefined) return;
+    const news = this.#states.filter(({ state }, server) => state !== former[server]?.state);
+    // The first come before `createLocker` has returned, and an observer may use its locker.
+    if (former.length === 0) nextMicrotask(() => this.report(news));
+    else this.report(news);
   }
 
   report(states: readonly FleetNodeState[]): void {

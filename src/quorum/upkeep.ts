@@ -72,6 +72,8 @@ export class Upkeep implements Peers, Watchable {
   readonly #rate: RateWatch;
   /** By server: what it was when it last changed. */
   #known: readonly string[] = [];
+  /** By server: the session and the head of the last try to date it. */
+  readonly #dated: string[] = [];
   #lives: readonly string[] = [];
   /** Of the servers' time from this client's. Every call needs it, and it changes only when a time is noted. */
   #offsetUs: number | undefined;
@@ -169,7 +171,7 @@ export class Upkeep implements Peers, Watchable {
 
   onChange(): void {
     if (this.#isClosed) return;
-    for (const voter of this.voters) if (voter.table.head?.dateUs === Infinity) void this.#date(voter);
+    for (const voter of this.voters) if (this.#isDateDue(voter)) void this.#date(voter);
     for (const voter of this.voters) voter.restate();
     const [known, lives] = [this.#known, this.#lives];
     this.#known = this.voters.map(
@@ -277,16 +279,19 @@ export class Upkeep implements Peers, Watchable {
     const isLocking = this.#isCalled || this.#fleet.shared.isBusy();
     this.#isCalled = false;
     this.#checkAt = Infinity;
-    this.#use(isLocking ? IN_USE_MS.called : 0);
+    if (isLocking) this.#use(IN_USE_MS.called);
+    else this.#plan();
     // A troubled server is read more often than anything needs to be written.
     const writes = now >= this.#writeAt;
     if (writes) this.#writeAt = now + CHECK_MS.inUse - CHECK_MS.troubled;
     if (writes || this.lists.refusal !== undefined) this.lists.onCheckUp(now < this.#inUseUntil);
-    for (const voter of this.voters)
-      if (voter.link.isReady && !voter.isExamining) void this.#check(voter, writes && isLocking);
+    for (const voter of this.voters) {
+      const isDue = voter.link.isReady && !voter.isExamining && (writes || voter.standing.kind !== "votes");
+      if (isDue) void this.#check(voter, writes, writes && isLocking);
+    }
   }
 
-  async #check(voter: RedisVoter, sweeps: boolean): Promise<void> {
+  async #check(voter: RedisVoter, writes: boolean, sweeps: boolean): Promise<void> {
     await voter.examine();
     if (!voter.isFit) return;
     // One of their names may lead elsewhere by now.
@@ -296,24 +301,34 @@ export class Upkeep implements Peers, Watchable {
     const skewMs = (voter.clock.estimateUs(now) - this.#fleet.timeUs(now)) / 1_000;
     this.#context.events.emit(() => ({ type: "node-clock", node: voter.name, skewMs }));
     // The date may be from a clock that was ahead.
-    if (voter.table.isYoung) await this.#date(voter);
+    if (voter.table.isYoung && (writes || voter.table.head?.dateUs === Infinity)) await this.#date(voter);
     // Goes on while a page has many ended entries.
     for (let removed: unknown = Infinity; sweeps && voter.isFit && Number(removed) > SWEEP_STEP / 10;)
       removed = await voter.sweep();
+  }
+
+  /** After a failure, only a check-up tries again. */
+  #isDateDue({ index, link, table }: RedisVoter): boolean {
+    return table.head?.dateUs === Infinity && this.#dated[index] !== `${link.session} ${table.text}`;
   }
 
   /** Asks every server for its time, now that the incarnation has been seen (C7). Each further reply can only lower the date. */
   async #date(voter: RedisVoter): Promise<void> {
     const { name = "" } = voter.table.head ?? {};
     const clocks = this.voters.filter((each) => each.isFit && this.twinOf(each) === undefined);
-    if (voter.isDating || !voter.isFit || this.settings.readOnly || clocks.length < this.#fleet.quorum)
+    if (
+      voter.isDating ||
+      !clocks.includes(voter) ||
+      this.settings.readOnly ||
+      clocks.length < this.#fleet.quorum
+    )
       return;
     // A client without a guard asks no other primary of a cluster (M7).
-    if (voter.mandate.denial !== undefined || (this.settings.mode === "cluster" && !this.terms.isGuarded))
-      return;
+    if (this.settings.mode === "cluster" && !this.terms.isGuarded) return;
     voter.isDating = true;
-    const { succession } = voter.table;
-    if (succession === undefined || (await voter.mandate.confirmDate([])))
+    const { succession, text } = voter.table;
+    this.#dated[voter.index] = `${voter.link.session} ${text}`;
+    if (!succession?.handOverMs || (await voter.mandate.confirmDate([])))
       await this.#dateBy(clocks, voter, name, succession);
     voter.isDating = false;
     this.onChange();

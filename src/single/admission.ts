@@ -22,6 +22,7 @@ import { isRight, nextHead } from "./incarnations.ts";
 import * as reading from "./reading.ts";
 import {
   excluded,
+  explained,
   quarantined,
   recovering,
   refusing,
@@ -109,14 +110,14 @@ export abstract class Admission {
     this.name = link.name;
     this.index = index;
     this.link = link;
-    const { clock, terms } = peers;
+    const { clock, settings, terms } = peers;
     this.reckoning = terms.servers === 1 ? new Reckoning(terms) : undefined;
     this.table = new TableWatch(terms, this.reckoning, clock, (dateUs) => peers.horizonMs(dateUs, link));
     this.standing = unconnected(link, false, false);
     this.peers = peers;
     const named = () =>
       link.dialler.sentinels
-        ? new BySentinels(link, terms)
+        ? new BySentinels(link, terms, settings.isAddressMovable ? settings.addressMoveMs : 0)
         : new ByAddress(link, peers, () => this.table.stored);
     this.mandate = new Mandate(source ?? named(), link, peers, () => this.update());
   }
@@ -223,7 +224,7 @@ export abstract class Admission {
   async #admitUnderMandate(info: reading.Info, found: Found): Promise<Standing | undefined> {
     const { link, mandate, table } = this;
     const { session } = link;
-    const objection = await mandate.source.noteReading?.(info, found.nowUs);
+    const objection = await mandate.source.noteReading?.(info, found.nowUs, calls.parseHead(found.head));
     if (objection !== undefined) return excluded(objection, true);
     if (link.session !== session) throw new ConnectionEndedError();
     table.succession = this.peers.terms.isGuarded ? mandate.source.succession : undefined;
@@ -234,6 +235,7 @@ export abstract class Admission {
 
   #identify(info: reading.Info): void {
     const runId = reading.runIdOf(info);
+    if (runId !== this.runId) this.reckoning?.forget();
     if (runId !== this.runId) [this.runId, this.formerRunId] = [runId, this.runId];
     this.info = info;
     this.link.server?.identify(runId);
@@ -384,7 +386,12 @@ export abstract class Admission {
       return { kind: "out", state: "unadmitted", takes: "none", detail: HAS_CHANGED };
     if (quarantine !== undefined) return quarantined(quarantine);
     return isYoung
-      ? { kind: this.isDating ? "recovering" : "out", state: "unadmitted", takes: "leases", detail: UNDATED }
+      ? {
+          kind: this.isDating ? "recovering" : "out",
+          state: "unadmitted",
+          takes: "leases",
+          detail: UNDATED + explained(this.name, { past: head.past }),
+        }
       : undefined;
   }
 }

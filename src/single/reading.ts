@@ -177,7 +177,14 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
     return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;
   if (!settings.isGuarded && !settings.allowEviction && policy !== undefined && mayEvictLocks(info, settings))
     return `its maxmemory-policy is ${policy}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
-  return objectionToIds(info, settings, isOnly);
+  return objectionToHiddenEvictions(info, settings) ?? objectionToIds(info, settings, isOnly);
+}
+
+function objectionToHiddenEvictions(info: Info, settings: Settings): string | undefined {
+  const mayEvict = info.has("maxmemory_policy") && mayEvictLocks(info, settings);
+  return fearsEvictions(settings) && mayEvict && evictedOf(info) === ""
+    ? "it may evict the locks of other libraries, and its INFO has no evicted_keys to show that: set noeviction (or allowEviction)"
+    : undefined;
 }
 
 export function lackingIds(info: Info): ("run_id" | "master_replid")[] {

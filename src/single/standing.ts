@@ -133,7 +133,10 @@ export function stateOf(
 }
 
 /** What follows the length of a quarantine in a message, if it has an unusual cause or length. */
-export function explained(node: string, { past, longerMs }: Quarantine): string {
+export function explained(
+  node: string,
+  { past, longerMs }: Pick<Quarantine, "past"> & Partial<Quarantine>,
+): string {
   const since = {
     new: "",
     "data-loss": "",

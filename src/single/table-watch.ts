@@ -11,7 +11,9 @@ import type { Quarantine } from "./standing.ts";
 
 /** A smaller difference may be the delay of a reply. */
 const JUMP_US_MIN = 500_000;
-/** Of earlier incarnations, since a table returns through SWAPDB, and so soon. Also of the names in a head, which every call carries. */
+/** Of the names in a head, which every call carries. Clients with more names for one server would evict each other's dates. */
+const DATES_MAX = 64;
+/** More would be kept for nothing: a table returns through SWAPDB, and so soon. */
 const NAMES_MAX = 8;
 
 type Clocks = Pick<Clock & Paced, "now" | "coarseNow" | "steadyNow">;
@@ -69,9 +71,10 @@ export class TableWatch {
   see(text: string, nowUs: number): void {
     const [before, stored, at] = [this.head, parseHead(text), this.#clock.steadyNow()];
     const head = stored && { ...stored, dateUs: this.#dateIn(stored) };
-    const isAnother = head?.name !== before?.name || this.#key !== this.succession?.key;
+    const key = this.succession?.handOverMs === 0 ? undefined : this.succession?.key;
+    const isAnother = head?.name !== before?.name || key !== this.#key;
     if (head?.name !== before?.name) this.#begin(head);
-    if (isAnother) [this.#seenAt, this.#servedMs, this.#key] = [at, 0, this.succession?.key];
+    if (isAnother) [this.#seenAt, this.#servedMs, this.#key] = [at, 0, key];
     [this.text, this.stored, this.head] = [text, stored, head];
     this.incarnation = this.quarantine = this.movedDateUs = undefined;
     if (head === undefined) return;
@@ -97,16 +100,16 @@ export class TableWatch {
     if (stored === undefined) return undefined;
     const names = Object.entries(stored.names).map(([key, us]) => [key, dateUs === 0 ? 0 : us] as const);
     if (succession?.key === undefined) return { ...stored, dateUs, names: Object.fromEntries(names) };
-    const all = [...names, [digestOf(succession.key), dateUs] as const].slice(-NAMES_MAX);
+    const all = [...names, [digestOf(succession.key), dateUs] as const].slice(-DATES_MAX);
     return { ...stored, dateUs: Math.min(stored.dateUs, dateUs), names: Object.fromEntries(all) };
   }
 
   /** Another client may have dated it by another name, before this one led to it (M2). */
-  #dateIn({ dateUs, names }: Head): number {
-    const { key, epoch } = this.succession ?? {};
-    return key === undefined
-      ? dateUs
-      : (names[digestOf(key)] ?? (dateUs === 0 && epoch === 0 ? 0 : Infinity));
+  #dateIn({ dateUs, isUsed, names }: Head): number {
+    const { key, epoch, handOverMs } = this.succession ?? {};
+    if (key === undefined) return dateUs;
+    const needsOwn = epoch !== 0 || (dateUs > 0 && (handOverMs !== 0 || !isUsed));
+    return names[digestOf(key)] ?? (needsOwn ? Infinity : dateUs);
   }
 
   #begin(head: Head | undefined): void {
@@ -121,7 +124,7 @@ export class TableWatch {
   }
 
   #judge(head: Head, ageMs: number): void {
-    const { epoch = 0, handOverMs = 0 } = (head.dateUs > 0 && this.succession) || {};
+    const { epoch = 0, handOverMs = 0, contestMs = 0 } = (head.dateUs > 0 && this.succession) || {};
     const horizonMs = this.#horizonMsOf(head.dateUs) + handOverMs;
     const endsAt = this.#clock.coarseNow() + horizonMs - ageMs;
     const hasServed = this.#servedMs >= (head.isUsed ? 1 : horizonMs);
@@ -135,7 +138,7 @@ export class TableWatch {
       name: epoch > 0 ? `${head.name} ${epoch}` : head.name,
       dateUs: head.dateUs + 1_000 * handOverMs,
       isOld: isOld && !isLone ? undefined : isOld,
-      contestedUntil: handOverMs > 0 && !isOld ? this.#clock.now() + handOverMs - ageMs : undefined,
+      contestedUntil: contestMs > 0 && !isOld ? this.#clock.now() + contestMs - ageMs : undefined,
     };
     const longerMs = horizonMs - handOverMs > this.#terms.horizonMs ? horizonMs - handOverMs : undefined;
     const past = epoch > 0 && head.past !== "eviction" ? "failover" : head.past;

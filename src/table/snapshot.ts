@@ -33,6 +33,8 @@ export interface KeySnapshot {
   /** `READERS` for a shared key. Without an entry, the plain key's value. */
   readonly holder: string | undefined;
   readonly remainingMs: number;
+  /** Whether another value has taken the plain key from its entries, which refuses their extensions (T5). */
+  readonly isUsurped?: boolean;
   /** The locks that have not ended. */
   readonly entries: readonly Entry[];
   /** The last one that has ended without a release. */
@@ -87,7 +89,15 @@ export function keySnapshotOf(
     return all.length > 0 && plain.holder === READERS
       ? { holder: undefined, remainingMs: 0, ...rest }
       : { ...plain, ...rest };
-  return { holder: last.isShared ? READERS : last.holder, remainingMs: leftMs(last, nowUs), ...rest };
+  const holder = last.isShared ? READERS : last.holder;
+  const isUsurped =
+    plain.holder !== undefined && plain.holder !== last.holder && !plain.holder.startsWith("readers#");
+  return {
+    holder,
+    remainingMs: leftMs(last, nowUs),
+    ...(isUsurped && !last.isShared && { isUsurped }),
+    ...rest,
+  };
 }
 
 export function leftMs({ endsUs }: Entry, nowUs: number): number {
@@ -129,8 +139,8 @@ export function runsIn(text: string): Run[] {
   }));
 }
 
-export function isHeldBy({ holder, entries }: KeySnapshot, wanted: string): boolean {
-  return holder === wanted || entries.some((entry) => entry.holder === wanted);
+export function isHeldBy({ holder, entries, isUsurped }: KeySnapshot, wanted: string): boolean {
+  return isUsurped !== true && (holder === wanted || entries.some((entry) => entry.holder === wanted));
 }
 
 /** Of all fields of a table: each key that has an entry. */

@@ -69,7 +69,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     await take(start("second"));
     expectNone(violations);
     expect(lease.signal.aborted).toBe(true);
-    const pauseMs = QUARANTINE_MS + (name === BY_ADDRESS ? MOVE_MS : 0);
+    const pauseMs = QUARANTINE_MS + MOVE_MS;
     expect(simulation.clock.now() - switchedAt).toBeLessThan(pauseMs + 1_500);
   });
 

@@ -46,6 +46,7 @@ export type Options = {
 export type HoldfastSettings = Partial<
   Pick<
     QuorumOptions,
+    | "addressMoveMs"
     | "allowEviction"
     | "clockWindowMs"
     | "infoInScripts"

@@ -18,7 +18,7 @@ if is_apart then
     return absent[command] == nil and redis.call(command, ...) or absent[command] or false
   end
   try = function(command, ...)
-    return command ~= 'GET' and redis.pcall(command, ...)
+    return absent[command] == nil and redis.pcall(command, ...)
   end
 end
 

@@ -128,7 +128,9 @@ end
 -- Removes an entry that its holder has not released (T4).
 local function remove(entry, least_mark)
   raise(max(mark + 1, least_mark or max(entry.relied, entry.bound)))
-  local value, left = drop(entry.key, entry.field, entry.holder, entry.place), call('PTTL', entry.key)
+  local value, left = drop(entry.key, entry.field, entry.holder, entry.place), try('PTTL', entry.key)
+  -- A sweep's user may have no right to the key, which then expires by itself.
+  left = type(left) == 'number' and left or -2
   -- Another library may have set its own value again, for longer.
   if value == READERS or (left >= 0 and left <= max(0, entry.ends - now) / 1000 + 2) then
     delete_plain(entry.key, value)

@@ -160,6 +160,10 @@ if operation == 'take' then
   -- Returns the entry's `born`. For a lease, it is also new if it was taken from another keeper (T6).
   local function grant(claim, request)
     local key, entry = claim.key, claim.own
+    if is_new and (claim.is_shared or used == '0') then
+      -- So no earlier move makes the new entry pass for a copy (T10). A usual lock can't afford that.
+      copied_by({ first = now })
+    end
     if is_new and not claim.is_shared and not takes_over then
       usual_tail = usual_tail or tail_of(new_entry(request.ttl, FIRST, 0))
       return set(key, request.holder .. usual_tail)
@@ -167,10 +171,6 @@ if operation == 'take' then
     local fresh = new_entry(request.ttl, request.keeper, request.fence)
     fresh.key, fresh.field, fresh.holder = key, key, request.holder
     entry = entry or fresh
-    if is_new and claim.is_shared then
-      -- So its release doesn't take it for a copy of an earlier move.
-      copied_by(entry)
-    end
     if claim.is_broken then
       raise(mark + 1)
       entry.born = mark
