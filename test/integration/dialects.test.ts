@@ -204,7 +204,8 @@ describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) =>
       const options = { ...STRICT, redlockClients: true };
       const [mine, theirs] = [locker(options), locker(options)];
       await mine.init();
-      await mine.acquire("k");
+      // A lease would put its key back after each eviction that it notices.
+      await (await mine.acquire("k")).detach();
       await theirs.using("other", () => {});
       await evict(node, "k");
       await node.cli("CONFIG", "SET", "maxmemory", "100mb");
