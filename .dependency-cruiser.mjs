@@ -20,7 +20,7 @@ const LAYERS = [
   ["table/", "observe/"],
   ["redis/"],
   ["options/"],
-  [["single/", "mandate/"]],
+  [["single/", "mandate/", "upgrade/"]],
   ["quorum/"],
   ["cluster/", ["lease/", "waiting/"]],
   [["locker/", "recipes/"]],
@@ -33,6 +33,7 @@ const LAYERS = [
  * @type {Record<string, string[]>}
  */
 const UPWARD = {
+  "src/table/": ["upgrade/script.ts"],
   "src/redis/": ["waiting/patience.ts"],
   "src/options/": ["waiting/patience.ts", "lease/lease.ts"],
   "src/quorum/": ["waiting/patience.ts", "lease/lock-keys.ts"],
