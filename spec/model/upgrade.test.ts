@@ -222,10 +222,8 @@ describe("U3 and U4", () => {
 });
 
 describe("U7", () => {
-  const [OLD, NEW] = ["a", "b"].map((name) => ({ nodes: [{ name }], prefix: "", shard: "" })) as [
-    Listed,
-    Listed,
-  ];
+  const listOf = (name: string): Listed => ({ nodes: [{ name }], prefix: "", shard: "" });
+  const [OLD, NEW] = [listOf("a"), listOf("b")];
   /** For how long a check lets locks count, and for how long the last of them lasts. */
   const [CHECKED_US, HORIZON_MS] = [10e6, 10_000];
 

@@ -22,7 +22,9 @@ const STEPS: readonly (readonly Build[])[] = [
 ];
 const WRITES_PER_STEP = 20;
 
-const SITES: Record<string, (stack: AsyncDisposableStack) => Promise<LockerOptions>> = {
+type Site = Exclude<LockerOptions, { mode: "memory" }>;
+
+const SITES: Record<string, (stack: AsyncDisposableStack) => Promise<Site>> = {
   "one server": async (stack) => ({ mode: "single", nodes: stack.use(await startCluster(1)).urls }),
   "a quorum": async (stack) => ({ mode: "quorum", nodes: stack.use(await startCluster(3)).urls }),
   async Sentinel(stack) {
@@ -58,7 +60,7 @@ class Worker {
   #loops: Promise<void>[] = [];
   #isOn = true;
 
-  constructor(build: Build, site: LockerOptions) {
+  constructor(build: Build, site: Site) {
     this.build = build;
     this.locker = BUILDS[build].createLocker({
       ...site,
