@@ -5,6 +5,7 @@
  */
 import type { Address } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
+import type { Reader } from "../redis/reader.ts";
 import { redirectionIn, troubleOf } from "../redis/trouble.ts";
 import * as calls from "../table/calls.ts";
 import { READERS } from "../table/names.ts";
@@ -66,30 +67,40 @@ export async function giveApart(
   return reply;
 }
 
-/** The script's call, with the table as its only key. */
+/** The script's call, with the table as its only key. A second try after NOSCRIPT would lack its ASKING, so it goes in full. */
 function apart(words: readonly Words[]): string[] {
   const [count = "", table = "", ...rest] = wordsOf(words);
-  return [calls.SCRIPT.lua, "1", table, "apart", `${Number(count) - 1}`, ...rest];
+  return ["EVAL", calls.SCRIPT.lua, "1", table, "apart", `${Number(count) - 1}`, ...rest];
 }
 
 async function plain(move: Move, key: string, holder: string, ttlMs: number, kind: string): Promise<unknown> {
-  return (await wherever(move, [PLAIN, "1", move.link.keyPrefix + key, holder, READERS, `${ttlMs}`, kind]))
-    .reply;
+  return (
+    await wherever(move, ["EVAL", PLAIN, "1", move.link.keyPrefix + key, holder, READERS, `${ttlMs}`, kind])
+  ).reply;
 }
 
-/** A second try after NOSCRIPT would lack its ASKING, so scripts go in full. */
+/** Reads a key of the primary's, also if it has left for the target. */
+export function readerOf(move: Move): Reader {
+  const call = async (...words: (string | number)[]) => (await wherever(move, words.map(String))).reply;
+  return { read: ({ ask }) => ask({ call }) };
+}
+
 async function wherever(
   { link, targetAt }: Move,
-  script: readonly string[],
-  atTarget = script,
+  words: readonly string[],
+  atTarget = words,
 ): Promise<{ readonly reply: unknown; readonly isAway: boolean }> {
   try {
-    return { reply: await link.call("EVAL", ...script), isAway: false };
+    return { reply: await send(link, words), isAway: false };
   } catch (error) {
     const address = troubleOf(error).cause === "migrating" ? redirectionIn(error) : undefined;
     const target = await (address && targetAt(address));
     if (target === undefined) throw error;
-    const [, reply] = await Promise.all([target.call("ASKING"), target.call("EVAL", ...atTarget)]);
+    const [, reply] = await Promise.all([target.call("ASKING"), send(target, atTarget)]);
     return { reply, isAway: true };
   }
+}
+
+function send(link: Link, [command = "", ...args]: readonly string[]): Promise<unknown> {
+  return link.call(command, ...args);
 }

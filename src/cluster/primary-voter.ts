@@ -15,7 +15,7 @@ import type { Quarantine, Standing } from "../single/standing.ts";
 import type { Answer, Ballot, Batch, Fault, Releaser, Scan } from "../single/voter.ts";
 import * as calls from "../table/calls.ts";
 import type { Words } from "../table/words.ts";
-import { giveApart, type Move, takeApart } from "./half-moved.ts";
+import { giveApart, type Move, readerOf, takeApart } from "./half-moved.ts";
 import type { SlotMarks } from "./slot-marks.ts";
 import { type SlotHead, SlotTables, type TablesOwner } from "./slot-tables.ts";
 import { tableOf } from "./slots.ts";
@@ -91,7 +91,9 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
   }
 
   get hasSeenUse(): boolean {
-    return this.table.hasSeenUse || this.#lastSlot !== undefined;
+    const { hasSeenUse, head } = this.table;
+    // `init` declares the home last, so a table that is missing beside it was lost.
+    return hasSeenUse || this.#lastSlot !== undefined || head?.dateUs === 0;
   }
 
   override tableOf(slot: number | undefined): string {
@@ -262,8 +264,8 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     this.#cluster.of(releaser.keys).outbox.give(releaser, 1);
   }
 
-  override scan(prefix: string): Promise<Scan | Fault> {
-    return scanTables(this.link, this.slots.map(tableOf), prefix, this.peers.clock);
+  override scan(prefix: string, slots: readonly number[] = this.slots): Promise<Scan | Fault> {
+    return scanTables(this.link, slots.map(tableOf), prefix, this.peers.clock, readerOf(this.#move));
   }
 
   /** Takes the slot that was used last, since one hash tag may have all keys, and the next few of the others. */

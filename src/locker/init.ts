@@ -67,7 +67,8 @@ export async function initIfUnused(shards: readonly Shard[], context: ShardConte
   // A date is by the clocks of a quorum.
   const isNew = (voter: RedisVoter, fleet: Fleet) => {
     const { past, dateUs = 0 } = voter.table.head ?? {};
-    return past === "new" && (dateUs === 0 || dateUs > fleet.timeUs(began - TOGETHER_MS));
+    const hasFailedOver = wasPromoted(voter.info ?? new Map()) || Number(voter.table.succession?.epoch) > 0;
+    return past === "new" && !hasFailedOver && (dateUs === 0 || dateUs > fleet.timeUs(began - TOGETHER_MS));
   };
   const areNew = (voters: readonly RedisVoter[]) =>
     voters.length === votersOf(shards).length &&

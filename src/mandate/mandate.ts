@@ -158,7 +158,6 @@ export class Mandate {
   }
 
   close(): void {
-    this.#usedAt = -Infinity;
     this.#timer?.cancel();
   }
 

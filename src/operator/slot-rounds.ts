@@ -1,10 +1,7 @@
 /** A live view's scans of a cluster. Each slot has a table, and 16,384 of them are too many for every poll. */
 import { monotonicMs } from "../clock/machine-time.ts";
 import { PrimaryVoter } from "../cluster/primary-voter.ts";
-import { tableOf } from "../cluster/slots.ts";
-import { machine } from "../locker/environment.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
-import { scanTables } from "../single/scan.ts";
 import type { Fault, Scan } from "../single/voter.ts";
 
 /** Each table is read once in this time. A shorter one loads the servers more; with a longer one, new locks appear later. */
@@ -27,15 +24,14 @@ export class SlotRounds {
   /** Reads the tables that had a lock, and the next of the others. After a new connection, a new map or a failure, it reads all. */
   async scan(voter: RedisVoter, keyPrefix: string): Promise<Scan | Fault> {
     if (!(voter instanceof PrimaryVoter)) return voter.scan(keyPrefix);
-    const [{ link, slots }, { session }, atMs] = [voter, voter.link, monotonicMs()];
+    const [{ slots }, { session }, atMs] = [voter, voter.link, monotonicMs()];
     const known = this.#rounds.get(voter);
     const last = known?.session === session && known.slots === slots ? known : undefined;
     const { next = 0, busy = [], atMs: lastMs = -Infinity } = last ?? {};
     const count = Math.ceil(slots.length * Math.min(1, (atMs - lastMs) / ROUND_MS));
     const due = [...slots, ...slots].slice(next, next + count);
-    const tables = [...new Set([...busy, ...due])].map(tableOf);
     this.#rounds.delete(voter);
-    const scan = await scanTables(link, tables, keyPrefix, machine.servers().clock());
+    const scan = await voter.scan(keyPrefix, [...new Set([...busy, ...due])]);
     if (scan.reason !== undefined) return scan;
     this.#rounds.set(voter, {
       session,

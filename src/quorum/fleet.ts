@@ -95,8 +95,8 @@ export class Fleet implements Fleets {
   #statedAt: Instant;
   #change = new AbortController();
   #states: readonly FleetNodeState[] = [];
-  /** Since when quarantines have followed each other. */
-  #quarantinedSince: Instant | undefined;
+  /** Since when quarantines have followed each other, and those of the first. */
+  #quarantined: { readonly since: Instant; readonly incarnations: string } | undefined;
   #openedAt: Instant | undefined;
   #isClosed = false;
 
@@ -340,15 +340,15 @@ export class Fleet implements Fleets {
       quarantine?.endsAt ?? (kind === "votes" ? now : Infinity);
     const endsAt = standings.map(votesAt).sort((a, b) => a - b)[quorum - 1] ?? Infinity;
     if (endsAt === Infinity) return { ...last, outSince: last.outSince ?? this.#heardAt(now) };
-    if (this.#count(({ kind }) => kind === "votes") >= quorum) this.#quarantinedSince = undefined;
+    if (this.#count(({ kind }) => kind === "votes") >= quorum) this.#quarantined = undefined;
     else if (endsAt > last.endsAt + SAME_END_MS) {
-      const since = (this.#quarantinedSince ??= now);
-      return {
-        noticedAt: now,
-        endsAt,
-        outSince: now - since > this.#context.settings.defaultWaitMs ? since : undefined,
-      };
-    } else if (last.outSince !== undefined && last.outSince === this.#quarantinedSince) return last;
+      const incarnations = String(this.upkeep?.voters.map(({ table }) => table.head?.name));
+      const first = (this.#quarantined ??= { since: now, incarnations });
+      // The end of one quarantine may move too, with a client's clock or a longer horizon.
+      const isEndless =
+        incarnations !== first.incarnations && now - first.since > this.#context.settings.defaultWaitMs;
+      return { noticedAt: now, endsAt, outSince: isEndless ? first.since : undefined };
+    } else if (last.outSince !== undefined && last.outSince === this.#quarantined?.since) return last;
     if (last.outSince !== undefined && last.endsAt <= now) return { noticedAt: last.outSince, endsAt };
     // `init` ends a quarantine early.
     return { noticedAt: last.noticedAt, endsAt: Math.min(endsAt, last.endsAt) };

@@ -77,6 +77,8 @@ export class Upkeep implements Peers, Watchable {
   #lives: readonly string[] = [];
   /** Of the servers' time from this client's. Every call needs it, and it changes only when a time is noted. */
   #offsetUs: number | undefined;
+  /** Since when too few of its names lead to different servers. */
+  #twinsSince: Instant = Infinity;
   #isCalled = false;
   #inUseUntil: Instant;
   #checkAt: Instant = Infinity;
@@ -362,12 +364,18 @@ export class Upkeep implements Peers, Watchable {
 
   /** Under different host names or after a reconnect, a stale DNS record may explain it, so the other servers go on. */
   #noteTwins(): void {
-    for (const voter of this.voters) {
-      const first = voter.isFit ? this.twinOf(voter) : undefined;
-      if (first?.isFit !== true) continue;
+    const [now, twins] = [
+      this.clock.coarseNow(),
+      this.voters.filter((voter) => voter.isFit && this.twinOf(voter)?.isFit),
+    ];
+    const lacksQuorum = this.voters.length - twins.length < this.#fleet.quorum;
+    this.#twinsSince = lacksQuorum ? Math.min(this.#twinsSince, now) : Infinity;
+    for (const voter of twins) {
+      const first = this.twinOf(voter) as RedisVoter;
       const detail = `${voter.name}: ${sameAs(first)}`;
       const isFromTheStart = voter.link.session === 1 && first.link.session === 1;
-      if (isFromTheStart && hostIn(voter.name) === hostIn(first.name))
+      const isTooLong = now - this.#twinsSince >= this.settings.addressMoveMs;
+      if (isFromTheStart && (isTooLong || hostIn(voter.name) === hostIn(first.name)))
         this.fault ??= new ConfigError(`nodes: ${detail}; ${INDEPENDENT}`);
       else
         this.#context.warn(

@@ -37,10 +37,7 @@ export function nextHead(
     digestOf(reading.lineageOf(info, statistics)),
   ];
   const isSame = lineage !== "" && stored?.lineage === lineage && !reading.wasPromoted(info);
-  if (
-    isSame &&
-    isRight({ ...seen, stored: { ...stored, process }, isRolledBack: seen.isRolledBack }, info, settings)
-  )
+  if (isSame && isRight({ ...seen, stored: { ...stored, process } }, info, settings))
     return { ...stored, process };
   return newHead(digestOf(unique), {
     process,

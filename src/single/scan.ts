@@ -1,6 +1,7 @@
 /** Reads all of a server's locks in small steps, with commands that a read-only user may run. */
 import type { Clock } from "../clock/clock.ts";
 import type { Link } from "../redis/link.ts";
+import type { Reader } from "../redis/reader.ts";
 import { withRemedy } from "../redis/remedies.ts";
 import { troubleOf } from "../redis/trouble.ts";
 import { FIELDS, noticeChannel, TEST_LOCK_PREFIX } from "../table/names.ts";
@@ -19,6 +20,7 @@ export async function scanTables(
   tables: readonly string[],
   prefix: string,
   clock: Clock,
+  reader: Reader = link,
 ): Promise<Scan | Fault> {
   try {
     // Read first, so that a lock which is extended during the scan doesn't seem to have ended.
@@ -28,16 +30,14 @@ export async function scanTables(
     const scan = async (table: string): Promise<void> => {
       let cursor = "0";
       do {
-        const [next, page] = await readPage(link, cursor, FIELDS_PER_PAGE, table);
+        const [next, page] = await readPage(reader, cursor, FIELDS_PER_PAGE, table);
         for (let at = 0; at < page.length; at += 2) fields.set(page[at] ?? "", page[at + 1] ?? "");
         mark = Math.max(mark, Number(fields.get(FIELDS.mark) ?? 0));
         cursor = next;
       } while (cursor !== "0");
     };
     for (let from = 0; from < tables.length; from += TABLES_AT_ONCE)
-      await Promise.all(
-        tables.slice(from, from + TABLES_AT_ONCE).map((table) => scan(table).catch(unlessMoving)),
-      );
+      await Promise.all(tables.slice(from, from + TABLES_AT_ONCE).map(scan));
     const isWanted = (key: string) =>
       key.startsWith(link.keyPrefix + prefix) && !key.includes(TEST_LOCK_PREFIX);
     const keys = keysIn(fields, nowUs).flatMap(([key, found]) =>
@@ -56,11 +56,6 @@ export async function scanTables(
       detail: withRemedy(trouble),
     };
   }
-}
-
-/** One slot that is half moved must not hide the locks of all others. */
-function unlessMoving(error: unknown): void {
-  if (troubleOf(error).cause !== "migrating") throw error;
 }
 
 /** The waiters that still listen; undefined if the server hides them. */
