@@ -215,7 +215,12 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     const command = ["--", "sh", "-c", "echo works; exec sleep 600"];
     const cli = new RunningCli(
       ["run", "--mode", mode.mode, "--key", key, "--wait", "1m", "--ttl", `${LONG_MS}ms`, ...command],
-      { HOLDFAST_NODES: nodes, HOLDFAST_NODE_TIMEOUT_MS: "10000", HOLDFAST_RESTART_GUARD: "trust" },
+      {
+        HOLDFAST_NODES: nodes,
+        HOLDFAST_NODE_TIMEOUT_MS: "10000",
+        HOLDFAST_RESTART_GUARD: "trust",
+        HOLDFAST_CLOCK_WINDOW_MS: "5000",
+      },
     );
     try {
       if (buildOf("one") === "today") await isWanted(before);
