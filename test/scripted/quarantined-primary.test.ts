@@ -5,7 +5,12 @@ import { SimReplicaSet } from "../../lab/sim/replica-set.ts";
 import { KEY, Site } from "./support/site.ts";
 
 function behindSentinels(ttlMs: number) {
-  const site = new Site(2, { mode: "single", knows: [SimReplicaSet.BY_SENTINEL], ttlMs });
+  const site = new Site(2, {
+    mode: "single",
+    knows: [SimReplicaSet.BY_SENTINEL],
+    ttlMs,
+    quarantineTtlMs: ttlMs,
+  });
   const { sentinels } = new SimReplicaSet(site.simulation);
   const [n1, n2] = site.servers;
   const failOver = (): void => {

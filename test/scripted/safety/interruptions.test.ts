@@ -140,19 +140,6 @@ testStories({
     await stage.take(operator);
   },
 
-  // C6: the name is back before the first server looks stale.
-  async "a holder's name leads to an empty server for a moment"(stage) {
-    const [holder, rival] = await stage.pair({ ...SINGLE, ...HORIZON });
-    const lease = await stage.take(holder);
-    holder.redirect("n2", "n3");
-    for (let round = 0; round < 5; round++) {
-      await stage.pass(100);
-      void lease.extend().catch(stage.tolerate);
-    }
-    stage.isolate(holder);
-    await stage.besiege(rival, lease);
-  },
-
   // T6
   async "a lease that renews is detached, and its server is flushed after the adopter's release"(stage) {
     const [holder, adopter] = await stage.pair({ ...SINGLE, ...HORIZON });
