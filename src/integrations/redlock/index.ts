@@ -10,7 +10,6 @@ export {
   type ExecutionStats,
   ResourceLockedError,
 } from "./errors.ts";
-export { Lock } from "./lock.ts";
-export { Redlock, Redlock as default } from "./redlock.ts";
-export type { RedlockAbortSignal, RedlockUsingContext } from "./routine.ts";
+export { Lock, Redlock, Redlock as default, type RedlockUsingContext } from "./redlock.ts";
 export type { HoldfastSettings, Options, Settings } from "./settings.ts";
+export type { RedlockAbortSignal } from "./signal.ts";
