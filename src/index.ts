@@ -1,13 +1,12 @@
 /** The public surface of holdfast: names that are not exported here may change at any time. */
 
 // Locks
-export { createLocker, Locker } from "./locker/locker.ts";
+export { createLocker, Locker, type Locks, type Workspace } from "./locker/locker.ts";
 export { type Closable, closeOnSignals, type CloseOnSignalsOptions } from "./locker/close-on-signals.ts";
 export type { Attempt } from "./waiting/failures.ts";
 export type { Lease } from "./lease/lease.ts";
 export type { LeaseToken, ReleaseOptions } from "./lease/terms.ts";
 export type { NamedLock } from "./locker/named-lock.ts";
-export type { Locks, Workspace } from "./locker/workspace.ts";
 export type { RunResult } from "./locker/try-using.ts";
 export type { OncePer, OncePerOptions } from "./recipes/periods/once-per.ts";
 export type { Term } from "./recipes/leader/lead.ts";

@@ -1,6 +1,5 @@
 /** The arguments that the calls of lockers, named locks and semaphores take. */
-import { type CallForm, type CallForms, NO_ARGUMENTS } from "../call-forms.ts";
-import type { Locker } from "./locker.ts";
+import { type CallForm, NO_ARGUMENTS } from "../call-forms.ts";
 
 const NO_BODY = {
   reentrant: "only using and tryUsing share a lease",
@@ -39,8 +38,32 @@ export const SEMAPHORE_FORMS: Forms<Acquiring | "inspect"> = {
   using: { ...NAMED_LOCK_FORMS.using, ignores: { reentrant: "a nested call takes another permit" } },
 };
 
+type LockerCall =
+  | Acquiring
+  | "adopt"
+  | "oncePer"
+  | "lead"
+  | "computeOnce"
+  | "semaphore"
+  | "whenFree"
+  | "watchLeader"
+  | "verify"
+  | "depth"
+  | "leader"
+  | "inspect"
+  | "list"
+  | "forceRelease"
+  | "shardOf"
+  | "workspace"
+  | "init"
+  | "ready"
+  | "close"
+  | "locks"
+  | "leases"
+  | "nodes";
+
 /** `lock` has a check of its own (named-lock.ts). */
-export const LOCKER_FORMS: CallForms<Omit<Locker, "lock">> = {
+export const LOCKER_FORMS: Forms<LockerCall> = {
   ...acquiringForms("keys"),
   adopt: {
     takes: ["token", "options"],

@@ -48,7 +48,16 @@ import { type RunResult, skipIfHeld, tryUsingArguments } from "./try-using.ts";
 import { type Body, endingOf, outerLeaseOf, scopesOf, usingArguments, workUnder } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "../recipes/when-free.ts";
-import { type Keys, type Workspace, workspaceOf } from "./workspace.ts";
+import { type KEYED_CALLS, type Keys, workspaceOf } from "./workspace.ts";
+
+/** The calls that lockers and workspaces share. For a fake or a wrapper, `Pick` the calls that your code makes. */
+export type Locks = Pick<
+  Locker,
+  (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "list" | "forceRelease" | "workspace"
+>;
+
+/** The `Locks` of one tenant. */
+export type Workspace = Locks;
 
 /** @internal For `holdfast run`. */
 export let partsIn: (locker: Locker) => LockerParts;
@@ -420,7 +429,7 @@ export class Locker implements AsyncDisposable {
    * await tenant.using("invoice:42", ({ key }) => console.log(key)); // tenant-7:invoice:42
    */
   workspace(name: string): Workspace {
-    return workspaceOf(this, "", name);
+    return workspaceOf(this, "", name) as Workspace;
   }
 
   /** The leases that this locker currently holds. */

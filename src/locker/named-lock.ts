@@ -12,7 +12,16 @@ import { shown, shownName } from "../support/text.ts";
 import { NAMED_LOCK_FORMS } from "./forms.ts";
 import { type RunResult, tryUsingArguments } from "./try-using.ts";
 import { type Body, usingArguments } from "./using.ts";
-import type { Workspace } from "./workspace.ts";
+
+/** What a named lock calls on its locker or workspace. */
+export interface KeyedCalls {
+  acquire(key: string, options?: AcquireOptions): Promise<Lease>;
+  tryAcquire(key: string, options?: AcquireOptions): Promise<Lease | undefined>;
+  attempt(key: string, options?: AcquireOptions): Promise<Attempt>;
+  using<T>(key: string, options: UsingOptions, body: Body<T>): Promise<T>;
+  tryUsing<T>(key: string, options: TryUsingOptions, body: Body<T>): Promise<RunResult<T>>;
+  inspect(key: string): Promise<Inspection>;
+}
 
 /** `lock` acquires in other libraries, and takes more than a name there. A program that goes on to call the result's methods is still correct. */
 export function checkLockCall(given: ArrayLike<unknown>): void {
@@ -35,7 +44,7 @@ function refuseAwait(this: NamedLock, ...handlers: Parameters<Promise<never>["th
 export class NamedLock {
   /** The name, as given to `lock`. */
   readonly name: string;
-  readonly #locks: Workspace;
+  readonly #locks: KeyedCalls;
   #lease: Lease | undefined;
 
   static {
@@ -45,7 +54,7 @@ export class NamedLock {
   }
 
   /** @internal */
-  constructor(name: string, locks: Workspace) {
+  constructor(name: string, locks: KeyedCalls) {
     this.name = name;
     this.#locks = locks;
   }

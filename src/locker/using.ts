@@ -6,6 +6,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
+import type { Settings } from "../options/settings.ts";
 import { type AcquireCall, NO_OPTIONS } from "./call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
@@ -15,8 +16,6 @@ import { isShared } from "../lease/lock-keys.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { checkBody, workIn } from "./deferred-work.ts";
-import type { LockerParts } from "./environment.ts";
-import type { Shards } from "./shards.ts";
 
 /** A function that runs under a lease. */
 export type Body<T, Held = Lease> = (lease: Held) => T | Promise<T>;
@@ -27,6 +26,16 @@ interface Scope {
   /** Cleared when the body ends, so that long-lived promises do not retain the lease. */
   lease: Lease | undefined;
   outer: Scope | undefined;
+}
+
+/** The shards of one locker. */
+interface Shards {
+  ownsLease(lease: Lease): boolean;
+}
+
+interface LockerParts {
+  readonly settings: Settings;
+  readonly shards: Shards;
 }
 
 /** Shared by all lockers, so that messages can name the enclosing leases of any of them. */

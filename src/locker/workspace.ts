@@ -1,18 +1,20 @@
 /** A workspace forwards calls to its locker with a tenant's prefix on every key. Only `Locker` declares their signatures. */
+import type { Period } from "../options/options.ts";
+import type { HeldBy } from "../recipes/force-release.ts";
+import type { ListOptions } from "../recipes/lock-filter.ts";
 import { checkKey } from "./call.ts";
 import { checkCalls } from "../call-forms.ts";
 import { isObject } from "../options/checks.ts";
 import { LOCKER_FORMS } from "./forms.ts";
-import { listTerms } from "../recipes/list.ts";
-import type { Locker } from "./locker.ts";
-import { checkLockCall, NamedLock } from "./named-lock.ts";
+import { type ListedLock, listTerms } from "../recipes/list.ts";
+import { checkLockCall, type KeyedCalls, NamedLock } from "./named-lock.ts";
 import { WeakCache } from "./weak-cache.ts";
 
 /** One key, or several that are locked atomically. */
 export type Keys = string | readonly string[];
 
 /** The calls whose first argument is a key. */
-const KEYED_CALLS = [
+export const KEYED_CALLS = [
   "acquire",
   "tryAcquire",
   "attempt",
@@ -27,20 +29,19 @@ const KEYED_CALLS = [
   "whenFree",
 ] as const;
 
-/** The calls that lockers and workspaces share. For a fake or a wrapper, `Pick` the calls that your code makes. */
-export type Locks = Pick<
-  Locker,
-  (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "list" | "forceRelease" | "workspace"
->;
+/** What a workspace calls on its locker, which checks the arguments that pass through. */
+interface Locker extends Record<(typeof KEYED_CALLS)[number], (...given: never[]) => unknown> {
+  oncePer(period: Period, key: string, ...rest: unknown[]): Promise<unknown>;
+  list(options: ListOptions, ...rest: unknown[]): Promise<ListedLock[]>;
+  forceRelease(lock: string | HeldBy, ...rest: unknown[]): Promise<boolean>;
+}
 
-/** The `Locks` of one tenant. */
-export type Workspace = Locks;
-
-export function workspaceOf(locker: Locker, parent: string, name: string): Workspace {
+/** The result has the calls of a `Workspace`, most of which its class defines in a loop. */
+export function workspaceOf(locker: Locker, parent: string, name: string): object {
   checkKey(name, []);
   // Escaped, so that key `b:c` in workspace `a` differs from key `c` in workspace `a:b`.
   const path = parent + name.replaceAll("%", "%25").replaceAll(":", "%3A");
-  return new PrefixedLocks(locker, path) as unknown as Workspace;
+  return new PrefixedLocks(locker, path);
 }
 
 class PrefixedLocks {
@@ -54,7 +55,7 @@ class PrefixedLocks {
   }
 
   static {
-    checkCalls<Pick<Workspace, "locks" | "workspace">>(this.prototype, {
+    checkCalls<Pick<PrefixedLocks, "locks" | "workspace">>(this.prototype, {
       locks: LOCKER_FORMS.locks,
       workspace: LOCKER_FORMS.workspace,
     });
@@ -73,7 +74,7 @@ class PrefixedLocks {
 
   lock(name: string) {
     checkKey(name, []);
-    const locks = this as unknown as Workspace;
+    const locks = this as unknown as KeyedCalls;
     checkLockCall(arguments);
     return this.#named.get(name, () => new NamedLock(name, locks));
   }

@@ -1,8 +1,8 @@
 /** `locker.forceRelease`. It revokes the holder that was named or seen, so a later one keeps the lock. A quarantine allows that. */
 import { ConfigError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
+import type { Lease } from "../lease/lease.ts";
 import { checkKey, nodeKeyOf, PERMITS_MAX } from "../locker/call.ts";
 import type { LockerParts } from "../locker/environment.ts";
-import type { Locker } from "../locker/locker.ts";
 import { integer, isObject } from "../options/checks.ts";
 import type { FleetNodeState } from "../quorum/fleet.ts";
 import { reportsOfStates } from "../quorum/reports.ts";
@@ -22,6 +22,11 @@ export interface HeldBy {
   readonly holder: string;
   /** The number of the semaphore's permit, from 0 to 999. Default: the key is a lock. */
   readonly permit?: number | undefined;
+}
+
+interface Locker {
+  inspect(key: string): Promise<Inspection>;
+  leases(): readonly Lease[];
 }
 
 export async function forceRelease(

@@ -1,8 +1,8 @@
 /** Elects one process for each occurrence of a node-cron task, with one lock for the occurrence and one for the task. */
 import type { Lease } from "../../lease/lease.ts";
+import type { Locks } from "../../locker/locker.ts";
 import { NO_SCHEDULE, type OncePerOptions } from "../../recipes/periods/once-per.ts";
 import { EARLY } from "../../recipes/periods/period-rule.ts";
-import type { Locks } from "../../locker/workspace.ts";
 import { type ChildRun, claimChildRun } from "./cron-children.ts";
 
 /** node-cron names an occurrence after its task and its time. */

@@ -1,4 +1,5 @@
 /** Leader election: the leader holds a lock, and its term is the lock's fence, so terms are unique and increasing. */
+import type { KeyedCalls } from "../../locker/named-lock.ts";
 import { OwnAbort } from "../../support/callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
@@ -6,7 +7,6 @@ import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts
 import type { LeadOptions } from "../../options/options.ts";
 import { workIn } from "../../locker/deferred-work.ts";
 import type { LockerParts } from "../../locker/environment.ts";
-import type { Locker } from "../../locker/locker.ts";
 import { ThreadRefusal } from "../thread/thread-link.ts";
 
 /** One term of a leader. */
@@ -27,7 +27,7 @@ const PAUSE_MS_MAX = 5_000;
 
 export async function lead<T>(
   { clock, closing, entropy, shards }: LockerParts,
-  locks: Pick<Locker, "acquire">,
+  locks: Pick<KeyedCalls, "acquire">,
   key: string,
   body: (term: Term) => T | Promise<T>,
   given: LeadOptions,
