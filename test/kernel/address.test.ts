@@ -26,7 +26,7 @@ function behind(route: Route | undefined, options = {}) {
   const clock = new VirtualClock();
   const settings = resolveOptions({ mode: "single", nodes: ["redis://a"], ...options });
   const world = {
-    head: { dateUs: 0 } as Partial<Head> | undefined,
+    head: { dateUs: 0, process: `master_replid:${FIRST}` } as Partial<Head> | undefined,
     reachedAgoMs: 0,
     reply: {} as Confirmation,
     probeMs: 0,
@@ -59,7 +59,11 @@ function behind(route: Route | undefined, options = {}) {
   const read = (fields: Fields = {}) => {
     const all = { run_id: RUN, master_replid: FIRST, master_replid2: "000", tcp_port: "6379", ...fields };
     const lines = Object.entries<string | undefined>(all).filter(([, value]) => value !== undefined);
-    return source.noteReading(new Map(lines as [string, string][]), at(clock.now()));
+    return source.noteReading(
+      new Map(lines as [string, string][]),
+      at(clock.now()),
+      world.head as Head | undefined,
+    );
   };
   return { clock, world, link, source, read, probe: () => source.confirm(RUN) };
 }
@@ -81,13 +85,20 @@ describe("a successor", () => {
   ])("is a server that %s: %j, %s", async (_, readings, is) => {
     const { source, read } = behind("direct");
     for (const fields of readings) await read(fields);
-    expect(source.succession).toEqual(is ? { key: "a:6379", epoch: 0, handOverMs: 7_465 } : undefined);
+    expect(source.succession?.handOverMs).toBe(is ? 7_465 : 0);
   });
 
   test("is any server once the user has set addressMoveMs, and waits for that on a fast clock", async () => {
     const { source, read } = behind("direct", { addressMoveMs: 915 });
     await read();
-    expect(source.succession).toEqual({ key: "a:6379", epoch: 0, handOverMs: 3_000 });
+    expect(source.succession).toEqual({ key: "a:6379", epoch: 0, handOverMs: 3_000, contestMs: 3_000 });
+  });
+
+  test("M3: may also be any other server at an address that can move, which is contested for a brief mandate", () => {
+    expect([behind("direct").source.succession, behind("fixed").source.succession]).toEqual([
+      { key: "a:6379", epoch: 0, handOverMs: 0, contestMs: expect.closeTo(BRIEF_MS / 0.915) },
+      undefined,
+    ]);
   });
 
   test.each([
@@ -98,9 +109,9 @@ describe("a successor", () => {
     link.probe.leftRunId = leftRunId;
     await read();
     await read();
-    expect(source.succession).toBeUndefined();
+    expect(source.succession?.handOverMs).toBe(0);
     await read(RESTARTED);
-    expect(source.succession !== undefined).toBe(is);
+    expect(source.succession?.handOverMs).toBe(is ? 7_465 : 0);
   });
 });
 
@@ -131,17 +142,41 @@ describe("a mandate", () => {
     expect(source.reachedAt).toBe(-Infinity);
   });
 
-  test("is brief in each session until a probe has found that the address can't move", async () => {
-    const { clock, world, link, source, read, probe } = behind(undefined);
+  test("is brief until the client has found that the address can't move", async () => {
+    const { clock, world, source, read, probe } = behind(undefined);
     world.replies["CLIENT"] = "addr=c laddr=s";
-    await probe();
     await read();
-    expect([source.lastsMs, world.calls]).toEqual([BRIEF_MS, []]);
-    for (const _ of [1, 2]) await Promise.all([probe(), clock.advance(0)]);
-    expect([source.lastsMs, world.calls]).toEqual([undefined, ["CLIENT"]]);
-    link.session++;
     expect(source.lastsMs).toBe(BRIEF_MS);
+    await Promise.all([probe(), clock.advance(0)]);
+    expect(source.lastsMs).toBeUndefined();
   });
+});
+
+describe("the route", () => {
+  test("is asked for once in each session, with the first probe after a reading", async () => {
+    const { clock, world, link, read, probe } = behind(undefined);
+    const counts = [];
+    for (const step of [probe, read, probe, probe, () => link.session++, probe]) {
+      await Promise.all([step(), clock.advance(0)]);
+      counts.push(world.calls.length);
+    }
+    expect(counts).toEqual([0, 0, 1, 1, 1, 2]);
+  });
+
+  test.each([
+    [{ dateUs: 1 }, {}, true],
+    [{ process: "another" }, {}, true],
+    [{ dateUs: 1, isUsed: true }, {}, false],
+    [{ dateUs: 1 }, { restartGuard: "trust" }, false],
+  ])(
+    "is asked for with the reading of a head with %j, by a client with %j: %s",
+    async (head, options, is) => {
+      const { world, read } = behind(undefined, options);
+      Object.assign(world.head ?? {}, head);
+      await read();
+      expect(world.calls).toEqual(is ? ["CLIENT"] : []);
+    },
+  );
 });
 
 describe("a server at a fixed address may have a replica", () => {

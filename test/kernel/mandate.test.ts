@@ -330,6 +330,15 @@ describe("M1: renewals", () => {
     expect(source.asked).toEqual(asked);
   });
 
+  test("allow for no slow question before the first", async () => {
+    const { clock, source, check, request } = named({ lastsMs: 750 });
+    source.reachedAt = 0;
+    await check();
+    request();
+    await clock.advance(700);
+    expect(source.asked).toEqual([650]);
+  });
+
   test("pause without a connection", async () => {
     const { clock, link, source, request } = await confirmed();
     request();

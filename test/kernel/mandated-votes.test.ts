@@ -75,7 +75,7 @@ test("a voter that closes renews no mandate", async () => {
 });
 
 describe("an admission", () => {
-  const SUCCESSION = { key: "a", epoch: 0, handOverMs: 2_000 };
+  const SUCCESSION = { key: "a", epoch: 0, handOverMs: 2_000, contestMs: 2_000 };
 
   test.each([
     [{}, "out unadmitted leases"],
@@ -122,3 +122,21 @@ describe("an admission", () => {
     expect(voter.mandate.source.lastsMs).toBe(lastsMs);
   });
 });
+
+test.each([
+  [{}, 2_000],
+  [{ addressMoveMs: 915 }, 3_000],
+])(
+  "M2: behind Sentinel, a client with %j lets a successor wait %i ms longer",
+  async (options, handOverMs) => {
+    const behindSentinels = { dialler: { sentinels: {} }, sentinels: { epoch: 1 } };
+    const { voter } = new Site(
+      headOf(),
+      options,
+      LONE,
+      (link, peers) => new RedisVoter(Object.assign(link, behindSentinels), 2, peers),
+    );
+    await voter.mandate.source.noteReading?.(new Map(), 0, undefined);
+    expect(voter.mandate.source.succession?.handOverMs).toBe(handOverMs);
+  },
+);

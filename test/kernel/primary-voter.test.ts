@@ -139,13 +139,19 @@ describe("M8: a slot", () => {
     expect(await verdict(EXTEND)).toBe("granted");
   });
 
-  test("shows use only by a used table", async () => {
-    const [used, unused] = await Promise.all(
-      [headOf(), headOf("0")].map((head) => primaryWith(head, {}, headOf("0"))),
-    );
-    for (const each of [used, unused]) await each?.vote(EXTEND);
-    expect([used?.voter.hasSeenUse, unused?.voter.hasSeenUse]).toEqual([true, false]);
-  });
+  test.each([
+    [headOf("0"), datedAt(-60_000), false],
+    [headOf(), datedAt(-60_000), true],
+    [headOf("0"), headOf("1", "old", 1), true],
+    [headOf("0"), headOf("0"), true],
+  ])(
+    "that is missing was lost if a table was used, or init has declared the home (%#)",
+    async (head, home, is) => {
+      const { voter, vote } = await primaryWith(head, {}, home);
+      await vote(EXTEND);
+      expect(voter.hasSeenUse).toBe(is);
+    },
+  );
 
   test("T10: is told that a lock may have ended before its release", async () => {
     const staysAfter = async (until: number) => {

@@ -170,7 +170,7 @@ describe("M2: a successor", () => {
 
   function succeeding(succession = {}, ...given: Parameters<typeof watching>) {
     const all = watching(...given);
-    all.table.succession = { key: "a", epoch: 0, handOverMs: 2_000, ...succession };
+    all.table.succession = { key: "a", epoch: 0, handOverMs: 2_000, contestMs: 2_000, ...succession };
     return all;
   }
 
@@ -217,7 +217,7 @@ describe("M2: a successor", () => {
     const { see, table } = succeeding({ epoch: 1 });
     const head = named({ a: at(0), b: at(20_000) }, { isUsed: true });
     expect(see(20_000, head).incarnation).toMatchObject({ name: "one 1", isOld: true });
-    table.succession = { key: "b", epoch: 2, handOverMs: 2_000 };
+    table.succession = { key: "b", epoch: 2, handOverMs: 2_000, contestMs: 2_000 };
     expect(see(20_000, head)).toMatchObject({
       incarnation: { name: "one 2", isOld: false },
       quarantine: { past: "failover", endsAt: 32_007 },
@@ -244,9 +244,32 @@ describe("M2: a successor", () => {
     ]);
   });
 
-  test("keeps the last eight names", () => {
-    const datesOf = (keys: string) => Object.fromEntries(keys.split("").map((key) => [key, 7]));
-    const table = succeeding().see(0, named(datesOf("bcdefghi")));
-    expect(table.dated(7)?.names).toEqual(namesOf(datesOf("cdefghia")));
+  test("keeps the last 64 names", () => {
+    const keys = Array.from({ length: 64 }, (_, index) => `name${index}`);
+    const datesOf = (some: string[]) => Object.fromEntries(some.map((key) => [key, 7]));
+    const table = succeeding().see(0, named(datesOf(keys)));
+    expect(table.dated(7)?.names).toEqual(namesOf(datesOf([...keys.slice(1), "a"])));
+  });
+
+  const UNSEEN = { handOverMs: 0, contestMs: 800 };
+
+  test("without a sign of a predecessor needs a date for its name only until it is used", () => {
+    const dateOf = (head: object) => succeeding(UNSEEN).see(0, headOf(head)).head?.dateUs;
+    expect([{ dateUs: 1 }, { dateUs: 1, isUsed: true }, { dateUs: 0 }].map(dateOf)).toEqual([Infinity, 1, 0]);
+    expect(succeeding().see(0, headOf({ isUsed: true })).head?.dateUs).toBe(Infinity);
+  });
+
+  test("M3: without such a sign is still contested, and waits no longer", () => {
+    expect(succeeding(UNSEEN).see(100, named({ a: at(0) }))).toMatchObject({
+      incarnation: { contestedUntil: 809 },
+      quarantine: { endsAt: 10_007 },
+    });
+  });
+
+  test("without such a sign serves no second quarantine when its route turns out to be fixed", () => {
+    const { see, table } = succeeding(UNSEEN);
+    see(10_000, named({ a: at(0) }));
+    table.succession = undefined;
+    expect(see(10_000, named({ a: at(0) }), -5_000).isYoung).toBe(false);
   });
 });
