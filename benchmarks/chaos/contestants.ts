@@ -1,8 +1,9 @@
 /** Every library that has an adapter, here or in the package, with its command. Tests check that holdfast shares locks with each. */
 import { existsSync, readFileSync } from "node:fs";
 
+import type { Contestant } from "../../lab/chaos/compare/contestant.ts";
 import { INSTALLED, JAVA_CLASSES, ROOT } from "./places.ts";
-import { type Contestant, libraryContestant } from "../../lab/chaos/compare/contestants.ts";
+import { libraryContestant } from "../../lab/chaos/compare/contestants.ts";
 import { type Documented, LIBRARIES } from "../../lab/chaos/compare/libraries.ts";
 
 type Listed = Contestant & { readonly language: string };

@@ -48,6 +48,8 @@ export const CHECKERS: Readonly<Record<Property, Checker>> = {
 /** The properties that hold even when the assumptions about clocks and data loss are broken. */
 export const UNCONDITIONAL: readonly Property[] = ["S2", "S3", "S4", "S6", "S7", "S9", "S11"];
 
+export type Finding = Omit<Violation, "property">;
+
 export function check(history: History, properties: readonly Property[]): Violation[] {
   return properties.flatMap((property) => CHECKERS[property](history));
 }

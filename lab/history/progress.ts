@@ -2,7 +2,7 @@
  * The checkers of progress and truth. They judge the facts `steady`, `probed`, `told` and `must-survive`, so a history without those
  * cannot show these properties.
  */
-import type { Violation } from "./checkers.ts";
+import type { Finding, Violation } from "./checkers.ts";
 import { eventsOf, groupedBy, type History, type ProbeFact } from "./history.ts";
 import { type Steady, steadyAt, steadyTimesOf } from "./steady.ts";
 import { falseAlarms, falseMessages, falseReadiness } from "./truth.ts";
@@ -10,8 +10,6 @@ import { falseAlarms, falseMessages, falseReadiness } from "./truth.ts";
 export const PROGRESS_PROPERTIES = ["L5", "L6", "L7", "R1", "R2"] as const;
 
 export type ProgressProperty = (typeof PROGRESS_PROPERTIES)[number];
-
-export type Finding = Omit<Violation, "property">;
 
 const CHECKERS: Readonly<Record<ProgressProperty, (history: History) => Finding[]>> = {
   L5: (history) => [...missedProbes(history), ...unsettledCalls(history)],

@@ -1,6 +1,6 @@
 /** Compares what a locker says with what its calls then do (R1, R2). */
+import type { Finding } from "./checkers.ts";
 import { eventsOf, type History, type HistoryEvent, type ProbeFact } from "./history.ts";
-import type { Finding } from "./progress.ts";
 import { type Steady, steadyAt, steadyTimesOf } from "./steady.ts";
 
 type Told = HistoryEvent & { readonly type: "told" };

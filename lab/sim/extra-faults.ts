@@ -1,17 +1,9 @@
 /** Faults that only variants inject: redirected addresses, unrelated programs, and rare server events. */
-import type { Target } from "./nemesis.ts";
+import type { FaultContext } from "./fault-context.ts";
 import { type ExtraFault, longestQuarantineMs, placesOf, shortestQuarantineMs } from "./plan.ts";
-import type { Prng } from "./prng.ts";
 import type { SimServer } from "./server.ts";
 import type { Client, SimLockerOptions } from "./simulation.ts";
 import type { Timer } from "./virtual-clock.ts";
-
-export interface FaultContext extends Target {
-  readonly prng: Prng;
-  /** Runs after a random delay, unless the run has healed by then. */
-  readonly later: (run: () => void, ms?: number) => void;
-  readonly lostData: (server: SimServer) => void;
-}
 
 const FOREIGN_KINDS = ["cron", "reader", "facade", "truster"] as const;
 

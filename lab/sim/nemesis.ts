@@ -1,6 +1,7 @@
 /** Injects and heals faults at random times. Records each data loss and the end of its quarantine for the checkers. */
 import type { Condition } from "../history/history.ts";
 import { ExtraFaults } from "./extra-faults.ts";
+import type { Target } from "./fault-context.ts";
 import type { Path } from "./network.ts";
 import {
   type ClockFault,
@@ -11,19 +12,11 @@ import {
   shortestQuarantineMs,
 } from "./plan.ts";
 import type { Prng } from "./prng.ts";
-import type { RunContext } from "./recorder.ts";
 import type { WriteRefusal } from "./redis/commands.ts";
 import type { Disk, SimServer } from "./server.ts";
 import type { Host } from "./simulation.ts";
 import type { Timer } from "./virtual-clock.ts";
 import { WrongClocks } from "./wrong-clocks.ts";
-
-export interface Target extends RunContext {
-  /** The live processes. */
-  readonly clients: readonly Host[];
-  /** Kills the process and starts a new one with its name. */
-  readonly restart: (client: Host) => void;
-}
 
 export class Nemesis {
   readonly #target: Target;

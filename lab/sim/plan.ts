@@ -8,7 +8,7 @@ import type { Weather } from "./network.ts";
 import type { Prng } from "./prng.ts";
 import { leadMs, quorumOf, validityMs } from "./promised.ts";
 import type { HostOptions, SimLockerOptions, Simulation } from "./simulation.ts";
-import type { Topology } from "./topologies/topology.ts";
+import type { Topology } from "./topologies/kinds.ts";
 
 const FAULTS = [
   "kill",

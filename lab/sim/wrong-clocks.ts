@@ -1,5 +1,5 @@
 /** The faults of the servers' clocks. At most f are wrong at once, as S1 allows. */
-import type { FaultContext } from "./extra-faults.ts";
+import type { FaultContext } from "./fault-context.ts";
 import type { ClockFault } from "./plan.ts";
 import { datingMs, UNSLEWED } from "./promised.ts";
 import type { SimServer } from "./server.ts";

@@ -1,9 +1,10 @@
 /** Runs with hand-written claims and faults, judged by the real referee. */
 import { ClientHistory } from "../../lab/chaos/client/client-history.ts";
+import type { Observed } from "../../lab/chaos/run/course.ts";
 import { Journal } from "../../lab/chaos/run/journal.ts";
 import type { Stall } from "../../lab/chaos/machine/stalls.ts";
 import type { PlayedScenario } from "../../lab/chaos/results/result.ts";
-import { judge, type Observed } from "../../lab/chaos/judge/verdict.ts";
+import { judge } from "../../lab/chaos/judge/verdict.ts";
 import type { HistoryEvent } from "../../lab/history/history.ts";
 
 interface Forged extends Partial<Observed> {

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { Recorder } from "../../lab/sim/recorder.ts";
 import { planOf } from "../../lab/sim/swarm.ts";
 import { ClusterDeployment } from "../../lab/sim/topologies/cluster.ts";
-import type { Topology } from "../../lab/sim/topologies/topology.ts";
+import type { Topology } from "../../lab/sim/topologies/kinds.ts";
 import { KEY, Site } from "./support/site.ts";
 
 /** A routine election takes a fixed time, and no server starts one by itself within a script. */

@@ -4,7 +4,7 @@ import type { HoldfastEvent, NodeReport } from "../../../src/index.ts";
 import { type HistoryEvent, OPEN_END, type Operation } from "../../history/history.ts";
 import type { LockFailure } from "../results/result.ts";
 import type { Note } from "../run/notes.ts";
-import type { Worker } from "./worker.ts";
+import type { HoldTerms, Worker } from "./worker.ts";
 import type { UserCodeWatch } from "./user-code.ts";
 import { WorkWatch } from "./work-watch.ts";
 
@@ -25,16 +25,6 @@ interface Held {
   readonly watched: WatchedLease;
   readonly work: WorkWatch | undefined;
   isReleasing: boolean;
-}
-
-/** A lock of another library, as its holder knows it. */
-export interface HoldTerms {
-  /** The key; default that of the scenario. */
-  readonly key?: string | undefined;
-  /** The fencing token, if the lock has one. */
-  readonly fence?: number | undefined;
-  /** How long the lock lasts from now on, if nothing ends it earlier. Default: until the release. */
-  readonly forMs?: number | undefined;
 }
 
 /** A lock that a client says it holds. */

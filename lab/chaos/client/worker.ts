@@ -2,9 +2,6 @@
 
 import type { Locker } from "../../../src/index.ts";
 import { messageOf } from "../../../src/for-lab.ts";
-import type { HoldTerms } from "./client-history.ts";
-
-export type { HoldTerms } from "./client-history.ts";
 import { defaultExportOf } from "../subject/user-module.ts";
 
 /**
@@ -12,6 +9,16 @@ import { defaultExportOf } from "../subject/user-module.ts";
  * process, except in a simulation. Errors from refused or lost locks are expected; any other error fails the scenario.
  */
 export type Worker = (world: WorkerWorld) => Promise<unknown>;
+
+/** A lock of another library, as its holder knows it. */
+export interface HoldTerms {
+  /** The key; default that of the scenario. */
+  readonly key?: string | undefined;
+  /** The fencing token, if the lock has one. */
+  readonly fence?: number | undefined;
+  /** How long the lock lasts from now on, if nothing ends it earlier. Default: until the release. */
+  readonly forMs?: number | undefined;
+}
 
 /** The argument passed to a worker. */
 export interface WorkerWorld {

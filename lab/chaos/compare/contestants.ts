@@ -4,31 +4,12 @@ import { existsSync } from "node:fs";
 import { didYouMean, messageOf, shownName } from "../../../src/for-lab.ts";
 import type { Ability } from "../adapters/messages.ts";
 import { builtScript } from "../machine/processes.ts";
-import type { OwnScenario } from "../definition/scenario.ts";
-import { type Documented, DESCRIPTIONS, installed, LIBRARIES, type LibraryName } from "./libraries.ts";
+import type { Contestant } from "./contestant.ts";
+import { DESCRIPTIONS, installed, LIBRARIES, type LibraryName } from "./libraries.ts";
 import type { ModuleTraits } from "./module-lock.ts";
 import { RealWorld } from "../real/real-world.ts";
 import { Site } from "./site.ts";
 import { trialOf } from "./trial.ts";
-
-export interface Contestant extends Partial<Documented> {
-  readonly name: string;
-  readonly command: readonly string[];
-  /** The number of servers that it was written for. */
-  readonly servers: number | "any";
-  /** Default: what its adapter says. */
-  readonly can?: readonly Ability[];
-  /** A module chooses its own TTL. */
-  readonly ttlMs?: number;
-  /** Defined for a worker, which takes its turns by itself. */
-  readonly work?: OwnScenario["work"];
-  /** The command of the same library with `enableOfflineQueue: false`. */
-  readonly failFast?: readonly string[] | undefined;
-  /** The command of the same library with the settings that suit a failover best. */
-  readonly forFailover?: readonly string[];
-  /** Why it cannot run on this machine. */
-  readonly missing?: string | undefined;
-}
 
 const builtIn = (...args: string[]) => [
   process.execPath,

@@ -2,8 +2,7 @@
 import type { Measurements } from "../results/result.ts";
 import type { Fault } from "../definition/scenario.ts";
 import { FAILOVER_TTL_MS } from "./libraries.ts";
-import type { Site } from "./site.ts";
-import type { Script } from "./trial.ts";
+import type { Script, Site } from "./site.ts";
 
 /** How long the other process asks, and how long two holders are then watched. */
 const WATCH_MS = 10_000;

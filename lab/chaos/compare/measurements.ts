@@ -4,8 +4,7 @@ import type { Answer } from "../adapters/contender.ts";
 import { median } from "../report/columns.ts";
 import type { Measurements } from "../results/result.ts";
 import type { Fault } from "../definition/scenario.ts";
-import type { Site } from "./site.ts";
-import type { Script } from "./trial.ts";
+import type { Script, Site } from "./site.ts";
 
 const HOUR_MS = 3_600_000;
 const UNREPORTED = "did not report in time that its lock was lost";

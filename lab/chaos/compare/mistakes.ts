@@ -4,8 +4,7 @@
  */
 import { within } from "../machine/wait-for.ts";
 import { NotRun } from "../run/world.ts";
-import type { Site } from "./site.ts";
-import type { Script } from "./trial.ts";
+import type { Script, Site } from "./site.ts";
 
 const TAKE_OVER = { clients: 3, ttlMs: 3_000 };
 const DELETED = "deleted another client's lock";

@@ -4,9 +4,9 @@ import type { Doubt } from "../judge/doubt.ts";
 import { delayOf, describeStall, isDistorted, unplannedStalls } from "../judge/interference.ts";
 import { measuredSpanOf } from "../report/spans.ts";
 import type { Measurements, PlayedScenario } from "../results/result.ts";
-import type { Course, Interruption } from "../run/runner.ts";
+import type { Course, Interruption } from "../run/course.ts";
 import { NotRun } from "../run/world.ts";
-import type { Contestant } from "./contestants.ts";
+import type { Contestant } from "./contestant.ts";
 import type { Site } from "./site.ts";
 import { countUpdates } from "./updates.ts";
 

@@ -3,13 +3,16 @@ import { quorumOf } from "../../sim/promised.ts";
 import { joined, type Span } from "../../history/spans.ts";
 import { Prng } from "../../sim/prng.ts";
 import type { AcquireTerms, Answer, Contender } from "../adapters/contender.ts";
+import type { Ability } from "../definition/faults.ts";
 import type { Proxy } from "../network/proxy.ts";
 import { obstacleTo } from "../real/abilities.ts";
 import type { RealWorld } from "../real/real-world.ts";
-import type { Fault } from "../definition/scenario.ts";
+import type { Fault, Scenario } from "../definition/scenario.ts";
+import type { StartServers } from "../servers/server-node.ts";
+import type { SUBJECT, Subject } from "../subject/subject.ts";
+import type { Contestant, LACKS } from "./contestant.ts";
 import { RedisInspector } from "./redis-servers.ts";
-import type { Trial } from "./trial.ts";
-import type { Call } from "../results/result.ts";
+import type { Call, Measurements } from "../results/result.ts";
 import { NotRun } from "../run/world.ts";
 
 const POLL_MS = 10;
@@ -17,6 +20,46 @@ const POLL_MS = 10;
 const PATIENCE_MS = 10_000;
 /** How long a challenger asks, and how long it keeps a lock that it should not have got. */
 const [CHALLENGE_MS, OVERLAP_MS] = [900, 800];
+
+export interface Script {
+  readonly name: string;
+  readonly title: string;
+  /** What a lock did wrong if it has two holders after the fault. */
+  readonly mistake?: string;
+  /** The meaning of each figure that `play` returns. */
+  readonly figures?: Readonly<Record<string, string>>;
+  /** For a lock that works on any number of servers; default 3. */
+  readonly nodes?: number;
+  /** Default 2. */
+  readonly clients?: number;
+  /** Default 2,000. A module has its own. */
+  readonly ttlMs?: number;
+  readonly aof?: boolean;
+  readonly needs?: readonly (keyof typeof LACKS)[];
+  readonly uses?: readonly Ability[];
+  /** A server loses its data, which no lock on one server survives. */
+  readonly losesData?: boolean;
+  /** It runs on a primary with one replica. As in an application, two holders after the failover fail it. */
+  readonly failover?: "sentinel" | "address";
+  /** Connections end, so the offline queue of ioredis matters. */
+  readonly disconnects?: boolean;
+  /** Its figures are times, so the lock is warmed up for longer. */
+  readonly isTimed?: boolean;
+  /** Nothing polls the servers for the scenario's key, which it does not use. */
+  readonly isUnwatched?: boolean;
+  /** Starts servers other than those of the scenario. */
+  readonly start?: StartServers;
+  play(site: Site): Promise<Measurements | void>;
+}
+
+export interface Trial extends Scenario {
+  readonly [SUBJECT]: (trial: Trial) => Subject;
+  readonly script: Script;
+  readonly contestant: Contestant;
+  readonly seed: string;
+  /** Servers of the user, in place of new ones. */
+  readonly urls: readonly string[] | undefined;
+}
 
 export class Site {
   readonly world: RealWorld;

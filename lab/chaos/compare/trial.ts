@@ -1,61 +1,10 @@
 /** A trial is one lock in one scripted scenario: the subject of a comparison. */
-import type { Ability } from "../definition/faults.ts";
-import type { Scenario } from "../definition/scenario.ts";
-import type { RealWorld, StartServers } from "../real/real-world.ts";
-import type { Measurements } from "../results/result.ts";
+import type { RealWorld } from "../real/real-world.ts";
 import { clockShimUnavailable } from "../servers/node-clock.ts";
 import { ADAPTER, SUBJECT, type Subject } from "../subject/subject.ts";
-import type { Contestant } from "./contestants.ts";
+import { type Contestant, LACKS } from "./contestant.ts";
 import { ScriptCourse } from "./script-course.ts";
-import { Site } from "./site.ts";
-
-export interface Script {
-  readonly name: string;
-  readonly title: string;
-  /** What a lock did wrong if it has two holders after the fault. */
-  readonly mistake?: string;
-  /** The meaning of each figure that `play` returns. */
-  readonly figures?: Readonly<Record<string, string>>;
-  /** For a lock that works on any number of servers; default 3. */
-  readonly nodes?: number;
-  /** Default 2. */
-  readonly clients?: number;
-  /** Default 2,000. A module has its own. */
-  readonly ttlMs?: number;
-  readonly aof?: boolean;
-  readonly needs?: readonly (keyof typeof LACKS)[];
-  readonly uses?: readonly Ability[];
-  /** A server loses its data, which no lock on one server survives. */
-  readonly losesData?: boolean;
-  /** It runs on a primary with one replica. As in an application, two holders after the failover fail it. */
-  readonly failover?: "sentinel" | "address";
-  /** Connections end, so the offline queue of ioredis matters. */
-  readonly disconnects?: boolean;
-  /** Its figures are times, so the lock is warmed up for longer. */
-  readonly isTimed?: boolean;
-  /** Nothing polls the servers for the scenario's key, which it does not use. */
-  readonly isUnwatched?: boolean;
-  /** Starts servers other than those of the scenario. */
-  readonly start?: StartServers;
-  play(site: Site): Promise<Measurements | void>;
-}
-
-const LACKS = {
-  quorum: "it uses one server",
-  extend: "it has no call that extends a lock",
-  keep: "it does not extend locks by itself",
-  fence: "it has no fences",
-  sentinel: "its adapter does not use Sentinel",
-} as const;
-
-export interface Trial extends Scenario {
-  readonly [SUBJECT]: (trial: Trial) => Subject;
-  readonly script: Script;
-  readonly contestant: Contestant;
-  readonly seed: string;
-  /** Servers of the user, in place of new ones. */
-  readonly urls: readonly string[] | undefined;
-}
+import { type Script, Site, type Trial } from "./site.ts";
 
 export function trialOf(
   script: Script,

@@ -2,8 +2,7 @@
 import { lengthOf, type Span } from "../../history/spans.ts";
 import { quantile } from "../report/columns.ts";
 import type { Measurements } from "../results/result.ts";
-import type { Site } from "./site.ts";
-import type { Script } from "./trial.ts";
+import type { Script, Site } from "./site.ts";
 
 const [HEALTHY_MS, FAULTY_MS, WORK_MS] = [2_500, 4_500, 5];
 const WORKERS = [1, 2, 3];

@@ -3,7 +3,7 @@ import { lengthOf } from "../../history/spans.ts";
 import { APPLICATION_COLUMNS, type Column, COLUMNS } from "../report/table.ts";
 import { copyName, duration } from "../report/words.ts";
 import type { UnjudgedScenario } from "../results/result.ts";
-import type { Interruption } from "../run/runner.ts";
+import type { Interruption } from "../run/course.ts";
 import { applicationCoverage, type Coverage, type Played, workerCoverage } from "./coverage.ts";
 import { CALMER_MACHINE, doubt } from "./doubt.ts";
 import type { Scene } from "./no-lock.ts";

@@ -1,39 +1,17 @@
 /** The referee: turns what was observed in a world into a verdict. Every scenario, worker and compared lock is judged here. */
-import { check, type Property } from "../../history/checkers.ts";
+import { check } from "../../history/checkers.ts";
 import type { History } from "../../history/history.ts";
 import { figuresOf } from "../results/figures.ts";
-import type { Doubt } from "./doubt.ts";
+import type { Observed } from "../run/course.ts";
 import { delayOf, explainingStall, describeStall, unplannedStalls } from "./interference.ts";
 import { type Overrun, overrunsOf } from "./overruns.ts";
 import { remedyForData, remedyForLocks } from "./remedy.ts";
 import { duration } from "../report/words.ts";
-import type { Evidence, UsedSettings, Moment, PlayedScenario } from "../results/result.ts";
+import type { Moment, PlayedScenario } from "../results/result.ts";
 import type { Scenario } from "../definition/scenario.ts";
 import { subjectOf } from "../subject/subject.ts";
 import type { World } from "../run/world.ts";
 import { worstMomentOf } from "./worst.ts";
-
-export interface Observed {
-  readonly scenario: Scenario;
-  readonly seed: string;
-  readonly startedAt: number;
-  readonly promises: readonly Property[];
-  /** Timeouts, and expectations that did not come true in time. */
-  readonly waits: readonly string[];
-  /** Other expectations that were not met. */
-  readonly unmet?: readonly string[];
-  /** What a lock did wrong if it has two holders after a fault of this scenario. */
-  readonly mistake?: string | undefined;
-  /** Why the run proves nothing, unless it found a violation or a defect. */
-  readonly doubt?: Doubt | undefined;
-  /** Why the faults did not reach the user's code. Unlike after `doubt`, a repeat on a calm machine would not help. */
-  readonly untested?: Doubt | undefined;
-  readonly warnings?: readonly string[];
-  readonly notes?: readonly string[];
-  readonly leavesWork?: boolean;
-  readonly evidence?: Evidence | undefined;
-  readonly used?: UsedSettings | undefined;
-}
 
 type Observations = Pick<
   World,

@@ -1,7 +1,7 @@
 /** The faults that decide between the modes. Their lengths are fixed, so a run shows what another TTL would change. */
 import type { Site } from "../compare/site.ts";
-import type { Routine } from "../operations/load.ts";
-import { behindSentinels, DOWN_AFTER_MS, independent, type Operation } from "../operations/operations.ts";
+import type { Operation, Routine } from "../operations/load.ts";
+import { behindSentinels, DOWN_AFTER_MS, independent } from "../operations/operations.ts";
 
 type Course = Routine & Pick<Operation, "failover" | "start">;
 

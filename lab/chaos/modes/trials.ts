@@ -1,6 +1,6 @@
 /** The trials of `chaos --modes`: all locks meet one fault at the same time, each on servers of its own, so they share the machine's noise. */
-import type { Site } from "../compare/site.ts";
-import { type Script, type Trial, trialOf } from "../compare/trial.ts";
+import type { Script, Site, Trial } from "../compare/site.ts";
+import { trialOf } from "../compare/trial.ts";
 import { watchSaturation } from "../machine/stalls.ts";
 import { costOf, measurementsOf, type Pace, processesFor } from "../operations/load.ts";
 import { contestantFor } from "../operations/trials.ts";

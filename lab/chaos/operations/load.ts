@@ -3,6 +3,7 @@ import type { ProbeFact } from "../../history/history.ts";
 import type { Reply, Request } from "../adapters/messages.ts";
 import type { Site } from "../compare/site.ts";
 import type { Measurements } from "../results/result.ts";
+import type { StartServers } from "../servers/server-node.ts";
 import type { Probe } from "./holdfast.ts";
 import { SETTLE_MS } from "./times.ts";
 
@@ -11,6 +12,20 @@ export interface Routine {
   operate(site: Site): Promise<unknown>;
   /** No library could connect during it, so no process is restarted. */
   readonly refusesNewProcesses?: boolean;
+}
+
+export interface Operation extends Routine {
+  readonly name: string;
+  readonly title: string;
+  /** It has three independent servers. */
+  readonly isQuorum?: boolean;
+  /** Undefined for servers without a replica. */
+  readonly failover: "sentinel" | "address" | undefined;
+  readonly start: StartServers;
+  /** The next server may have a lock whose release only the last one got, and keeps that until it expires. */
+  readonly replacesServer?: boolean;
+  /** Under `strict`, it may not fit into the validity that a lease with the default TTL has left. */
+  readonly outlastsLease?: boolean;
 }
 
 /** What holdfast promises in an operation, beside exclusion. The load records the facts by which L5 to L7, R1 and R2 are judged. */

@@ -1,27 +1,12 @@
 /** Events that every team has, on servers as the manual sets them up. benchmarks/results.md#routine-operations has the results. */
 import type { Site } from "../compare/site.ts";
-import type { StartServers } from "../real/real-world.ts";
 import { startCluster } from "../servers/cluster.ts";
 import { type ReplicaSet, startReplicaSet } from "../servers/replica-set.ts";
 import type { SentinelPlan, Sentinels } from "../servers/sentinels.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
 import * as users from "../servers/users.ts";
-import { IDLE, type Routine } from "./load.ts";
+import { IDLE, type Operation } from "./load.ts";
 import { QUORUM_OPERATIONS } from "./quorum-operations.ts";
-
-export interface Operation extends Routine {
-  readonly name: string;
-  readonly title: string;
-  /** It has three independent servers. */
-  readonly isQuorum?: boolean;
-  /** Undefined for servers without a replica. */
-  readonly failover: "sentinel" | "address" | undefined;
-  readonly start: StartServers;
-  /** The next server may have a lock whose release only the last one got, and keeps that until it expires. */
-  readonly replacesServer?: boolean;
-  /** Under `strict`, it may not fit into the validity that a lease with the default TTL has left. */
-  readonly outlastsLease?: boolean;
-}
 
 /** The value in the example of Redis's Sentinel manual. Its default is 30 s. */
 export const DOWN_AFTER_MS = 5_000;

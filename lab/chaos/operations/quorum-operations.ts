@@ -2,8 +2,8 @@
 import { createLocker } from "../../../src/index.ts";
 import type { Site } from "../compare/site.ts";
 import { startCluster } from "../servers/cluster.ts";
+import type { Operation } from "./load.ts";
 import * as users from "../servers/users.ts";
-import type { Operation } from "./operations.ts";
 
 /** How long a server is down in an upgrade, as a pod is. */
 const UPGRADE_MS = 2_000;

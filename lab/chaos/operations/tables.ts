@@ -2,7 +2,8 @@
 import { counted } from "../../../src/for-lab.ts";
 import { marked } from "../report/table.ts";
 import type { ScenarioRecord } from "../results/record.ts";
-import { type Operation, OPERATIONS } from "./operations.ts";
+import type { Operation } from "./load.ts";
+import { OPERATIONS } from "./operations.ts";
 import { LOCKS } from "./trials.ts";
 
 const HEADINGS = ["Operation", "Lock", "Failed calls", "Lost leases", "Two holders", "Longest pause"];

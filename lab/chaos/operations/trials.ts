@@ -2,14 +2,15 @@
 import { counted, didYouMean, shown } from "../../../src/for-lab.ts";
 import { groupedBy } from "../../history/history.ts";
 import { checkProgress } from "../../history/progress.ts";
-import { type Contestant, libraryContestant } from "../compare/contestants.ts";
+import type { Contestant } from "../compare/contestant.ts";
+import { libraryContestant } from "../compare/contestants.ts";
 import type { LoadSettings } from "../compare/for-operations.ts";
 import { installed, type LibraryName } from "../compare/libraries.ts";
-import type { Site } from "../compare/site.ts";
-import { type Script, type Trial, trialOf } from "../compare/trial.ts";
+import type { Script, Site, Trial } from "../compare/site.ts";
+import { trialOf } from "../compare/trial.ts";
 import type { Measurements } from "../results/result.ts";
-import { costOf, measurementsOf, type Pace, processesFor, type Promised } from "./load.ts";
-import { type Operation, OPERATIONS } from "./operations.ts";
+import { costOf, measurementsOf, type Operation, type Pace, processesFor, type Promised } from "./load.ts";
+import { OPERATIONS } from "./operations.ts";
 import { SETTLE_MS, TTL_MS, WAIT_MS } from "./times.ts";
 
 /** Trials mostly wait. More at once would delay the Sentinels on two cores. */

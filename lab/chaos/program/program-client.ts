@@ -8,7 +8,7 @@ import type { ClientTerms } from "../client/terms.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { builtScript } from "../machine/processes.ts";
 import { sleep } from "../machine/wait-for.ts";
-import type { Client, ClientReports, Launch } from "../subject/launch.ts";
+import type { Client, ClientReports, Launch } from "../subject/client.ts";
 import { ProbeLog, PROBE_VARIABLE, type ProbeTerms } from "./probe-log.ts";
 import { ProcessGroup } from "./process-group.ts";
 

@@ -8,8 +8,8 @@ import { makeScratch } from "../machine/scratch.ts";
 import type { Proxy } from "../network/proxy.ts";
 import { clockShimEnv, NodeClock } from "../servers/node-clock.ts";
 import type { Contender } from "../adapters/contender.ts";
-import type { Client, ClientReports, Launcher } from "../subject/launch.ts";
 import { Defect } from "../client/worker.ts";
+import type { Client, ClientReports, Launcher } from "../subject/client.ts";
 import type { Access } from "./access.ts";
 
 export interface ClientPlan extends Access, ClientReports {

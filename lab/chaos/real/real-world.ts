@@ -24,7 +24,7 @@ import { type GivenNode, givenNode } from "../servers/given.ts";
 import { startNamespaceCluster } from "../servers/namespaces.ts";
 import { RedisCluster, startRedisCluster } from "../servers/redis-cluster.ts";
 import { ReplicaSet, startReplicaSet } from "../servers/replica-set.ts";
-import type { ClusterOptions, Servers } from "../servers/server-node.ts";
+import type { Servers, StartServers } from "../servers/server-node.ts";
 import {
   type Catch,
   type Interception,
@@ -42,6 +42,7 @@ import { type Access, openAccess } from "./access.ts";
 import { catchHolder, contendedKeys } from "./catch-holder.ts";
 import { ClientHandle } from "./client-handle.ts";
 import { FaultInjector, type Stage } from "./fault-injector.ts";
+import type { RealWorldOptions } from "./options.ts";
 import { watchRoles } from "./roles.ts";
 import { Sightings } from "./sightings.ts";
 import { makeScratch, type Scratch } from "../machine/scratch.ts";
@@ -51,17 +52,6 @@ import { within } from "../machine/wait-for.ts";
 const ANSWER_MS = 20_000;
 /** A client that has not released its locks by then is killed. */
 const CLOSE_MS = 3_000;
-
-export type StartServers = (size: number, options: ClusterOptions) => Promise<Servers>;
-
-export interface RealWorldOptions {
-  /** URLs of existing nodes; by default the world starts servers. */
-  readonly urls?: readonly string[] | undefined;
-  /** Default: local processes, in network namespaces if the scenario loses packets. */
-  readonly start?: StartServers | undefined;
-  /** For a script, whose faults are not known from steps. */
-  readonly needs?: readonly Ability[] | undefined;
-}
 
 export class RealWorld implements World {
   readonly subject: Subject;

@@ -11,8 +11,8 @@ import type { OwnScenario, Scenario } from "../definition/scenario.ts";
 import { serversUnavailable } from "../servers/redis-binary.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../simulated/simulated-world.ts";
 import { workerIn } from "../client/worker.ts";
-import { sharesData, subjectOf } from "../subject/subject.ts";
-import { NotRun, type World } from "./world.ts";
+import { sharesData, subjectOf, type SubjectWorld } from "../subject/subject.ts";
+import { NotRun } from "./world.ts";
 import { runIn } from "./runner.ts";
 import { type CheckOptions, checked } from "../judge/user-check.ts";
 
@@ -142,7 +142,11 @@ function isUnsafe(result: ScenarioResult): boolean {
 }
 
 /** A string says why the scenario cannot run. */
-async function worldFor(scenario: Scenario, seed: string, options: EachOptions): Promise<World | string> {
+async function worldFor(
+  scenario: Scenario,
+  seed: string,
+  options: EachOptions,
+): Promise<SubjectWorld | string> {
   checkScenario(scenario);
   const { module, obstacle, servers } = subjectOf(scenario);
   if (options.simulated) {

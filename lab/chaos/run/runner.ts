@@ -2,40 +2,19 @@
 import { messageOf } from "../../../src/for-lab.ts";
 import { Defect } from "../client/worker.ts";
 import type { Scenario } from "../definition/scenario.ts";
-import { type Doubt, doubt } from "../judge/doubt.ts";
-import { judge, type Judged, type Observed } from "../judge/verdict.ts";
-import type { PlayedScenario } from "../results/result.ts";
+import { doubt } from "../judge/doubt.ts";
+import { judge, type Judged } from "../judge/verdict.ts";
+import type { SubjectWorld } from "../subject/subject.ts";
+import type { Course, Interruption } from "./course.ts";
 import { Steps } from "./steps.ts";
-import { NoServers, NotRun, Untested, type World } from "./world.ts";
-
-/** What happens in a scenario: its steps, or the script of a comparison. */
-export interface Course {
-  play(): Promise<void>;
-  /** Called when the world has closed. */
-  observed(interruption: Interruption): Omit<Observed, "scenario" | "seed"> & Partial<Observed>;
-  /** Adds what the course has measured. */
-  completed?(result: PlayedScenario, interruption: Interruption): PlayedScenario;
-}
-
-/** Why a course ended early; empty if it did not. */
-export interface Interruption {
-  /** The subject did not do its part in time. */
-  readonly timeout?: string;
-  readonly defect?: string;
-  /** The scenario could not be carried out, which is not the subject's mistake. */
-  readonly obstacle?: Doubt;
-  /** A fault could not be placed. */
-  readonly unplaced?: Doubt;
-  /** The subject cannot take part. */
-  readonly notRun?: string;
-}
+import { NoServers, NotRun, Untested } from "./world.ts";
 
 /**
  * `deadline`: when the time limit ends the run, on the world's clock. Rejects with `NotRun` if the subject turned out not to fit the
  * scenario, and did nothing wrong until then.
  */
 export async function runIn(
-  world: World,
+  world: SubjectWorld,
   scenario: Scenario,
   seed: string,
   deadline: number = Infinity,
@@ -55,7 +34,7 @@ export async function runIn(
   return course.completed?.(result, interruption) ?? result;
 }
 
-function interruptionBy(error: unknown, { subject }: World): Interruption {
+function interruptionBy(error: unknown, { subject }: SubjectWorld): Interruption {
   const words = messageOf(error);
   if (error instanceof NotRun) return { notRun: words };
   if (error instanceof Untested) return { unplaced: error.doubt };

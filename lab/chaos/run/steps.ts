@@ -6,8 +6,10 @@ import type { History } from "../../history/history.ts";
 import { Prng } from "../../sim/prng.ts";
 import { clusterNodeFor } from "../definition/cast.ts";
 import { TRUSTED_SERVERS } from "../application/suite.ts";
+import type { SubjectWorld } from "../subject/subject.ts";
 import { correctGuesses } from "../wire/guesses.ts";
 import { type Conduct, CUE_MS, type Play, POLL_MS, until } from "./conduct.ts";
+import type { Course, Interruption } from "./course.ts";
 import { Cues } from "./cues.ts";
 import { factsOf, needsOperator, repairOf, REPAIRS, restarts } from "../definition/faults.ts";
 import { outlastCalls } from "./failing-calls.ts";
@@ -18,8 +20,7 @@ import { failureBy } from "../judge/evidence.ts";
 import { duration } from "../report/words.ts";
 import type { Cue, Fault, Scenario, Step } from "../definition/scenario.ts";
 import type { UsedSettings } from "../results/result.ts";
-import type { Course, Interruption } from "./runner.ts";
-import { Untested, type World } from "./world.ts";
+import { Untested } from "./world.ts";
 
 const AFTER_MS = 300;
 /** The extra time, after the end of the scenario, in which its expectations may still come true. */
@@ -35,7 +36,7 @@ export class Steps implements Course {
   readonly #conduct: Conduct;
   readonly #cues: Cues;
   readonly #locks: LockWatch;
-  readonly #world: World;
+  readonly #world: SubjectWorld;
   readonly #scenario: Scenario;
   readonly #stepsAt: number[] = [];
   /** Faults not yet repaired, each with the repair that it still needs. */
@@ -50,7 +51,7 @@ export class Steps implements Course {
   /** In a Redis Cluster: the slot of the first lock that was caught. */
   #slot: number | undefined;
 
-  constructor(world: World, scenario: Scenario, seed: string, deadline: number) {
+  constructor(world: SubjectWorld, scenario: Scenario, seed: string, deadline: number) {
     this.#cues = new Cues(world, new Prng(`${seed}/holds`).next());
     this.#conduct = world.subject.conduct;
     this.#locks = new LockWatch(world.journal, this.#conduct.validityMaxMs);
@@ -104,7 +105,7 @@ export class Steps implements Course {
       warnings = [],
       notes = [],
       ...shown
-    } = world.subject.standard.coverage(played, world);
+    } = this.#world.subject.standard.coverage(played, world);
     const doubt = obstacle ?? starved;
     const scenario = withGuardsOf(shown.used, this.#scenario);
     const promises = promisesOf(scenario, shown.used);

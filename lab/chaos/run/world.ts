@@ -1,12 +1,12 @@
 /** The interface between the runner and its environment: real processes, containers, a user's nodes or a simulation. */
 import type { TrapSetting } from "../client/trap.ts";
+import type { PlannedOptions } from "../definition/locker-options.ts";
 import { type Doubt, doubt } from "../judge/doubt.ts";
 import type { Journal } from "./journal.ts";
 import type { Output } from "../program/output.ts";
-import type { Subject } from "../subject/subject.ts";
 import type { ClientNote } from "./notes.ts";
 import type { Stall } from "../machine/stalls.ts";
-import type { Cue, Fault } from "../definition/scenario.ts";
+import type { Cue, Fault, OwnScenario } from "../definition/scenario.ts";
 
 /** The servers failed to start, so the lock cannot be judged. */
 export class NoServers extends Error {}
@@ -24,8 +24,16 @@ export class Untested extends Error {
 /** The subject cannot take part in a scenario; the message says why. */
 export class NotRun extends Error {}
 
+/** What steps and the referee ask about a `Subject`. */
+export interface SubjectFacts {
+  /** The options that the referee assumes of its lockers. */
+  readonly optionsIn: (scenario: OwnScenario) => PlannedOptions;
+  /** The module that a simulation runs in place of the built-in work. */
+  readonly module?: string | undefined;
+}
+
 export interface World {
-  readonly subject: Subject;
+  readonly subject: SubjectFacts;
   readonly nodes: readonly string[];
   readonly clients: readonly string[];
   readonly journal: Journal;

@@ -58,6 +58,8 @@ export interface Servers {
   stop(): Promise<void>;
 }
 
+export type StartServers = (size: number, options: ClusterOptions) => Promise<Servers>;
+
 export class ServerNode {
   readonly port: number;
   readonly host: string;

@@ -5,41 +5,15 @@ import type { HistoryEvent } from "../../history/history.ts";
 import { AdapterProcess } from "../adapters/adapter-process.ts";
 import { adapterClient } from "../adapters/client.ts";
 import { Contender } from "../adapters/contender.ts";
-import type { ClientTerms, NodeSighting } from "../client/terms.ts";
+import type { NodeSighting } from "../client/terms.ts";
 import { ClientHistory } from "../client/client-history.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
-import { builtScript, type ClientProcess, spawnClient } from "../machine/processes.ts";
+import { builtScript, spawnClient } from "../machine/processes.ts";
 import type { Stall } from "../machine/stalls.ts";
 import { readLines } from "../program/output.ts";
 import { ProgramClient } from "../program/program-client.ts";
 import type { Note } from "../run/notes.ts";
-
-export interface ClientReports {
-  readonly heard: (event: HistoryEvent) => void;
-  readonly noted: (note: Note) => void;
-  /** Receives the lines of its output. Without it, a module prints to the terminal. */
-  readonly printed: ((line: string) => void) | undefined;
-  readonly saw: (sighting: NodeSighting) => void;
-  readonly stalled: (stall: Omit<Stall, "who">) => void;
-  /** Receives unexpected errors from the user's worker. */
-  readonly defective: (words: string) => void;
-  /** Receives the error of a turn whose lock was refused or lost. */
-  readonly refused: (words: string) => void;
-}
-
-export interface Launch extends ClientReports {
-  readonly terms: ClientTerms;
-  readonly env: Readonly<Record<string, string>>;
-  /** Whether the servers were started for this scenario, and have had no lock yet. */
-  readonly fresh: boolean;
-}
-
-export interface Client extends Omit<ClientProcess, "on"> {
-  /** Defined for an adapter, whose lock a script can call. */
-  readonly contender?: Contender;
-}
-
-export type Launcher = (launch: Launch) => Client;
+import type { Launch, Client } from "./client.ts";
 
 /** Runs the built-in work or a user's module. */
 export function launchClient({ terms, env, printed, ...reports }: Launch): Client {

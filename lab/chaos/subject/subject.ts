@@ -1,5 +1,5 @@
 /** What a scenario tests. Only this file asks which kind that is: other code reads how the subject starts, stops and is judged. */
-import { lockerOptionsOf, type PlannedOptions, withLibraryDefaults } from "../definition/locker-options.ts";
+import { lockerOptionsOf, withLibraryDefaults } from "../definition/locker-options.ts";
 import type { LockerPlan, OwnScenario } from "../definition/scenario.ts";
 import {
   APPLICATION_STANDARD,
@@ -8,24 +8,21 @@ import {
   WORKER_STANDARD,
 } from "../judge/standards.ts";
 import type { Access } from "../real/access.ts";
-import type { RealWorldOptions } from "../real/real-world.ts";
+import type { RealWorldOptions } from "../real/options.ts";
 import { type Copy, variablesFor } from "../real/variables.ts";
 import { APPLICATION_CONDUCT, BUILT_IN_CONDUCT, type Conduct, WORKER_CONDUCT } from "../run/conduct.ts";
-import type { Course } from "../run/runner.ts";
-import type { World } from "../run/world.ts";
-import { launchAdapter, type Launcher, launchClient, launchProgram } from "./launch.ts";
+import type { Course } from "../run/course.ts";
+import type { SubjectFacts, World } from "../run/world.ts";
+import type { Launcher } from "./client.ts";
+import { launchAdapter, launchClient, launchProgram } from "./launch.ts";
 
-export interface Subject {
+export interface Subject extends SubjectFacts {
   /** Starts one client in a real world. */
   readonly launch: Launcher;
-  /** The options that the referee assumes of its lockers. */
-  readonly optionsIn: (scenario: OwnScenario) => PlannedOptions;
   /** Leads a user's Node.js code to the servers. Such code is observed from inside: its sockets are rerouted, and it can be caught in a hold. */
   readonly variablesIn?: (scenario: OwnScenario, access: Access, copy?: Copy) => Record<string, string>;
   readonly conduct: Conduct;
   readonly standard: Standard;
-  /** The module that a simulation runs in place of the built-in work. */
-  readonly module?: string | undefined;
   /** Why it cannot run on a virtual clock. */
   readonly notSimulated?: string;
   /** Why it cannot run on this machine. */
@@ -34,6 +31,11 @@ export interface Subject {
   readonly servers?: RealWorldOptions;
   /** Replaces the scenario's steps. */
   readonly script?: (world: World) => Course;
+}
+
+/** A world as the runner sees it: with all of its subject. */
+export interface SubjectWorld extends World {
+  readonly subject: Subject;
 }
 
 const BUILT_IN: Subject = {

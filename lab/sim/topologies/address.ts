@@ -7,7 +7,8 @@ import { SimReplicaSet } from "../replica-set.ts";
 import type { Disk, SimServer } from "../server.ts";
 import type { Simulation } from "../simulation.ts";
 import { Deployment } from "./deployment.ts";
-import { moveMsOf, quarantineOf, type Topology } from "./topology.ts";
+import type { Topology } from "./kinds.ts";
+import { moveMsOf, quarantineOf } from "./topology.ts";
 
 /** A replaced primary. */
 interface Move {

@@ -12,7 +12,7 @@ import { PORT } from "../replica-set.ts";
 import { POOL } from "../semaphores.ts";
 import type { Disk, Reply, SimServer } from "../server.ts";
 import { Deployment } from "./deployment.ts";
-import type { Topology } from "./topology.ts";
+import type { Topology } from "./kinds.ts";
 
 const SHARDS = 3;
 /** One key of each slot that is served. */

@@ -4,7 +4,7 @@ import type { RunContext } from "../recorder.ts";
 import type { Disk, SimServer } from "../server.ts";
 import type { Simulation } from "../simulation.ts";
 import type { Timer } from "../virtual-clock.ts";
-import type { Topology } from "./topology.ts";
+import type { Topology } from "./kinds.ts";
 
 /** How often replicas catch up and monitors look. A crash loses the writes since the last tick. */
 export const TICK_MS = 100;

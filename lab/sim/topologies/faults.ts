@@ -9,16 +9,9 @@ import { AddressDeployment } from "./address.ts";
 import { ANNOUNCEMENT_MS_MAX, ClusterDeployment } from "./cluster.ts";
 import type { Deployment } from "./deployment.ts";
 import { dropIdleConnections, rotatePassword, turnConnectionsAway } from "./disruptions.ts";
+import type { FailoverFault, OwnFault, Topology, TopologyFault } from "./kinds.ts";
 import { SentinelDeployment } from "./sentinels.ts";
-import {
-  type FailoverFault,
-  moveMsOf,
-  type OwnFault,
-  quarantineOf,
-  SERIES_QUARANTINES,
-  type Topology,
-  type TopologyFault,
-} from "./topology.ts";
+import { moveMsOf, quarantineOf, SERIES_QUARANTINES } from "./topology.ts";
 
 /** Every run has this key, and most calls want it. */
 const CONTENDED = "red";

@@ -5,13 +5,14 @@
 import { endOfFaults } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import { MANDATE_MS, validityMs } from "../promised.ts";
+import type { RunContext } from "../recorder.ts";
 import type { Disk } from "../server.ts";
 import { ClusterDeployment } from "./cluster.ts";
-import { TICK_MS } from "./deployment.ts";
+import { type Deployment, TICK_MS } from "./deployment.ts";
 import { dropIdleConnections, rotatePassword, turnConnectionsAway } from "./disruptions.ts";
-import type { Round } from "./probes.ts";
+import type { Topology } from "./kinds.ts";
+import type { Probes, Round } from "./probes.ts";
 import { SentinelDeployment } from "./sentinels.ts";
-import type { Stage } from "./topology-run.ts";
 import { documentedTimesOf, moveMsOf } from "./topology.ts";
 
 interface Operation {
@@ -32,6 +33,19 @@ const RESTART_MS = 1_000;
 const SILENT_CRASH_MS = 1_000;
 /** The documented default of `waitMs` under `trust`. */
 const TRUSTING_WAIT_MS = 10_000;
+
+/** What the operator works with. */
+export interface Stage extends RunContext {
+  readonly topology: Topology;
+  readonly deployment: Deployment;
+  readonly probes: Probes;
+  readonly sleep: (ms: number) => Promise<void>;
+  readonly until: (isDone: () => boolean) => Promise<void>;
+  /** Starts work that the next `probeRecovery` waits for. */
+  readonly spawn: (work: Promise<unknown>) => void;
+  /** Waits until the servers have settled, and probes during their quarantine and after it. */
+  readonly probeRecovery: (isStillSteady?: boolean) => Promise<void>;
+}
 
 export class Operator {
   readonly #stage: Stage;

@@ -8,7 +8,7 @@ import type { RunContext } from "../recorder.ts";
 import { sentinelDialler, SimReplicaSet, SimSentinel } from "../replica-set.ts";
 import type { Disk, SimServer } from "../server.ts";
 import { Deployment, TICK_MS } from "./deployment.ts";
-import type { Topology } from "./topology.ts";
+import type { Topology } from "./kinds.ts";
 
 const SENTINELS = 3;
 /** How many Sentinels must find the primary down. */

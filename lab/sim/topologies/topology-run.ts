@@ -1,6 +1,6 @@
 /** What a run on a topology has beside the workload: the deployment, its faults or its operator, and the probes. */
 import { steadyAt, steadyTimesOf } from "../../history/steady.ts";
-import type { Target } from "../nemesis.ts";
+import type { Target } from "../fault-context.ts";
 import type { Prng } from "../prng.ts";
 import { MANDATE_MS } from "../promised.ts";
 import type { RunContext } from "../recorder.ts";
@@ -9,11 +9,12 @@ import { AddressDeployment, MovingName } from "./address.ts";
 import { ClusterDeployment } from "./cluster.ts";
 import { type Deployment, Standalone, TICK_MS } from "./deployment.ts";
 import { TopologyFaults } from "./faults.ts";
+import type { Topology } from "./kinds.ts";
 import { watchLateNews } from "./late-news.ts";
-import { Operator } from "./operator.ts";
+import { Operator, type Stage } from "./operator.ts";
 import { Probes } from "./probes.ts";
 import { SentinelDeployment } from "./sentinels.ts";
-import { documentedTimesOf, type Topology } from "./topology.ts";
+import { documentedTimesOf } from "./topology.ts";
 
 type DeploymentClass = new (topology: Topology, run: RunContext, prng: Prng) => Deployment;
 
@@ -28,19 +29,6 @@ export const DEPLOYMENTS: Readonly<Record<Topology["kind"], DeploymentClass>> = 
 const LIMIT_MS = 3_600_000;
 /** The clocks of a primary and its replica differ by less than B, as S2 assumes. */
 const SKEW_MS_MAX = 200;
-
-/** What the operator works with. */
-export interface Stage extends RunContext {
-  readonly topology: Topology;
-  readonly deployment: Deployment;
-  readonly probes: Probes;
-  readonly sleep: (ms: number) => Promise<void>;
-  readonly until: (isDone: () => boolean) => Promise<void>;
-  /** Starts work that the next `probeRecovery` waits for. */
-  readonly spawn: (work: Promise<unknown>) => void;
-  /** Waits until the servers have settled, and probes during their quarantine and after it. */
-  readonly probeRecovery: (isStillSteady?: boolean) => Promise<void>;
-}
 
 export class TopologyRun {
   readonly #topology: Topology;

@@ -11,7 +11,7 @@ import {
   describeVerdict,
   verdictsOn,
 } from "../../../lab/chaos/compare/comparison.ts";
-import type { Contestant } from "../../../lab/chaos/compare/contestants.ts";
+import type { Contestant } from "../../../lab/chaos/compare/contestant.ts";
 import { majorityOf } from "../../../lab/chaos/compare/site.ts";
 import { tablesOf } from "../../../lab/chaos/compare/table.ts";
 import { obstacleToTrial, trialOf } from "../../../lab/chaos/compare/trial.ts";
