@@ -32,7 +32,7 @@ export const KEYED_CALLS = [
 /** What a workspace calls on its locker, which checks the arguments that pass through. */
 interface Locker extends Record<(typeof KEYED_CALLS)[number], (...given: never[]) => unknown> {
   oncePer(period: Period, key: string, ...rest: unknown[]): Promise<unknown>;
-  list(options: ListOptions, ...rest: unknown[]): Promise<ListedLock[]>;
+  list(options?: ListOptions, ...rest: unknown[]): Promise<ListedLock[]>;
   forceRelease(lock: string | HeldBy, ...rest: unknown[]): Promise<boolean>;
 }
 
