@@ -28,6 +28,8 @@ export type { FleetNodeState } from "./quorum/fleet.ts";
 
 // Configuration
 export type * from "./options/options.ts";
+export type { TryUsingOptions, UsingOptions } from "./options/call-options.ts";
+export type { ComputeOptions } from "./recipes/compute-once.ts";
 export type {
   ClientAdapter,
   ClientSession,

@@ -16,12 +16,17 @@ import type { FleetNodeState } from "../quorum/fleet.ts";
 import { ownerIn } from "../table/holder.ts";
 import { proposalIn } from "../upgrade/stored.ts";
 import type { Inspection } from "../recipes/inspection.ts";
-import { checkCallOptions, closeWithinMs, readyTerms } from "../options/call-options.ts";
+import {
+  checkCallOptions,
+  closeWithinMs,
+  readyTerms,
+  type TryUsingOptions,
+  type UsingOptions,
+} from "../options/call-options.ts";
 import { flag, namedOptions } from "../options/checks.ts";
 import type {
   AcquireOptions,
   CloseOptions,
-  ComputeOptions,
   FreeOptions,
   InitOptions,
   LeadOptions,
@@ -29,11 +34,9 @@ import type {
   Period,
   ReadyOptions,
   SemaphoreOptions,
-  TryUsingOptions,
-  UsingOptions,
   WatchOptions,
 } from "../options/options.ts";
-import { Computations } from "../recipes/compute-once.ts";
+import { Computations, type ComputeOptions } from "../recipes/compute-once.ts";
 import { type Environment, type LockerParts, machine, partsOf } from "./environment.ts";
 import { forceRelease, type HeldBy } from "../recipes/force-release.ts";
 import { LOCKER_FORMS } from "./forms.ts";

@@ -2,12 +2,13 @@
  * A locker's calls, bound to one key.
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged.
  */
+import type { TryUsingOptions, UsingOptions } from "../options/call-options.ts";
 import type { Attempt } from "../waiting/failures.ts";
 import { checkCalls, surplusOf, warnOfArgument } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { Inspection } from "../recipes/inspection.ts";
-import type { AcquireOptions, TryUsingOptions, UsingOptions } from "../options/options.ts";
+import type { AcquireOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { NAMED_LOCK_FORMS } from "./forms.ts";
 import { type RunResult, tryUsingArguments } from "./try-using.ts";

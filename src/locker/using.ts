@@ -6,6 +6,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
+import type { UsingOptions } from "../options/call-options.ts";
 import type { Settings } from "../options/settings.ts";
 import { type AcquireCall, NO_OPTIONS } from "./call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
@@ -13,7 +14,6 @@ import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeEr
 import { type LeaseControl, withCallersStack } from "../lease/lease-control.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
 import { isShared } from "../lease/lock-keys.ts";
-import type { UsingOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";
 import { checkBody, workIn } from "./deferred-work.ts";
 

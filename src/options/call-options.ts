@@ -1,9 +1,26 @@
-/** Checks the options of individual calls. */
+/** Checks the options of individual calls. Those that name a lease are declared here, since a lease depends on options.ts. */
+import type { Lease } from "../lease/lease.ts";
 import { flag, namedOptions, number } from "./checks.ts";
-import type { CloseOptions, ReadyOptions, UsingOptions, WatchOptions } from "./options.ts";
+import type { AcquireOptions, CloseOptions, ReadyOptions, WatchOptions } from "./options.ts";
 import { imposedQuarantineMs, type Settings } from "./settings.ts";
 
 export const KEYS_MAX = 64;
+
+/** Options of one `using`. Most calls need at most `waitMs`, `signal`, `maxHoldMs` or `maxBlockMs`. */
+export interface UsingOptions extends AcquireOptions {
+  /** Runs under this lease, which must come from the same locker and hold all keys. Only `signal` then applies. Default none. */
+  readonly within?: Lease | undefined;
+  /** Whether to share the lease of an enclosing `using`, found by async context. Default the locker's option. */
+  readonly reentrant?: boolean | undefined;
+}
+
+/** Options of one `tryUsing`: those of `using`, except that it rejects a request to wait. */
+export interface TryUsingOptions extends UsingOptions {
+  /** The call does not wait for a held key. Only 0, the default. */
+  readonly waitMs?: 0 | undefined;
+  /** Not for `tryUsing`. */
+  readonly retry?: undefined;
+}
 
 export const CALL_OPTION_NAMES: Readonly<Record<keyof UsingOptions, true>> = {
   ttlMs: true,

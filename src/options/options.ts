@@ -1,5 +1,4 @@
 import type { Observer } from "../events.ts";
-import type { Lease } from "../lease/lease.ts";
 import type { ClusterInput, NodeInput } from "../redis/connection.ts";
 import type { RetryStrategy } from "./retry-strategies.ts";
 
@@ -234,22 +233,6 @@ export interface AcquireOptions {
   readonly retry?: RetryStrategy | undefined;
 }
 
-/** Options of one `using`. Most calls need at most `waitMs`, `signal`, `maxHoldMs` or `maxBlockMs`. */
-export interface UsingOptions extends AcquireOptions {
-  /** Runs under this lease, which must come from the same locker and hold all keys. Only `signal` then applies. Default none. */
-  readonly within?: Lease | undefined;
-  /** Whether to share the lease of an enclosing `using`, found by async context. Default the locker's option. */
-  readonly reentrant?: boolean | undefined;
-}
-
-/** Options of one `tryUsing`: those of `using`, except that it rejects a request to wait. */
-export interface TryUsingOptions extends UsingOptions {
-  /** The call does not wait for a held key. Only 0, the default. */
-  readonly waitMs?: 0 | undefined;
-  /** Not for `tryUsing`. */
-  readonly retry?: undefined;
-}
-
 /** Options of `semaphore`. */
 export interface SemaphoreOptions {
   /** The maximum number of concurrent holders. Integer, 1 … 1 000. */
@@ -297,29 +280,6 @@ export interface FreeOptions {
   readonly waitMs?: number | undefined;
   /** Ends the call with the signal's reason. Default none. */
   readonly signal?: AbortSignal | undefined;
-}
-
-/** Options of `computeOnce`. Times are in milliseconds. */
-export interface ComputeOptions<T> {
-  /** Reads the value from a store that all processes share; `undefined` or `null` is a miss. */
-  readonly read: () => T | null | undefined | Promise<T | null | undefined>;
-  /** Calculates the value under the lease, stores it where `read` finds it, and returns it. */
-  readonly compute: (lease: Lease) => T | Promise<T>;
-  /**
-   * Calculates the value once there has been no quorum for 0.5 s, possibly in several processes at once. Default none: the call waits for
-   * the servers like any other.
-   */
-  readonly withoutLock?: (() => T | Promise<T>) | undefined;
-  /** How long to wait for another caller's calculation. At least 0; default the locker's `waitMs` plus the ttl. */
-  readonly waitMs?: number | undefined;
-  /** Aborts the wait, but not a running calculation. Default none. */
-  readonly signal?: AbortSignal | undefined;
-  /** How long a crashed process blocks others. Integer, 500 … the locker's `maxTtlMs`; default the locker's `ttlMs`. */
-  readonly ttlMs?: number | undefined;
-  /** How long the work may block the event loop at a time: see `AcquireOptions`. 0 … 86 400 000; default 0. */
-  readonly maxBlockMs?: number | undefined;
-  /** How long a hung calculation blocks others: its signal then aborts and another caller takes over. At least 1; default a day. */
-  readonly maxHoldMs?: number | undefined;
 }
 
 /** Options of `close`. */

@@ -9,13 +9,35 @@ import { AcquireTimeoutError, DeadlockError, QuorumUnreachableError } from "../e
 import type { Lease } from "../lease/lease.ts";
 import { atMost } from "../waiting/patience.ts";
 import { checkFunction, namedOptions } from "../options/checks.ts";
-import type { ComputeOptions } from "../options/options.ts";
 import { checkBody, workIn } from "../locker/deferred-work.ts";
 import type { LockerParts } from "../locker/environment.ts";
 import { scopesOf, workUnder } from "../locker/using.ts";
 import type { FreeWaits } from "./when-free.ts";
 
 type Found = { readonly value: unknown } | undefined;
+
+/** Options of `computeOnce`. Times are in milliseconds. */
+export interface ComputeOptions<T> {
+  /** Reads the value from a store that all processes share; `undefined` or `null` is a miss. */
+  readonly read: () => T | null | undefined | Promise<T | null | undefined>;
+  /** Calculates the value under the lease, stores it where `read` finds it, and returns it. */
+  readonly compute: (lease: Lease) => T | Promise<T>;
+  /**
+   * Calculates the value once there has been no quorum for 0.5 s, possibly in several processes at once. Default none: the call waits for
+   * the servers like any other.
+   */
+  readonly withoutLock?: (() => T | Promise<T>) | undefined;
+  /** How long to wait for another caller's calculation. At least 0; default the locker's `waitMs` plus the ttl. */
+  readonly waitMs?: number | undefined;
+  /** Aborts the wait, but not a running calculation. Default none. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long a crashed process blocks others. Integer, 500 … the locker's `maxTtlMs`; default the locker's `ttlMs`. */
+  readonly ttlMs?: number | undefined;
+  /** How long the work may block the event loop at a time: see `AcquireOptions`. 0 … 86 400 000; default 0. */
+  readonly maxBlockMs?: number | undefined;
+  /** How long a hung calculation blocks others: its signal then aborts and another caller takes over. At least 1; default a day. */
+  readonly maxHoldMs?: number | undefined;
+}
 
 interface Caller extends Pick<ComputeOptions<unknown>, "read" | "compute" | "withoutLock"> {
   readonly call: AcquireCall;

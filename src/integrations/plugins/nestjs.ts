@@ -18,13 +18,14 @@ import { ApplicationConfig, BaseExceptionFilter, HttpAdapterHost, ModulesContain
 
 import { warnOfSurplus } from "../../call-forms.ts";
 import { checkKey } from "../../locker/call.ts";
+import type { UsingOptions } from "../../options/call-options.ts";
 import { warn } from "../../support/callbacks.ts";
 import { ConfigError, HoldfastError } from "../../errors.ts";
 import type { Lease } from "../../lease/lease.ts";
 import { checkBody } from "../../locker/deferred-work.ts";
 import { Locker } from "../../locker/locker.ts";
 import { maxHoldMsOf, type OncePerOptions, periodMsOf } from "../../recipes/periods/once-per.ts";
-import type { LockerOptions, Period, UsingOptions } from "../../options/options.ts";
+import type { LockerOptions, Period } from "../../options/options.ts";
 import { answerTo, applicationLocker } from "./application.ts";
 import { type Job, JobNames } from "./job-names.ts";
 import { callLocked } from "./nest-observables.ts";

@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A real locker over a private in-memory node, with fault injection for users' tests. */
+import type { TryUsingOptions, UsingOptions } from "../../options/call-options.ts";
 import type { Attempt } from "../../waiting/failures.ts";
 import { checkCalls, warnOfSurplus } from "../../call-forms.ts";
 import { processMicros } from "../../clock/machine-time.ts";
@@ -21,14 +22,7 @@ import { holderOf } from "../../table/holder.ts";
 import { scheduleKey, slotIn } from "../../table/names.ts";
 import { Memory } from "../../single/memory.ts";
 import { oneOf } from "../../options/checks.ts";
-import type {
-  AcquireOptions,
-  CloseOptions,
-  MemoryOptions,
-  Period,
-  TryUsingOptions,
-  UsingOptions,
-} from "../../options/options.ts";
+import type { AcquireOptions, CloseOptions, MemoryOptions, Period } from "../../options/options.ts";
 import { quoted, shownName } from "../../support/text.ts";
 
 /** The options of a locker in memory mode. */
