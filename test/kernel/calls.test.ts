@@ -87,3 +87,23 @@ test("different keys have different schedules and slots, which lead back to them
   );
   expect(["a", "a:permit:1", "{}:permit:1", "{a}:permit:01"].map(slotIn)).toEqual(Array(4).fill(undefined));
 });
+
+test("a name without its time or its first mark comes before all others", () => {
+  expect(calls.parseHead("1|0|process|name||new||")).toMatchObject({ beganUs: 0, firstMark: 0 });
+});
+
+test("M8: a plain key's refusal replaces only its own request's grant, and has no details", () => {
+  const second = [1, "granted", null, 5, 2];
+  expect(calls.withRefusals([9, 5, null, null, 0, "granted", null, 5, 2, ...second], ["foreign"])).toEqual([
+    9,
+    5,
+    null,
+    null,
+    0,
+    "foreign",
+    null,
+    0,
+    0,
+    ...second,
+  ]);
+});

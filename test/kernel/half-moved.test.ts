@@ -1,7 +1,7 @@
 /** M8: a lease's requests while its keys are spread over the slot's primary and its target. */
 import { describe, expect, test } from "vitest";
 
-import { giveApart, type Move, takeApart } from "../../src/cluster/half-moved.ts";
+import { giveApart, type Move, readerOf, takeApart } from "../../src/cluster/half-moved.ts";
 import type { Link } from "../../src/redis/link.ts";
 import * as calls from "../../src/table/calls.ts";
 import { READERS, TABLE } from "../../src/table/names.ts";
@@ -54,7 +54,7 @@ function halfMoved(moved: string[], asked = {}) {
     const release = { ...LOCK, wakes: true, ...given };
     return giveApart(move, [calls.give([release], "p:")], [release], TABLE);
   };
-  return { primary, target, link, errors, take, verdicts, give };
+  return { primary, target, move, link, errors, take, verdicts, give };
 }
 
 const endOf = (server: Server) => server.entry("alice", "p:k")?.endsUs;
@@ -142,4 +142,12 @@ describe("a release", () => {
     await give();
     expect([primary.rest, primary.plain("p:k")[0]]).toEqual([[], "other"]);
   });
+});
+
+test("a reading follows its key to the target", async () => {
+  const { move } = halfMoved(["p:k"]);
+  const script = "return redis.call('TIME')[2]";
+  const read = (key: string) =>
+    readerOf(move).read({ name: key, ask: (server) => server.call("EVAL", script, 1, key) });
+  expect([await read("p:k"), await read("p:l")]).toEqual(["50000", "0"]);
 });

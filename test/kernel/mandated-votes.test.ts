@@ -48,6 +48,13 @@ describe("M1: a vote", () => {
     },
   );
 
+  test("needs one as soon as the standing has followed its source", async () => {
+    const site = await Site.up();
+    Object.assign(site.source, { lastsMs: 1_830, confirm: async () => DENIED });
+    site.voter.update();
+    expect(await site.take()).toEqual([UNMANDATED]);
+  });
+
   test("that has failed waits for no mandate", async () => {
     const site = await mandated();
     await site.clock.advance(1_831);

@@ -153,6 +153,33 @@ describe("M8: a slot", () => {
     },
   );
 
+  test.each([true, false])(
+    "C12: forgets its mark only if this client has written its head (%s)",
+    async (isAmended) => {
+      const { voter, store, verdict } = await primaryWith();
+      await verdict();
+      store(SLOT, headOf(), "4");
+      voter.noteHead({ slot: SLOT, text: "", head: undefined, isRolledBack: false, isAmended });
+      expect(await verdict({ keys: ["l2"] })).toBe(isAmended ? "granted" : "not-admitted");
+    },
+  );
+
+  test("C14: has its own count of evictions", async () => {
+    const { site, store, verdict } = await primaryWith(headOf(), { redlockClients: true });
+    site.info["evicted_keys"] = "1";
+    store(HOME, `${headOf()}1`);
+    await site.examine();
+    expect(await verdict()).toBe("not-admitted");
+  });
+
+  test("gets the release that a closing voter leaves to its process", async () => {
+    const { site, voter } = await primaryWith();
+    site.link.server.runOnReturn = ([, words]) => site.log.push(`${words?.list[1]}`);
+    site.instead.set("give", new Error("CLUSTERDOWN"));
+    await site.give();
+    expect(await site.during(() => voter.close())).toEqual([tableOf(SLOT), "close"]);
+  });
+
   test("T10: is told that a lock may have ended before its release", async () => {
     const staysAfter = async (until: number) => {
       const { site, vote, fieldOf } = await primaryWith();
@@ -262,7 +289,7 @@ describe("a new map", () => {
     const { site, voter, topology, stored } = await primaryWith("");
     expect(await site.during(() => voter.onMap(new Set()))).toEqual([]);
     topology.slots.push(4);
-    await site.during(() => voter.onMap(new Set([4, 5])));
+    for (const slot of [4, 5]) await site.during(() => voter.onMap(new Set([slot])));
     expect([4, 5, SLOT].map((slot) => stored(slot) !== undefined)).toEqual([true, false, false]);
   });
 
@@ -327,7 +354,17 @@ describe("M8: a slot that is leaving", () => {
     expect([await verdict(), told, site.state]).toEqual([reason, asked, "votes admitted all"]);
   });
 
-  test("unlike after any other error", async () => {
+  test("tells a refused request only once the client has the new map", async () => {
+    const { site, topology } = await primaryWith();
+    topology.follow = () => new Promise((mapped) => site.clock.at(5, mapped));
+    site.instead.set("take", MOVED);
+    const answers = await site.take({}, 4);
+    expect(answers).toEqual([]);
+    await site.clock.advance(1);
+    expect(answers).toMatchObject([{ reason: "not-admitted" }]);
+  });
+
+  test("is told from any other error, which excludes its server", async () => {
     const { site, verdict, told } = await primaryWith();
     site.instead.set("take", new Error("OOM command not allowed"));
     expect([await verdict(EXTEND), told, site.state]).toEqual(["error", [], "out excluded all"]);

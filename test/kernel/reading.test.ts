@@ -211,3 +211,21 @@ describe("C12: in a cluster", () => {
     expect(reading.objectionTo(infoOf({ redis_mode: "cluster" }), settings, true)).toBeUndefined();
   });
 });
+
+test.each([
+  [{}, {}, true],
+  [{ evicted_keys: "0" }, {}, false],
+  [{}, { allowEviction: true }, false],
+])(
+  "C14: a cache with %j, which hides or shows its evictions, is refused with %j: %s",
+  (fields, options, is) => {
+    const settings = resolveOptions({
+      mode: "single",
+      nodes: ["redis://a"],
+      redlockClients: true,
+      ...options,
+    });
+    const info = infoOf({ maxmemory: "1", maxmemory_policy: "volatile-lru", ...fields });
+    expect(reading.objectionTo(info, settings, true)?.includes("no evicted_keys") ?? false).toBe(is);
+  },
+);

@@ -48,3 +48,11 @@ test("a reply that disagrees lowers the floor by what the client's clock may hav
 test("a slow reply doesn't undo what an earlier one has proved", () => {
   expect(after([0, 0], [100, -90, 95]).reckoning.at(100)?.doubtUs).toBe(8_480);
 });
+
+test("nothing of a server's clock carries over to the next process", () => {
+  const { reckoning, aheadMsAt } = after([0, 0], [100, 5_000]);
+  reckoning.forget();
+  expect(reckoning.at(100)).toBeUndefined();
+  reckoning.observe(9_200_000, 0, 200);
+  expect(aheadMsAt(200)).toBe(9_000);
+});

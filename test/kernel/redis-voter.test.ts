@@ -5,6 +5,7 @@ import { ConnectionEndedError } from "../../src/redis/connection.ts";
 import type { RedisVoter } from "../../src/single/redis-voter.ts";
 import { Batch } from "../../src/single/voter.ts";
 import { FIELDS, TABLE } from "../../src/table/names.ts";
+import { Bridge } from "../../src/upgrade/bridge.ts";
 import { at, LONE, QUORUM } from "./table/server.ts";
 import { FIRST, headOf, LOCK, RUN, SECOND, Site } from "./site.ts";
 
@@ -762,3 +763,34 @@ describe("servers that get one batch", () => {
     expect(await site.give()).toEqual([undefined]);
   });
 });
+
+test.each([
+  [RUN, 0],
+  [SECOND, 5_000],
+])("C8: only another process has its clock taken as it is (%#)", async (runId, ms) => {
+  const site = await Site.up();
+  site.aheadMs = 5_000;
+  site.info["run_id"] = runId;
+  await site.reconnect();
+  await site.take();
+  expect(site.lastWords.join(" ")).toContain(` ${at(ms)},`);
+});
+
+test.each([true, false])(
+  "U3: the marker of 0.8.0, which a cluster has in a primary's middle slot, may show use (%s)",
+  async (isUse) => {
+    const site = new Site(headOf("0"));
+    const read: string[] = [];
+    Object.assign(site.link, {
+      readTraces: async (_: unknown, table: string) => read.push(table),
+      note: () => isUse,
+    });
+    Object.setPrototypeOf(site.link, Bridge.prototype);
+    Object.assign(site.voter, {
+      slots: [1, 2, 3],
+      tableOf: (slot?: number) => (slot ? `slot ${slot}` : TABLE),
+    });
+    await site.during(() => site.events.up());
+    expect([site.voter.table.hasSeenUse, read]).toEqual([isUse, ["slot 2"]]);
+  },
+);

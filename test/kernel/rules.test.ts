@@ -226,3 +226,8 @@ describe("failovers", () => {
     expect([500, 501].map(wins)).toEqual([true, false]);
   });
 });
+
+test("C2: votes that fit all get stamps, in whatever order they have come", () => {
+  const votes = [vote(0, { nowUs: at(50) }), vote(1, { nowUs: at(50) }), vote(2)];
+  expect(rules.count(votes, QUORUM)).toMatchObject({ votes, fence: at(0) });
+});

@@ -204,6 +204,14 @@ describe("M8: the slots that nobody uses", () => {
     expect(batches).toHaveLength(4);
   });
 
+  test("are walked however many they are", async () => {
+    const { clock, tables, batches } = primaryWith([]);
+    tables.walk(range(1_000));
+    tables.close();
+    await clock.advance(0);
+    expect(batches).toEqual([[0, 64]]);
+  });
+
   test("follow without a pause after a batch that needed this client", async () => {
     const { clock, owner, tables, batches } = primaryWith([UNDATED, ...right(64)]);
     tables.walk(owner.slots);

@@ -217,6 +217,7 @@ describe("M2: a successor", () => {
     const { see, table } = succeeding({ epoch: 1 });
     const head = named({ a: at(0), b: at(20_000) }, { isUsed: true });
     expect(see(20_000, head).incarnation).toMatchObject({ name: "one 1", isOld: true });
+    expect(succeeding({ epoch: 1 }).see(0, head).quarantine?.past).toBe("failover");
     table.succession = { key: "b", epoch: 2, handOverMs: 2_000, contestMs: 2_000 };
     expect(see(20_000, head)).toMatchObject({
       incarnation: { name: "one 2", isOld: false },
@@ -251,7 +252,7 @@ describe("M2: a successor", () => {
     expect(table.dated(7)?.names).toEqual(namesOf(datesOf([...keys.slice(1), "a"])));
   });
 
-  const UNSEEN = { handOverMs: 0, contestMs: 800 };
+  const UNSEEN = { handOverMs: 0, contestMs: 1 };
 
   test("without a sign of a predecessor needs a date for its name only until it is used", () => {
     const dateOf = (head: object) => succeeding(UNSEEN).see(0, headOf(head)).head?.dateUs;
@@ -260,8 +261,8 @@ describe("M2: a successor", () => {
   });
 
   test("M3: without such a sign is still contested, and waits no longer", () => {
-    expect(succeeding(UNSEEN).see(100, named({ a: at(0) }))).toMatchObject({
-      incarnation: { contestedUntil: 809 },
+    expect(succeeding(UNSEEN).see(0, named({ a: at(0) }))).toMatchObject({
+      incarnation: { contestedUntil: 10 },
       quarantine: { endsAt: 10_007 },
     });
   });

@@ -29,7 +29,10 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   ],
 
   // Rules and rounds
-  count: [[1, UNDEFINED]],
+  count: [
+    [1, UNDEFINED],
+    [1, SPEED],
+  ],
   fittingOf: [[2, EARLY]],
   "Round.isMisfit": [[2, EARLY]],
   "Round.constructor": [[1, "A batch for no server is sent to none"]],
@@ -51,7 +54,11 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "Admission.constructor": [[2, "A link that is about to connect has the same standing with any history"]],
   "Admission.#noteRefusal": [[1, "Undefined is false too"]],
   "RedisVoter.take": [[1, SPEED]],
-  "RedisVoter.awaitReplicas": [[2, "Any number of replicas is at least none"]],
+  "RedisVoter.slotOf": [[1, UNDEFINED]],
+  "RedisVoter.#tellUnderMandate": [[2, "Only speed: `obtain` gives the same verdict a few microtasks later"]],
+  "Replicas.#most": [[1, "One replica is no more than any `waitReplicas` above 0"]],
+  "Replicas.departureIn": [[1, UNDEFINED]],
+  "Replicas.acknowledge": [[2, "Any number of replicas is at least none"]],
   "RedisVoter.onFit": [[1, "They then leave in the next microtask"]],
   "Words.text": [[3, SPEED]],
   HEADERS: [[2, SPEED]],
@@ -59,9 +66,22 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "TableWatch.#seenAt": [[2, SET_FIRST]],
   "TableWatch.#beganBy": [[2, SET_FIRST]],
   "TableWatch.#servedMs": [[2, SET_FIRST]],
-  "TableWatch.#judge": [[1, "Every horizon is longer than 10 ms"]],
+  "TableWatch.#judge": [
+    [1, "Every horizon is longer than 10 ms"],
+
+    [2, EARLY],
+  ],
+  lineageOf: [[1, "The whole line changes whenever its count does"]],
   readTable: [[1, "1,000 doesn't say that the script is there either"]],
   objectionTo: [[1, "A radix of 0 means 10"]],
+
+  // Mandates and clusters
+  "ByAddress.#reachedUs": [[2, EARLY]],
+  "ByAddress.#mayHaveReplicas": [[2, EARLY]],
+  "PrimaryVoter.#quarantineOf": [[2, EARLY]],
+  "PrimaryVoter.#detour": [[2, NARROWED]],
+  "SlotTables.#walk": [[1, "Twice 1 ms is below the least pause too"]],
+  "SlotTables.#tend": [[1, UNDEFINED]],
 
   // Memory
   "Memory.order": [
@@ -76,8 +96,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   // Calls
   hasHashTag: [[1, "The opening brace is no closing one"]],
   CROWD: [[1, "It only bounds memory. A test fills no table with 10,000 fields"]],
-  parseHead: [[1, "A number may begin with a plus"]],
-  newHead: [[2, "The server sets the first mark"]],
+  newHead: [[4, "The server sets the time and the first mark"]],
   give: [[1, EARLY]],
   answersIn: [[1, "It takes five words of the slice"]],
 
