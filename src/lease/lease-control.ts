@@ -455,7 +455,7 @@ export class LeaseControl {
     terms.home.held.remove(terms);
     const reply = this.releaseLock(work);
     const given = reply.then((report): ReleaseReport => {
-      if (report.outcome === "detached") return report;
+      if (report.outcome === "detached" || report.outcome === "expired") return report;
       if (beganAt >= validUntil) return { ...report, outcome: "expired" };
       return clock.coarseNow() < validUntil ? report : { ...report, outcome: "uncertain" };
     });

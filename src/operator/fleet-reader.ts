@@ -16,6 +16,7 @@ import {
 } from "./fleet-view.ts";
 import { type Group, type Member, Onlooker } from "./onlooker.ts";
 import { bestReason } from "./verdict.ts";
+import { scanWithOldLocks } from "../upgrade/listing.ts";
 
 /** A group, and what each of its servers has under the locker's prefix. */
 export interface Scanned extends Group {
@@ -42,7 +43,7 @@ type Scanner = (voter: RedisVoter, keyPrefix: string) => Promise<Scan | Fault>;
 export function scanAll(
   groups: readonly Group[],
   keyPrefix: string,
-  scan: Scanner = (voter, prefix) => voter.scan(prefix),
+  scan: Scanner = scanWithOldLocks,
 ): Promise<Scanned[]> {
   const scanOf = async ({ voter, health }: Member): Promise<Scan | Fault> => {
     if (voter.link.isReady && !voter.isExamining) return scan(voter, keyPrefix);

@@ -70,13 +70,13 @@ export async function planInit(
     : groups.flatMap(widerLists).filter(({ mayBeStep }) => !(mayBeStep && allVote));
   const [missing, failovers] = [risks.map(({ text }) => text), await failoversIn(groups, options)];
   const hasQuarantine = view.nodes.some(({ state }) => state === "quarantined" || state === "unadmitted");
-  const declined =
-    force || !(hasQuarantine || resetFences) ? undefined : await onlooker.objectionToInit(resetFences);
+  const declined = force ? undefined : await onlooker.objectionToInit(resetFences);
+  const isRefused = declined !== undefined && (hasQuarantine || resetFences);
   const seesAll =
     missing.length + failovers.length === 0 &&
     view.nodes.every((node) => node.isScanned && !isRefusedAdmission(node));
   const effects = view.nodes.map((node) =>
-    declined !== undefined && node.answered ? "change nothing" : describeEffect(node, resetFences),
+    isRefused && node.answered ? "change nothing" : describeEffect(node, resetFences),
   );
   return {
     view,
@@ -84,7 +84,7 @@ export async function planInit(
     failovers,
     declined,
     effects,
-    isClear: seesAll && declined === undefined && view.locks.length === 0,
+    isClear: seesAll && !isRefused && view.locks.length === 0,
   };
 }
 

@@ -172,7 +172,10 @@ export class Fleet implements Fleets {
 
   /** No quorum is possible until an operator steps in. */
   get needsOperator(): boolean {
-    return this.#count(({ needsOperator }) => needsOperator === true) > this.voters.length - this.quorum;
+    return (
+      this.#count(({ needsOperator, isOutdated }) => needsOperator === true && isOutdated?.() !== true) >
+      this.voters.length - this.quorum
+    );
   }
 
   get outlook(): Outlook {
@@ -183,12 +186,16 @@ export class Fleet implements Fleets {
     const isShort = (able: number) => able < quorum && able + recovering >= quorum;
     // A first connection has had its time by then.
     if (this.#openedAt !== undefined && (isShort(votes) || isShort(votes + quarantined))) return "recovering";
+    const voting = this.voters.filter(({ standing }) => standing.kind === "votes");
+    const heard = voting.filter(({ isSilent }) => !isSilent).length;
+    // A NAT may have dropped an idle connection, and a new one is on its way.
+    const doubted = voting.filter(({ isSilent, isDoubted }) => isSilent && isDoubted).length;
+    if (heard < quorum && heard + doubted + recovering >= quorum && doubted > 0) return "recovering";
     const outageMs = outageMsOf(this.#context.settings);
     if (pause.outSince !== undefined)
       return this.clock.coarseNow() < pause.outSince + outageMs && !this.needsOperator ? "away" : "out";
     if (votes < quorum) return votes + quarantined < quorum ? "out" : "quarantined";
-    const heard = this.voters.filter(({ standing, isSilent }) => standing.kind === "votes" && !isSilent);
-    return outageMs > 0 && heard.length < quorum ? "away" : "votes";
+    return outageMs > 0 && heard < quorum ? "away" : "votes";
   }
 
   /** The servers' estimated time: the median, which a minority of wrong clocks can't move. 0 before the first reply. */
@@ -272,7 +279,9 @@ export class Fleet implements Fleets {
 
   /** A slower server may show that the list of nodes is wrong. */
   async #hearLaggards(): Promise<void> {
+    if (this.outlook === "recovering") await this.settled(this.#context.settings.nodeTimeoutMs);
     if (this.canLock) await this.settled(LAGGARDS_MS);
+    if (this.canLock) await this.upkeep?.lists.noted();
     if (this.canLock) this.upkeep?.lists.look();
   }
 

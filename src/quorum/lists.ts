@@ -63,6 +63,8 @@ export class Lists {
   readonly #context: FleetContext;
   /** By server: the last other options that the observer has heard of. */
   readonly #reported: string[] = [];
+  /** By server. */
+  readonly #notings: Promise<void>[] = [];
   #refusedUntil: Instant = -Infinity;
   /** Until when the list has its places, and until when grants count without another check. */
   #acceptedUntil: Instant = -Infinity;
@@ -213,7 +215,12 @@ export class Lists {
     else
       for (const voter of voters)
         if (voter.table.isYoung || voter.found?.horizons.some(({ ms }) => ms >= this.#horizonMs) !== true)
-          void this.#ask(voter, NOTED_MS);
+          this.#notings[voter.index] = this.#ask(voter, NOTED_MS);
+  }
+
+  /** Resolves once each server that has been told of this client's horizon has replied, or is silent. */
+  async noted(): Promise<void> {
+    await Promise.all(Object.values(this.#notings));
   }
 
   get #horizonMs(): number {

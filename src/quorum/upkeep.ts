@@ -294,6 +294,7 @@ export class Upkeep implements Peers, Watchable {
   }
 
   async #check(voter: RedisVoter, writes: boolean, sweeps: boolean): Promise<void> {
+    if (this.#isQuiet && voter.standing.kind === "votes" && (await voter.isUnchanged())) return;
     await voter.examine();
     if (!voter.isFit) return;
     // One of their names may lead elsewhere by now.

@@ -194,6 +194,8 @@ export interface ConnectionEvents {
   up(greeting?: Reader): void;
   /** The session has ended, or a dial has failed. The phase is `reconnecting` or `down` by then. */
   down(trouble: Trouble): void;
+  /** A dial has failed, so the session that it was to replace goes on. */
+  stays?(): void;
 }
 
 export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" | "isBusy" | "unref"> {

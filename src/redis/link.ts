@@ -128,6 +128,10 @@ export class Link implements Reader, ServerUser {
     this.#events?.down(trouble);
   }
 
+  stays(): void {
+    this.#events?.stays?.();
+  }
+
   rejoin(): void {
     const wasReady = this.isReady;
     void this.close();

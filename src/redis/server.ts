@@ -82,6 +82,7 @@ export class Server {
         if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up(greeting);
       },
+      stays: () => this.users.forEach((user) => user.stays?.()),
       down: (found) => {
         const named = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
         const trouble = refusals.dated(named, dialledAt);

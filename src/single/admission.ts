@@ -104,7 +104,8 @@ export abstract class Admission {
   #greeting: { readonly reader: Reader; readonly reading: Promise<Examination> } | undefined;
   /** What the last reading has found against it. */
   #objection: Standing | undefined;
-  #hasWorked = false;
+  /** The last session in which it was found fit. */
+  #admittedIn: number | undefined;
 
   constructor(link: Link, index: number, peers: Peers, source?: Source) {
     this.name = link.name;
@@ -139,6 +140,7 @@ export abstract class Admission {
         this.onFit();
         void this.examine(reader && greeting?.reader === reader ? greeting.reading : undefined);
       },
+      stays: () => this.peers.onChange(),
       down: () => {
         this.#objection = undefined;
         this.update();
@@ -162,6 +164,22 @@ export abstract class Admission {
     this.#examining = examining;
     this.update();
     return examining;
+  }
+
+  get #hasWorked(): boolean {
+    return this.#admittedIn !== undefined;
+  }
+
+  /** Whether one command shows that it is still the same primary. */
+  async isUnchanged(): Promise<boolean> {
+    const info = await reading.readInfo(this.link).catch(() => undefined);
+    const { settings } = this.peers;
+    return (
+      info !== undefined &&
+      info.get("role") !== "slave" &&
+      isRight(this.table, info, settings) &&
+      reading.objectionTo(info, settings, this.peers.terms.servers === 1) === undefined
+    );
   }
 
   get isExamining(): boolean {
@@ -269,7 +287,7 @@ export abstract class Admission {
     if (next !== undefined) await this.amend(next);
     if (table.movedDateUs !== undefined) await this.setDate(table.movedDateUs);
     this.shortage = undefined;
-    this.#hasWorked = true;
+    this.#admittedIn = link.session;
     this.onFit();
   }
 
@@ -359,7 +377,8 @@ export abstract class Admission {
     const wasIdle = this.peers.clock.coarseNow() - this.heardAt > IDLE_MS;
     if (!link.isReady) return unconnected(link, this.#hasWorked, wasIdle);
     // It stands until the next reading, since a server with an objection is dialled again and again.
-    if (this.#objection !== undefined) return this.#objection;
+    if (this.#objection !== undefined)
+      return this.#isLeaving ? { ...this.#objection, kind: "recovering" } : this.#objection;
     if (this.#examined !== link.session)
       return recovering("not examined yet", this.#hasWorked ? undefined : "connecting");
     const objection = this.peers.objectionTo(this);
@@ -372,11 +391,16 @@ export abstract class Admission {
     return youth ?? (this.shortage === undefined ? VOTES : { ...excluded(this.shortage), takes: "leases" });
   }
 
-  /** After a failover, the next session reaches the new primary. */
+  /** The server was demoted during this session, and the next one may reach the new primary. */
+  get #isLeaving(): boolean {
+    const isDemoted = this.refusal?.cause === "replica" || this.info?.get("role") === "slave";
+    const isReplaced = this.link.phase === "replacing" || this.#examined !== this.link.session;
+    return isDemoted && isReplaced && this.#admittedIn === this.#examined;
+  }
+
   #ofCalls(): Standing | undefined {
     const standing = this.refusal && refusing(this.refusal, "answers no request for a vote", false, "all");
-    const isLeaving = this.refusal?.cause === "replica" && this.link.phase === "replacing";
-    return standing && isLeaving ? { ...standing, kind: "recovering" } : standing;
+    return standing && this.#isLeaving ? { ...standing, kind: "recovering" } : standing;
   }
 
   /** Undefined if its incarnation may vote. */

@@ -59,6 +59,10 @@ export class RedisVoter extends Admission implements Voter {
     return this.#silence.isSilent;
   }
 
+  get isDoubted(): boolean {
+    return this.link.phase === "doubted";
+  }
+
   get isIdle(): boolean {
     return this.#silence.size === 0;
   }

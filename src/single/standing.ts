@@ -52,6 +52,8 @@ export interface Standing extends Pick<FleetNodeState, "detail" | "cause"> {
   readonly takes: "all" | "leases" | "none";
   /** Waiting will not help. */
   readonly needsOperator?: boolean;
+  /** Whether that is too old to be believed. */
+  readonly isOutdated?: (() => boolean) | undefined;
   /** It is `out` for its silence, which began before the client knew that. */
   readonly silentSince?: Instant | undefined;
   readonly quarantine?: Quarantine;
@@ -114,6 +116,7 @@ export function unconnected(
     ...excluded(detail, needsOperator),
     state: "unreachable",
     cause,
+    isOutdated: lastError.isOutdated,
     silentSince: server?.connection.silentSince,
   };
 }

@@ -63,6 +63,8 @@ export interface Voter {
   readonly standing: Standing;
   /** It owes a reply for longer than the node timeout. */
   readonly isSilent: boolean;
+  /** It has not replied since a quiet time, in which its connection may have been dropped. */
+  readonly isDoubted?: boolean;
   /** Set while it owes too many such replies to get a new lock. */
   readonly backlog: Fault | undefined;
   /** While it owes a reply: the time since its last one, or since it began to owe. */

@@ -271,12 +271,12 @@ export class Lines {
   }
 }
 
-/** The first call may, and so may the readers behind a first reader. */
-function mayAsk({ previous, call }: Acquisition, key: string): boolean {
-  return (
-    previous === undefined ||
-    (previous.hasTurn && isShared(call.sharedKeys, key) && isShared(previous.call.sharedKeys, key))
-  );
+/** The first call may. So may the readers behind a first reader, and a call behind one that polls by another retry strategy. */
+function mayAsk({ previous, call, home }: Acquisition, key: string): boolean {
+  if (previous?.hasTurn !== true) return previous === undefined;
+  const { retry, sharedKeys } = previous.call;
+  if (retry !== undefined && retry !== call.retry && home.notices === undefined) return true;
+  return isShared(call.sharedKeys, key) && isShared(sharedKeys, key);
 }
 
 function wakeFirst({ first }: Line): void {

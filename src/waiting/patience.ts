@@ -148,7 +148,10 @@ export async function despitePauses<T>(
     if (isDecided(result)) return result;
     const now = clock.now();
     askedAt = Math.min(askedAt, now);
-    if (!wasHindered() || now >= patienceEnd(wait, fleetOf(), settings, askedAt)) return result;
+    const isRecovering =
+      fleetOf().outlook === "recovering" && now < began + Math.min(withinMs, contactMsOf(settings));
+    if (!isRecovering && (!wasHindered() || now >= patienceEnd(wait, fleetOf(), settings, askedAt)))
+      return result;
     await sleep(clock, retryMs(repeats), ends);
     if (hasAborted(ends)) return result;
     askedAt += pausedMs(now + retryMs(repeats), clock.now());

@@ -1,4 +1,4 @@
-/** L12: a process that works in synchronous steps reads every reply late. That delays its locks, and blames no server. */
+/** A process that works in synchronous steps reads every reply late. That delays its locks, and blames no server. */
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";
@@ -138,51 +138,28 @@ async function detailsOfRestarts({ simulation, locker, process }: Started, times
   return [...details].join("\n");
 }
 
-test("a busy process's first ADMIT is in time, although the restarted server has no scripts", async () => {
-  const started = await start();
-  await started.simulation.run(started.locker.ready());
-  started.work([300]);
-  const details = await detailsOfRestarts(started, 1);
-  expect(details).toContain("may vote in");
-  expect(details).not.toContain("not admitted:");
-});
-
-test("a server that refuses a paused process's ADMIT as late isn't blamed for its clock", async () => {
+test("a server that restarts while the process pauses at random isn't blamed for its clock", async () => {
   const started = await start();
   const prng = started.simulation.prng.fork("pauses");
   await started.simulation.run(started.locker.ready());
   // Some of these pauses fall between reading the clock and writing the request.
   started.process.hesitate = () => (prng.chance(0.05) ? 300 : 0);
   const details = await detailsOfRestarts(started, 10);
-  expect(details).toMatch(/not admitted: the request came \d+ ms late/);
+  expect(details).toContain("may vote in");
   expect(details).not.toMatch(BLAME);
 });
 
-/** G3 compares clocks by requests of the last 1 s + 4 W. Later, a reply may be from when another minority of clocks was wrong. */
-test.each([
-  [1_300, {}, "admitted"],
-  [1_500, {}, "unadmitted"],
-  [1_500, { clockWindowMs: 200 }, "admitted"],
-])("with steps of %i ms and %j, a lone process leaves a restarted server %s", async (ms, options, state) => {
-  const { simulation, locker, work, blames } = await start(true, options);
-  await simulation.run(locker.ready());
-  work([ms]);
-  restart(simulation.server("n1"), "nothing");
-  await simulation.pass(60_000);
-  expect([locker.nodes()[0]?.state, blames]).toEqual([state, []]);
-});
-
-test.each(["one shorter step", "another client"])("%s admits the server for it", async (help) => {
-  const { simulation, locker, work, blames } = await start();
-  await simulation.run(locker.ready());
-  work(help === "one shorter step" ? [...Array<number>(30).fill(2_000), 0, 0, 0] : [2_000]);
-  restart(simulation.server("n1"), "nothing");
-  await simulation.pass(30_000);
-  expect(locker.nodes()[0]?.detail).toContain("this process reads them too late");
-  if (help === "another client") simulation.start("other");
-  await simulation.pass(300_000);
-  expect([locker.nodes()[0]?.state, blames]).toEqual(["admitted", []]);
-});
+test.each([300, 1_500, 2_000])(
+  "C7: with steps of %i ms, a lone process admits a restarted server",
+  async (ms) => {
+    const { simulation, locker, work, blames } = await start();
+    await simulation.run(locker.ready());
+    work([ms]);
+    restart(simulation.server("n1"), "nothing");
+    await simulation.pass(60_000);
+    expect([locker.nodes()[0]?.state, blames]).toEqual(["admitted", []]);
+  },
+);
 
 test.each([
   { ttlMs: 16_000, stepMs: 4_000 },

@@ -191,7 +191,8 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
 describe("with Sentinels", () => {
   test("a request that left under a mandate and reaches the old primary after it gives no lease, while the holder goes on (P1, E4)", async () => {
     const { simulation, set, a, b, start, take, nameAll } = await site(BY_SENTINEL);
-    const options = { ttlMs: 6_000, quarantineTtlMs: 12_000, nodeTimeoutMs: 5_500, redlockClients: true };
+    const times = { ttlMs: 6_000, quarantineTtlMs: 12_000, nodeTimeoutMs: 5_500, addressMoveMs: undefined };
+    const options = { ...times, redlockClients: true };
     const lease = await take(start("holder", options));
     // It gives up on the Sentinels before its attempt times out, so that only the mandate decides.
     const rival = start("rival", { ...options, connectTimeoutMs: 100 }).locker;

@@ -161,9 +161,7 @@ test.each([0, 1, 2, 3])(
   async (count) => {
     const { simulation, servers, holder, rival, restart } = await quorumOf(3);
     const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
-    const { keys, fence } = lease;
-    const token = { keys, holder: lease.holder, fence, proposal: fence, ttlMs: TTL_MS };
-    await simulation.run(rival.adopt(token).then((adopted) => adopted.release()));
+    expect(await simulation.run(rival.forceRelease("k"))).toBe(true);
     for (const server of servers.slice(0, count)) await restart([server], "nothing", 10);
     await simulation.pass(TTL_MS - count * RETURN_MS);
     expect(lease.isHeld()).toBe(false);

@@ -362,6 +362,7 @@ export class DialledConnection {
     }
     this.#planDial(this.#failures + 1);
     if (this.#current === undefined) this.#events.down(trouble);
+    else this.#events.stays?.();
   }
 
   #lose(current: Dial): void {

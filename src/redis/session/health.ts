@@ -35,7 +35,7 @@ export class Health {
   /** Time blocked in WAIT does not count as silence. */
   #blocksUntil: Instant = -Infinity;
   #wasIdle = false;
-  /** From `endQuietTime` until the next reply. */
+  /** From the first request after a period without any, until the next reply. */
   #followsQuietTime = false;
   #fastestMs = Infinity;
   #formerFastestMs = Infinity;
@@ -80,6 +80,7 @@ export class Health {
       this.#heardAt = now;
       this.#blocksUntil = -Infinity;
       this.#wasIdle = true;
+      this.#followsQuietTime = now - this.#repliedAt > PERIOD_MS;
       const watch = this.#stallWatch;
       if (watch !== undefined && this.#heardAt - this.#repliedAt >= watch.idleMs) this.#watchForStall(watch);
     }
@@ -92,11 +93,6 @@ export class Health {
     this.#heardAt = askedAt;
     this.#wasIdle = true;
     this.replied();
-  }
-
-  /** A locker uses the session again. */
-  endQuietTime(): void {
-    this.#followsQuietTime = true;
   }
 
   /** Call after `sent`. */

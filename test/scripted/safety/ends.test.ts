@@ -128,7 +128,9 @@ testStories({
       let leftMs: number | undefined;
       lease.signal.addEventListener("abort", () => (leftMs = lease.remainingMs()));
       await stage.pass(ttlMs);
-      expect(leftMs).toBeCloseTo(guardMs, 0);
+      // A timer is rounded up to a whole ms.
+      expect(leftMs).toBeGreaterThan(guardMs - 1);
+      expect(leftMs).toBeLessThan(guardMs + 0.5);
     }
   },
 

@@ -14,7 +14,7 @@ const { BY_ADDRESS, BY_SENTINEL } = SimReplicaSet;
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** A locker that has had one lock, and has then been idle for 20 s. With `name`, the three servers are a replica set. */
+/** A locker that has had one lock, and has then been idle for 30 s. With `name`, the three servers are a replica set. */
 async function quietLocker(nodes: number, more: SimLockerOptions = {}, name?: string) {
   const simulation = new Simulation({ seed: "quiet", nodes: name === undefined ? nodes : 3 });
   simulation.network.weather = { delayMsMin: ONE_WAY_MS, delayMsMax: ONE_WAY_MS, stormChance: 0, stormMs: 0 };
@@ -31,7 +31,7 @@ async function quietLocker(nodes: number, more: SimLockerOptions = {}, name?: st
   const { locker } = start("idle");
   await simulation.run(locker.init());
   await simulation.run(locker.using("k", () => {}));
-  await simulation.pass(20_000);
+  await simulation.pass(30_000);
   const { servers } = simulation;
   const commands = commandsTo([...servers, ...(set?.sentinels ?? [])]);
   const tryOnce = async (waitMs?: number) => (await simulation.run(locker.attempt("k", { waitMs }))).outcome;
@@ -139,7 +139,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
     const { simulation, locker, dropConnections } = await quietLocker(nodes);
     dropConnections();
     expect(await simulation.run(locker.leader("k"))).toBeUndefined();
-    await simulation.pass(20_000);
+    await simulation.pass(30_000);
     dropConnections();
     expect(await simulation.run(locker.whenFree("k", { waitMs: 0 }))).toBe(true);
   });
@@ -147,7 +147,7 @@ describe.each([1, 3])("after a quiet time on %i nodes", (nodes) => {
   test("ready checks the servers again", async () => {
     const { simulation, servers, locker } = await quietLocker(nodes);
     await simulation.run(locker.ready({ timeoutMs: 0 }));
-    await simulation.pass(20_000);
+    await simulation.pass(30_000);
     for (const server of servers) server.pause();
     await expect(simulation.run(locker.ready({ timeoutMs: 500 }))).rejects.toThrow("not ready");
   });
@@ -238,7 +238,7 @@ test("a locker is quiet while one of its three servers is down", async () => {
   const { simulation, locker, commands } = await quietLocker(3);
   simulation.server("n3").kill();
   await simulation.run(locker.using("k", () => {}));
-  await simulation.pass(20_000);
+  await simulation.pass(30_000);
   commands.length = 0;
   await simulation.pass(MINUTE_MS);
   expect(commands).toEqual([]);

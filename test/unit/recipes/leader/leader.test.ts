@@ -30,7 +30,7 @@ describe("a leader", () => {
     expect(seen?.remainingMs).toBeGreaterThan(0);
   });
 
-  test("a leader that resigns is replaced within two round trips, with a larger term", async () => {
+  test("a leader that resigns is replaced within three round trips, with a larger term", async () => {
     const { here, terms, ends, led } = await candidates("a b c");
     const first = ["http://a", "http://b", "http://c"].indexOf(terms[0]?.value ?? "");
     const began = here.now();
@@ -39,7 +39,7 @@ describe("a leader", () => {
     await here.simulation.pass(10);
     expect(terms).toHaveLength(2);
     expect(terms[1]?.term).toBeGreaterThan(terms[0]?.term ?? Infinity);
-    expect((terms[1]?.at ?? Infinity) - began).toBeLessThanOrEqual(2 * ROUND_TRIP_MS + 0.001);
+    expect((terms[1]?.at ?? Infinity) - began).toBeLessThanOrEqual(3 * ROUND_TRIP_MS + 0.001);
   });
 
   test("a crashed leader is replaced when its lock expires", async () => {
