@@ -199,10 +199,13 @@ async function signOn(
   const isPending = (head: Head | undefined) => head !== undefined && head.dateUs > 0 && head.past !== "new";
   if (!table.isYoung && heads[0]?.dateUs !== Infinity && !heads.slice(1).some(isPending)) return undefined;
   const hasLost = heads.some((head) => head !== undefined && head.past !== "new");
-  if (wasPromoted(info) && (hasLost || slots !== undefined))
+  return signOfLoss(info, hasLost, slots !== undefined) ?? signInStatistics(link, info, slots !== undefined);
+}
+
+function signOfLoss(info: Info, hasLost: boolean, isOfCluster: boolean): string | undefined {
+  if (wasPromoted(info) && (hasLost || isOfCluster))
     return "has replaced a primary that may have granted locks";
-  if (hasLost) return "lost its data while a client was using locks";
-  return signInStatistics(link, info, slots !== undefined);
+  return hasLost ? "lost its data while a client was using locks" : undefined;
 }
 
 async function signInStatistics(link: Link, info: Info, isOfCluster: boolean): Promise<string | undefined> {

@@ -77,7 +77,6 @@ export class ByAddress implements Source {
   }
 
   async noteReading(info: Info, nowUs: number, head: Head | undefined): Promise<string | undefined> {
-    const { isAddressMovable, needsIds } = this.#settings;
     const isSameProcess = this.#last !== undefined && runIdOf(info) === runIdOf(this.#last.info);
     this.#past = this.#pastAfter(info, isSameProcess);
     this.#last = { info, nowUs };
@@ -90,6 +89,11 @@ export class ByAddress implements Source {
     // The route decides how a young table is dated. Otherwise it can wait until after the first lock.
     const isSettled = head?.process === processOf(info) && (head.isUsed || head.dateUs === 0);
     if (!isSettled && this.#settings.isGuarded) await this.#findRoute(info);
+    return this.#objectionBySentinels(info);
+  }
+
+  async #objectionBySentinels(info: Info): Promise<string | undefined> {
+    const { isAddressMovable, needsIds } = this.#settings;
     // Each Sentinel subscribes to a channel.
     if (!needsIds || isAddressMovable || !(Number(info.get("pubsub_channels")) > 0)) return undefined;
     if (this.#past === "standalone" || (await this.#findRoute(info)) === "forwarded") return undefined;
@@ -104,7 +108,11 @@ export class ByAddress implements Source {
     const reply = await (refused?.confirm(probe, this.#headOf()?.dateUs === 0) ?? probe(false));
     if (reply.fault === undefined && last !== undefined) this.#noteReached(last);
     if (reply.fault === undefined || reply.hasMoved === true || this.#mayHaveReplicas) return reply;
-    // It counts until the next probe can have failed as slowly, so that no vote waits for that. A longer time was a pause of this process.
+    return this.#despiteFailure(askedAt);
+  }
+
+  /** It counts until the next probe can have failed as slowly, so that no vote waits for that. A longer time was a pause of this process. */
+  #despiteFailure(askedAt: Instant): Confirmation {
     const tookMs = this.#clock.now() - askedAt;
     const aheadMs = tookMs <= SLOWEST_PROBE * this.#settings.connectTimeoutMs ? 2 * tookMs : 0;
     return { askedAt: askedAt + aheadMs, holds: () => !this.#mayHaveReplicas };
@@ -161,13 +169,16 @@ export class ByAddress implements Source {
   }
 
   #pastAfter(info: Info, isSameProcess: boolean): Past {
-    const [past, last] = [this.#past, this.#last?.info];
+    const past = this.#past;
     if (past === "successor" || wasPromoted(info) || (!isSameProcess && this.#leavesSuccessor))
       return "successor";
     if (past === "replicated" || replicasIn(info) > 0) return "replicated";
-    // With a new replication ID, a backlog may have come and gone while this client was quiet.
-    const hadBacklog = past === "doubtful" || info.get("master_replid") !== last?.get("master_replid");
-    return hasBacklog(info) || (isSameProcess && hadBacklog) ? "doubtful" : "standalone";
+    return hasBacklog(info) || (isSameProcess && this.#mayHaveHadBacklog(info)) ? "doubtful" : "standalone";
+  }
+
+  /** With a new replication ID, one may have come and gone while this client was quiet. */
+  #mayHaveHadBacklog(info: Info): boolean {
+    return this.#past === "doubtful" || info.get("master_replid") !== this.#last?.info.get("master_replid");
   }
 }
 

@@ -113,7 +113,8 @@ export class Mandate {
     this.#runId = runId;
     this.restate();
     if (isFirst) {
-      this.#held = { session, calledAt: reachedAt ?? -Infinity, askedAt: reachedAt ?? -Infinity };
+      const askedAt = reachedAt ?? -Infinity;
+      this.#held = { session, calledAt: askedAt, askedAt };
       [this.#denial, this.#open] = [undefined, []];
     }
     if (this.lastsMs === undefined || (this.#denial === undefined && this.#dueAt > this.#clock.now())) return;

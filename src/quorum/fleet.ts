@@ -186,16 +186,25 @@ export class Fleet implements Fleets {
     const isShort = (able: number) => able < quorum && able + recovering >= quorum;
     // A first connection has had its time by then.
     if (this.#openedAt !== undefined && (isShort(votes) || isShort(votes + quarantined))) return "recovering";
-    const voting = this.voters.filter(({ standing }) => standing.kind === "votes");
-    const heard = voting.filter(({ isSilent }) => !isSilent).length;
-    // A NAT may have dropped an idle connection, and a new one is on its way.
-    const doubted = voting.filter(({ isSilent, isDoubted }) => isSilent && isDoubted).length;
-    if (heard < quorum && heard + doubted + recovering >= quorum && doubted > 0) return "recovering";
+    if (this.#awaitsRedial(recovering)) return "recovering";
     const outageMs = outageMsOf(this.#context.settings);
     if (pause.outSince !== undefined)
       return this.clock.coarseNow() < pause.outSince + outageMs && !this.needsOperator ? "away" : "out";
     if (votes < quorum) return votes + quarantined < quorum ? "out" : "quarantined";
-    return outageMs > 0 && heard < quorum ? "away" : "votes";
+    return outageMs > 0 && this.#voting.filter(({ isSilent }) => !isSilent).length < quorum
+      ? "away"
+      : "votes";
+  }
+
+  get #voting(): Voter[] {
+    return this.voters.filter(({ standing }) => standing.kind === "votes");
+  }
+
+  /** A NAT may have dropped idle connections, and new ones would make a quorum. */
+  #awaitsRedial(recovering: number): boolean {
+    const heard = this.#voting.filter(({ isSilent }) => !isSilent).length;
+    const doubted = this.#voting.filter(({ isSilent, isDoubted }) => isSilent && isDoubted).length;
+    return doubted > 0 && heard < this.quorum && heard + doubted + recovering >= this.quorum;
   }
 
   /** The servers' estimated time: the median, which a minority of wrong clocks can't move. 0 before the first reply. */
@@ -343,6 +352,16 @@ export class Fleet implements Fleets {
     );
   }
 
+  /** Quarantines that follow each other for longer than a call waits are an outage. */
+  #longerPause(now: Instant, endsAt: Instant): Pause {
+    const incarnations = String(this.upkeep?.voters.map(({ table }) => table.head?.name));
+    const first = (this.#quarantined ??= { since: now, incarnations });
+    // The end of one quarantine may move too, with a client's clock or a longer horizon.
+    const isEndless =
+      incarnations !== first.incarnations && now - first.since > this.#context.settings.defaultWaitMs;
+    return { noticedAt: now, endsAt, outSince: isEndless ? first.since : undefined };
+  }
+
   #pauseAt(now: Instant): Pause {
     const { pause: last, quorum, standings } = this;
     const votesAt = ({ quarantine, kind }: Standing) =>
@@ -350,14 +369,8 @@ export class Fleet implements Fleets {
     const endsAt = standings.map(votesAt).sort((a, b) => a - b)[quorum - 1] ?? Infinity;
     if (endsAt === Infinity) return { ...last, outSince: last.outSince ?? this.#heardAt(now) };
     if (this.#count(({ kind }) => kind === "votes") >= quorum) this.#quarantined = undefined;
-    else if (endsAt > last.endsAt + SAME_END_MS) {
-      const incarnations = String(this.upkeep?.voters.map(({ table }) => table.head?.name));
-      const first = (this.#quarantined ??= { since: now, incarnations });
-      // The end of one quarantine may move too, with a client's clock or a longer horizon.
-      const isEndless =
-        incarnations !== first.incarnations && now - first.since > this.#context.settings.defaultWaitMs;
-      return { noticedAt: now, endsAt, outSince: isEndless ? first.since : undefined };
-    } else if (last.outSince !== undefined && last.outSince === this.#quarantined?.since) return last;
+    else if (endsAt > last.endsAt + SAME_END_MS) return this.#longerPause(now, endsAt);
+    else if (last.outSince !== undefined && last.outSince === this.#quarantined?.since) return last;
     if (last.outSince !== undefined && last.endsAt <= now) return { noticedAt: last.outSince, endsAt };
     // `init` ends a quarantine early.
     return { noticedAt: last.noticedAt, endsAt: Math.min(endsAt, last.endsAt) };

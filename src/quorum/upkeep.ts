@@ -305,9 +305,7 @@ export class Upkeep implements Peers, Watchable {
     this.#context.events.emit(() => ({ type: "node-clock", node: voter.name, skewMs }));
     // The date may be from a clock that was ahead.
     if (voter.table.isYoung && (writes || voter.table.head?.dateUs === Infinity)) await this.#date(voter);
-    // Goes on while a page has many ended entries.
-    for (let removed: unknown = Infinity; sweeps && voter.isFit && Number(removed) > SWEEP_STEP / 10;)
-      removed = await voter.sweep();
+    if (sweeps) await sweep(voter);
   }
 
   /** After a failure, only a check-up tries again. */
@@ -385,6 +383,12 @@ export class Upkeep implements Peers, Watchable {
         );
     }
   }
+}
+
+/** Goes on while a page has many ended entries. */
+async function sweep(voter: RedisVoter): Promise<void> {
+  for (let removed: unknown = Infinity; voter.isFit && Number(removed) > SWEEP_STEP / 10;)
+    removed = await voter.sweep();
 }
 
 function sameAs({ name, info }: RedisVoter): string {

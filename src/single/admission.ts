@@ -385,6 +385,10 @@ export abstract class Admission {
     if (objection !== undefined) return excluded(objection);
     const { denial } = this.mandate;
     if (denial !== undefined) return withoutMandate(denial);
+    return this.#standingWithMandate();
+  }
+
+  #standingWithMandate(): Standing {
     const [youth, refusal] = [this.youth(), this.#ofCalls()];
     // A refusal outlasts a quarantine, so it explains more.
     if (refusal !== undefined) return { ...refusal, takes: youth?.takes ?? "all" };

@@ -165,8 +165,16 @@ export function fearsEvictions({ isGuarded, hasForeignClients, allowEviction }: 
 
 /** Why a server can never vote. */
 export function objectionTo(info: Info, settings: Settings, isOnly: boolean): string | undefined {
+  return (
+    objectionToKind(info, settings) ??
+    objectionToEvictions(info, settings) ??
+    objectionToIds(info, settings, isOnly)
+  );
+}
+
+function objectionToKind(info: Info, settings: Settings): string | undefined {
   const mode = info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
-  const [version = "", policy] = [info.get("redis_version"), info.get("maxmemory_policy")];
+  const version = info.get("redis_version") ?? "";
   if (info.has("garnet_version"))
     return "it is Garnet, whose scripts are not atomic: other commands run between theirs, so two clients could acquire one lock; give a server of Redis or Valkey, see docs/servers.md";
   if (mode === "sentinel")
@@ -175,13 +183,14 @@ export function objectionTo(info: Info, settings: Settings, isOnly: boolean): st
     return `it runs in ${mode} mode, which spreads keys over several servers: give mode: "cluster", or standalone servers`;
   if (Number.parseInt(version, 10) < MAJOR_VERSION_MIN)
     return `it is Redis ${version}: Redis ${MAJOR_VERSION_MIN} or later is needed, or Valkey, since older servers lack commands of the scripts`;
-  if (!settings.isGuarded && !settings.allowEviction && policy !== undefined && mayEvictLocks(info, settings))
-    return `its maxmemory-policy is ${policy}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
-  return objectionToHiddenEvictions(info, settings) ?? objectionToIds(info, settings, isOnly);
+  return undefined;
 }
 
-function objectionToHiddenEvictions(info: Info, settings: Settings): string | undefined {
-  const mayEvict = info.has("maxmemory_policy") && mayEvictLocks(info, settings);
+function objectionToEvictions(info: Info, settings: Settings): string | undefined {
+  const policy = info.get("maxmemory_policy");
+  const mayEvict = policy !== undefined && mayEvictLocks(info, settings);
+  if (!settings.isGuarded && !settings.allowEviction && mayEvict)
+    return `its maxmemory-policy is ${policy}: it may evict held locks, and without the restart guard another client gets them; set noeviction (or allowEviction)`;
   return fearsEvictions(settings) && mayEvict && evictedOf(info) === ""
     ? "it may evict the locks of other libraries, and its INFO has no evicted_keys to show that: set noeviction (or allowEviction)"
     : undefined;

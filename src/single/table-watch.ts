@@ -18,6 +18,8 @@ const NAMES_MAX = 8;
 
 type Clocks = Pick<Clock & Paced, "now" | "coarseNow" | "steadyNow">;
 
+const FIRST = { epoch: 0, handOverMs: 0, contestMs: 0 };
+
 export class TableWatch {
   /** As the server has it. */
   text = "";
@@ -71,10 +73,7 @@ export class TableWatch {
   see(text: string, nowUs: number): void {
     const [before, stored, at] = [this.head, parseHead(text), this.#clock.steadyNow()];
     const head = stored && { ...stored, dateUs: this.#dateIn(stored) };
-    const key = this.succession?.handOverMs === 0 ? undefined : this.succession?.key;
-    const isAnother = head?.name !== before?.name || key !== this.#key;
-    if (head?.name !== before?.name) this.#begin(head);
-    if (isAnother) [this.#seenAt, this.#servedMs, this.#key] = [at, 0, key];
+    const isAnother = this.#noteName(head, at);
     [this.text, this.stored, this.head] = [text, stored, head];
     this.incarnation = this.quarantine = this.movedDateUs = undefined;
     if (head === undefined) return;
@@ -85,6 +84,15 @@ export class TableWatch {
       this.#beganBy = Math.min(this.#seenAt, at - ageMs + this.#jumpMs(nowUs, at));
     this.#judge(head, Math.min(at - this.#beganBy, ageMs));
     this.movedDateUs = this.#moved(head, nowUs, at);
+  }
+
+  /** Returns whether the wait begins anew: for another incarnation, or for this one as a successor. */
+  #noteName(head: Head | undefined, at: number): boolean {
+    const key = this.succession?.handOverMs === 0 ? undefined : this.succession?.key;
+    if (head?.name !== this.head?.name) this.#begin(head);
+    else if (key === this.#key) return false;
+    [this.#seenAt, this.#servedMs, this.#key] = [at, 0, key];
+    return true;
   }
 
   /** Once the quarantine is served, the date only has to let it end. */
@@ -124,11 +132,9 @@ export class TableWatch {
   }
 
   #judge(head: Head, ageMs: number): void {
-    const { epoch = 0, handOverMs = 0, contestMs = 0 } = (head.dateUs > 0 && this.succession) || {};
+    const { epoch, handOverMs, contestMs } = (head.dateUs > 0 && this.succession) || FIRST;
     const horizonMs = this.#horizonMsOf(head.dateUs) + handOverMs;
-    const endsAt = this.#clock.coarseNow() + horizonMs - ageMs;
-    const hasServed = this.#servedMs >= (head.isUsed ? 1 : horizonMs);
-    const isOld = !this.#terms.isGuarded || hasServed || head.dateUs === 0 || ageMs >= horizonMs;
+    const isOld = this.#hasWaited(head, ageMs, horizonMs);
     // On a quorum, a vote also needs its own time to be past the quarantine, since this reply's may have been wrong.
     const isLone = this.#terms.servers === 1;
     if (isOld && isLone) this.#servedMs = horizonMs;
@@ -140,9 +146,18 @@ export class TableWatch {
       isOld: isOld && !isLone ? undefined : isOld,
       contestedUntil: contestMs > 0 && !isOld ? this.#clock.now() + contestMs - ageMs : undefined,
     };
-    const longerMs = horizonMs - handOverMs > this.#terms.horizonMs ? horizonMs - handOverMs : undefined;
+    if (!isOld) this.#noteQuarantine(head, epoch, horizonMs - handOverMs, horizonMs - ageMs);
+  }
+
+  #hasWaited({ isUsed, dateUs }: Head, ageMs: number, horizonMs: number): boolean {
+    const hasServed = this.#servedMs >= (isUsed ? 1 : horizonMs);
+    return !this.#terms.isGuarded || hasServed || dateUs === 0 || ageMs >= horizonMs;
+  }
+
+  #noteQuarantine(head: Head, epoch: number, horizonMs: number, leftMs: number): void {
+    const longerMs = horizonMs > this.#terms.horizonMs ? horizonMs : undefined;
     const past = epoch > 0 && head.past !== "eviction" ? "failover" : head.past;
-    if (!isOld && endsAt < Infinity) this.quarantine = { past, endsAt, longerMs };
+    if (leftMs < Infinity) this.quarantine = { past, endsAt: this.#clock.coarseNow() + leftMs, longerMs };
   }
 
   /** Call before it watches another table, so that a return to this one is no rollback. */
