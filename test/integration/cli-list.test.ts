@@ -8,7 +8,7 @@ import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterEachTest();
 

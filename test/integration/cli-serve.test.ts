@@ -10,7 +10,7 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli, type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterEachTest();
 const TOKEN = "correct-horse-battery";

@@ -39,7 +39,7 @@ import type { ServerNode } from "../../lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../lab/chaos/machine/wait-for.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { stall } from "../harness/stall.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 /** For tests that wait until a lease or a quarantine ends. */
 const TTL_MS = 1_500;

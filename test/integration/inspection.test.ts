@@ -13,7 +13,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { RunningCli, runCli } from "../harness/cli.ts";
 import { initialize, untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);

@@ -14,7 +14,6 @@ import * as users from "../../lab/chaos/servers/users.ts";
 import { RunningCli } from "../harness/cli.ts";
 import type { Rivalry } from "../harness/rivals.ts";
 import { urlIn } from "../releases/release.ts";
-import { MORE_RIGHTS } from "../harness/core.ts";
 
 /** Leaves a busy machine 10 s for the event. */
 const TTL_MS = 15_000;
@@ -22,7 +21,7 @@ const OPTIONS = { mode: "single", restartGuard: "strict", ttlMs: TTL_MS } as con
 
 const FOR_READERS = "+zscore +zrange +zcount +zremrangebyscore +pubsub|numsub";
 const USERS = {
-  config: users.usersWith(`${users.SERVER_PERMISSIONS} ${FOR_READERS} ${MORE_RIGHTS.join(" ")}`),
+  config: users.usersWith(`${users.SERVER_PERMISSIONS} ${FOR_READERS}`),
 };
 const LOGIN = `${users.RESTRICTED_USER}:${users.PASSWORD}`;
 

@@ -15,7 +15,7 @@ import {
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { PATIENT } from "../harness/patient.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const KEY = "account";
 const MINUTE_MS = 60_000;

@@ -11,7 +11,7 @@ import { startCli } from "../harness/cli.ts";
 import { startFleet, untilOnAllNodes } from "../harness/fleet.ts";
 import { HANG_MS, runProgram } from "../harness/program.ts";
 import { PATIENT, PATIENT_ENV } from "../harness/patient.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 import { failure } from "../harness/failure.ts";
 
 const cleanUp = afterEachTest();

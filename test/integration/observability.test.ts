@@ -21,7 +21,7 @@ import { prometheusObserver } from "../../src/observe/prometheus.ts";
 import { failure } from "../harness/failure.ts";
 import { PATIENT } from "../harness/patient.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {

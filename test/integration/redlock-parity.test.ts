@@ -13,7 +13,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { fleetsFor, untilAllGrant } from "../harness/fleet.ts";
 import { ownKeyNames } from "../harness/own-keys.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];

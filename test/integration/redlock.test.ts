@@ -19,7 +19,7 @@ import Redlock, {
 import { failure, isSignalledInTime } from "../harness/failure.ts";
 import { fleetsFor, untilAllGrant, quarantineAfterRestart, untilOnAllNodes } from "../harness/fleet.ts";
 import { MUST_EXIT, runScript } from "../harness/program.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 interface TheirLock {
   readonly expiration: number;

@@ -12,7 +12,7 @@ import { CLI_MAIN, runCli, startCli } from "../harness/cli.ts";
 import { longestRecentTtlMs } from "../harness/findings.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { notRun, withoutLinux } from "../harness/system.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterEachTest();
 let cluster: Cluster;

@@ -12,7 +12,7 @@ import { CLI_MAIN, startCli } from "../harness/cli.ts";
 import { afterAllTests } from "../harness/concurrent.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterAllTests();
 const RELAY = `trap "sleep 0.2; echo passed on; exit" TERM; echo $$; while :; do sleep 0.1; done`;

@@ -35,7 +35,7 @@ import { fleetsFor } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);

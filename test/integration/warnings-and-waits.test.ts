@@ -11,7 +11,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { fleetsFor } from "../harness/fleet.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { collectWarnings } from "../harness/warnings.ts";
-import { endLockOn } from "../harness/core.ts";
+import { endLockOn } from "../harness/end-lock.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);

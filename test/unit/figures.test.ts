@@ -212,15 +212,11 @@ test.each(Object.entries(QUANTITIES))("%s quotes the limits and defaults of the 
 });
 
 test("the idle commands of a month follow from the time between check-ups", () => {
-  // A check-up sends INFO, TIME, HMGET and SCRIPT EXISTS, and may renew its list with two scripts.
   const quietMs = constant("quorum/upkeep", "quiet");
-  const monthly = (1_000 * Math.round((6 * 30 * DAY_MS) / quietMs / 1_000)).toLocaleString("en-US");
-  expectFigures(proseOf("spec/servers.md"), [
-    `every ${quietMs / 1_000} s, with at most six commands`,
-    monthly,
-  ]);
-  expectFigures(proseOf("docs/performance.md"), [`six commands every ${quietMs / 1_000} s`]);
-  expectFigures(proseOf("README.md"), [`up to ${monthly} commands a month`]);
+  const monthly = (100 * Math.round((30 * DAY_MS) / quietMs / 100)).toLocaleString("en-US");
+  expectFigures(proseOf("spec/servers.md"), [`every ${quietMs / 1_000} s`, `about ${monthly} a month`]);
+  expectFigures(proseOf("docs/performance.md"), [`one command every ${quietMs / 1_000} s`]);
+  expectFigures(proseOf("README.md"), [`about ${monthly} commands a month`]);
 });
 
 test("options.md lists every option, with its default in each mode", () => {

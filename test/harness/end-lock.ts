@@ -1,9 +1,6 @@
 /** What tests of behaviour may do to the core's stored data. */
 import { commandThatEnds } from "../kernel/end-lock.ts";
 
-/** What an ACL user needs beyond the manual's list. */
-export const MORE_RIGHTS = ["+hget", "+hmget", "+hset", "+hdel", "+hlen", "+hscan"];
-
 /** Ends a key's lock on one server, behind its holder's back. Deleting the plain key would free nothing (T5). */
 export async function endLockOn(
   node: { cli(command: string, ...args: string[]): Promise<unknown> },
