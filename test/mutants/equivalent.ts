@@ -1,6 +1,8 @@
 const UNDEFINED = "The function returns undefined anyway";
 const SET_FIRST = "It is set before it is read";
 const FROM_START = "Lua reads a text from position 0 as from position 1";
+const NO_PATTERN = "No character of the text is special in a pattern";
+const LATE_BRACE = "A table's hash tag begins after its tenth character";
 const EARLY = "Every time and every fence is later than the first second of 1970";
 const NARROWED = "Only for the compiler: the value is always there";
 const SPEED = "It only saves time";
@@ -101,9 +103,13 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   answersIn: [[1, "It takes five words of the slice"]],
 
   // The script
+  "1-call.lua": [
+    [5, "Apart from the plain keys, nothing depends on the reply to GET or DEL, or on a TTL of at most 0"],
+  ],
   "2-usual.lua": [
     [1, "The loop begins at 2"],
-    [2, FROM_START],
+    [4, FROM_START],
+    [2, NO_PATTERN],
     [1, "The general path then finds nothing left to release"],
   ],
   "3-fields.lua:in_parts": [
@@ -111,8 +117,21 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   ],
   "4-entries.lua:distance_from": [[1, "The time 0 is then stored as a distance"]],
   "4-entries.lua:read_entry": [[1, "Lua converts the text wherever it is used"]],
-  "4-entries.lua:remove": [[1, "1 µs changes no whole ms"]],
-  "6-give.lua": [[1, "No plain key has the value true"]],
+  "4-entries.lua:copied_by": [
+    [1, FROM_START],
+    [1, LATE_BRACE],
+    [1, NO_PATTERN],
+  ],
+  "4-entries.lua:remove": [
+    [1, "1 µs changes no whole ms"],
+    [2, "A key that can't be read isn't deleted, whatever its TTL"],
+  ],
+  "6-give.lua": [
+    [1, "No plain key has the value true"],
+    [2, FROM_START],
+    [1, LATE_BRACE],
+    [2, NO_PATTERN],
+  ],
   "7-take.lua": [
     [2, "`finish` sets both"],
     [1, FROM_START],
@@ -121,10 +140,12 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [3, "A new lock's birth isn't sent, and every other is at least 1"],
   ],
   "7-take.lua:new_entry": [[3, EARLY]],
+  "7-take.lua:hides_until": [[2, EARLY]],
   "7-take.lua:examine": [
     [2, "It then also removes a vote without a fence from a table that has granted none"],
   ],
   "7-take.lua:grant": [
+    [2, SPEED],
     [1, "What is left is at least 0 ms, and is 0 only for a TTL that no client sends"],
     [1, "Neither no reader nor one is more than one"],
   ],
@@ -134,7 +155,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [1, "The next line sets it"],
     [1, "It writes the entry as it is"],
     [1, "The table has no string's value"],
-    [2, EARLY],
+    [4, EARLY],
     [2, "One more field, or 1 µs"],
     [2, FROM_START],
     [1, "A head has one name"],
