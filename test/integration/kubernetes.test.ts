@@ -11,7 +11,7 @@ import { waitFor, waitForValue } from "../../lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../lab/chaos/servers/redis-binary.ts";
 import { SERVER_PERMISSIONS } from "../../lab/chaos/servers/users.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
-import { FIELDS, TABLE } from "../../src/table/names.ts";
+import { FORGET_HORIZONS } from "../kernel/end-lock.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { Container, type ContainerSpec, MANIFEST, readManifest, urlOf } from "../kubernetes/container.ts";
@@ -205,7 +205,7 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
     const pods = await Pods.start();
     await runOnce(pods, { quarantineTtlMs: HOUR_MS });
     // As 10 minutes later.
-    for (const client of pods.clients()) await client.hdel(TABLE, FIELDS.horizon);
+    for (const client of pods.clients()) await client.call(...FORGET_HORIZONS);
     await pods.restart();
     expect(await pods.cli("ok-to-stop", "--wait", "1m", "--seen-within", "0")).toMatchObject({ code: 0 });
     expect(await pods.probe({ ...AT_ONCE, SEEN_WITHIN_S: "0" })).toMatchObject({ isReady: true });

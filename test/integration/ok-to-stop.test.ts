@@ -8,7 +8,7 @@ import type { Cluster, ClusterOptions, ServerNode } from "../../lab/chaos/server
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import { createLocker } from "../../src/index.ts";
 import { Redlock } from "../../src/integrations/redlock/index.ts";
-import { FIELDS, TABLE } from "../../src/table/names.ts";
+import { FORGET_HORIZONS } from "../kernel/end-lock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { admissions } from "../harness/findings.ts";
@@ -97,7 +97,7 @@ test("waits for the long quarantine of a cron job, even after every server has l
   await (await cron.acquire("report", { waitMs: Infinity })).release();
   await cron.close();
   // As 10 minutes later.
-  for (const node of cluster.nodes) await node.cli("HDEL", TABLE, FIELDS.horizon);
+  for (const node of cluster.nodes) await node.cli(...FORGET_HORIZONS);
   for (const node of cluster.nodes) {
     await node.restartEmpty();
     expect(await ask(cluster, "--seen-within", "1ms", ...WAIT)).toMatchObject({ code: 0 });
@@ -132,7 +132,7 @@ test("waits for holdfast/redlock, and doctor warns of that with exit code 0", as
   await redlock.acquire(["job"], 2_000, { retryCount: -1 });
   await redlock.quit();
   // As 10 minutes later, when only the record of its run is left.
-  for (const node of cluster.nodes) await node.cli("HDEL", TABLE, FIELDS.horizon);
+  for (const node of cluster.nodes) await node.cli(...FORGET_HORIZONS);
   await cluster.nodes[0].restartEmpty();
   expect((await quarantineOf(cluster, 0)).detail).toContain(`quarantineTtlMs ${HOUR_MS}`);
 

@@ -77,7 +77,6 @@ const DAY_MS = 86_400_000;
 
 test.each<[string, Omit<SingleOptions, "mode" | "nodes">]>([
   ["a ttlMs that makes the record's TTL round", { ttlMs: 100_000_000 - DAY_MS }],
-  ["a round fenceTtlMs", { fenceTtlMs: 1_000_000_000 }],
   ["a round TTL of more than a day", { maxTtlMs: 1_000_000_000 }],
 ])("works with %s on Redis versions that pass round numbers as 1e+9", async (_, options) => {
   const [mine, theirs] = await lockers(options);

@@ -7,3 +7,6 @@ const LUA =
 export function commandThatEnds(key: string): [string, ...string[]] {
   return ["EVAL", LUA, "2", TABLE, key, FIELDS.mark];
 }
+
+/** Makes a server forget the horizons that clients have stored (C9). */
+export const FORGET_HORIZONS = ["HDEL", TABLE, FIELDS.horizon] as const;

@@ -356,7 +356,7 @@ describe("M8: a slot that is leaving", () => {
 
   test("tells a refused request only once the client has the new map", async () => {
     const { site, topology } = await primaryWith();
-    topology.follow = () => new Promise((mapped) => site.clock.at(5, mapped));
+    topology.follow = () => new Promise((mapped) => site.clock.at(5, () => mapped(undefined)));
     site.instead.set("take", MOVED);
     const answers = await site.take({}, 4);
     expect(answers).toEqual([]);

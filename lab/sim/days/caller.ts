@@ -9,7 +9,7 @@ import { PlainRedlock } from "./plain-redlock.ts";
 
 /** A hash slot that the simulated cluster serves. */
 const TAG = "{red}";
-export const CONTROL_PREFIX: string = `${TAG}control:`;
+const CONTROL_PREFIX: string = `${TAG}control:`;
 const PERMITS = 2;
 
 type Held = Pick<Lease, "holder" | "signal" | "release">;

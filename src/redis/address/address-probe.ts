@@ -161,7 +161,7 @@ async function sectionWithId(info: Info): Promise<unknown> {
 }
 
 /** Reads INFO on a new connection. */
-export function reach(
+function reach(
   dialler: Dialler,
   terms: ProbeTerms,
   read: (info: Info) => Promise<unknown>,
