@@ -97,8 +97,7 @@ async function examined(
 ): Promise<RedisVoter[]> {
   const { clock, closing, settings } = context;
   const readAll = async (): Promise<RedisVoter[]> => {
-    // A cluster has yet to name its primaries.
-    if (fleetsOf(shards).length === 0) await shards[0]?.opened();
+    if (fleetsOf(shards).length === 0) await shards[0]?.discovered();
     await Promise.all(fleetsOf(shards).map((fleet) => fleet.settled(2 * settings.connectTimeoutMs)));
     const reached = votersOf(shards).filter(({ link }) => link.isReady);
     // A server that stops replying may be the only one with a sign.

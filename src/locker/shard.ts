@@ -60,6 +60,13 @@ export class Shard {
     this.#checkStates();
   }
 
+  /** Waits until a cluster has named its primaries, and warns of nothing. */
+  async discovered(): Promise<void> {
+    const { clock, closing } = this.#context;
+    await within(clock, this.#contactMs, this.fleets.opened(), [closing]);
+    if (this.fleets.fault !== undefined) throw this.fleets.fault;
+  }
+
   /** How many of its servers must vote. In a cluster, each decides alone. */
   get #quorum(): number {
     return this.#context.settings.mode === "cluster" ? this.fleets.state().length : this.fleets.of([]).quorum;

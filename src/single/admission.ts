@@ -176,6 +176,7 @@ export abstract class Admission {
     const { settings } = this.peers;
     return (
       info !== undefined &&
+      !reading.isFull(info) &&
       info.get("role") !== "slave" &&
       isRight(this.table, info, settings) &&
       reading.objectionTo(info, settings, this.peers.terms.servers === 1) === undefined
