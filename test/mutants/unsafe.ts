@@ -55,4 +55,70 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   "RateWatch.#decide": ["a slow clock goes unnoticed", "15 percent slow, in single mode"],
   "ElapsedClock.now": ["the client's clock misses a suspend", "the wall clock hides most of two suspends"],
   "ElapsedClock.#bootJump": ["the wall clock hides a suspend", "the wall clock hides most of two suspends"],
+
+  // Mandates (M1 to M3)
+  "Mandate.covers": ["a mandate never ends", "behind Sentinel, a holder with a slow clock"],
+  "Mandate.beforeRequest": ["a request needs no mandate", "behind Sentinel, a holder with a slow clock"],
+  "RedisVoter.#tellUnderMandate": [
+    "a vote counts without a mandate",
+    "behind Sentinel, a process that has long been idle",
+  ],
+  handOverMs: [
+    "a successor's quarantine ignores the old primary's mandate",
+    "behind Sentinel, a holder with a slow clock",
+  ],
+  "TableWatch.#dateIn": [
+    "a successor counts from a date by another name",
+    "a strict tool uses the promoted replica",
+  ],
+  isContested: [
+    "a lease moves while the old primary may grant its key",
+    "behind Sentinel, a short lease moves",
+  ],
+
+  // Sentinels (M4)
+  "BySentinels.noteReading": [
+    "a new primary passes for the old one",
+    "behind Sentinel, the new primary restarts",
+  ],
+
+  // Addresses (M5, M6)
+  briefMandateMs: ["a brief mandate lasts too long", "a holder extends on the old servers"],
+  "ByAddress.lastsMs": ["a name that can move needs no brief mandate", "a holder extends on the old servers"],
+  "ByAddress.succession": ["a new primary waits for no address", "a DNS cache leads the holder"],
+  "ByAddress.#pastAfter": [
+    "a freed backlog hides a failover",
+    "a first replica comes, takes over and is forgotten",
+  ],
+  "ByAddress.reachedAt": [
+    "an old connection passes for a probe",
+    "a strict locker joins its process's old connection",
+  ],
+  "ByAddress.confirm": [
+    "a failed probe confirms a replaced server",
+    "a process that was idle during the move",
+  ],
+  "RefusedProbes.#doubt": [
+    "a refused probe counts after a replica was promoted",
+    "one of two replicas is promoted behind a partition",
+  ],
+  "RefusedProbes.#hasAllReplicas": [
+    "one replica vouches for another that left",
+    "another replica takes the place",
+  ],
+  "RefusedProbes.confirm": ["another program's failed login passes for a probe", "a monitor's logins fail"],
+
+  // Clusters (M7, M8)
+  "SlotTables.#date": [
+    "a slot is dated before every primary names its server",
+    "hears of an election long before",
+  ],
+  "PrimaryVoter.#quarantineOf": [
+    "a slot's quarantine ignores the old primary's mandate",
+    "in a cluster, a holder with a slow clock",
+  ],
+  "PrimaryVoter.#ageMsOf": [
+    "a jump of the clock ends a slot's quarantine",
+    "jumps ahead during the quarantine of a slot",
+  ],
 };
