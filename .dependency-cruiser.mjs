@@ -34,9 +34,8 @@ const LAYERS = [
  */
 const UPWARD = {
   "src/table/": ["upgrade/script.ts"],
-  "src/redis/": ["waiting/patience.ts"],
-  "src/options/": ["waiting/patience.ts", "lease/lease.ts"],
-  "src/quorum/": ["waiting/patience.ts", "lease/lock-keys.ts"],
+  "src/options/": ["lease/lease.ts"],
+  "src/quorum/": ["lease/lock-keys.ts"],
   "src/waiting/": ["locker/call.ts", "recipes/thread/thread-link.ts"],
 };
 const INTEGRATIONS = [["clients/", "plugins/", "redlock/", "testing/"]];

@@ -8,6 +8,8 @@ import type { Clock, Instant, Timer } from "./clock.ts";
 const JITTER_MS = 10;
 /** A pause uses up at most one part of a timeout. */
 const PARTS = 8;
+/** What took this part of its timeout has met a silent server. Timers may be a little early. */
+export const TIMED_OUT = 0.9;
 /** Shorter pauses are ordinary on a busy machine. */
 const STALL_MS_MIN = 100;
 const STALLS_MAX = 16;

@@ -10,13 +10,13 @@ import { DAY_MS } from "../clock/unref.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
-import { outageMsOf, type Wait } from "../waiting/patience.ts";
+import type { Wait } from "../waiting/patience.ts";
 import { isReserved, KEY_BYTES_MAX, LOCK_NAME_RULE, slotIn } from "../table/names.ts";
 import { checkCallOptions, KEYS_MAX, type UsingOptions } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
 import type { AcquireOptions } from "../options/options.ts";
 import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
-import { checkTtl, type Settings } from "../options/settings.ts";
+import { checkTtl, outageMsOf, type Settings } from "../options/settings.ts";
 import type { Wish } from "../quorum/lock.ts";
 import { shownName } from "../support/text.ts";
 

@@ -9,12 +9,16 @@ import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../support/text.ts";
 import type { Observer } from "../events.ts";
 import { lastingMs } from "../rules.ts";
-import { CONNECT_TIMEOUT_MS } from "../waiting/patience.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";
 import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
 import { DAY_MS, type SafetyValues, safetyValuesOf, TTL_MS } from "./safety-terms.ts";
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
+
+/** The default of `connectTimeoutMs`. */
+const CONNECT_TIMEOUT_MS = 1_000;
+/** A long ttl lengthens the default wait, but is no reason for a single try to bear a longer outage. */
+const OUTAGE_MS_MAX = 15_000;
 
 /** Options that have no default, or another form in the settings. */
 type Other =
@@ -181,4 +185,12 @@ function checkValidity(option: string, ttlMs: number, settings: Settings, lockMs
   const { clockWindowMs, driftFactor } = settings;
   const rule = `leave at least half of itself as validity with clockWindowMs ${clockWindowMs} and driftFactor ${driftFactor} (leaves ${lastingMs(ttlMs, settings)} ms)`;
   throw new OptionRangeError(option, rule, ttlMs);
+}
+
+/** Of a call that doesn't wait for holders. A user who has chosen a timeout wants to know sooner. */
+export function outageMsOf({
+  hasNodeTimeout,
+  defaultWaitMs,
+}: Pick<Settings, "hasNodeTimeout" | "defaultWaitMs">): number {
+  return hasNodeTimeout ? 0 : Math.min(defaultWaitMs, OUTAGE_MS_MAX);
 }

@@ -8,14 +8,12 @@ import type { Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { afterRunning } from "../clock/running-time.ts";
 import { DAY_MS } from "../options/safety-terms.ts";
-import { type Horizon, mayMiss, quorumOf, reliedSinceUs } from "../rules.ts";
+import { type Horizon, mayMiss, quorumOf, reliedSinceUs, type Terms } from "../rules.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
 import { printable } from "../support/text.ts";
 import { enlist, type Run } from "../table/calls.ts";
 import { Bridge } from "../upgrade/bridge.ts";
-import type { Fleet } from "./fleet.ts";
-import type { FleetContext } from "./shared.ts";
-import type { Upkeep } from "./upkeep.ts";
+import type { FleetContext, Shared } from "./shared.ts";
 
 interface ListedNode {
   readonly name: string;
@@ -54,11 +52,29 @@ const GRACE_MS_MAX = 500;
 export const LISTS_ADVICE =
   "Give all clients of a keyPrefix the same nodes, and change the nodes or the mode in steps: see docs/operations.md";
 
+/** What a list needs of its `Fleet`. */
+export interface ListedFleet {
+  readonly shared: Shared;
+  readonly canLock: boolean;
+  readonly isSettled: boolean;
+  readonly roundTripMs: number;
+  timeUs(now: Instant): number;
+  settled(ms: number): Promise<void>;
+}
+
+/** What a list needs of its `Upkeep`. */
+interface ListedServers {
+  readonly terms: Terms;
+  readonly voters: readonly RedisVoter[];
+  readonly bridges: readonly Bridge[];
+  onChange(): void;
+}
+
 export class Lists {
   /** Why no server may vote. */
   refusal: string | undefined;
-  readonly #upkeep: Upkeep;
-  readonly #fleet: Fleet;
+  readonly #upkeep: ListedServers;
+  readonly #fleet: ListedFleet;
   readonly #shard: string;
   readonly #context: FleetContext;
   /** By server: the last other options that the observer has heard of. */
@@ -77,7 +93,7 @@ export class Lists {
   /** Since when this client may have relied on its own horizon. */
   #sinceUs: number | undefined;
 
-  constructor(upkeep: Upkeep, fleet: Fleet, shard: string, context: FleetContext) {
+  constructor(upkeep: ListedServers, fleet: ListedFleet, shard: string, context: FleetContext) {
     this.#upkeep = upkeep;
     this.#fleet = fleet;
     this.#shard = shard;

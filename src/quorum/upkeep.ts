@@ -1,5 +1,6 @@
 /** What the Redis servers of a fleet need besides locks: check-ups, dates for their incarnations, and sweeps. */
 import type { Clock, Instant, Paced, Timer } from "../clock/clock.ts";
+import type { Ends } from "../clock/latch.ts";
 import { RateWatch } from "../clock/rate-watch.ts";
 import { ConfigError } from "../errors.ts";
 import type { Watchable } from "../events.ts";
@@ -16,8 +17,7 @@ import { RedisVoter } from "../single/redis-voter.ts";
 import { outside } from "../support/callbacks.ts";
 import { SWEEP_STEP } from "../table/calls.ts";
 import { Bridge } from "../upgrade/bridge.ts";
-import type { Equipment, Fleet } from "./fleet.ts";
-import { Lists } from "./lists.ts";
+import { type ListedFleet, Lists } from "./lists.ts";
 import type { Outbox } from "./outbox.ts";
 import type { FleetContext } from "./shared.ts";
 
@@ -32,6 +32,16 @@ const LAST_DIAL_MS = 2_000;
 /** Keeps CLIENT LIST readable. */
 const CLIENT_NAME_LENGTH_MAX = 100;
 const INDEPENDENT = "a quorum needs independent servers";
+
+/** What the upkeep needs of its `Fleet`. */
+interface KeptFleet extends ListedFleet {
+  readonly terms: Terms;
+  readonly quorum: number;
+  readonly outbox: Outbox;
+  of(nodeKeys: readonly string[]): { readonly upkeep: Upkeep | undefined };
+  restate(haveChanged: boolean): void;
+  until(isDone: () => boolean, deadline: Instant, ends?: Ends): Promise<void>;
+}
 
 type VoterOf = (link: Link, index: number, peers: Peers) => RedisVoter;
 
@@ -67,7 +77,7 @@ export class Upkeep implements Peers, Watchable {
   readonly lists: Lists;
   /** Set once the servers show that the configuration can never work. */
   fault: ConfigError | undefined;
-  readonly #fleet: Fleet;
+  readonly #fleet: KeptFleet;
   readonly #context: FleetContext;
   readonly #rate: RateWatch;
   /** By server: what it was when it last changed. */
@@ -87,7 +97,7 @@ export class Upkeep implements Peers, Watchable {
   #isClosed = false;
 
   constructor(
-    fleet: Fleet,
+    fleet: KeptFleet,
     { name, nodes }: ShardSettings,
     voterOf: VoterOf = (...parts) => new RedisVoter(...parts),
   ) {
@@ -114,7 +124,7 @@ export class Upkeep implements Peers, Watchable {
     );
   }
 
-  get equipment(): Equipment {
+  get equipment(): { readonly voters: readonly RedisVoter[]; readonly upkeep: Upkeep } {
     return { voters: this.voters, upkeep: this };
   }
 

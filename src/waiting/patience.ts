@@ -4,7 +4,8 @@
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { hasAborted, sleep } from "../clock/latch.ts";
-import { pausedMs } from "../clock/running-time.ts";
+import { pausedMs, TIMED_OUT } from "../clock/running-time.ts";
+import { outageMsOf } from "../options/settings.ts";
 import type { Fleet, Outlook, Pause } from "../quorum/fleet.ts";
 
 /**
@@ -16,18 +17,12 @@ export const PATIENCE_MS: number = 10_000;
 const PATIENCE_MS_MIN = 500;
 /** Enough for near rivals to settle a split vote. A distant client would lose the repeats too, and queue many round trips later. */
 const BRIEF_PATIENCE_MS = 10;
-/** The default of `connectTimeoutMs`. */
-export const CONNECT_TIMEOUT_MS = 1_000;
 /** Login, loading, INFO and admission may each take one connect timeout. */
 const CONTACT_STEPS = 4;
-/** A long ttl lengthens the default wait, but is no reason for a single try to bear a longer outage. */
-const OUTAGE_MS_MAX = 15_000;
 /** A call ignores a pause that begins later than this many waits after it, so that it settles even while a server keeps restarting. */
 const WAITS_MAX = 3;
 /** Before a repeat. The least keeps a request that fails at once from becoming a busy loop. */
 const RETRY_MS: { readonly least: number; readonly most: number } = { least: 10, most: 250 };
-/** What took this part of its timeout has met a silent server. Timers may be a little early. */
-export const TIMED_OUT = 0.9;
 
 export interface Timeouts {
   readonly nodeTimeoutMs: number;
@@ -53,11 +48,6 @@ type Limits = Pick<Wait, "waitMs" | "isBounded" | "outageMs">;
 /** For a call that has better things to do than to wait for servers. */
 export function atMost(ms: number): Limits {
   return { waitMs: ms, isBounded: true, outageMs: ms };
-}
-
-/** Of a call that doesn't wait for holders. A user who has chosen a timeout wants to know sooner. */
-export function outageMsOf({ hasNodeTimeout, defaultWaitMs }: Timeouts): number {
-  return hasNodeTimeout ? 0 : Math.min(defaultWaitMs, OUTAGE_MS_MAX);
 }
 
 /** Of a single try, while the servers vote. */

@@ -5,9 +5,8 @@ import { isUtf8 } from "node:buffer";
 import { type CallKind, type CallKinds, callKindsOf, withKeys } from "../../locker/call.ts";
 import type { Clock } from "../../clock/clock.ts";
 import { ConfigError, OptionRangeError } from "../../errors.ts";
-import { outageMsOf } from "../../waiting/patience.ts";
 import { mayHoldOwnData } from "../../table/names.ts";
-import type { Settings } from "../../options/settings.ts";
+import { outageMsOf, type Settings } from "../../options/settings.ts";
 import { shownName } from "../../support/text.ts";
 
 /** A copy of the list; redlock 4 also takes one resource. At run time, its items may be numbers or ids of any class. */

@@ -7,10 +7,9 @@ import { outside } from "../../support/callbacks.ts";
 import type { Cause } from "../../support/cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
-import { afterRunning } from "../../clock/running-time.ts";
+import { afterRunning, TIMED_OUT } from "../../clock/running-time.ts";
 import { IN_FULL } from "../../table/calls.ts";
 import { type Words, wordsOf } from "../../table/words.ts";
-import { TIMED_OUT } from "../../waiting/patience.ts";
 import {
   type Answered,
   type AnsweredAt,
